@@ -88,5 +88,7 @@ def _line(level: str, node_id: int, event: str, fields: Mapping[str, Any]) -> st
 
 
 def _quoted(value: object) -> str:
+    """Clients choose names: none may begin a line of its own, or speak to the terminal."""
     text = str(value)
-    return repr(text) if " " in text and not isinstance(value, (list, tuple, dict)) else text
+    is_one_word = " " not in text and text.isprintable()
+    return text if is_one_word or isinstance(value, (list, tuple, dict)) else repr(text)

@@ -1,16 +1,15 @@
 """DescribeTransactions and ListTransactions: transactions as people see them.
 
-Sources: KIP-664 (finding transactions that hang), KIP-994 (duration). A pattern is matched in time that grows with the
-id alone, whatever it is (RE2): one thread serves everybody.
+Sources: KIP-664 (finding transactions that hang), KIP-994 (duration).
 """
 
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping
-from typing import Any
 
 from raftkafka.base.errors import ApiError, ErrorCode
 from raftkafka.base.ids import TopicPartition
+from raftkafka.base.patterns import compiled_pattern
 from raftkafka.protocol.messages import describe_transactions as described
 from raftkafka.protocol.messages.list_transactions import ListTransactionsRequest, TransactionState
 from raftkafka.transaction.state import TransactionStates
@@ -55,7 +54,11 @@ class Wanted:
         self._names = frozenset(request.state_filters)
         self._producer_ids = frozenset(request.producer_id_filters)
         self._started_before_ms = wall_ms - request.duration_filter if request.duration_filter >= 0 else None
-        self._pattern = _compiled(request.transactional_id_pattern) if request.transactional_id_pattern else None
+        self._pattern = (
+            compiled_pattern(request.transactional_id_pattern, named="The pattern of transactional ids")
+            if request.transactional_id_pattern
+            else None
+        )
 
     def has(self, transactional_id: str, transaction: Transaction) -> bool:
         """Whether a transaction is wanted."""
@@ -65,15 +68,6 @@ class Wanted:
             and (self._started_before_ms is None or transaction.start_ms < self._started_before_ms)
             and (self._pattern is None or self._pattern.fullmatch(transactional_id) is not None)
         )
-
-
-def _compiled(pattern: str) -> Any:
-    import re2  # only who asks for a pattern loads it
-
-    try:
-        return re2.compile(pattern)
-    except re2.error as error:
-        raise ApiError(ErrorCode.INVALID_REGULAR_EXPRESSION, f"{pattern!r} is no regular expression: {error}") from None
 
 
 def list_transactions(state: TransactionStates, wanted: Wanted) -> Iterator[TransactionState]:

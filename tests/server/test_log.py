@@ -41,3 +41,9 @@ def test_a_hostile_peer_does_not_fill_the_disk(capsys: pytest.CaptureFixture[str
     lines = capsys.readouterr().err.splitlines()
     assert len(lines) == PEER_LINES_PER_SECOND + 2
     assert lines[-2].endswith("peer-lines-held-back count=7")
+
+
+@pytest.mark.parametrize("name", ["a\nforged-line", "a\rb", "\x1b[2J", "a\x00", "a\u2028b"])
+def test_a_name_that_a_client_chose_stays_text_on_one_line(capsys: pytest.CaptureFixture[str], name: str) -> None:
+    ServerLog(node_id=3).info("joined", group=name, members=[name], topic="주문")
+    assert capsys.readouterr().err.endswith(f"joined group={name!r} members=[{name!r}] topic=주문\n")

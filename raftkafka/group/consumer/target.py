@@ -13,8 +13,9 @@ from itertools import islice
 
 import xxhash
 
-from raftkafka.base.errors import ApiError, ErrorCode
+from raftkafka.base.errors import ApiError
 from raftkafka.base.ids import PartitionKey
+from raftkafka.base.patterns import compiled_pattern
 from raftkafka.base.slices import AT_ONCE_US, Work, run_through
 from raftkafka.coordinator.timers import Instant
 from raftkafka.group.consumer.assignors import ASSIGNORS, Assigning, Claimant
@@ -71,15 +72,8 @@ def look_at_topics(draft: Draft, topics: TopicResolver, *, changed: bool) -> Non
 
 def matching_topics(regex: str, names: Iterable[str]) -> tuple[str, ...]:
     """The topics whose whole name matches; INVALID_REGULAR_EXPRESSION when it is none of RE2's."""
-    import re2  # only who subscribes to a pattern loads it
-
     in_bytes = regex.isascii()  # as the names of topics are; re2 has far less to do then
-    try:
-        compiled = re2.compile(regex.encode() if in_bytes else regex)
-    except re2.error as error:
-        raise ApiError(
-            ErrorCode.INVALID_REGULAR_EXPRESSION, f"SubscribedTopicRegex `{regex}` is not a valid regular expression: {error}."
-        ) from None
+    compiled = compiled_pattern(regex.encode() if in_bytes else regex, named=f"SubscribedTopicRegex `{regex}`")
     return tuple(sorted(name for name in names if compiled.fullmatch(name.encode() if in_bytes else name)))
 
 

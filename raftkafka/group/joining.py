@@ -28,6 +28,7 @@ from raftkafka.group.rebalance import (
 from raftkafka.group.records import GroupMetadata
 from raftkafka.group.settings import GroupSettings
 from raftkafka.protocol.messages.join_group import JoinGroupRequest, JoinGroupResponse
+from raftkafka.protocol.primitives import MAX_STRING_BYTES, shortened
 
 _FIRST_VERSION_REQUIRING_MEMBER_ID = 4
 _FIRST_VERSION_WITH_SKIP_ASSIGNMENT = 9
@@ -109,7 +110,8 @@ def _join_unknown(table: GroupTable, group: ClassicGroup, joining: _Join) -> Non
     """A client without a member id."""
     instance_id = joining.request.group_instance_id
     prefix = joining.context.client_id or "" if instance_id is None else instance_id
-    member_id = f"{prefix}-{uuid.UUID(bytes=table.rng.randbytes(16), version=4)}"
+    suffix = f"-{uuid.UUID(bytes=table.rng.randbytes(16), version=4)}"
+    member_id = shortened(prefix, MAX_STRING_BYTES - len(suffix)) + suffix
     if instance_id is not None:
         old_member_id = group.static_members.get(instance_id)
         if old_member_id is None:

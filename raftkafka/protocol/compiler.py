@@ -7,6 +7,7 @@ Invariants
 - Unknown tags are skipped on reading; a known tag must fill exactly the size it claims. Tagged fields that hold their default are
   omitted on writing, in ascending order of tag otherwise (KIP-482).
 - A nested struct is read and written with its message's version.
+- An error message that is too long for a string is cut: it may quote a name which is as long as a string can be.
 """
 
 from __future__ import annotations
@@ -23,6 +24,7 @@ from raftkafka.protocol.primitives import (
     Writer,
     array_codec,
     bytes_codec,
+    cut_to_fit,
     fixed_array_codec,
     fixed_codec,
     nullable_struct_codec,
@@ -79,7 +81,9 @@ def _runs(fields: Sequence[NamedSpec]) -> list[list[NamedSpec]]:
 
 def _run_codec(run: Sequence[NamedSpec], version: int, flexible: bool) -> Codec:
     if len(run) == 1:
-        return _field_codec(run[0][1], version, flexible)
+        ((name, spec),) = run
+        codec = _field_codec(spec, version, flexible)
+        return cut_to_fit(codec) if name.endswith("error_message") else codec
     codes = "".join(spec.wire_type.code for _, spec in run if isinstance(spec.wire_type, schema.Fixed))
     return fixed_codec(codes, run=True)
 

@@ -146,6 +146,16 @@ def string_codec(*, compact: bool, nullable: bool) -> Codec:
     return Codec(read, write, 1 if compact else 2)
 
 
+def shortened(text: str, max_bytes: int = MAX_STRING_BYTES) -> str:
+    """The whole characters of a text that fit into so many bytes."""
+    return text.encode()[:max_bytes].decode(errors="ignore")
+
+
+def cut_to_fit(of_string: Codec) -> Codec:
+    """As the codec of a string, but it writes the beginning of a text that is too long."""
+    return Codec(of_string.read, lambda out, text: of_string.write(out, text and shortened(text)), of_string.min_size_bytes)
+
+
 @functools.cache
 def bytes_codec(*, compact: bool, nullable: bool, borrow: bool = False) -> Codec:
     """Opaque bytes; with `borrow` a view into the buffer is read (records), else a copy of its own."""

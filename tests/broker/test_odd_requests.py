@@ -6,12 +6,15 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
+from raftkafka.base.errors import ErrorCode
 from raftkafka.base.failures import UNFORESEEN
 from raftkafka.broker.handlers import OWN, SERVED
 from raftkafka.protocol.framing import encode_request
+from raftkafka.protocol.messages.describe_groups import DescribeGroupsRequest, DescribeGroupsResponse
 from raftkafka.protocol.messages.find_coordinator import FindCoordinatorRequest, FindCoordinatorResponse
 from raftkafka.protocol.messages.join_group import JoinGroupRequest, JoinGroupRequestProtocol, JoinGroupResponse
 from raftkafka.protocol.messages.metadata import MetadataRequest, MetadataResponse
+from raftkafka.protocol.primitives import MAX_STRING_BYTES
 from raftkafka.protocol.registry import APIS
 from tests.broker.odd_messages import requests
 from tests.broker.one_node import OneNode
@@ -55,3 +58,23 @@ def test_odd_requests_are_answered_or_refused(api_key: int, data: st.DataObject)
     node.run(40_000)
     assert [failure.fields["traceback"] for failure in node.observed if failure.kind == UNFORESEEN] == []
     assert node.request(MetadataRequest(), MetadataResponse, version=9).cluster_id
+
+
+LONGEST_NAME = "한" * (MAX_STRING_BYTES // 3)
+
+
+def test_a_refusal_that_quotes_the_longest_name_is_cut_to_fit() -> None:
+    node, _ = busy_node()
+    (group,) = node.request(DescribeGroupsRequest(groups=[LONGEST_NAME]), DescribeGroupsResponse, version=6).groups
+    assert (group.error_code, group.group_id) == (ErrorCode.GROUP_ID_NOT_FOUND, LONGEST_NAME)
+    assert group.error_message.endswith("한")
+
+
+def test_a_member_with_the_longest_name_gets_an_id_that_can_be_written() -> None:
+    node, _ = busy_node()
+    protocols = [JoinGroupRequestProtocol(name="range", metadata=b"")]
+    request = JoinGroupRequest(
+        group_id="h", group_instance_id=LONGEST_NAME, session_timeout_ms=10_000, protocol_type="consumer", protocols=protocols
+    )
+    joined = node.request(request, JoinGroupResponse, version=5)
+    assert (joined.error_code, joined.leader) == (ErrorCode.NONE, joined.member_id)

@@ -10,7 +10,7 @@ Source: KIP-932 (the five APIs of `StateApi`, which differ in the fields that th
 from __future__ import annotations
 
 import enum
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import NamedTuple
 
 import attrs
@@ -102,3 +102,8 @@ Answered = Callable[[Mapping[PartitionKey, StateAnswer], Instant], None]
 AskStates = Callable[[StateApi, str, Questions, Answered], None]
 """Asks about partitions of a group. There is an answer for each, all at once, after this has returned; COORDINATOR_NOT_AVAILABLE: nobody
 answered in time, and nobody knows whether it was done."""
+
+
+def complete_count(batches: Iterable[StateBatch]) -> int:
+    """How many offsets are done with, as far as Kafka's 32 bits can say: those that compaction has left out count too."""
+    return min(sum(batch.end_offset - batch.first_offset for batch in batches if batch.state.is_final), 2**31 - 1)

@@ -14,7 +14,15 @@ from typing import NamedTuple, assert_never
 import attrs
 
 from raftkafka.base.errors import ErrorCode
-from raftkafka.coordinator.share_states import NO_START_OFFSET, DeliveryState, StateAnswer, StateApi, StateBatch, StateQuestion
+from raftkafka.coordinator.share_states import (
+    NO_START_OFFSET,
+    DeliveryState,
+    StateAnswer,
+    StateApi,
+    StateBatch,
+    StateQuestion,
+    complete_count,
+)
 from raftkafka.share.runs import Runs
 from raftkafka.share.state_records import ShareState
 
@@ -28,6 +36,8 @@ class Decision(NamedTuple):
 
 def decide(api: StateApi, known: ShareState | None, question: StateQuestion, wall_ms: int) -> Decision:
     """Answers a question about a share-partition whose state is `known`."""
+    if question.start_offset < NO_START_OFFSET:
+        return _refusal(known, ErrorCode.INVALID_REQUEST, f"{question.start_offset} is no offset")
     match api:
         case StateApi.INITIALIZE:
             return _initialize(known, question, wall_ms)
@@ -83,14 +93,13 @@ def _write(known: ShareState | None, question: StateQuestion, wall_ms: int) -> D
         return _refusal(known, ErrorCode.FENCED_STATE_EPOCH, f"the state is of epoch {known.state_epoch}")
     start_offset = known.start_offset if question.start_offset == NO_START_OFFSET else question.start_offset
     batches = _merged(start_offset, (*known.state_batches, *question.state_batches))
-    done_with = sum(batch.end_offset - batch.first_offset for batch in batches if batch.state.is_final)
     state = _changed(
         known,
         wall_ms,
         leader_epoch=question.leader_epoch,
         start_offset=start_offset,
         state_batches=batches,
-        delivery_complete_count=done_with,
+        delivery_complete_count=complete_count(batches),
     )
     return Decision(StateAnswer(), state)
 

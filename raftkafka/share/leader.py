@@ -15,7 +15,7 @@ Source: KIP-932; Apache Kafka's SharePartitionManager.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from typing import Any
 
 from raftkafka.base.errors import ApiError, ErrorCode
@@ -133,7 +133,7 @@ class ShareLeader:
         """ShareFetch 1 and 2. Raises `ApiError` for a refusal of the whole request."""
         group_id, member_id = _who(request)
         epoch = request.share_session_epoch
-        told = [(key, said) for key, said in _partitions(request.topics) if said.acknowledgement_batches]
+        told = _acknowledgements(request.topics)
         if epoch == INITIAL_EPOCH and told:
             raise ApiError(ErrorCode.INVALID_REQUEST, "a new share session has nothing to acknowledge")
         if request.is_renew_ack and (request.max_records or request.min_bytes or request.max_bytes or request.max_wait_ms):
@@ -180,7 +180,7 @@ class ShareLeader:
         if epoch == INITIAL_EPOCH:
             raise ApiError(ErrorCode.INVALID_SHARE_SESSION_EPOCH, "a share session begins with a fetch")
         session = self._enter(group_id, member_id, epoch, connection)
-        told = [(key, said) for key, said in _partitions(request.topics) if said.acknowledgement_batches]
+        told = _acknowledgements(request.topics)
         results: dict[PartitionKey, share_acknowledge.PartitionData] = {}
 
         def heard(key: PartitionKey, error: ApiError | None, _: Instant) -> None:
@@ -233,7 +233,7 @@ class ShareLeader:
     def _take(
         self,
         session: ShareSession,
-        told: Sequence[tuple[PartitionKey, Any]],
+        told: Mapping[PartitionKey, list[Acknowledgement]],
         is_renewal: bool,
         heard: Callable[[PartitionKey, ApiError | None, Instant], None],
         instant: Instant,
@@ -244,16 +244,12 @@ class ShareLeader:
             self.counts.acknowledgements[key.topic_id, 0 if error is None else int(error.code)] += 1
             heard(key, error, later)
 
-        for key, said in told:
+        for key, batches in told.items():
             try:
                 self._log.readable(key, reads_committed=False)
                 led = self._groups.get(session.group_id, {}).get(key)
                 if led is None:
                     raise ApiError(ErrorCode.INVALID_RECORD_STATE, "nothing was handed out since this broker leads")
-                batches = [
-                    Acknowledgement(batch.first_offset, batch.last_offset + 1, batch.acknowledge_types)
-                    for batch in said.acknowledgement_batches
-                ]
                 renews = any(AcknowledgeType.RENEW in batch.types for batch in batches)
                 if renews and not (is_renewal and led.settings.renews):
                     raise ApiError(ErrorCode.INVALID_REQUEST, "locks are not renewed for this group, or by this request")
@@ -449,6 +445,15 @@ def _partitions(topics: Iterable[Any]) -> Iterator[tuple[PartitionKey, Any]]:
         topic_id = TopicId(bytes(topic.topic_id))
         for partition in topic.partitions:
             yield PartitionKey(topic_id, partition.partition_index), partition
+
+
+def _acknowledgements(topics: Iterable[Any]) -> dict[PartitionKey, list[Acknowledgement]]:
+    """What a request says of records. A partition has one answer, however often it is named."""
+    told: dict[PartitionKey, list[Acknowledgement]] = {}
+    for key, said in _partitions(topics):
+        for batch in said.acknowledgement_batches:
+            told.setdefault(key, []).append(Acknowledgement(batch.first_offset, batch.last_offset + 1, batch.acknowledge_types))
+    return told
 
 
 def _by_topic(results: dict[PartitionKey, Any]) -> dict[TopicId, list[Any]]:

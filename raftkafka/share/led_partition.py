@@ -18,7 +18,7 @@ from functools import partial
 from raftkafka.base.errors import ApiError, ErrorCode
 from raftkafka.base.ids import PartitionKey
 from raftkafka.base.rules import NO_RULES, Rule, Rules
-from raftkafka.coordinator.share_states import NO_START_OFFSET, AskStates, ShareKey, StateAnswer, StateApi, StateQuestion
+from raftkafka.coordinator.share_states import NO_START_OFFSET, AskStates, ShareKey, StateAnswer, StateApi, StateQuestion, complete_count
 from raftkafka.coordinator.timers import Instant, Timers
 from raftkafka.share.counts import ShareCounts
 from raftkafka.share.log import SharedLog
@@ -176,7 +176,7 @@ class LedPartition:
             state_epoch=self._state_epoch,
             leader_epoch=self.leader_epoch,
             start_offset=start_offset,
-            delivery_complete_count=sum(batch.end_offset - batch.first_offset for batch in batches if batch.state.is_final),
+            delivery_complete_count=complete_count(batches),
             state_batches=batches,
         )
         self._is_writing = True

@@ -260,3 +260,23 @@ def test_the_page_of_metrics_tells_what_members_do(node: OneNode, topic_id: byte
     assert samples["kafka_server_share_coordinator_metrics_write_total"] >= 2
     assert samples[f'{group}_group_count{{protocol="share"}}'] == samples[f'{group}_share_group_count{{state="Stable"}}'] == 1
     assert samples[f"{group}_share_group_rebalance_count"] >= 1
+
+
+def test_a_partition_that_is_acknowledged_twice_in_one_request_has_one_answer(node: OneNode, topic_id: bytes) -> None:
+    member = Member(node, topic_id, "a")
+    member.join("jobs")
+    write(node, "jobs", [b"1", b"2"])
+    assert member.got() == [(0, 1, 1)]
+    said = [share_acknowledge.AcknowledgementBatch(first_offset=each, last_offset=each, acknowledge_types=[ACCEPT]) for each in (0, 1)]
+    twice = [share_acknowledge.AcknowledgePartition(acknowledgement_batches=[each]) for each in said]
+    topics = [share_acknowledge.AcknowledgeTopic(topic_id=topic_id, partitions=twice)]
+    request = share_acknowledge.ShareAcknowledgeRequest(group_id="workers", member_id="a", share_session_epoch=1, topics=topics)
+    (answer,) = node.request(request, share_acknowledge.ShareAcknowledgeResponse, version=2).responses[0].partitions
+    assert answer.error_code == ErrorCode.NONE
+    assert offsets_of(node, "workers").topics[0].partitions[0].start_offset == 2
+
+
+def test_a_group_does_not_begin_at_a_negative_offset(node: OneNode, topic_id: bytes) -> None:
+    topics = [AlterTopic(topic_name="jobs", partitions=[AlterPartition(start_offset=-5)])]
+    response = node.request(AlterShareGroupOffsetsRequest(group_id="workers", topics=topics), AlterShareGroupOffsetsResponse, version=0)
+    assert response.responses[0].partitions[0].error_code == ErrorCode.INVALID_REQUEST

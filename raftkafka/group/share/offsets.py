@@ -88,7 +88,7 @@ def _described(
 ) -> DescribeShareGroupOffsetsResponsePartition:
     answer, end_offset = answers[key], end_offsets.get(key)
     lag = UNKNOWN_LAG
-    if answer.start_offset != NO_START_OFFSET and end_offset is not None:
+    if answer.start_offset >= 0 and end_offset is not None:
         lag = max(0, end_offset - answer.start_offset - max(0, answer.delivery_complete_count))
     return DescribeShareGroupOffsetsResponsePartition(
         partition_index=key.partition,
@@ -119,6 +119,8 @@ def alter(
             answer.partitions.append(result)
             if topic_id is None or not 0 <= partition.partition_index < count:
                 result.error_code = ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
+            elif partition.start_offset < NO_START_OFFSET:
+                result.error_code, result.error_message = ErrorCode.INVALID_REQUEST, f"{partition.start_offset} is no offset."
             else:
                 start_offsets[PartitionKey(topic_id, partition.partition_index)] = partition.start_offset
 

@@ -197,7 +197,7 @@ class FetchSessions:
     def find(self, request: FetchRequestData, *, version: int) -> FetchContext:
         """The session of an incremental request, its epoch advanced; raises `ApiError` with one of the fetch session errors."""
         context = self._sessions.get(request.session_id)
-        if context is None:
+        if context is None or (context.replica_id >= 0 and context.replica_id != request.replica_id):  # nobody speaks for a follower
             raise ApiError(ErrorCode.FETCH_SESSION_ID_NOT_FOUND, f"no fetch session {request.session_id}")
         if context.epoch != request.session_epoch:
             raise ApiError(ErrorCode.INVALID_FETCH_SESSION_EPOCH, f"expected epoch {context.epoch}, got {request.session_epoch}")

@@ -128,7 +128,7 @@ class FetchService:
             min_bytes = min(min_bytes, room // 4)  # one that gets less than it wants need not wait for more
         wanted = list(context.partitions.values()) if context.full else list(context.dirty)
         if context.may_read is not None:
-            denied = {fetched: None for fetched in context.partitions.values() if not _may_read(fetched, context.may_read)}
+            denied = {fetched: None for fetched in context.partitions.values() if not self._may_read(fetched, context.may_read)}
             wanted = [fetched for fetched in wanted if fetched not in denied]
             collected = [(fetched, _denial(fetched)) for fetched in denied]
             is_enough = bool(denied)
@@ -145,6 +145,16 @@ class FetchService:
                 is_enough = True  # somebody may wait for the followers to delete records
         self._collected_bytes = size
         return collected, is_enough or (size > 0 and size >= min_bytes) or context.min_bytes <= 0
+
+    def _may_read(self, fetched: FetchedPartition, may_read: Callable[[str], bool]) -> bool:
+        """By the name of its topic. An id that neither a log nor the metadata knows is answered as unknown."""
+        if fetched.request.topic is not None:
+            return may_read(fetched.request.topic)
+        partition = self._replicas.by_key.get(fetched.key)
+        if partition is not None:
+            return may_read(partition.topic)
+        topic = self._replicas.image.topics.by_id.get(fetched.key.topic_id)
+        return topic is None or may_read(topic.name)
 
     def _failed(self, fetched: FetchedPartition, error: Exception) -> FetchPartitionResult:
         """What a fetch is told of a partition whose reading failed for a reason that nobody foresaw."""
@@ -266,12 +276,6 @@ class FetchService:
                 self._answer(context, collected)
             else:
                 self.deadlines.set(context, context.deadline_ms)
-
-
-def _may_read(fetched: FetchedPartition, may_read: Callable[[str], bool]) -> bool:
-    """By the name of its topic; one that is not here is answered as such."""
-    name = fetched.request.topic or (fetched.partition.topic if fetched.partition is not None else None)
-    return name is None or may_read(name)
 
 
 def _denial(fetched: FetchedPartition) -> FetchPartitionResult:

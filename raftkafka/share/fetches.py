@@ -11,7 +11,7 @@ from typing import TypeVar
 import attrs
 
 from raftkafka.base.errors import ApiError
-from raftkafka.base.ids import PartitionKey
+from raftkafka.base.ids import PartitionKey, TopicId
 from raftkafka.coordinator.share_states import ShareKey
 from raftkafka.protocol.messages import share_fetch
 from raftkafka.share.sessions import ShareSession
@@ -20,6 +20,8 @@ K = TypeVar("K")
 
 Room = Callable[[], int]
 """How many bytes of records an answer may hold now."""
+RequireRight = Callable[[TopicId], None]
+"""Raises `ApiError` when whoever asks may not read the topic now."""
 
 
 @attrs.define(eq=False)
@@ -30,6 +32,7 @@ class ShareFetch:
     request: share_fetch.ShareFetchRequest
     done: Callable[[share_fetch.ShareFetchResponse], None]
     room: Room
+    require_right: RequireRight
     deadline_ms: int
     results: dict[PartitionKey, share_fetch.PartitionData] = attrs.field(factory=dict)
     unheard: int = 0

@@ -26,7 +26,7 @@ from raftkafka.coordinator.share_states import AskStates, ShareKey
 from raftkafka.coordinator.timers import Instant, Timers
 from raftkafka.protocol.messages import share_acknowledge, share_fetch
 from raftkafka.share.counts import ShareCounts
-from raftkafka.share.fetches import ParkedFetches, Room, ShareFetch
+from raftkafka.share.fetches import ParkedFetches, RequireRight, Room, ShareFetch
 from raftkafka.share.led_partition import LedPartition
 from raftkafka.share.log import ReadBatches, SharedLog
 from raftkafka.share.sessions import FINAL_EPOCH, INITIAL_EPOCH, ShareSession, ShareSessions
@@ -129,6 +129,7 @@ class ShareLeader:
         *,
         connection: object,
         room: Room,
+        require_right: RequireRight,
     ) -> None:
         """ShareFetch 1 and 2. Raises `ApiError` for a refusal of the whole request."""
         group_id, member_id = _who(request)
@@ -146,7 +147,7 @@ class ShareLeader:
         ]
         if epoch != FINAL_EPOCH:
             session.update((key for key, _ in _partitions(request.topics)), forgotten)
-        fetch = ShareFetch(session, request, done, room, instant.now_ms + request.max_wait_ms, unheard=len(told))
+        fetch = ShareFetch(session, request, done, room, require_right, instant.now_ms + request.max_wait_ms, unheard=len(told))
         fetch.is_over = epoch == FINAL_EPOCH or request.is_renew_ack or not session.partitions
 
         def heard(key: PartitionKey, error: ApiError | None, later: Instant) -> None:
@@ -158,7 +159,7 @@ class ShareLeader:
                 self._ready[fetch] = None
             self._answer_if_over(fetch)
 
-        self._take(session, told, request.is_renew_ack, heard, instant)
+        self._take(session, told, request.is_renew_ack, require_right, heard, instant)
         if epoch == FINAL_EPOCH:
             self._end(session, instant)
         if not fetch.is_over:
@@ -173,6 +174,7 @@ class ShareLeader:
         instant: Instant,
         *,
         connection: object,
+        require_right: RequireRight,
     ) -> None:
         """ShareAcknowledge 1 and 2. Raises `ApiError` for a refusal of the whole request."""
         group_id, member_id = _who(request)
@@ -198,7 +200,7 @@ class ShareLeader:
             lock_ms = self._settings(group_id).record_lock_duration_ms
             done(share_acknowledge.ShareAcknowledgeResponse(acquisition_lock_timeout_ms=lock_ms, responses=responses))
 
-        self._take(session, told, request.is_renew_ack, heard, instant)
+        self._take(session, told, request.is_renew_ack, require_right, heard, instant)
         if epoch == FINAL_EPOCH:
             self._end(session, instant)
         if not told:
@@ -235,6 +237,7 @@ class ShareLeader:
         session: ShareSession,
         told: Mapping[PartitionKey, list[Acknowledgement]],
         is_renewal: bool,
+        require_right: RequireRight,
         heard: Callable[[PartitionKey, ApiError | None, Instant], None],
         instant: Instant,
     ) -> None:
@@ -246,6 +249,7 @@ class ShareLeader:
 
         for key, batches in told.items():
             try:
+                require_right(key.topic_id)
                 self._log.readable(key, reads_committed=False)
                 led = self._groups.get(session.group_id, {}).get(key)
                 if led is None:
@@ -291,6 +295,7 @@ class ShareLeader:
             if left <= 0:
                 break
             try:
+                fetch.require_right(key.topic_id)
                 led = self._lead(ShareKey(fetch.session.group_id, key), instant)
                 read = self._read(led, left, instant) if led.is_ready else None
             except ApiError as error:

@@ -13,11 +13,12 @@ from raftkafka.base.ids import NodeId
 from raftkafka.broker.connection import Connection
 from raftkafka.broker.control import Forward, ForwardReply, Hello, decode_control, encode_control
 from raftkafka.metadata.acls import AclResource, Operation, Permission
-from raftkafka.protocol.framing import write_message
+from raftkafka.protocol.framing import encode_request, write_message
 from raftkafka.protocol.messages.consumer_group_heartbeat import ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse
 from raftkafka.protocol.messages.create_acls import AclCreation, CreateAclsRequest, CreateAclsResponse
 from raftkafka.protocol.messages.create_topics import CreatableTopic, CreateTopicsRequest
 from raftkafka.protocol.messages.delete_acls import DeleteAclsFilter, DeleteAclsRequest, DeleteAclsResponse
+from raftkafka.protocol.messages.describe_topic_partitions import DescribeTopicPartitionsRequest, DescribeTopicPartitionsResponse
 from raftkafka.protocol.messages.fetch import FetchPartition, FetchRequest, FetchResponse, FetchTopic
 from raftkafka.protocol.messages.find_coordinator import FindCoordinatorRequest, FindCoordinatorResponse
 from raftkafka.protocol.messages.incremental_alter_configs import (
@@ -28,6 +29,7 @@ from raftkafka.protocol.messages.incremental_alter_configs import (
 )
 from raftkafka.protocol.messages.metadata import MetadataRequest, MetadataRequestTopic, MetadataResponse
 from raftkafka.protocol.messages.produce import PartitionProduceData, ProduceRequest, ProduceResponse, TopicProduceData
+from raftkafka.protocol.messages.share_fetch import ShareFetchRequest, ShareFetchResponse
 from raftkafka.protocol.messages.write_txn_markers import (
     WritableTxnMarker,
     WritableTxnMarkerTopic,
@@ -39,6 +41,7 @@ from raftkafka.security.tls import TlsError
 from raftkafka.storage.record_batch import build_batch
 from tests.broker.one_node import CLUSTER_ID, OneNode
 from tests.broker.records import produce, record
+from tests.share.test_one_node import ACCEPT, Member
 
 TOPIC = "orders"
 DENIED = 29
@@ -230,3 +233,75 @@ def test_nobody_finds_out_which_topics_there_are() -> None:
     assert named.brokers, "where to connect to is for everybody"
     everything = node.request(MetadataRequest(topics=None), MetadataResponse, version=12, connection=connect(node, "bob"))
     assert [topic.name for topic in everything.topics] == ["his"]
+
+
+@pytest.mark.parametrize("version", range(4, 19))
+def test_who_may_only_write_reads_nothing_by_name_or_by_id(version: int) -> None:
+    node = closed_node()
+    allow(node, "ann", Operation.WRITE)
+    assert write(node) == 0
+    topic = FetchTopic(topic=TOPIC, topic_id=id_of_topic(node), partitions=[FetchPartition(partition_max_bytes=100_000)])
+    response = node.request(FetchRequest(topics=[topic]), FetchResponse, version=version, connection=connect(node, "ann"))
+    assert [(each.error_code, bytes(each.records)) for each in response.responses[0].partitions] == [(DENIED, b"")]
+
+
+def id_of_topic(node: OneNode) -> bytes:
+    return node.node.parts.services.image.topics.by_name[TOPIC].topic_id
+
+
+def test_a_client_does_not_go_on_in_the_session_of_a_broker() -> None:
+    node = closed_node()
+    allow(node, "bob", Operation.READ)
+    session_id = fetch(node, node.connect(), replica_id=2, session_epoch=0).session_id
+    assert fetch(node, connect(node, "bob"), session_id=session_id, session_epoch=1).error_code == ErrorCode.FETCH_SESSION_ID_NOT_FOUND
+
+
+def test_who_only_claims_to_be_a_broker_keeps_the_limits_of_a_client() -> None:
+    node = closed_node()
+    connection = connect(node, "bob")
+    fetch(node, connection, replica_id=2)
+    assert not connection.is_follower
+
+
+def member_with_a_record(node: OneNode) -> Member:
+    node.request(FindCoordinatorRequest(coordinator_keys=["workers"]), FindCoordinatorResponse, version=4)
+    allow(node, "bob", Operation.READ)
+    allow(node, "*", Operation.READ, "workers", AclResource.GROUP)
+    member = Member(node, id_of_topic(node), "a")
+    member.connection.principal = "User:bob"
+    member.join(TOPIC)
+    assert member.got() == []
+    assert write(node) == 0
+    assert member.got() == [(0, 0, 1)]
+    return member
+
+
+def test_a_right_that_is_taken_away_ends_with_the_next_request_of_a_share_session() -> None:
+    node = closed_node()
+    member = member_with_a_record(node)
+    forbid(node, "bob")
+    assert write(node) == 0
+    naming_nothing = ShareFetchRequest(group_id="workers", member_id="a", share_session_epoch=member.session_epoch, max_records=9)
+    response = node.request(naming_nothing, ShareFetchResponse, version=2, connection=member.connection)
+    assert [(each.error_code, each.acquired_records) for each in response.responses[0].partitions] == [(DENIED, [])]
+    member.session_epoch += 1
+    assert member.say((0, 0, ACCEPT)) == DENIED
+
+
+def test_a_broker_that_may_not_know_the_rights_sends_members_of_share_groups_away(monkeypatch: pytest.MonkeyPatch) -> None:
+    node = closed_node()
+    member = member_with_a_record(node)
+    monkeypatch.setattr(node.node.parts.services, "knows_rights", lambda now_ms: False)
+    node.send(member.connection, encode_request(78, 2, 1, "a", ShareFetchRequest(group_id="workers", member_id="a"))[4:])
+    assert [connection for connection, _ in node.closed] == [member.connection]
+    assert node.frames(member.connection) == []
+
+
+def test_pages_of_topics_pass_over_those_that_a_client_may_not_know() -> None:
+    node = closed_node()
+    for name in ("a", "z"):
+        node.create_topic(name)
+        allow(node, "bob", Operation.DESCRIBE, name)
+    request = DescribeTopicPartitionsRequest(response_partition_limit=1)
+    page = node.request(request, DescribeTopicPartitionsResponse, version=0, connection=connect(node, "bob"))
+    assert ([topic.name for topic in page.topics], page.next_cursor.topic_name) == (["a"], "z")

@@ -76,7 +76,9 @@ class World:
             topics=[FetchTopic(topic_id=KEY.topic_id, partitions=[partition])],
         )
         self._epoch += 1
-        self.leader.fetch(request, self.answers.append, self.instant, connection=self._connection, room=lambda: 1_000)
+        self.leader.fetch(
+            request, self.answers.append, self.instant, require_right=lambda topic_id: None, connection=self._connection, room=lambda: 1_000
+        )
 
     @property
     def got(self) -> list[tuple[int, int]]:

@@ -11,8 +11,10 @@ from raftkafka.base.ids import NO_NODE
 from raftkafka.broker.authorized_operations import TOPIC_OPERATIONS
 from raftkafka.broker.context import RequestContext
 from raftkafka.broker.handlers.responder import Respond
+from raftkafka.broker.rights.judging import client_of
 from raftkafka.broker.services import Services
 from raftkafka.broker.topic_creation import code_of_missing, is_internal
+from raftkafka.metadata.acls import AclResource, Operation
 from raftkafka.metadata.topics import PartitionRegistration, TopicImage
 from raftkafka.protocol.messages.describe_topic_partitions import (
     Cursor,
@@ -28,7 +30,7 @@ API_KEY = 75
 def handle(services: Services, request: DescribeTopicPartitionsRequest, context: RequestContext, respond: Respond) -> None:
     """Answers one page."""
     cursor = request.cursor
-    names = sorted({topic.name for topic in request.topics} or services.image.topics.by_name)
+    names = sorted({topic.name for topic in request.topics} or _known_to_client(services, context))
     if cursor is not None:
         if cursor.partition_index < 0 or (request.topics and cursor.topic_name not in names):
             raise ApiError(ErrorCode.INVALID_REQUEST, f"there is no page that begins with {cursor.topic_name}-{cursor.partition_index}")
@@ -59,6 +61,12 @@ def refuse(request: DescribeTopicPartitionsRequest, error: ApiError, version: in
     return DescribeTopicPartitionsResponse(
         topics=[DescribeTopicPartitionsResponseTopic(error_code=error.code, name=topic.name) for topic in request.topics]
     )
+
+
+def _known_to_client(services: Services, context: RequestContext) -> list[str]:
+    """Other topics are left out before a page is made: its cursor would name one."""
+    client = client_of(services, context)
+    return [name for name in services.image.topics.by_name if client is None or client.may(Operation.DESCRIBE, AclResource.TOPIC, name)]
 
 
 def _unknown(name: str) -> DescribeTopicPartitionsResponseTopic:

@@ -21,7 +21,7 @@ from raftkafka.broker.context import RequestContext
 from raftkafka.broker.leader_hints import node_endpoints
 from raftkafka.broker.metrics.request_counts import FOLLOWERS_FETCH, ROUNDED, rounded
 from raftkafka.broker.old_clients import hide_storage_errors
-from raftkafka.broker.rights.records import readable, refused_follower
+from raftkafka.broker.rights.records import readable, refused_follower, sends_reader_away
 from raftkafka.broker.services import Services
 from raftkafka.protocol.fetch_codec import decode_fetch_request, encode_fetch_response
 from raftkafka.protocol.hot_path import NodeEndpoint
@@ -44,7 +44,8 @@ def handle_frame(services: Services, context: RequestContext, frame: memoryview,
     slot = connection.reserve(api_key=API_KEY, now_ms=context.now_ms, changes=False, request_bytes=len(frame))
     quotas = services.quotas
     waits_ms = 0
-    if request.replica_id >= 0:
+    denied = refused_follower(services, context, request) if services.authorizer is not None and request.replica_id >= 0 else None
+    if request.replica_id >= 0 and denied is None:
         connection.is_follower = True
         size_bytes = len(frame)
         services.requests.received_of_followers[API_KEY, version, size_bytes & ROUNDED[size_bytes.bit_length()]] += 1
@@ -92,16 +93,14 @@ def handle_frame(services: Services, context: RequestContext, frame: memoryview,
         done(FetchReply(error_code=ErrorCode.INCONSISTENT_CLUSTER_ID))
         return
 
+    if denied is not None:
+        done(FetchReply(results=denied))
+        return
     may_read: Callable[[str], bool] | None = None
-    if services.authorizer is not None:
-        if request.replica_id < 0 and not services.knows_rights(context.now_ms):
-            services.close_connection(connection, "this broker may not know yet which rights were taken away: others do")
+    if services.authorizer is not None and request.replica_id < 0:
+        if sends_reader_away(services, context):
             return
-        denied = refused_follower(services, context, request) if request.replica_id >= 0 else None
-        if denied is not None:
-            done(FetchReply(results=denied))
-            return
-        may_read = readable(services, context, request) if request.replica_id < 0 else None
+        may_read = readable(services, context, request)
 
     def room() -> int:
         return connection.room() - sum(map(len, connection.out))

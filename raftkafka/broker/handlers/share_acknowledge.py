@@ -10,6 +10,7 @@ from raftkafka.broker.context import RequestContext
 from raftkafka.broker.handlers.responder import Respond
 from raftkafka.broker.handlers.share_fetch import name_leaders
 from raftkafka.broker.handlers.share_group_heartbeat import require_share_groups
+from raftkafka.broker.rights.records import right_to_share
 from raftkafka.broker.services import Services
 from raftkafka.protocol.messages import share_acknowledge
 from raftkafka.protocol.messages.share_acknowledge import ShareAcknowledgeRequest, ShareAcknowledgeResponse
@@ -25,7 +26,9 @@ def handle(services: Services, request: ShareAcknowledgeRequest, context: Reques
         name_leaders(services, response, share_acknowledge, context.listener)
         respond(response)
 
-    services.share.leader.acknowledge(request, respond.later(answer), context.instant, connection=context.connection)
+    services.share.leader.acknowledge(
+        request, respond.later(answer), context.instant, connection=context.connection, require_right=right_to_share(services, context)
+    )
 
 
 def refuse(request: ShareAcknowledgeRequest, error: ApiError, version: int) -> ShareAcknowledgeResponse:

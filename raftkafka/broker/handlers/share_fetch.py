@@ -15,6 +15,7 @@ from raftkafka.broker.context import RequestContext
 from raftkafka.broker.handlers.fetch import consumed
 from raftkafka.broker.handlers.responder import Respond
 from raftkafka.broker.handlers.share_group_heartbeat import require_share_groups
+from raftkafka.broker.rights.records import right_to_share, sends_reader_away
 from raftkafka.broker.services import Services
 from raftkafka.protocol.messages import share_fetch
 from raftkafka.protocol.messages.share_fetch import ShareFetchRequest, ShareFetchResponse
@@ -26,6 +27,8 @@ _ELSEWHERE = (ErrorCode.NOT_LEADER_OR_FOLLOWER, ErrorCode.FENCED_LEADER_EPOCH)
 def handle(services: Services, request: ShareFetchRequest, context: RequestContext, respond: Respond) -> None:
     """Answers when what was said is written, and there are records or no time is left."""
     require_share_groups(services)
+    if sends_reader_away(services, context):
+        return
     connection = context.connection
 
     def room() -> int:
@@ -38,7 +41,9 @@ def handle(services: Services, request: ShareFetchRequest, context: RequestConte
             response.throttle_time_ms = consumed(services, context, size_bytes)
         respond(response)
 
-    services.share.leader.fetch(request, respond.later(answer), context.instant, connection=connection, room=room)
+    services.share.leader.fetch(
+        request, respond.later(answer), context.instant, connection=connection, room=room, require_right=right_to_share(services, context)
+    )
 
 
 def refuse(request: ShareFetchRequest, error: ApiError, version: int) -> ShareFetchResponse:

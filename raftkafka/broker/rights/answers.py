@@ -52,12 +52,12 @@ def topics_of_transactions(client: Client, response: Any) -> None:
 
 
 def described_groups(client: Client, response: Any) -> None:
-    """ConsumerGroupDescribe: a group is shown to who may know all of its topics."""
+    """ConsumerGroupDescribe, ShareGroupDescribe: a group is shown to who may know all of its topics."""
     for group in response.groups:
         topics = {
             part.topic_name
             for member in group.members
-            for assignment in (member.assignment, member.target_assignment)
+            for assignment in (member.assignment, getattr(member, "target_assignment", member.assignment))
             for part in assignment.topic_partitions
         }
         topics.update(name for member in group.members for name in member.subscribed_topic_names)

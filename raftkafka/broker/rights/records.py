@@ -1,4 +1,6 @@
-"""The rights to records, which Produce and Fetch ask for in their own codecs. Without an authorizer nothing here is called."""
+"""The rights to records, which handlers ask for themselves: Produce and Fetch have codecs of their own, and a session reads
+topics that its requests do not name.
+"""
 
 from __future__ import annotations
 
@@ -62,3 +64,26 @@ def readable(services: Services, context: RequestContext, request: FetchRequestD
     if request.session_epoch > 0 and Rule.ASK_AT_EVERY_FETCH in services.config.disabled_rules:
         return None
     return lambda topic: client.may(Operation.READ, AclResource.TOPIC, topic)
+
+
+def right_to_share(services: Services, context: RequestContext) -> Callable[[TopicId], None]:
+    """What refuses a topic that a member of a share group may not read, each time that its session would."""
+    client = client_of(services, context)
+
+    def require(topic_id: TopicId) -> None:
+        if client is not None:
+            topic = services.image.topics.by_id.get(topic_id)
+            if topic is None:
+                raise ApiError(ErrorCode.UNKNOWN_TOPIC_ID, "this broker knows no such topic")
+            if not client.may(Operation.READ, AclResource.TOPIC, topic.name):
+                raise refusal(AclResource.TOPIC)
+
+    return require
+
+
+def sends_reader_away(services: Services, context: RequestContext) -> bool:
+    """Disconnects who asks for records while this broker cannot be sure of his rights; whether it did."""
+    if services.authorizer is None or services.knows_rights(context.now_ms):
+        return False
+    services.close_connection(context.connection, "this broker may not know yet which rights were taken away: others do")
+    return True

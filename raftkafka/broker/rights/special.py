@@ -45,22 +45,6 @@ def metadata(question: Question) -> Verdict:
     return verdict
 
 
-def describe_topic_partitions(question: Question) -> Verdict:
-    """No names are all names."""
-    client = question.client
-
-    def may(topic: Any) -> bool:
-        return client.may(Operation.DESCRIBE, AclResource.TOPIC, topic.name or "")
-
-    if question.request.topics:
-        return split(question.request, "topics", may, refusal(AclResource.TOPIC))
-
-    def finish(response: Any) -> None:
-        response.topics = [topic for topic in response.topics if may(topic)]
-
-    return Verdict(question.request, finish=finish)
-
-
 def find_coordinator(question: Question) -> Verdict:
     client, request = question.client, question.request
 

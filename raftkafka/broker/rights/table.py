@@ -40,7 +40,7 @@ def _subscribed(question: Question) -> Verdict:
 
 
 def _readable(question: Question) -> Verdict:
-    """One topic that a member of a share group may not read refuses the request."""
+    """One topic that the client may not read refuses a change of a share group's offsets."""
     names = [question.topic_name(topic) for topic in question.request.topics]
     if not all(name is None or question.client.may(READ, TOPIC, name) for name in names):
         raise refusal(TOPIC)
@@ -108,11 +108,11 @@ JUDGES: Mapping[int, Judge] = {
     68: all_of(whole(GROUP, READ, "group_id"), _subscribed),
     69: all_of(each(GROUP, DESCRIBE, "group_ids"), finishing(answers.described_groups), _OWN_OPERATIONS),
     74: of_cluster(Operation.DESCRIBE_CONFIGS),
-    75: all_of(special.describe_topic_partitions, _OWN_OPERATIONS),
+    75: all_of(each(TOPIC, DESCRIBE, "topics"), _OWN_OPERATIONS),
     76: all_of(whole(GROUP, READ, "group_id"), _subscribed),
-    77: all_of(each(GROUP, DESCRIBE, "group_ids"), _OWN_OPERATIONS),
-    78: all_of(whole(GROUP, READ, "group_id"), _readable),
-    79: all_of(whole(GROUP, READ, "group_id"), _readable),
+    77: all_of(each(GROUP, DESCRIBE, "group_ids"), finishing(answers.described_groups), _OWN_OPERATIONS),
+    78: whole(GROUP, READ, "group_id"),
+    79: whole(GROUP, READ, "group_id"),
     80: of_cluster(ALTER),
     81: of_cluster(ALTER),
     90: special.share_group_offsets,
@@ -121,7 +121,7 @@ JUDGES: Mapping[int, Judge] = {
     10_001: any_of(of_cluster(ALTER), _balance_without_execution),
     10_002: of_cluster(DESCRIBE),
 }
-"""Produce and Fetch have judges of their own (`rights.records`): they are the hot path."""
+"""The rights to records are asked for by Produce, Fetch, ShareFetch and ShareAcknowledge themselves (`rights.records`)."""
 
 
 def judge(client: Client, api_key: int, request: Any, version: int, image: MetadataImage) -> Verdict:

@@ -3,6 +3,7 @@
 Invariants
 - A batch that begins a transaction here is appended only if the coordinator has the partition in that very transaction, and no marker has
   been written since it was asked.
+- One answer is for one producer in one epoch, and for one batch a partition: a request with more is refused.
 - The requests of one producer keep their order: while one waits, those that come after it wait behind it.
 - What needs no question (all batches but the first, and what is sent again) goes the way of every other batch.
 - Data of an older epoch that is still open when its successor is let in belongs to a transaction that is over for the coordinator: it is
@@ -14,7 +15,7 @@ Sources: KIP-890; Kafka's `VerificationGuard`. Kafka has a producer send again w
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 
 import attrs
 
@@ -94,6 +95,10 @@ class TransactionalProduce:
         """As `ProduceService.produce`."""
         producer_id = _producer_id(entries)
         asks = self.ask is not None and ((self.verifies and self._may_verify) or transaction.has_own_epoch)
+        problem = _problem(entries) if asks and len(entries) > 1 else None
+        if problem is not None:
+            done([self._refused(entry, problem) for entry in entries])
+            return
         if not asks or (producer_id not in self._held and not self._begins_any(entries)):
             self._produce.produce(entries, acks=acks, timeout_ms=timeout_ms, wall_ms=wall_ms, now_ms=now_ms, done=done)
             return
@@ -167,11 +172,19 @@ class TransactionalProduce:
                     self._let_in(each, request.transaction, codes[each.partition], instant)
                 except ApiError as error:
                     self._refuse(request, each.index, error)
+            self._refuse_unasked_beginnings(request, {each.index for each in asked})
             self._held[producer_id].popleft()
             self._append(request, instant)
             self._go_on(producer_id, instant)
 
         self.ask(question, answered)
+
+    def _refuse_unasked_beginnings(self, request: _Request, asked: Collection[int]) -> None:
+        """Batches that needed no question have waited with the others: meanwhile a marker may have ended their transaction, or this broker
+        may have come to lead their partition."""
+        for index, entry in enumerate(request.entries):
+            if index not in asked and request.results[index] is None and self._beginning(entry) is not None:
+                self._refuse(request, index, ApiError(ErrorCode.NOT_ENOUGH_REPLICAS, "the coordinator was not asked for this partition"))
 
     def _let_in(self, asked: _Asked, transaction: ProducerTransaction, code: ErrorCode, instant: Instant) -> None:
         """Raises the refusal that the producer gets, if it gets one."""
@@ -219,11 +232,22 @@ class TransactionalProduce:
         )
 
     def _refuse(self, request: _Request, index: int, error: ApiError) -> None:
-        entry = request.entries[index]
-        request.results[index] = result = ProducePartitionResult(
-            topic=entry.topic, topic_id=entry.key.topic_id, partition=entry.key.partition
-        )
+        request.results[index] = self._refused(request.entries[index], error)
+
+    def _refused(self, entry: ProduceEntry, error: ApiError) -> ProducePartitionResult:
+        result = ProducePartitionResult(topic=entry.topic, topic_id=entry.key.topic_id, partition=entry.key.partition)
         self._produce.refuse(result, entry, error)
+        return result
+
+
+def _problem(entries: Sequence[ProduceEntry]) -> ApiError | None:
+    """Why one question to the coordinator cannot speak for all of these batches."""
+    headers = [read_header(entry.records) for entry in entries if len(entry.records) >= HEADER_SIZE]
+    if len({(header.producer_id, header.producer_epoch) for header in headers}) > 1:
+        return ApiError(ErrorCode.INVALID_PRODUCER_ID_MAPPING, "the batches of a transactional request are of one producer in one epoch")
+    if len({entry.key for entry in entries}) < len(entries):
+        return ApiError(ErrorCode.INVALID_REQUEST, "a transactional request has one batch for each partition")
+    return None
 
 
 def _producer_id(entries: Sequence[ProduceEntry]) -> int:

@@ -7,6 +7,7 @@ from collections.abc import Sequence
 import pytest
 
 from raftkafka.base.errors import ErrorCode
+from raftkafka.base.ids import PartitionKey
 from raftkafka.coordinator.timers import Instant
 from raftkafka.coordinator.verification import Answered, TransactionQuestion
 from raftkafka.protocol.produce_codec import ProducePartitionResult
@@ -15,6 +16,14 @@ from raftkafka.replication.values import ProduceEntry, ProducerTransaction
 from raftkafka.storage.record_batch import Record, build_batch
 from tests.replication.world import KEY, START_MS, TOPIC, Node, World
 
+OTHER_KEY = KEY._replace(partition=1)
+
+
+def entry(key: PartitionKey, sequence: int, *, producer_id: int = 7, epoch: int = 0) -> ProduceEntry:
+    records = [Record(0, START_MS, None, b"v")]
+    batch = build_batch(records, producer_id=producer_id, producer_epoch=epoch, base_sequence=sequence, is_transactional=True)
+    return ProduceEntry(key, TOPIC, bytearray(batch))
+
 
 class Producer:
     """One producer whose leader is the only replica, and its coordinator, which answers when the test says so."""
@@ -22,6 +31,7 @@ class Producer:
     def __init__(self, *, has_own_epoch: bool = True) -> None:
         self.world = World()
         self.world.create_topic(1, isr=[1])
+        self.world.create_topic(1, isr=[1], key=OTHER_KEY)
         self.world.run()
         self.node: Node = self.world[1]
         self.asked: list[tuple[TransactionQuestion, Answered]] = []
@@ -30,12 +40,12 @@ class Producer:
 
     def send(self, sequence: int, *, epoch: int = 0) -> list[ProducePartitionResult]:
         """Its answer, when it is there."""
-        batch = build_batch(
-            [Record(0, START_MS, None, b"v")], producer_id=7, producer_epoch=epoch, base_sequence=sequence, is_transactional=True
-        )
+        return self.send_together(entry(KEY, sequence, epoch=epoch))
+
+    def send_together(self, *entries: ProduceEntry) -> list[ProducePartitionResult]:
         answers: list[ProducePartitionResult] = []
         self.node.manager.produce(
-            [ProduceEntry(KEY, TOPIC, bytearray(batch))],
+            entries,
             acks=-1,
             timeout_ms=1_000,
             wall_ms=START_MS,
@@ -153,3 +163,35 @@ def test_a_leader_of_later_knows_nothing_of_the_answer() -> None:
     producer.world.run()
     producer.answer()
     assert codes(answer) == [ErrorCode.NOT_LEADER_OR_FOLLOWER]
+
+
+def test_a_batch_whose_transaction_ends_while_its_neighbour_is_asked_for_begins_none() -> None:
+    """It needed no question when it came, and waited only because another partition of its request did."""
+    producer = Producer(has_own_epoch=False)
+    producer.send(0)
+    producer.answer()
+    late = producer.send_together(entry(KEY, 1), entry(OTHER_KEY, 0))
+    producer.end(epoch=0)
+    producer.answer(ErrorCode.INVALID_TXN_STATE)
+    assert [each.error_code for each in late] == [ErrorCode.NOT_ENOUGH_REPLICAS, ErrorCode.INVALID_TXN_STATE], "sent again, it is asked for"
+    assert producer.stable_end == (2, 2)
+
+
+@pytest.mark.parametrize("other", [{"producer_id": 8}, {"epoch": 1}])
+def test_the_answer_for_one_producer_lets_no_other_in(other: dict[str, int]) -> None:
+    producer = Producer()
+    answer = producer.send_together(entry(OTHER_KEY, 0), entry(KEY, 0, **other))
+    while producer.asked:
+        producer.answer()
+    assert [each.error_code for each in answer] == [ErrorCode.INVALID_PRODUCER_ID_MAPPING] * 2
+    assert producer.stable_end == (0, 0)
+
+
+def test_a_batch_that_only_its_predecessor_in_the_request_would_make_room_for_begins_none() -> None:
+    """It is out of sequence when it comes, so that nobody would ask for it."""
+    producer = Producer(has_own_epoch=False)
+    plain = [build_batch([Record(0, START_MS, None, b"v")], producer_id=7, producer_epoch=0, base_sequence=each) for each in (0, 1)]
+    producer.send_together(ProduceEntry(KEY, TOPIC, plain[0]))
+    answer = producer.send_together(ProduceEntry(KEY, TOPIC, plain[1]), entry(KEY, 2))
+    assert [each.error_code for each in answer] == [ErrorCode.INVALID_REQUEST] * 2
+    assert producer.stable_end == (1, 1)

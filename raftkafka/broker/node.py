@@ -184,7 +184,13 @@ class BrokerNode:
             return False
         if not login.principal:
             self._touch_others()  # a refusal is answered later
-        return logins.take(conn, login, frame, now_ms, now_ms + self.wall_offset_ms)
+        try:
+            return logins.take(conn, login, frame, now_ms, now_ms + self.wall_offset_ms)
+        except (DecodeError, PeerError):
+            raise
+        except Exception as error:
+            self._parts.services.failures.refusal(error, part="login", peer=conn.peer)
+            raise PeerError("its login failed for a reason of this node's own") from None
 
     def connection_closed(self, conn: Connection, now_ms: int) -> None:
         self._touch_others()
@@ -434,7 +440,7 @@ class BrokerNode:
     def _serve_early(self, now_ms: int) -> None:
         for connection, frame in self._early.take():
             try:
-                self._parts.router.handle(connection, memoryview(frame), now_ms, now_ms + self.wall_offset_ms)
+                self.frame_received(connection, memoryview(frame), now_ms)
             except (DecodeError, PeerError) as error:
                 self._close(connection, str(error))
 

@@ -18,8 +18,9 @@ from raftkafka.security.exchange import Known, LoginRefused
 ALGORITHMS = ("RS256", "RS384", "RS512", "PS256", "PS384", "PS512", "ES256", "ES384", "ES512", "EdDSA")
 """Of asymmetric keys only: a shared secret would let brokers write tokens."""
 _MESSAGE = re.compile(
-    rb"n,(?:a=([^,]*))?,\x01(?:[A-Za-z]+=[^\x01]*\x01)*?auth=[Bb]earer ([A-Za-z0-9._~+/=-]+)\x01(?:[A-Za-z]+=[^\x01]*\x01)*\x01"
+    rb"n,(?:a=([^,]*))?,\x01(?:(?!auth=)[A-Za-z]+=[^\x01]*\x01)*auth=[Bb]earer ([A-Za-z0-9._~+/=-]+)\x01(?:[A-Za-z]+=[^\x01]*\x01)*\x01"
 )
+"""Only the first `auth` can be the token: to try each of a stranger's thousands would take minutes."""
 _INVALID = b'{"status":"invalid_token"}'
 
 

@@ -132,3 +132,18 @@ def test_nobody_goes_on_as_somebody_else() -> None:
     node.run(2_000)
     with pytest.raises(PeerError, match="User:bob"):
         log_in(node, connection, b"\0bob\0other")
+
+
+def test_a_login_that_comes_while_the_node_starts_is_taken_when_it_serves() -> None:
+    node = closed_node(is_up=False)
+    assert log_in(node, node.connect("CLOSED"), RIGHT).error_code == ErrorCode.NONE
+
+
+def test_a_login_that_fails_for_an_unforeseen_reason_costs_its_connection(monkeypatch: pytest.MonkeyPatch) -> None:
+    node = closed_node()
+    monkeypatch.setattr("raftkafka.security.plain.PlainServer.step", lambda *_: 1 / 0)
+    with pytest.raises(PeerError, match="its login failed"):
+        log_in(node, node.connect("CLOSED"), RIGHT)
+    monkeypatch.undo()
+    assert node.node.parts.services.failures.count == 1
+    assert log_in(node, node.connect("CLOSED"), RIGHT).error_code == ErrorCode.NONE

@@ -209,3 +209,9 @@ def test_a_jaas_line_as_people_paste_it() -> None:
 def test_a_jaas_line_that_cannot_be_meant(text: str, reason: str) -> None:
     with pytest.raises(JaasError, match=reason):
         parse_jaas(text, mechanism="PLAIN")
+
+
+def test_only_the_first_auth_of_a_message_is_tried() -> None:
+    """Else the time to refuse a message would grow with the square of its length."""
+    with pytest.raises(LoginRefused, match="cannot be read"):
+        OAuthServer(TokenKeys(), TokenRules()).step(b"n,,\x01auth=none\x01auth=Bearer a\x01\x01", 0)

@@ -28,6 +28,8 @@ from raftkafka.protocol.messages.incremental_alter_configs import (
     IncrementalAlterConfigsResponse,
 )
 from raftkafka.protocol.messages.metadata import MetadataRequest, MetadataRequestTopic, MetadataResponse
+from raftkafka.protocol.messages.offset_delete import OffsetDeleteRequestTopic
+from raftkafka.protocol.messages.offset_fetch import OffsetFetchRequestTopic
 from raftkafka.protocol.messages.produce import PartitionProduceData, ProduceRequest, ProduceResponse, TopicProduceData
 from raftkafka.protocol.messages.share_fetch import ShareFetchRequest, ShareFetchResponse
 from raftkafka.protocol.messages.write_txn_markers import (
@@ -36,6 +38,7 @@ from raftkafka.protocol.messages.write_txn_markers import (
     WriteTxnMarkersRequest,
     WriteTxnMarkersResponse,
 )
+from raftkafka.protocol.registry import APIS
 from raftkafka.security.authorizer import STANDARD_AUTHORIZER
 from raftkafka.security.tls import TlsError
 from raftkafka.storage.record_batch import build_batch
@@ -305,3 +308,19 @@ def test_pages_of_topics_pass_over_those_that_a_client_may_not_know() -> None:
     request = DescribeTopicPartitionsRequest(response_partition_limit=1)
     page = node.request(request, DescribeTopicPartitionsResponse, version=0, connection=connect(node, "bob"))
     assert ([topic.name for topic in page.topics], page.next_cursor.topic_name) == (["a"], "z")
+
+
+@pytest.mark.parametrize(
+    ("api_key", "version", "topic_class"), [(9, 7, OffsetFetchRequestTopic), (47, 0, OffsetDeleteRequestTopic)], ids=["fetch", "delete"]
+)
+def test_refused_topics_are_not_compared_with_each_other(
+    api_key: int, version: int, topic_class: type, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """With the thousands that fit into a request that would take minutes."""
+    node = closed_node()
+    allow(node, "bob", Operation.ALL, "g", AclResource.GROUP)
+    compared: list[object] = []
+    monkeypatch.setattr(topic_class, "__eq__", lambda _, other: compared.append(other))
+    request = APIS[api_key].request(group_id="g", topics=[topic_class(name=f"t{number}") for number in range(50)])
+    assert len(node.request(request, APIS[api_key].response, version=version, connection=connect(node, "bob")).topics) == 50
+    assert len(compared) == 0

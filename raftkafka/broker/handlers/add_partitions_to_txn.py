@@ -1,7 +1,7 @@
 """AddPartitionsToTxn (24), versions 0 to 5: a transaction gets data in these partitions (KIP-98).
 
-- Versions 0 to 3 are those of producers, which add their partitions before they write to them. A partition that does not exist refuses the
-  request; the others then get OPERATION_NOT_ATTEMPTED.
+- Versions 0 to 3 are those of producers, which add their partitions before they write to them. A partition that does not exist, or is of an
+  internal topic, refuses the request; the others then get OPERATION_NOT_ATTEMPTED.
 - Versions 4 and 5 are those of brokers (KIP-890): several transactions at once, each to be added to or, with `verify_only`, looked at.
 - PRODUCER_FENCED is said as INVALID_PRODUCER_EPOCH before version 2, and TRANSACTION_ABORTABLE as INVALID_TXN_STATE before version 5.
 """
@@ -17,6 +17,7 @@ from raftkafka.broker.context import RequestContext
 from raftkafka.broker.handlers.responder import Respond
 from raftkafka.broker.old_clients import hide_fencing
 from raftkafka.broker.services import Services
+from raftkafka.broker.topic_creation import is_internal
 from raftkafka.protocol.messages.add_partitions_to_txn import (
     AddPartitionsToTxnPartitionResult,
     AddPartitionsToTxnRequest,
@@ -40,11 +41,9 @@ def handle(services: Services, request: AddPartitionsToTxnRequest, context: Requ
         _handle_many(services, request.transactions, context, respond)
         return
     partitions = list(_partitions(request.v3_and_below_topics))
-    missing = [each for each in partitions if not 0 <= each.partition < _partition_count(services, each.topic)]
-    if missing:
-        codes = {
-            each: ErrorCode.UNKNOWN_TOPIC_OR_PARTITION if each in missing else ErrorCode.OPERATION_NOT_ATTEMPTED for each in partitions
-        }
+    refused = {each: code for each in partitions if (code := _refusal(services, each))}
+    if refused:
+        codes = dict.fromkeys(partitions, ErrorCode.OPERATION_NOT_ATTEMPTED) | refused
         respond(AddPartitionsToTxnResponse(results_by_topic_v3_and_below=_results(codes)))
         return
 
@@ -113,9 +112,11 @@ def refuse(request: AddPartitionsToTxnRequest, error: ApiError, version: int) ->
     return AddPartitionsToTxnResponse(results_by_topic_v3_and_below=_results(codes))
 
 
-def _partition_count(services: Services, topic: str) -> int:
-    image = services.image.topics.by_name.get(topic)
-    return 0 if image is None else len(image.partitions)
+def _refusal(services: Services, place: TopicPartition) -> ErrorCode | None:
+    if is_internal(place.topic):
+        return ErrorCode.TOPIC_AUTHORIZATION_FAILED  # a marker there would be written behind its coordinator's back
+    topic = services.image.topics.by_name.get(place.topic)
+    return ErrorCode.UNKNOWN_TOPIC_OR_PARTITION if topic is None or place.partition not in topic.partitions else None
 
 
 def _partitions(topics: Iterable[AddPartitionsToTxnTopic]) -> Iterable[TopicPartition]:

@@ -164,8 +164,7 @@ def offset_delete_topics(question: Question) -> Verdict:
             for topic in refused
         ]
 
-    left = [topic for topic in question.request.topics if topic not in refused]
-    return Verdict(attrs.evolve(question.request, topics=left), finish=finish)
+    return Verdict(verdict.request or attrs.evolve(question.request, topics=[]), finish=finish)
 
 
 def offset_fetch_groups(question: Question) -> Verdict:
@@ -237,8 +236,7 @@ def _allowed(question: Question, topics: list[Any] | None) -> tuple[list[Any] | 
     """The topics that the client may know, and the others."""
     if topics is None:
         return None, []
-    denied = [topic for topic in topics if not _may_know(question, topic)]
-    return [topic for topic in topics if topic not in denied], denied
+    return [topic for topic in topics if _may_know(question, topic)], [topic for topic in topics if not _may_know(question, topic)]
 
 
 def _may_know(question: Question, topic: Any) -> bool:

@@ -123,6 +123,9 @@ def delete(
 ) -> None:
     """Takes the states of these topics away. `done` is called when that is written, or has failed. Raises `ApiError`."""
     group_id, keys = group.group_id, [key for key in group.states.known if key.topic_id in topics]
+    for topic_id, name in group.states.deleting.items():
+        if topic_id in topics:  # an earlier try has failed half-way: what it left would fence the next group of this name
+            keys += [PartitionKey(topic_id, number) for number in range(table.topics.partition_count(name))]
 
     def rest(states: PartitionStates, *, deleting: Mapping[TopicId, str]) -> PartitionStates:
         return PartitionStates(
@@ -186,7 +189,7 @@ def delete_group(table: GroupTable, group_id: str, done: Callable[[ErrorCode], N
         done(ErrorCode.NON_EMPTY_GROUP)
         return
     try:
-        delete(table, group, {key.topic_id for key in group.states.known}, states_deleted, instant)
+        delete(table, group, [*group.states.initializing, *group.states.initialized, *group.states.deleting], states_deleted, instant)
     except ApiError as error:
         told(error, instant)
 

@@ -97,15 +97,20 @@ class MarkerService:
             coordinator_epoch=coordinator_epoch,
             timestamp=instant.wall_ms,
         )
-        appended = self._produce.append(
-            leader,
-            bytearray(batch),
-            needs_min_isr=True,
-            wall_ms=instant.wall_ms,
-            now_ms=instant.now_ms,
-            origin=AppendOrigin.COORDINATOR,
-            has_own_epoch=has_own_epoch,
-        )
+        try:
+            appended = self._produce.append(
+                leader,
+                bytearray(batch),
+                needs_min_isr=True,
+                wall_ms=instant.wall_ms,
+                now_ms=instant.now_ms,
+                origin=AppendOrigin.COORDINATOR,
+                has_own_epoch=has_own_epoch,
+            )
+        except ApiError:
+            raise
+        except Exception as error:
+            raise self._replicas.failures.refusal(error, part="marker", partition=str(leader.partition)) from error
         if leader.guards:
             marker_passes(leader.guards, producer_id, producer_epoch, has_own_epoch=has_own_epoch)
         return appended

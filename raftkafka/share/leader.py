@@ -223,8 +223,7 @@ class ShareLeader:
         partitions = self._groups.get(session.group_id, {})
         for led in [led for key, led in partitions.items() if key in session.given]:
             if led.is_ready:
-                led.records.release(session.member_id, led.settings)
-                led.look_at_changes(instant)
+                led.release(session.member_id, instant)
                 self._wake(led)
         if not self._sessions.has_group(session.group_id):
             for led in list(partitions.values()):
@@ -332,8 +331,13 @@ class ShareLeader:
                 break
             wish = Wish(max_records=left, batch_size=request.batch_size, is_exact=request.share_acquire_mode == EXACT_MODE)
             version = led.records.version
-            acquired = led.records.acquire(session.member_id, read.batches, wish, led.settings, instant.now_ms)
-            led.look_at_changes(instant)
+            try:
+                with led.contained(instant):
+                    acquired = led.records.acquire(session.member_id, read.batches, wish, led.settings, instant.now_ms)
+                    led.look_at_changes(instant)
+            except ApiError as error:
+                fetch.refuse(led.key.partition, error)
+                return  # the fetch may have its answer already
             if not acquired:
                 if led.records.version != version:
                     self._ready[fetch] = None  # there was nothing for members, and there may be something behind it
@@ -398,6 +402,7 @@ class ShareLeader:
                 lost=self._lost,
                 disabled_rules=self._disabled_rules,
                 counts=self.counts,
+                failures=self._failures,
             )
             self._groups.setdefault(key.group_id, {})[key.partition] = led
             self._log.watch(key.partition)

@@ -7,15 +7,18 @@ Invariants
 - Where the group begins to read is written before anybody gets a record: another leader would find another place (`latest`), and what was
   handed out and not acknowledged would be lost.
 - Who is told that a newer leader, or a newer state, exists has nothing to say any more: `lost`.
+- So has one whose work failed for a reason that nobody foresaw (`contained`): the next fetch begins again from the durable state.
 """
 
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterator, Mapping
+from contextlib import contextmanager, suppress
 from functools import partial
 
 from raftkafka.base.errors import ApiError, ErrorCode
+from raftkafka.base.failures import Failures
 from raftkafka.base.ids import PartitionKey
 from raftkafka.base.rules import NO_RULES, Rule, Rules
 from raftkafka.coordinator.share_states import NO_START_OFFSET, AskStates, ShareKey, StateAnswer, StateApi, StateQuestion, complete_count
@@ -53,6 +56,7 @@ class LedPartition:
         lost: Callable[[LedPartition, ApiError, Instant], None],
         disabled_rules: Rules = NO_RULES,
         counts: ShareCounts,
+        failures: Failures,
     ) -> None:
         self.key = key
         self.leader_epoch = leader_epoch
@@ -62,6 +66,7 @@ class LedPartition:
         self.expired_records = 0
         """How often a lock has ended before its member said something of a record."""
         self._counts = counts
+        self._failures = failures
         self._asked_ms: int | None = None
         self._records: SharePartition | None = None
         self._ask = ask
@@ -94,6 +99,23 @@ class LedPartition:
     def is_idle(self) -> bool:
         """Whether nothing would be lost with this object."""
         return not self._is_writing and (self._records is None or self._written_version == self._records.version)
+
+    @contextmanager
+    def contained(self, instant: Instant) -> Iterator[None]:
+        """Around whatever changes `records`. An unforeseen failure gives this share-partition up, and comes out as an `ApiError`."""
+        try:
+            yield
+        except ApiError:
+            raise
+        except Exception as error:
+            refusal = self._failures.refusal(error, part="share-partition", partition=str(self.key))
+            self._lost(self, refusal, instant)
+            raise refusal from error
+
+    def _on_its_own(self, action: Callable[[Instant], None], instant: Instant) -> None:
+        """Does what no request has asked for; who waits hears of a failure through `lost`."""
+        with suppress(ApiError), self.contained(instant):
+            action(instant)
 
     # --- reading the state
 
@@ -144,12 +166,19 @@ class LedPartition:
         """Takes what a member says; `heard` is called when that is written, or cannot be. Raises `ApiError` for a refusal."""
         if not self.is_ready:
             raise ApiError(ErrorCode.INVALID_RECORD_STATE, "nothing was handed out since this broker leads")
-        version = self.records.acknowledge(member_id, acknowledgements, self.settings, instant.now_ms)
+        with self.contained(instant):
+            version = self.records.acknowledge(member_id, acknowledgements, self.settings, instant.now_ms)
         if version is None or self._answers_early:
             heard(None, instant)
         else:
             self._unheard.append((version, heard))
-        self.look_at_changes(instant)
+        self._on_its_own(self.look_at_changes, instant)
+
+    def release(self, member_id: str, instant: Instant) -> None:
+        """The member is gone: what it has is available again."""
+        with suppress(ApiError), self.contained(instant):
+            self.records.release(member_id, self.settings)
+            self.look_at_changes(instant)
 
     def look_at_changes(self, instant: Instant) -> None:
         """To be called after every change of `records`."""
@@ -157,7 +186,7 @@ class LedPartition:
         key = ("locks", self.key)
         deadline_ms = self.records.next_deadline_ms()
         if deadline_ms < NEVER_MS:
-            self._timers.schedule(key, deadline_ms, self._expire)
+            self._timers.schedule(key, deadline_ms, partial(self._on_its_own, self._expire))
         else:
             self._timers.cancel(key)
 
@@ -216,7 +245,7 @@ class LedPartition:
 
         def answered(answers: Mapping[PartitionKey, StateAnswer], instant: Instant) -> None:
             if not self.is_closed:
-                done(answers[partition], instant)
+                self._on_its_own(partial(done, answers[partition]), instant)
 
         self._ask(api, self.key.group_id, {partition: question}, answered)
 
@@ -229,7 +258,7 @@ class LedPartition:
         elif answer.error_code is ErrorCode.NOT_LEADER_OR_FOLLOWER:
             self._lost(self, ApiError(answer.error_code, answer.error_message or ""), instant)
         else:
-            self._timers.schedule(("again", self.key), instant.now_ms + RETRY_MS, action)
+            self._timers.schedule(("again", self.key), instant.now_ms + RETRY_MS, partial(self._on_its_own, action))
 
     def close(self, error: ApiError, instant: Instant) -> None:
         """This broker has nothing to say any more: who waits to be heard is told."""

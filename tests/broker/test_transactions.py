@@ -43,12 +43,12 @@ class Client:
         assert response.error_code == 0
         return Producer(response.producer_id, response.producer_epoch)
 
-    def add(self) -> int:
+    def add(self, topic: str = "orders") -> int:
         request = AddPartitionsToTxnRequest(
             v3_and_below_transactional_id="t",
             v3_and_below_producer_id=self.producer.producer_id,
             v3_and_below_producer_epoch=self.producer.epoch,
-            v3_and_below_topics=[AddPartitionsToTxnTopic(name="orders", partitions=[0])],
+            v3_and_below_topics=[AddPartitionsToTxnTopic(name=topic, partitions=[0])],
         )
         response = self.cluster.request(request, AddPartitionsToTxnResponse, version=3)
         return response.results_by_topic_v3_and_below[0].results_by_partition[0].partition_error_code
@@ -165,3 +165,18 @@ def test_t6_a_transaction_that_no_coordinator_knows_is_aborted_in_the_end() -> N
     client.cluster.run(60_000)
     assert client.stable == (2, 2)
     assert client.send() == 0, "one that is known is left alone"
+
+
+def test_no_client_has_markers_written_into_the_log_of_a_coordinator() -> None:
+    assert Client(has_own_epoch=False).add("__transaction_state") == ErrorCode.TOPIC_AUTHORIZATION_FAILED
+
+
+def test_a_marker_that_fails_for_an_unforeseen_reason_is_written_again(monkeypatch: pytest.MonkeyPatch) -> None:
+    client = Client(has_own_epoch=True)
+    assert client.send() == 0
+    monkeypatch.setattr("raftkafka.storage.producers.ProducerStates.check_marker", lambda *_, **__: 1 / 0)
+    assert client.end() == 0
+    assert client.stable == (0, 1)
+    monkeypatch.undo()
+    client.cluster.run(1_000)
+    assert client.stable == (2, 2)

@@ -10,6 +10,7 @@ import pytest
 from raftkafka.base.errors import ErrorCode
 from raftkafka.base.ids import id_to_text
 from raftkafka.broker.metrics.page import metrics_page
+from raftkafka.coordinator.share_states import StateAnswer
 from raftkafka.protocol.messages import share_acknowledge, share_fetch
 from raftkafka.protocol.messages.alter_share_group_offsets import (
     AlterShareGroupOffsetsRequest,
@@ -17,6 +18,7 @@ from raftkafka.protocol.messages.alter_share_group_offsets import (
 )
 from raftkafka.protocol.messages.alter_share_group_offsets import AlterShareGroupOffsetsRequestPartition as AlterPartition
 from raftkafka.protocol.messages.alter_share_group_offsets import AlterShareGroupOffsetsRequestTopic as AlterTopic
+from raftkafka.protocol.messages.delete_groups import DeleteGroupsRequest, DeleteGroupsResponse
 from raftkafka.protocol.messages.delete_share_group_offsets import DeleteShareGroupOffsetsRequest, DeleteShareGroupOffsetsResponse
 from raftkafka.protocol.messages.delete_share_group_offsets import DeleteShareGroupOffsetsRequestTopic as DeleteTopic
 from raftkafka.protocol.messages.describe_share_group_offsets import (
@@ -32,6 +34,7 @@ from raftkafka.protocol.messages.incremental_alter_configs import (
     IncrementalAlterConfigsResponse,
 )
 from raftkafka.protocol.messages.share_group_heartbeat import ShareGroupHeartbeatRequest, ShareGroupHeartbeatResponse
+from raftkafka.share.share_partition import SharePartition
 from raftkafka.storage.record_batch import Record, batches, build_batch, decode_records
 from tests.broker.one_node import OneNode
 from tests.broker.records import produce
@@ -280,3 +283,42 @@ def test_a_group_does_not_begin_at_a_negative_offset(node: OneNode, topic_id: by
     topics = [AlterTopic(topic_name="jobs", partitions=[AlterPartition(start_offset=-5)])]
     response = node.request(AlterShareGroupOffsetsRequest(group_id="workers", topics=topics), AlterShareGroupOffsetsResponse, version=0)
     assert response.responses[0].partitions[0].error_code == ErrorCode.INVALID_REQUEST
+
+
+@pytest.mark.parametrize("method", ["acquire", "acknowledge", "durable", "written", "expire", "release", "log_ends_at"])
+def test_an_unforeseen_failure_costs_a_share_partition_what_was_not_written(
+    node: OneNode, topic_id: bytes, monkeypatch: pytest.MonkeyPatch, method: str
+) -> None:
+    member = Member(node, topic_id, "a")
+    member.join("jobs")
+    write(node, "jobs", [b"1"], [b"2"])
+    monkeypatch.setattr(SharePartition, method, lambda *_: 1 / 0)
+    member.fetch()
+    member.say((0, 0, ACCEPT))
+    node.run(31_000)
+    node.node.connection_closed(member.connection, node.now_ms)
+    successor = Member(node, topic_id, "b")
+    successor.fetch(max_records=0)
+    assert node.node.parts.services.failures.count
+    monkeypatch.undo()
+    assert successor.got()[-1][1] == 1, "what nobody has accepted comes again"
+
+
+def test_a_group_whose_deletion_had_to_be_repeated_can_be_made_again(
+    node: OneNode, topic_id: bytes, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    topics = [AlterTopic(topic_name="jobs", partitions=[AlterPartition(start_offset=0)])]
+    for _ in range(5):  # each makes a state of a later epoch
+        node.request(AlterShareGroupOffsetsRequest(group_id="workers", topics=topics), AlterShareGroupOffsetsResponse, version=0)
+
+    def delete() -> int:
+        return node.request(DeleteGroupsRequest(groups_names=["workers"]), DeleteGroupsResponse, version=2).results[0].error_code
+
+    def unreachable(api: Any, group_id: str, questions: Any, told: Any, instant: Any) -> None:
+        told(dict.fromkeys(questions, StateAnswer(error_code=ErrorCode.COORDINATOR_NOT_AVAILABLE)), instant)
+
+    monkeypatch.setattr(node.node.parts.services.share.coordinator, "ask", unreachable)
+    assert delete() == ErrorCode.COORDINATOR_NOT_AVAILABLE
+    monkeypatch.undo()
+    assert delete() == ErrorCode.NONE
+    assert Member(node, topic_id, "a").join("jobs") == [0]

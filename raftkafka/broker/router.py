@@ -82,16 +82,8 @@ class Router:
                 return
             size_bytes = len(frame)
             self._services.requests.received[key, version, size_bytes & ROUNDED[size_bytes.bit_length()]] += 1
-            context = RequestContext(
-                api_key=key,
-                api_version=version,
-                correlation_id=correlation_id,
-                client_id=client_id,
-                client_host=connection.client_host,
-                listener=connection.listener,
-                now_ms=now_ms,
-                wall_ms=wall_ms,
-                connection=connection,
+            context = RequestContext(  # by position: keywords double what a named tuple costs
+                key, version, correlation_id, client_id, connection.client_host, connection.listener, now_ms, wall_ms, connection
             )
             if self._services.quotas.limits_requests:
                 self._dispatch_timed(header, frame, offset, context)

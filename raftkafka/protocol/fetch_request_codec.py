@@ -1,6 +1,9 @@
 """The hand-made codec of Fetch requests, of consumers and followers; see `fetch_codec`.
 
 Neighbouring partitions of one topic share a topic entry; partitions keep their order.
+
+A follower that keeps up names the one partition to which it has just appended. That *lone* request always has the same length, and is read
+and written in one piece.
 """
 
 from __future__ import annotations
@@ -15,6 +18,7 @@ from raftkafka.base.errors import DecodeError
 from raftkafka.base.ids import ZERO_ID
 from raftkafka.protocol.framing import finish_frame, start_request
 from raftkafka.protocol.hot_path import (
+    ONE_ELEMENT,
     by_topic,
     read_count,
     read_nullable_string,
@@ -47,6 +51,14 @@ _PARTITION_V4 = struct.Struct(">iqi")
 _PARTITION_V5 = struct.Struct(">iqqi")
 _PARTITION_V9 = struct.Struct(">iiqqi")
 _PARTITION_V12 = struct.Struct(">iiqiqi")
+
+_LONE_VERSION = 18
+_LONE = struct.Struct(">iiib ii B16sB iiqiqi 3sq 6siqB")
+_BEFORE_HIGH_WATERMARK = b"\x01\x01\x08"
+"""The partition has one tagged field: number 1, of 8 bytes."""
+_BEFORE_REPLICA = b"\x00\x01\x01\x01\x01\x0d"
+"""The topic has no tagged field, nothing is forgotten, the rack is empty; the request has one tagged field: number 1, of 13 bytes."""
+_LONE_SHAPE = (ONE_ELEMENT, ONE_ELEMENT, _BEFORE_HIGH_WATERMARK, _BEFORE_REPLICA, 0)
 
 
 @attrs.define
@@ -85,6 +97,8 @@ class FetchRequestData:
 
 def decode_fetch_request(body: memoryview, offset: int, version: int) -> FetchRequestData:
     """The request that begins at `offset` and must end with the buffer."""
+    if len(body) - offset == _LONE.size and version == _LONE_VERSION and (lone := _read_lone(body, offset)) is not None:
+        return lone
     try:
         request, end = _read_request(body, offset, version)
     except (struct.error, IndexError, UnicodeDecodeError) as error:
@@ -92,6 +106,34 @@ def decode_fetch_request(body: memoryview, offset: int, version: int) -> FetchRe
     if end != len(body):
         raise DecodeError(f"{len(body) - end} bytes after the end of a Fetch request v{version}")
     return request
+
+
+def _read_lone(body: memoryview, offset: int) -> FetchRequestData | None:
+    """None for another request of the same length."""
+    (
+        max_wait_ms, min_bytes, max_bytes, isolation_level,
+        session_id, session_epoch,
+        topic_count, topic_id, partition_count,
+        partition, leader_epoch, fetch_offset, last_epoch, start_offset, partition_max_bytes,
+        before_high_watermark, high_watermark,
+        before_replica, replica_id, replica_epoch, replica_tags,
+    ) = _LONE.unpack_from(body, offset)  # fmt: skip
+    if (topic_count, partition_count, before_high_watermark, before_replica, replica_tags) != _LONE_SHAPE:
+        return None
+    wanted = FetchPartition(
+        None, topic_id, partition, fetch_offset, partition_max_bytes, leader_epoch, last_epoch, start_offset, ZERO_ID, high_watermark
+    )
+    return FetchRequestData(
+        partitions=[wanted],
+        max_wait_ms=max_wait_ms,
+        min_bytes=min_bytes,
+        max_bytes=max_bytes,
+        replica_id=replica_id,
+        replica_epoch=replica_epoch,
+        isolation_level=isolation_level,
+        session_id=session_id,
+        session_epoch=session_epoch,
+    )
 
 
 def _read_request(body: memoryview, offset: int, version: int) -> tuple[FetchRequestData, int]:
@@ -209,6 +251,8 @@ def encode_fetch_request(version: int, correlation_id: int, client_id: str | Non
     """A whole request frame, its length included; what the version lacks is left out."""
     flexible = version >= FIRST_FLEXIBLE_VERSION
     out = start_request(FETCH_KEY, version, correlation_id, client_id)
+    if version == _LONE_VERSION and (lone := _lone_body(request)) is not None:
+        return finish_frame(out + lone)
     if version < 15:
         out += _INT32.pack(request.replica_id)
     out += _LIMITS.pack(request.max_wait_ms, request.min_bytes, request.max_bytes, request.isolation_level)
@@ -230,6 +274,24 @@ def encode_fetch_request(version: int, correlation_id: int, client_id: str | Non
     if flexible:
         _write_request_tags(out, request, version)
     return finish_frame(out)
+
+
+def _lone_body(request: FetchRequestData) -> bytes | None:
+    """None for a request that says more, or less."""
+    if len(request.partitions) != 1 or request.replica_id < 0 or request.forgotten or request.rack_id or request.cluster_id is not None:
+        return None
+    (wanted,) = request.partitions
+    if wanted.high_watermark == UNKNOWN_HIGH_WATERMARK or wanted.replica_directory_id != ZERO_ID:
+        return None
+    return _LONE.pack(
+        request.max_wait_ms, request.min_bytes, request.max_bytes, request.isolation_level,
+        request.session_id, request.session_epoch,
+        ONE_ELEMENT, wanted.topic_id, ONE_ELEMENT,
+        wanted.partition, wanted.current_leader_epoch, wanted.fetch_offset,
+        wanted.last_fetched_epoch, wanted.log_start_offset, wanted.partition_max_bytes,
+        _BEFORE_HIGH_WATERMARK, wanted.high_watermark,
+        _BEFORE_REPLICA, request.replica_id, request.replica_epoch, 0,
+    )  # fmt: skip
 
 
 def _write_partition(out: bytearray, wanted: FetchPartition, version: int) -> None:

@@ -1,6 +1,9 @@
 """The hand-made codec of Fetch responses, to consumers and followers; see `fetch_codec`.
 
 Neighbouring results of one topic share a topic entry; results keep their order.
+
+Who keeps up gets the records of one partition and no other news. All that stands before the records of such a *lone* response is read and
+written in one piece.
 """
 
 from __future__ import annotations
@@ -15,6 +18,7 @@ from raftkafka.base.errors import DecodeError
 from raftkafka.protocol.fetch_request_codec import FETCH_KEY, FIRST_FLEXIBLE_VERSION, FIRST_TOPIC_ID_VERSION
 from raftkafka.protocol.framing import start_response
 from raftkafka.protocol.hot_path import (
+    ONE_ELEMENT,
     NodeEndpoint,
     by_topic,
     leader_section,
@@ -43,6 +47,10 @@ _RESULT_V12 = struct.Struct(">ihqqqBi")
 """From version 12 on, with null for the aborted transactions, and the preferred replica."""
 _ABORTED = struct.Struct(">qq")
 _EPOCH_END = struct.Struct(">iq")
+
+_LONE_START = struct.Struct(">ihi B16sB ihqqq Bi")
+_LONE_END = bytes(3)
+"""Partition, topic and response have no tagged fields."""
 
 
 @attrs.define
@@ -93,6 +101,17 @@ def encode_fetch_response(
     flexible = version >= FIRST_FLEXIBLE_VERSION
     head = start_response(FETCH_KEY, version, correlation_id)
     buffers: list[Buffer] = [head]
+    if len(results) == 1 and version >= FIRST_TOPIC_ID_VERSION and not node_endpoints and _is_few_records_only(lone := results[0]):
+        head += _LONE_START.pack(
+            throttle_time_ms, error_code, session_id,
+            ONE_ELEMENT, lone.topic_id, ONE_ELEMENT,
+            lone.partition, lone.error_code, lone.high_watermark, lone.last_stable_offset, lone.log_start_offset,
+            0, lone.preferred_read_replica,
+        )  # fmt: skip
+        write_count(head, lone.records_size, flexible)
+        head += b"".join((*lone.records, _LONE_END))
+        _INT32.pack_into(head, 0, len(head) - 4)
+        return buffers
     head += _RESPONSE_START.pack(throttle_time_ms, error_code, session_id) if version >= 7 else _INT32.pack(throttle_time_ms)
     topics = by_topic(results)
     write_count(head, len(topics), flexible)
@@ -109,6 +128,11 @@ def encode_fetch_response(
         head.append(0)
     _INT32.pack_into(buffers[0], 0, (len(head) if len(buffers) == 1 else sum(map(len, buffers))) - 4)
     return buffers
+
+
+def _is_few_records_only(result: FetchPartitionResult) -> bool:
+    has_news = result.aborted_transactions is not None or result.diverging_epoch is not None or result.current_leader is not None
+    return result.records_size < COPY_BELOW_BYTES and not has_news
 
 
 def _write_result(head: bytearray, result: FetchPartitionResult, version: int, buffers: list[Buffer]) -> bytearray:
@@ -162,12 +186,36 @@ def _write_result_tags(head: bytearray, result: FetchPartitionResult) -> None:
 def decode_fetch_response(frame: memoryview, offset: int, version: int) -> FetchResponseData:
     """The response whose body begins at `offset` and must end with the buffer; records are views into it."""
     try:
+        if version >= FIRST_TOPIC_ID_VERSION and (lone := _read_lone(frame, offset)) is not None:
+            return lone
         response, end = _read_response(frame, offset, version)
     except (struct.error, IndexError, UnicodeDecodeError) as error:
         raise DecodeError(f"FetchResponse v{version}: {error}") from None
     if end != len(frame):
         raise DecodeError(f"{len(frame) - end} bytes after the end of a Fetch response v{version}")
     return response
+
+
+def _read_lone(frame: memoryview, offset: int) -> FetchResponseData | None:
+    """None for any other response."""
+    if len(frame) - offset <= _LONE_START.size:
+        return None
+    (
+        throttle_time_ms, error_code, session_id,
+        topic_count, topic_id, partition_count,
+        partition, partition_error_code, high_watermark, last_stable_offset, log_start_offset,
+        aborted_count, preferred_read_replica,
+    ) = _LONE_START.unpack_from(frame, offset)  # fmt: skip
+    if topic_count != ONE_ELEMENT or partition_count != ONE_ELEMENT or aborted_count:
+        return None
+    records, offset = read_records(frame, offset + _LONE_START.size, True)
+    if frame[offset:] != _LONE_END:
+        return None
+    result = FetchPartitionResult(None, topic_id, partition, partition_error_code, high_watermark, last_stable_offset, log_start_offset)
+    result.preferred_read_replica = preferred_read_replica
+    if records:
+        result.records, result.records_size = (records,), len(records)
+    return FetchResponseData(throttle_time_ms=throttle_time_ms, error_code=error_code, session_id=session_id, partitions=[result])
 
 
 def _read_response(frame: memoryview, offset: int, version: int) -> tuple[FetchResponseData, int]:

@@ -27,6 +27,8 @@ from raftkafka.protocol.primitives import (
 
 INT32 = struct.Struct(">i")
 LEADER = struct.Struct(">ii")
+ONE_ELEMENT = 2
+"""How a flexible version counts it."""
 
 
 @attrs.frozen
@@ -107,7 +109,7 @@ def read_records(buffer: memoryview, offset: int, flexible: bool) -> tuple[memor
 
 def read_count(buffer: memoryview, offset: int, flexible: bool, *, min_element_bytes: int) -> tuple[int, int]:
     """The number of elements of an array that is not null, checked against what is left of the buffer."""
-    if flexible and buffer[offset] == 2 and min_element_bytes < len(buffer) - offset:  # one element
+    if flexible and buffer[offset] == ONE_ELEMENT and min_element_bytes < len(buffer) - offset:
         return 1, offset + 1
     count, offset = read_nullable_count(buffer, offset, flexible, min_element_bytes=min_element_bytes)
     if count < 0:

@@ -45,6 +45,7 @@ from raftkafka.protocol.messages.incremental_alter_configs import (
     IncrementalAlterConfigsRequest,
     IncrementalAlterConfigsResponse,
 )
+from raftkafka.security.listener_keys import is_security_key, refusal_of_security_key
 
 MAX_VALUE_BYTES = 32_767
 
@@ -200,8 +201,16 @@ def changed_configs(resource_type: int, current: Mapping[str, str], changes: Ite
         if value is None:
             after.pop(change.name, None)
         else:
+            _require_known_if_of_security(resource_type, change.name)
             after[change.name] = value
     return after
+
+
+def _require_known_if_of_security(resource_type: int, name: str) -> None:
+    """Only of what is set now: a mistyped key that is stored already stands in nobody's way, and can be deleted."""
+    problem = refusal_of_security_key(name) if resource_type == ResourceType.BROKER and is_security_key(name) else None
+    if problem is not None and dynamic_broker_def(name) is None:
+        raise ApiError(ErrorCode.INVALID_REQUEST, f"{name}: {problem}")
 
 
 def check_configs(resource_type: int, resource_name: str, configs: Mapping[str, str]) -> None:

@@ -277,3 +277,10 @@ def test_nobody_has_scram_credentials(node: OneNode) -> None:
 
     assert ask() == []
     assert ask("a", "b", "b") == [("a", ErrorCode.RESOURCE_NOT_FOUND), ("b", ErrorCode.DUPLICATE_RESOURCE)]
+
+
+@pytest.mark.parametrize("prefix", ["", "listener.name.plaintext."])
+def test_a_mistyped_key_of_security_is_refused_while_the_broker_runs_too(node: OneNode, prefix: str) -> None:
+    refused = alter(node, 4, "1", (f"{prefix}ssl.client.aut", 0, "required"))
+    assert refused.error_message == f"{prefix}ssl.client.aut: unknown key. Did you mean {prefix}ssl.client.auth?"
+    assert alter(node, 4, "1", (f"{prefix}ssl.client.aut", 1, None)).error_code == 0, "it can be deleted"

@@ -65,7 +65,8 @@ def secure(layout: ClusterLayout) -> None:
 
 
 def write_certificate(layout: ClusterLayout, node: NodeLayout) -> None:
-    """Gives a node its key, if it has none."""
+    """Gives a node its key, if it has none, and closes its folder to other users: its settings hold passwords, its logs all records."""
+    node.directory.chmod(0o700)
     path = node.directory / NODE_FILE
     if path.exists():
         return

@@ -366,3 +366,7 @@ def test_an_open_cluster_is_closed_while_it_works(own_cluster: Callable[..., Rea
     read_all()
     with pytest.raises(KafkaException):
         AdminClient({"bootstrap.servers": opened, "log_level": 0}).list_topics(timeout=2)
+
+
+def test_other_users_of_the_machine_cannot_look_into_the_folders_of_nodes(closed: RealCluster) -> None:
+    assert [node.properties_path.parent.stat().st_mode & 0o077 for node in closed.layout.nodes] == [0, 0, 0]

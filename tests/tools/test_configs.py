@@ -9,7 +9,9 @@ import re
 import shlex
 from collections.abc import Callable
 from pathlib import Path
+from typing import Any
 
+import attrs
 import pytest
 
 from raftkafka.cluster.bench.systems import System
@@ -33,7 +35,12 @@ def on_a_cluster(test: Callable[..., None]) -> Callable[..., None]:
 def matrix(cluster: HasBootstrap, *lines: str, stderr: str = "all") -> None:
     """Runs each line with both tools, in order."""
     for line in lines:
-        assert_same(*both_here(cluster, TOOL, *shlex.split(line)), stderr=stderr)
+        assert_same(*map(without_passwords, both_here(cluster, TOOL, *shlex.split(line))), stderr=stderr)
+
+
+def without_passwords(result: Any) -> Any:
+    """Apache's tool repeats them in its errors."""
+    return attrs.evolve(result, stderr=re.sub("(with args .*?password=).*", r"\1", result.stderr))
 
 
 @pytest.mark.parametrize(
@@ -245,7 +252,6 @@ def test_what_is_no_quota_is_refused(configured: RealCluster) -> None:
 
 @on_a_cluster
 def test_credentials_on_apache_kafka(apache_cluster: System) -> None:
-    """Our brokers have none, and say so."""
     matrix(
         apache_cluster,
         "--alter --user alice --add-config SCRAM-SHA-256=[iterations=5000,password=x]",
@@ -267,6 +273,16 @@ def test_a_user_is_added_and_removed(configured: RealCluster) -> None:
     for change in ("--add-config SCRAM-SHA-256=[password=x]", "--delete-config SCRAM-SHA-256"):
         ours = run_here(TOOL, "--bootstrap-server", configured.bootstrap, *f"--alter --user alice {change}".split())
         assert (ours.exit_code, ours.stdout, ours.stderr) == (0, "Completed updating config for user alice.\n", "")
+
+
+@on_a_cluster
+@pytest.mark.parametrize(
+    "change",
+    ["--user alice --add-config SCRAM-SHA-256=[iteration=1,password=sesame]", "--broker 1 --add-config ssl.keystore.password=sesame"],
+)
+def test_an_error_repeats_no_password(configured: RealCluster, change: str) -> None:
+    ours = run_here(TOOL, "--bootstrap-server", configured.bootstrap, "--alter", *change.split())
+    assert ours.exit_code == 1 and "sesame" not in ours.stderr
 
 
 @on_a_cluster

@@ -3,6 +3,7 @@ credentials of users, clients and IP addresses.
 
 Invariants
 - What is printed is Apache's, byte for byte; an error is two lines on stderr: the command line, and the name and sentence of the error.
+  Secrets are left out of errors.
 - Only what is named is changed: settings are set and deleted one by one (IncrementalAlterConfigs), never replaced as a whole.
 
 Not implemented: --bootstrap-controller with our own controllers, whose listener speaks no Kafka protocol.
@@ -12,6 +13,7 @@ Sources: the output of Apache Kafka 4.3.1's kafka-configs for every entity; KIP-
 
 from __future__ import annotations
 
+import re
 import sys
 from collections.abc import Sequence
 
@@ -57,12 +59,18 @@ def main(arguments: Sequence[str]) -> int:
     return 0
 
 
+def _without_secrets(text: str) -> str:
+    """Also without what follows the first: where a mistyped one ends nobody knows."""
+    return re.sub(r"((?:password|secret|jaas\.config|keystore\.key)\s*=).*", r"\1[hidden]", text, flags=re.DOTALL)
+
+
 def _say(error: Exception, arguments: Sequence[str]) -> None:
     known = as_java_error(error)
     if known is None:
-        print(error, file=sys.stderr)
+        print(_without_secrets(str(error)), file=sys.stderr)
         return
-    print(f"Error while executing config command with args '{' '.join(arguments)}'", file=sys.stderr)
+    shown = " ".join(map(_without_secrets, arguments))
+    print(f"Error while executing config command with args '{shown}'", file=sys.stderr)
     print(f"java.util.concurrent.ExecutionException: {known.named}", file=sys.stderr)
 
 

@@ -1,0 +1,51 @@
+// Copies the topic "source" to "copy" in transactions, with kafkajs, until it is killed; test_copying.py says how it is called.
+const { CompressionTypes, Kafka, Partitioners, logLevel } = require("kafkajs");
+
+const NAME = "copier";
+const kafka = new Kafka({
+  brokers: process.env.BOOTSTRAP.split(","),
+  ssl: true,
+  sasl: { mechanism: "plain", username: process.env.LOGIN, password: process.env.PASSWORD },
+  logLevel: logLevel.WARN,
+  retry: { initialRetryTime: 50, retries: 3, restartOnFailure: async () => false },
+});
+
+async function copy(producer, { topic, partition, message }, end) {
+  const transaction = await producer.transaction();
+  await transaction.send({ topic: "copy", compression: CompressionTypes.GZIP, messages: [{ value: message.value }] });
+  const offset = String(Number(message.offset) + 1);
+  await transaction.sendOffsets({ consumerGroupId: NAME, topics: [{ topic, partitions: [{ partition, offset }] }] });
+  await transaction[end]();
+}
+
+async function copyUntilError() {
+  const producer = kafka.producer({ transactionalId: NAME, idempotent: true, createPartitioner: Partitioners.DefaultPartitioner });
+  const consumer = kafka.consumer({ groupId: NAME, sessionTimeout: 6000, maxWaitTimeInMs: 200 });
+  try {
+    await producer.connect();
+    // kafkajs does not ask for stable offsets: what the last producer left open has to be ended before they are read.
+    await (await producer.transaction()).abort();
+    await consumer.connect();
+    await consumer.subscribe({ topic: "source", fromBeginning: true });
+    await new Promise((_, reject) => {
+      let failed = false;
+      let joins = 0;
+      const giveUp = (error) => {
+        failed = true;
+        reject(error);
+      };
+      const eachMessage = async (consumed) => {
+        for (const end of ["abort", "commit"]) if (!failed) await copy(producer, consumed, end).catch(giveUp);
+      };
+      consumer.on(consumer.events.CRASH, (event) => giveUp(event.payload.error));
+      consumer.on(consumer.events.GROUP_JOIN, () => ++joins > 1 && giveUp(new Error("offsets were read again")));
+      consumer.run({ autoCommit: false, eachMessage }).catch(giveUp);
+    });
+  } finally {
+    await Promise.allSettled([consumer.disconnect(), producer.disconnect()]);
+  }
+}
+
+(async () => {
+  for (;;) await copyUntilError().catch((error) => console.log("begins anew:", error.message));
+})();

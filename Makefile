@@ -134,9 +134,18 @@ site: $(VENV)/.runtime ## the cluster as a web page that needs no server: a fold
 
 # --- checks -----------------------------------------------------------------------------------------------------------------
 
-.PHONY: test check format lint types layers fast-tests fast-tests-of-the-rest coverage bench
+.PHONY: test computing-tests waiting-tests check format lint types layers fast-tests fast-tests-of-the-rest coverage bench
 test: $(VENV)/.dev lint types layers ## everything that must be green: T=tests/raft for a part
-	@$(PY) -m pytest $(T)
+	@$(if $(filter tests,$(T)),$(MAKE) -j2 -k computing-tests waiting-tests,$(PY) -m pytest $(T))
+
+# Tests of real processes mostly wait. Those in virtual time only compute, with what the others leave of the processors.
+COMPUTING := tests/simulation tests/broker tests/raft
+
+computing-tests: $(VENV)/.dev
+	@nice -n 19 $(PY) -m pytest $(COMPUTING)
+
+waiting-tests: $(VENV)/.dev
+	@$(PY) -m pytest tests $(addprefix --ignore ,$(COMPUTING))
 
 check: $(VENV)/.dev ## format, lint, types, layer rules, fast tests: under a minute
 	@$(MAKE) -j2 lint layers types fast-tests fast-tests-of-the-rest

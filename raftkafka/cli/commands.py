@@ -68,7 +68,7 @@ def broker(arguments: tuple[str, ...]) -> None:
 @click.option("--crowds", "only_crowds", is_flag=True, help="Only what a producer feels of hundreds of group members that start together.")
 @click.option("--tls", "only_tls", is_flag=True, help="Only what TLS costs.")
 def bench(quick: bool, output: Path | None, **only: bool) -> None:
-    """Measure raftkafka beside Apache Kafka on this machine (half an hour; needs Java and Maven for the comparison)."""
+    """Measure raftkafka beside Apache Kafka on this machine (an hour; needs Java and Maven for the comparison)."""
     from raftkafka.cluster.bench.run import main
 
     signal.signal(signal.SIGTERM, signal.default_int_handler)  # ends it as Ctrl-C does: no broker stays behind

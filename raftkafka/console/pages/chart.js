@@ -37,13 +37,18 @@ function draw(box) {
       legend: { show: false },
       cursor: { show: false },
       scales: { x: { range: span }, y: { range: (_, low, high) => [0, Math.max(10, (high || 0) * 1.1)] } },
-      axes: [{ ...axis, space: 70, values: (_, ticks) => ticks.map((at) => clock(at * 1000).slice(0, 8)) }, { ...axis, size: 48, space: 30 }],
+      axes: [{ ...axis, space: 70, values: (_, ticks) => ticks.map((at) => clock(at * 1000).slice(0, 8)) }, { ...axis, size: widthOfLabels, space: 30 }],
       series: [{}, { stroke: style.getPropertyValue("--accent"), width: 2, fill: `${style.getPropertyValue("--accent")}22` }],
     },
     data,
     box,
   );
   kept = { plot, theme };
+}
+
+/** Room for the longest number of an axis, and its tick. */
+function widthOfLabels(_, labels) {
+  return 20 + 7 * Math.max(4, ...(labels ?? []).map((label) => label.length));
 }
 
 /** From the first point to the last; a minute at least, and the last one when there is nothing yet. */

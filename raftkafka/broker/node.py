@@ -91,6 +91,7 @@ class BrokerNode:
         """Whose `Persist`s are under way, by which name of its own, and since when."""
         self._next_token = 1
         self._now_ms = self._started_ms = 0
+        self._clock_ms = clock_ms or (lambda: self._now_ms)
         self._muted = MutedConnections(
             serve=self.frame_received, unmuted=self._touch, refused=self._close, another_deadline=self._touch_others
         )
@@ -521,12 +522,15 @@ class BrokerNode:
         host = self._parts.controller_host
         if host is None:
             raise PeerError(f"node {source} takes this node for a controller")
+        begun_ms = self._clock_ms()
         host.handle(
             request,
             lambda reply: self._replies.append((source, correlation_id, reply)),
             now_ms,
             wall_offset_ms=self.wall_offset_ms,
         )
+        self._parts.counts.waits_for_controller[rounded(begun_ms - now_ms)] += 1
+        self._parts.counts.decisions[rounded(self._clock_ms() - begun_ms)] += 1
 
     def _deliver_reply(self, to: NodeId, correlation_id: int, reply: ControlReply, now_ms: int) -> None:
         if to == self.config.node_id:

@@ -1,7 +1,5 @@
 """The series that dashboards for Apache Kafka query of a node that is broker and controller: those of the JMX exporter's examples and of
 Strimzi. Each line is a name without `kafka_`, and the labels that a query may name.
-
-`ABSENT` are those that have no meaning here; docs/metrics.md says why.
 """
 
 from __future__ import annotations
@@ -136,16 +134,13 @@ server_group_coordinator_metrics_offset_commit_rate
 server_group_coordinator_metrics_group_completed_rebalance_rate
 server_group_coordinator_metrics_partition_load_time_max
 server_transaction_coordinator_metrics_partition_load_time_max
-"""
-
-ABSENT = """
-server_replicafetchermanager_deadthreadcount
-controller_controllereventmanager_eventqueuetimems
-controller_controllereventmanager_eventqueueprocessingtimems
+server_replicafetchermanager_deadthreadcount clientId
+controller_controllereventmanager_eventqueuetimems quantile
+controller_controllereventmanager_eventqueueprocessingtimems quantile
 server_brokertopicmetrics_producemessageconversions_total
 server_brokertopicmetrics_fetchmessageconversions_total
-network_requestmetrics_responsequeuetimems
-network_requestmetrics_responsesendtimems
+network_requestmetrics_responsequeuetimems request quantile
+network_requestmetrics_responsesendtimems request quantile
 network_requestchannel_responsequeuesize
 server_group_coordinator_metrics_event_queue_size
 """

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import itertools
 from typing import Any
 
 import pytest
@@ -288,3 +289,12 @@ def test_events_that_people_are_told_are_counted() -> None:
     assert samples["kafka_server_replicamanager_failedisrupdates_total"] == 1
     assert samples["kafka_controller_kafkacontroller_timedoutbrokerheartbeatcount"] == 1
     assert samples["kafka_controller_kafkacontroller_metadataerrorcount"] == 1
+
+
+def test_the_controller_tells_how_long_requests_waited_and_took(monkeypatch: pytest.MonkeyPatch) -> None:
+    node = OneNode()
+    into_the_turn_ms = itertools.cycle([2, 7])
+    monkeypatch.setattr(node.node, "_clock_ms", lambda: node.now_ms + next(into_the_turn_ms))
+    node.create_topic("t")
+    samples, prefix = scrape(node), "kafka_controller_controllereventmanager_eventqueue"
+    assert [samples[f'{prefix}{name}{{quantile="0.999"}}'] for name in ("timems", "processingtimems")] == [2, 5]

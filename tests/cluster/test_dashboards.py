@@ -13,7 +13,7 @@ from confluent_kafka.admin import AdminClient, NewTopic
 from raftkafka.cluster import commands
 from raftkafka.cluster.layout import existing_layout
 from raftkafka.cluster.ports import free_range
-from tests.broker.dashboard_metrics import ABSENT, missing
+from tests.broker.dashboard_metrics import missing
 
 pytestmark = pytest.mark.cluster
 
@@ -39,8 +39,6 @@ def test_every_series_of_the_dashboards_is_on_the_page_of_each_node(tmp_path: Pa
             if not any(absent):
                 break
         assert absent == [[], [], []]
-        for name in ABSENT.split():
-            assert f"kafka_{name}" not in "".join(pages()), f"{name} is there now: docs/metrics.md says that it is not"
     finally:
         commands.clean(name="test")
 

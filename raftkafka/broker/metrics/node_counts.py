@@ -23,6 +23,10 @@ class NodeCounts:
     commits: CommitTimes = attrs.field(factory=CommitTimes)
     flushes: Counter[int] = attrs.field(factory=Counter)
     """How often files of logs were made stable, by how long that took, in ms."""
+    waits_for_controller: Counter[int] = attrs.field(factory=Counter)
+    """Requests to this controller, by how many ms of their turn had passed before it began with them."""
+    decisions: Counter[int] = attrs.field(factory=Counter)
+    """The same, by how many ms it worked at them."""
     open_connections: Counter[str] = attrs.field(factory=Counter)
     """By listener."""
     opened_connections: Counter[str] = attrs.field(factory=Counter)

@@ -16,7 +16,7 @@ from raftkafka.broker.metrics.replica_page import replica_page
 from raftkafka.broker.metrics.request_page import PREFIX as REQUEST_METRICS
 from raftkafka.broker.metrics.request_page import request_page, request_times_page
 from raftkafka.broker.metrics.share_page import share_page
-from raftkafka.broker.metrics.text import Bits, gauge
+from raftkafka.broker.metrics.text import Bits, counter, gauge
 from raftkafka.broker.metrics.thread_page import thread_page
 from raftkafka.broker.parts import Parts
 
@@ -53,6 +53,15 @@ def metrics_page(parts: Parts, wanted: Collection[str] = ()) -> Bits:
         yield from request_page(parts)
         yield from group_page(parts, now_ms)
         yield from share_page(parts, now_ms)
+        yield from _never_here()
+
+
+def _never_here() -> Bits:
+    """Dashboards add these to others, and in Prometheus a sum with a missing series is empty."""
+    yield from gauge("network_requestchannel_responsequeuesize", "Always 0: answers pass no queue.", 0)
+    yield from gauge("server_group_coordinator_metrics_event_queue_size", "Always 0: the coordinator has no queue of its own.", 0)
+    for api in ("produce", "fetch"):
+        yield from counter(f"server_brokertopicmetrics_{api}messageconversions", "Always 0: records have one format.", [("", 0)])
 
 
 def _broker(parts: Parts, now_ms: int) -> Bits:

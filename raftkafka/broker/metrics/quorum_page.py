@@ -11,7 +11,7 @@ from collections.abc import Mapping
 from itertools import islice
 
 from raftkafka.broker.metrics.recently import Grown, Key
-from raftkafka.broker.metrics.text import Bits, counter, family, gauge
+from raftkafka.broker.metrics.text import Bits, counter, family, gauge, histogram
 from raftkafka.broker.parts import Parts
 from raftkafka.raft.roles import Follower, Leader
 from raftkafka.raft.status import role_name
@@ -131,3 +131,9 @@ def controller_page(parts: Parts, now_ms: int) -> Bits:
     )
     text = "Leaders that it elected from the eligible replicas."
     yield from counter(f"{prefix}_electionfromeligibleleaderreplicas", text, [("", elections.from_eligible)])
+    for name, text, times in (
+        ("eventqueuetimems", "Time in ms from reading a request to beginning with it, lately.", parts.counts.waits_for_controller),
+        ("eventqueueprocessingtimems", "Time in ms that the controller took to decide a request, lately.", parts.counts.decisions),
+    ):
+        recent = parts.counts.recently.growth(name, times, started_ms=parts.counts.started_ms, now_ms=now_ms).counts
+        yield from histogram(f"controller_controllereventmanager_{name}", text, {"": recent}, {"": times.total()})

@@ -143,6 +143,7 @@ def _fetchers(parts: Parts, rows: list[ReplicaRow], now_ms: int) -> Bits:
     yield from gauge(f"{prefix}_minfetchrate", "Fetches a second from the leader that is asked least.", rate, label)
     stuck = sum(fetcher.stuck_count for fetcher in fetchers)
     yield from gauge(f"{prefix}_failedpartitionscount", "Replicas that cannot follow until something changes.", stuck, label)
+    yield from gauge(f"{prefix}_deadthreadcount", "Always 0: fetchers have no threads.", 0, label)
     yield from gauges("server_fetcherlagmetrics_consumerlag", "How far each followed replica is behind, in records.", _lags(followed))
 
 

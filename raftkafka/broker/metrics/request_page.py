@@ -93,6 +93,8 @@ def request_times_page(parts: Parts, now_ms: int, wanted: Collection[str] = ()) 
         ("totaltimems", "Time in ms from a request to its answer, lately.", lambda waited_ms, worked_ms: waited_ms + worked_ms),
         ("localtimems", "The part of it that was work.", lambda _, worked_ms: worked_ms),
         ("remotetimems", "The part of it that was waiting: for data, replicas, the controller.", lambda waited_ms, _: waited_ms),
+        ("responsequeuetimems", "No part of it: an answer goes to its socket in the step that makes it.", lambda *_: 0),
+        ("responsesendtimems", "No part of it: it ends when the answer is handed to its socket.", lambda *_: 0),
     ):
         if is_wanted(name):
             yield from _histogram(name, text, _by_api(answered, value), totals)

@@ -90,3 +90,10 @@ def test_a_core_gets_on_while_the_rest_is_dead() -> None:
         result = run_seed(seed, profile=profile, sink=lines.append)
         assert result.violations == ()
         assert any("heals the core" in line for line in lines)
+
+
+@pytest.mark.slow
+def test_where_unclean_elections_are_allowed_faults_come_one_at_a_time() -> None:
+    """This seed draws the stop of both replicas in sync while the third one is away."""
+    result = run_seed(411735084, profile=load_profile("unclean"))
+    assert result.plan.faults and result.violations == ()

@@ -43,6 +43,8 @@ class FaultSettings:
     mean_interval_ms: int = 1_500
     max_fault_ms: int = 6_000
     power_off_distance_ms: int = 12_000
+    distance_ms: int = 0
+    """So long after the end of a fault no other begins; 0: they may overlap."""
 
 
 def draw_plan(rng: random.Random, settings: FaultSettings, nodes: tuple[str, ...]) -> FaultPlan:
@@ -59,6 +61,8 @@ def draw_plan(rng: random.Random, settings: FaultSettings, nodes: tuple[str, ...
         if at_ms >= settings.duration_ms:
             return FaultPlan(tuple(faults))
         fault = _draw_fault(rng, settings, rng.choice(kinds), nodes, at_ms)
+        if settings.distance_ms and faults and at_ms < faults[-1].end_ms + settings.distance_ms:
+            continue
         if fault.kind in UNCLEAN_ENDS:
             is_lossy = fault.kind in LOSSY_ENDS
             if at_ms < (lossy_from_ms if is_lossy else unclean_from_ms):

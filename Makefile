@@ -138,11 +138,12 @@ site: $(VENV)/.runtime ## the cluster as a web page that needs no server: a fold
 test: $(VENV)/.dev lint types layers ## everything that must be green: T=tests/raft for a part
 	@$(if $(filter tests,$(T)),$(MAKE) -j2 -k computing-tests waiting-tests,$(PY) -m pytest $(T))
 
-# Tests of real processes mostly wait. Those in virtual time only compute, with what the others leave of the processors.
+# Tests of real processes mostly wait. Those in virtual time only compute, with what the others leave of the processors; they report in
+# one piece when they are done.
 COMPUTING := tests/simulation tests/broker tests/raft
 
 computing-tests: $(VENV)/.dev
-	@nice -n 19 $(PY) -m pytest $(COMPUTING)
+	@said=$$(nice -n 19 $(PY) -m pytest $(COMPUTING) 2>&1); code=$$?; printf '\n%s\n' "$$said"; exit $$code
 
 waiting-tests: $(VENV)/.dev
 	@$(PY) -m pytest tests $(addprefix --ignore ,$(COMPUTING))

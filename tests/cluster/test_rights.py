@@ -79,7 +79,8 @@ def share_cases() -> list[Case]:
     fetch = {"max_wait_ms": 10, "max_records": 1, "batch_size": 1}
     return [
         Case(heartbeat, ((GROUP, read, "queue"), (TOPIC, describe))),
-        Case(_of("share_group_describe", "ShareGroupDescribeRequest", group_ids=["queue"]), ((GROUP, describe, "queue"),)),
+        # A group without members: the topics of members need rights of their own (`broker/test_secrets.py`).
+        Case(_of("share_group_describe", "ShareGroupDescribeRequest", group_ids=["idle"]), ((GROUP, describe, "idle"),)),
         Case(_of("share_fetch", "ShareFetchRequest", share_session_epoch=0, **member, **fetch), ((GROUP, read, "queue"),)),
         Case(_of("share_acknowledge", "ShareAcknowledgeRequest", share_session_epoch=1, **member), ((GROUP, read, "queue"),)),
         Case(

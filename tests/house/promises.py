@@ -23,6 +23,7 @@ from raftkafka.tools.registry import SCRIPTS
 MAKEFILE = Path(__file__).parents[2] / "Makefile"
 OF_THE_MAKEFILE_ALONE = {
     "CLUSTER",
+    "COMPUTING",
     "FAST",
     "HALF",
     "MAKE",

@@ -13,7 +13,6 @@ Sources: the output of Apache Kafka 4.3.1's kafka-configs for every entity; KIP-
 
 from __future__ import annotations
 
-import re
 import sys
 from collections.abc import Sequence
 
@@ -26,7 +25,7 @@ from raftkafka.tools.configs.key_list import key_list
 from raftkafka.tools.configs.options import PARSER, check
 from raftkafka.tools.configs.quotas import alter_quotas, describe_quotas
 from raftkafka.tools.configs.resources import alter_resource, describe_resources
-from raftkafka.tools.configs.settings_text import Change, change_of
+from raftkafka.tools.configs.settings_text import Change, change_of, without_secrets
 from raftkafka.tools.configs.user_credentials import alter_credentials, changes_credentials, describe_credentials
 from raftkafka.tools.errors import ToolError
 from raftkafka.tools.java_errors import JavaError, as_java_error
@@ -59,17 +58,12 @@ def main(arguments: Sequence[str]) -> int:
     return 0
 
 
-def _without_secrets(text: str) -> str:
-    """Also without what follows the first: where a mistyped one ends nobody knows."""
-    return re.sub(r"((?:password|secret|jaas\.config|keystore\.key)\s*=).*", r"\1[hidden]", text, flags=re.DOTALL)
-
-
 def _say(error: Exception, arguments: Sequence[str]) -> None:
     known = as_java_error(error)
     if known is None:
-        print(_without_secrets(str(error)), file=sys.stderr)
+        print(error, file=sys.stderr)
         return
-    shown = " ".join(map(_without_secrets, arguments))
+    shown = " ".join(map(without_secrets, arguments))
     print(f"Error while executing config command with args '{shown}'", file=sys.stderr)
     print(f"java.util.concurrent.ExecutionException: {known.named}", file=sys.stderr)
 

@@ -1,7 +1,7 @@
 """The look at every batch of a segment after an end that was not clean: how far the file is whole, with its indexes built anew.
 
 Invariants
-- Of all batches only the last two are remembered: memory does not grow with the segment.
+- Of all batches only the last one is remembered: memory does not grow with the segment.
 - A scan goes on in bits (`base.slices`) of `CHUNK_BYTES` or `BATCHES_PER_BIT`, whichever comes first.
 - Whatever is wrong ends the scan and is told; what that means is for `recovery` to judge.
 
@@ -36,6 +36,8 @@ class _Whole(NamedTuple):
     position: int
     base_offset: int
     last_offset: int
+    end_offset_before: int
+    """Where the log ends without it."""
 
 
 @attrs.define
@@ -68,7 +70,7 @@ def scan_segment(
     indexes = None if index_interval_bytes is None else _Indexes(segment, index_interval_bytes, goes_on=goes_on)
     size = segment.file_size_bytes()
     wanted = CHUNK_BYTES
-    before, last = None, None  # the two last whole batches
+    last: _Whole | None = None
     first_epoch = epoch
     while found.end < size and found.problem is None:
         chunk = memoryview(segment.read_bytes(found.end, min(wanted, size - found.end)))
@@ -81,11 +83,11 @@ def scan_segment(
                 # Its base offset is damaged, or it is of a history that was truncated, and a crash brought its bytes back.
                 problem = f"offset {header.base_offset} follows {found.next_offset - 1} in a log that is not compacted"
             if problem is not None:
-                doubt = _doubt(segment.base_offset, before, last, chunk[inside:], [(NO_EPOCH, -1), (first_epoch, -1), *found.epochs])
+                doubt = _doubt(last, chunk[inside:], [(NO_EPOCH, -1), (first_epoch, -1), *found.epochs])
                 found.problem = doubt or problem
                 if doubt is not None and last is not None:
                     found.end, inside = last.position, 0
-                    found.next_offset = before.last_offset + 1 if before is not None else segment.base_offset
+                    found.next_offset = last.end_offset_before
                     found.epochs = [each for each in found.epochs if each[1] < last.base_offset]
                 break
             if header is None:
@@ -98,7 +100,7 @@ def scan_segment(
                 found.epochs.append((epoch, header.base_offset))
             if header.producer_id >= 0:
                 found.has_producers = True
-            before, last = last, _Whole(found.end + inside, header.base_offset, header.last_offset)
+            last = _Whole(found.end + inside, header.base_offset, header.last_offset, found.next_offset)
             found.next_offset = header.next_offset
             inside += header.size_bytes
             batch_count += 1
@@ -170,9 +172,7 @@ def _examine(
     return None, header, size_bytes
 
 
-def _doubt(
-    segment_base_offset: int, before: _Whole | None, last: _Whole | None, following: memoryview, epochs: Sequence[tuple[int, int]]
-) -> str | None:
+def _doubt(last: _Whole | None, following: memoryview, epochs: Sequence[tuple[int, int]]) -> str | None:
     """Why the last whole batch is damaged, rather than what follows it; None when nothing says so.
 
     The checksum covers neither the base offset nor the leader epoch: where one is damaged, what is right behind it looks out of order.
@@ -180,7 +180,7 @@ def _doubt(
     if last is None or len(following) < HEADER_SIZE:
         return None
     header = read_header(following)
-    place = before.last_offset + 1 if before is not None else segment_base_offset
+    place = last.end_offset_before
     if last.base_offset != place and header.base_offset == place + last.last_offset - last.base_offset + 1:
         return f"the base offset {last.base_offset} does not fit to the batches around it"
     (epoch_before, _), (epoch, begins_at) = epochs[-2:]

@@ -543,3 +543,15 @@ def test_what_was_broken_once_is_good(name: str) -> None:
     profile, seed, plan = RUNS[name]
     result = run_seed(seed, profile=profile, plan=FaultPlan.parse(plan))
     assert result.violations == ()
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("profile", "seed"),
+    [
+        pytest.param("disks", 748131158, id="a damaged epoch in the first batch behind a landmark"),
+        pytest.param("restarts", 748130902, id="a change of the ISR that is committed with the deletion of its topic"),
+    ],
+)
+def test_what_a_seed_has_broken_with_its_own_plan_is_good(profile: str, seed: int) -> None:
+    assert run_seed(seed, profile=load_profile(profile)).violations == ()

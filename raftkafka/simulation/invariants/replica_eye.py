@@ -231,7 +231,8 @@ class ReplicaEye:
                 self._elected(view, memory)
         replicas.fetcher_sanity(view, self._manager.fetched_from(memory.key))
         registration = memory.registration
-        if registration is not None:
+        # A change that was committed together with the deletion of its topic is in no image.
+        if registration is not None and memory.key.topic_id in self._memory.image.topics.by_id:
             raft.answered_is_committed(view.name, view.node_id, view.partition_epoch, registration.partition_epoch)
 
     def _elected(self, view: ReplicaView, memory: PartitionMemory) -> None:

@@ -21,6 +21,7 @@ from raftkafka.replication.preferred_replica import preferred_read_replica
 from raftkafka.replication.replicas import LEADER_HINT_ERRORS, Replicas
 
 READ_COMMITTED = 1
+CUT_OFF = "this broker is cut off from the controller, and others may have more"
 
 
 def find_partition(replicas: Replicas, fetched: FetchedPartition) -> Partition:
@@ -91,6 +92,9 @@ def _read(
     leader = _check(partition, context, wanted)
     log, offset = partition.log, wanted.fetch_offset
     high_watermark = partition.high_watermark
+    is_cut_off = replicas.has_lost_session and context.replica_id < 0 and leader is not None and replicas.may_be_replaced(partition)
+    if is_cut_off and offset > log.log_end_offset:  # told that it is out of range, a consumer would give up its place
+        raise ApiError(ErrorCode.NOT_LEADER_OR_FOLLOWER, CUT_OFF)
     diverging = diverging_epoch(partition, wanted) if replicas.checks_divergence else None
     if diverging is None:
         _check_bounds(partition, offset)
@@ -123,8 +127,8 @@ def _read(
         end_offset = result.last_stable_offset if is_held else high_watermark
         if replicas.serves_uncommitted:
             end_offset = log.log_end_offset
-    if replicas.has_lost_session and offset >= end_offset and context.replica_id < 0 and leader and replicas.may_be_replaced(partition):
-        raise ApiError(ErrorCode.NOT_LEADER_OR_FOLLOWER, "this broker is cut off from the controller, and others may have more")
+    if is_cut_off and offset >= end_offset:
+        raise ApiError(ErrorCode.NOT_LEADER_OR_FOLLOWER, CUT_OFF)
     if offset >= end_offset or (max_bytes <= 0 and not at_least_one_batch):
         if context.isolation_level == READ_COMMITTED:
             result.aborted_transactions = []

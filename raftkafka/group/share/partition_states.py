@@ -189,7 +189,7 @@ def delete_group(table: GroupTable, group_id: str, done: Callable[[ErrorCode], N
         done(ErrorCode.NON_EMPTY_GROUP)
         return
     try:
-        delete(table, group, [*group.states.initializing, *group.states.initialized, *group.states.deleting], states_deleted, instant)
+        delete(table, group, {*group.states.initializing, *group.states.initialized, *group.states.deleting}, states_deleted, instant)
     except ApiError as error:
         told(error, instant)
 

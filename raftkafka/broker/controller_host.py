@@ -36,8 +36,8 @@ from raftkafka.protocol.messages.remove_raft_voter import RemoveRaftVoterRequest
 from raftkafka.protocol.messages.update_raft_voter import UpdateRaftVoterRequest, UpdateRaftVoterResponse
 from raftkafka.protocol.registry import APIS
 from raftkafka.raft.driver import RaftDriver
+from raftkafka.raft.lease import quorum_silence_ms
 from raftkafka.raft.roles import Leader
-from raftkafka.raft.status import quorum_silence_ms
 from raftkafka.security.authorizer import Authorizer, Client
 
 Reply = Callable[[ControlReply], None]
@@ -81,7 +81,8 @@ class ControllerHost:
             except Exception as error:
                 self._failed(request, reply, error)
         elif isinstance(request, BrokerHeartbeat):
-            silence_ms = quorum_silence_ms(self._raft.state, now_ms)
+            state = self._raft.state
+            silence_ms = quorum_silence_ms(state, now_ms, asker=request.node_id if request.followed_epoch == state.epoch else None)
             self.controller.handle(request, lambda answer: reply(attrs.evolve(answer, quorum_silence_ms=silence_ms)), now_ms)
         else:
             self.controller.handle(request, reply, now_ms)

@@ -92,6 +92,7 @@ class BrokerLifecycle:
         session: ControllerSession,
         lost: Callable[[], bool] = lambda: False,
         untold_failures: Callable[[], tuple[DirectoryId, ...]] = tuple,
+        followed_epoch: Callable[[], int] = lambda: -1,
         traffic: Traffic | None = None,
     ) -> None:
         self.state = BrokerState.STARTING
@@ -108,6 +109,7 @@ class BrokerLifecycle:
         self._settings_at_start = settings
         self._ready = ready
         self._lost = lost
+        self._followed_epoch = followed_epoch
         self._vouches = False
         """Whether the controller may believe that this broker still has all that the process before it had."""
         self._channel = channel
@@ -252,6 +254,7 @@ class BrokerLifecycle:
             broker_epoch=self.broker_epoch,
             applied_offset=self._applied_offset(),
             want_fence=not self._ready() or self._is_deaf(now_ms),
+            followed_epoch=self._followed_epoch(),
             want_shutdown=self.state is BrokerState.PENDING_CONTROLLED_SHUTDOWN,
             offline_directories=self._untold_failures(),
             interval_ms=counted.interval_ms,
@@ -274,6 +277,7 @@ class BrokerLifecycle:
             broker_epoch=self.broker_epoch,
             applied_offset=self._applied_offset(),
             want_fence=not self._ready() or self._is_deaf(now_ms),
+            followed_epoch=self._followed_epoch(),
         )
 
         def renewed(reply: ControlReply | None) -> None:

@@ -105,7 +105,7 @@ class MetadataFlow:
         if gained is not None and not self._active and self._may_control(gained.start_offset):
             self._active = True
             assert self._parts.controller is not None
-            self._parts.controller.gained_leadership(gained.epoch, self._parts.services.image, now_ms)
+            self._parts.controller.gained_leadership(gained.epoch, self._parts.services.image, now_ms, gained.predecessor)
             moved = True
         if not self._publishing and self._holds_own_registration() and self._parts.logs.ready:
             self._publishing = True

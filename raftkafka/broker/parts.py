@@ -50,6 +50,7 @@ from raftkafka.metadata.topic_config import TopicConfigResolver
 from raftkafka.metadata.topics import TopicsImage
 from raftkafka.raft.config import RaftConfig
 from raftkafka.raft.driver import RaftDriver
+from raftkafka.raft.lease import followed_epoch
 from raftkafka.raft.node import NotLeader
 from raftkafka.raft.roles import Follower
 from raftkafka.raft.voters import Voter
@@ -267,6 +268,7 @@ def assemble(
             lost=lambda: logs.lost,
             session=_session(config, raft, lambda: services.applied_offset),
             untold_failures=lambda: directories.untold_failures() if directories is not None else (),
+            followed_epoch=lambda: followed_epoch(raft.state),
             traffic=replica_counts,
         )
         directories = DirectoryReports(

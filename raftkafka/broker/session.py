@@ -6,8 +6,8 @@ answer otherwise.
 
 Invariants
 - The session ends here before it can end at a controller. It counts from when a heartbeat was *sent* that was answered, less the time for
-  which the controller had not heard a majority (it may be a controller of the past, and its successor counts too), and lasts four fifths of
-  the shorter of the two time-outs: clocks may run up to a tenth fast or slow.
+  which no majority had confirmed the controller (it may be one of the past, and its successor counts too: `raft.lease`), and lasts four
+  fifths of the shorter of the two time-outs: clocks may run up to a tenth fast or slow.
 - An answer renews the session only when the broker has applied the metadata in which the controller last fenced or unfenced it: who was
   fenced, and is heard again, still takes itself for a leader until then.
 - Where no controller can be, nobody is replaced. That is certain when so many other voters' processes are known to have ended that the rest
@@ -145,7 +145,7 @@ class ControllerSession:
         self._absent.refused(node_id, now_ms)
         nobody = self._absent.no_controller()
         if nobody is not None and nobody[0] < self._deadline_ms:
-            # Whoever is elected later gives every broker a whole session first.
+            # Whoever is elected later needs the vote of a process that starts after that, and counts a whole session from then at least.
             self._deadline_ms = max(self._deadline_ms, nobody[1] + self._share_of(self._timeout_ms))
 
     def voter_seen(self, node_id: NodeId) -> None:

@@ -156,13 +156,13 @@ class QuorumController:
 
     # --- leadership of the metadata quorum
 
-    def gained_leadership(self, epoch: int, image: MetadataImage, now_ms: int) -> None:
-        """This node leads the quorum in `epoch`, and `image` holds all that was committed before."""
+    def gained_leadership(self, epoch: int, image: MetadataImage, now_ms: int, predecessor: tuple[NodeId, int] | None = None) -> None:
+        """This node leads the quorum in `epoch`, and `image` holds all that was committed before. See `BrokerSessions.begin`."""
         self._active = True
         self._epoch = epoch
         self._pending = self._committed = image
         self._appended_offset = image.offset
-        self._sessions.begin(image, now_ms)
+        self._sessions.begin(image, now_ms, predecessor)
         self._load_reports.begin(now_ms)
         self._balancer.begin(image, now_ms)
         self._observed.append(observed("controller-active", node=self._node_id, epoch=epoch, offset=image.offset))

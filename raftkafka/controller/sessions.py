@@ -39,13 +39,19 @@ class BrokerSessions:
         self._sessions: dict[NodeId, Session] = {}
         self._all_heard_by_ms = 0
 
-    def begin(self, image: MetadataImage, now_ms: int) -> None:
-        """Gives every registered broker a full session; whether its process is still the same one is not known yet."""
+    def begin(self, image: MetadataImage, now_ms: int, predecessor: tuple[NodeId, int] | None = None) -> None:
+        """Gives every registered broker a full session; whether its process is still the same one is not known yet.
+
+        `predecessor` is the controller before, and when it fell silent. The session of its broker counts from then, so that a node that
+        hangs costs its partitions no more for having been the controller. It still has the time to speak that everybody needs.
+        """
         self._all_heard_by_ms = now_ms + self._timeout_ms // 4
         self._sessions = {
             node_id: Session(broker_epoch=broker.broker_epoch, last_contact_ms=now_ms, fencing_offset=image.offset, suspected=True)
             for node_id, broker in image.brokers.items()
         }
+        if predecessor is not None and (session := self._sessions.get(predecessor[0])) is not None:
+            session.last_contact_ms = max(predecessor[1], self._all_heard_by_ms - self._timeout_ms)
 
     def registered(self, node_id: NodeId, broker_epoch: int, now_ms: int) -> None:
         """A broker has registered: a new process, or the same one again."""

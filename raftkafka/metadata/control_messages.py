@@ -76,13 +76,15 @@ class BrokerHeartbeat:
     interval_ms: int = 0
     traffic: tuple[PartitionTraffic, ...] = ()
     rest: tuple[int, ...] = ()
+    followed_epoch: int = -1
+    """Of the quorum, when the broker's node is a voter that follows."""
 
 
 @attrs.frozen(kw_only=True)
 class BrokerHeartbeatReply:
     """`fencing_offset` is where the metadata last fenced or unfenced the broker, as far as this controller knows; `session_timeout_ms` is
-    how long it waits for the next heartbeat; `quorum_silence_ms` how long ago it last heard a majority: it may have been deposed since. An
-    older controller says none of them."""
+    how long it waits for the next heartbeat; `quorum_silence_ms` how long ago a majority certainly followed it: it may have been deposed
+    since. An older controller says none of them."""
 
     error: ErrorCode = ErrorCode.NONE
     is_caught_up: bool = False

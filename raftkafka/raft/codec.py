@@ -50,7 +50,7 @@ _CHECKED: dict[str, Any] = {"int": int, "bool": bool, "bytes": bytes}
 _WIRE_TYPES = {cls: tuple(_CHECKED.get(declared) for _, declared in fields) for cls, fields in _FIELDS.items()}
 _KINDS = {int(kind): kind for kind in EntryKind}
 _ENTRIES = "tuple[Entry, ...]"
-_MAY_BE_MINUS_ONE = ("diverging_epoch", "diverging_end_offset")
+_MAY_BE_MINUS_ONE = ("diverging_epoch", "diverging_end_offset", "round_ms")
 _HIGHEST_INT = (1 << 64) - 1
 
 

@@ -6,6 +6,8 @@
 
 from __future__ import annotations
 
+from typing import NamedTuple
+
 import attrs
 
 from raftkafka.base.disk import Persist
@@ -59,12 +61,21 @@ class SnapshotLoaded:
     data: bytes = attrs.field(repr=False)
 
 
+class HeardLeader(NamedTuple):
+    """A leader, and when it was heard last."""
+
+    node_id: NodeId
+    heard_ms: int
+
+
 @attrs.frozen
 class LeadershipGained:
     """This node leads the epoch. Its state is complete once the entry at `start_offset`, its own first, is committed."""
 
     epoch: int
     start_offset: int
+    predecessor: HeardLeader | None = None
+    """See `lease.predecessor`."""
 
 
 @attrs.frozen

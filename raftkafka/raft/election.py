@@ -18,6 +18,7 @@ from __future__ import annotations
 from raftkafka.base.ids import NodeId
 from raftkafka.base.rules import Rule
 from raftkafka.raft.effects import LeadershipGained
+from raftkafka.raft.lease import leader_silence_ms, predecessor
 from raftkafka.raft.messages import EntryKind, LeaderHint, ObserveRequest, VoteRequest, VoteResponse
 from raftkafka.raft.replication import append_single, new_leader
 from raftkafka.raft.roles import Candidate, Follower, Leader, Prospective, Unattached
@@ -105,6 +106,8 @@ def on_vote_response(state: RaftState, source: NodeId, response: VoteResponse, n
         assert isinstance(role, Prospective | Candidate)
         if state.is_vote_of(source, response.directory_id):
             role.votes[source] = response.granted
+            if response.granted and isinstance(role, Candidate):
+                role.leader_heard_ms = max(role.leader_heard_ms, now_ms - response.leader_silence_ms)
         else:
             role.votes.setdefault(source, False)  # the voter's directory is gone: it will hardly answer any more
         _count_votes(state, now_ms)
@@ -131,11 +134,13 @@ def become_leader(state: RaftState, now_ms: int) -> None:
     """A majority voted. The first entry of the new epoch is the leader's own (thesis 6.4, KIP-595 LeaderChange): committing it commits all
     before.
     """
+    gained = LeadershipGained(state.epoch, state.log.end_offset, predecessor(state))
     state.failed_rounds = 0
     state.role = new_leader(state, now_ms)
+    state.last_leader = None
     state.observe("became-leader", epoch=state.epoch, start_offset=state.log.end_offset)
     state.set_leader(state.node_id)
-    state.emit(LeadershipGained(state.epoch, state.log.end_offset))
+    state.emit(gained)
     append_single(state, EntryKind.LEADER_CHANGE)
     if state.history.is_named and state.history.last_change < 0 and state.log.start_offset == 0:
         append_single(state, EntryKind.VOTERS, encode_voters(state.voters))  # as it was formatted: whoever joins later has no such file
@@ -158,7 +163,7 @@ def on_vote_request(state: RaftState, source: NodeId, request: VoteRequest, now_
     if refusal is None:
         state.write_vote(request.epoch, source)
         state.role = Unattached(deadline_ms=now_ms + state.election_timeout_ms())
-    _answer(state, source, request, refusal)
+    _answer(state, source, request, refusal, now_ms)
 
 
 def _answer_pre_vote(state: RaftState, source: NodeId, request: VoteRequest, refusal: str | None, now_ms: int) -> None:
@@ -176,12 +181,12 @@ def _answer_pre_vote(state: RaftState, source: NodeId, request: VoteRequest, ref
         role.deadline_ms = min(role.deadline_ms, now_ms + soon_ms)
     elif isinstance(role, Leader) and source in role.replicas:
         role.replicas[source].heartbeat_due = True
-    _answer(state, source, request, refusal)
+    _answer(state, source, request, refusal, now_ms)
     if refusal is not None and not state.is_vote_of(source, request.directory_id):
         send_leader_hint(state, source)  # it has lost its vote and does not know: nobody sends it the log but who is asked to
 
 
-def _answer(state: RaftState, source: NodeId, request: VoteRequest, refusal: str | None) -> None:
+def _answer(state: RaftState, source: NodeId, request: VoteRequest, refusal: str | None, now_ms: int) -> None:
     round_name = "pre-vote" if request.pre_vote else "vote"
     if refusal is None:
         state.observe(f"{round_name}-granted", to=source, epoch=request.epoch)
@@ -193,6 +198,7 @@ def _answer(state: RaftState, source: NodeId, request: VoteRequest, refusal: str
         pre_vote=request.pre_vote,
         granted=refusal is None,
         directory_id=state.directory_id,
+        leader_silence_ms=leader_silence_ms(state, now_ms),
     )
     state.send(source, response)
 

@@ -14,7 +14,7 @@ from __future__ import annotations
 from raftkafka.base.errors import PeerError
 from raftkafka.base.ids import NodeId
 from raftkafka.base.rules import Rule
-from raftkafka.raft.effects import WriteEntries
+from raftkafka.raft.effects import HeardLeader, WriteEntries
 from raftkafka.raft.messages import AppendRequest, AppendResponse, SnapshotRequest
 from raftkafka.raft.roles import Follower, Leader
 from raftkafka.raft.snapshots import on_snapshot_request
@@ -28,6 +28,7 @@ def hear_leader(state: RaftState, source: NodeId, epoch: int, now_ms: int) -> Fo
     role = state.role
     if epoch == state.epoch and isinstance(role, Leader):
         raise PeerError(f"node {source} sends as the leader of epoch {epoch}, which this node leads")
+    state.last_leader = HeardLeader(source, now_ms)
     if epoch > state.epoch or not isinstance(role, Follower):
         return state.become_follower(epoch, source, now_ms)
     if role.leader_id != source:
@@ -62,6 +63,7 @@ def on_append_request(state: RaftState, source: NodeId, request: AppendRequest, 
         diverging_epoch=-1,
         diverging_end_offset=-1,
         directory_id=state.directory_id,
+        round_ms=request.round_ms,
     )
     send(source, response)
     state.advance_high_watermark(min(request.high_watermark, known_equal))
@@ -115,5 +117,6 @@ def _refuse(state: RaftState, source: NodeId, request: AppendRequest) -> None:
         diverging_epoch=epoch,
         diverging_end_offset=end_offset,
         directory_id=state.directory_id,
+        round_ms=request.round_ms if request.epoch == state.epoch else 0,  # its sender may lead again by now, with another clock
     )
     state.send(source, response)

@@ -26,6 +26,9 @@ from typing import NamedTuple
 
 import attrs
 
+NOT_SAID = -1
+"""In a field that nodes of an earlier release do not know."""
+
 
 class EntryKind(enum.IntEnum):
     """What an entry is for. Only `DATA` carries something for the owner of the log; `VOTERS` a set of voters (`voters.encode_voters`)."""
@@ -70,6 +73,8 @@ class VoteResponse:
     pre_vote: bool
     granted: bool
     directory_id: bytes
+    leader_silence_ms: int = 0
+    """For so long at least the voter has heard no leader, and been none."""
 
 
 @attrs.frozen(kw_only=True)
@@ -81,6 +86,8 @@ class AppendRequest:
     previous_epoch: int
     entries: tuple[Entry, ...]
     high_watermark: int
+    round_ms: int = NOT_SAID
+    """When the leader's round of heartbeats began, by its clock. The answer repeats it; see `lease`."""
 
 
 @attrs.frozen(kw_only=True)
@@ -96,6 +103,7 @@ class AppendResponse:
     diverging_epoch: int
     diverging_end_offset: int
     directory_id: bytes
+    round_ms: int = NOT_SAID
 
 
 @attrs.frozen(kw_only=True)
@@ -129,6 +137,7 @@ class SnapshotRequest:
     data: bytes
     voters: bytes = b""
     """The set of voters at its end, encoded; empty: no entry had named one."""
+    round_ms: int = NOT_SAID
 
 
 @attrs.frozen(kw_only=True)
@@ -139,6 +148,7 @@ class SnapshotResponse:
     end_offset: int
     next_position: int
     directory_id: bytes
+    round_ms: int = NOT_SAID
 
 
 @attrs.frozen(kw_only=True)

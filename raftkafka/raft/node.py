@@ -220,7 +220,7 @@ class RaftNode:
 
     def _on_snapshot_response(self, source: NodeId, response: SnapshotResponse, now_ms: int) -> None:
         state = self.state
-        replica = replication.hear_replica(state, source, epoch=response.epoch, directory_id=response.directory_id, now_ms=now_ms)
+        replica = replication.hear_replica(state, source, response, now_ms)
         if replica is not None and snapshots.on_snapshot_response(state, replica, response):
             replication.count_copies(state)
 

@@ -20,7 +20,7 @@ from raftkafka.base.errors import PeerError
 from raftkafka.base.ids import NodeId
 from raftkafka.base.rules import Rule
 from raftkafka.raft.effects import WriteEntries
-from raftkafka.raft.messages import AppendRequest, AppendResponse, Entry, EntryKind, TimeoutNow
+from raftkafka.raft.messages import NOT_SAID, AppendRequest, AppendResponse, Entry, EntryKind, SnapshotResponse, TimeoutNow
 from raftkafka.raft.roles import Leader, Replica
 from raftkafka.raft.snapshots import begin_snapshot, send_chunk
 from raftkafka.raft.state import RaftState
@@ -30,7 +30,9 @@ from raftkafka.raft.transfer import tell_transfer_target
 def new_leader(state: RaftState, now_ms: int) -> Leader:
     """The role of a leader that has just been elected and knows nothing of the others' logs."""
     replicas = {voter: new_replica(state, voter, now_ms=now_ms) for voter in state.other_voters}
-    return Leader(start_offset=state.log.end_offset, heartbeat_ms=now_ms + state.config.heartbeat_interval_ms, replicas=replicas)
+    return Leader(
+        start_offset=state.log.end_offset, heartbeat_ms=now_ms + state.config.heartbeat_interval_ms, replicas=replicas, round_ms=now_ms
+    )
 
 
 def new_replica(state: RaftState, node_id: NodeId, *, directory_id: bytes | None = None, now_ms: int) -> Replica:
@@ -77,35 +79,35 @@ def send_what_is_missing(state: RaftState) -> None:
     role = state.role
     if isinstance(role, Leader):
         for replica in role.replicas.values():
-            _send_to(state, replica)
+            _send_to(state, role, replica)
         tell_transfer_target(state, role)
 
 
-def _send_to(state: RaftState, replica: Replica) -> None:
+def _send_to(state: RaftState, role: Leader, replica: Replica) -> None:
     if replica.snapshot is None and replica.next_offset < state.log.start_offset:
         begin_snapshot(state, replica)
     if replica.snapshot is not None:
         if not replica.chunk_sent or replica.heartbeat_due:
-            send_chunk(state, replica)
+            send_chunk(state, replica, role.round_ms)
     elif replica.probing:
         if not replica.probe_sent or replica.heartbeat_due:
-            _send_append(state, replica, without_entries=replica.probe_sent)
+            _send_append(state, role, replica, without_entries=replica.probe_sent)
             replica.probe_sent = True
     else:
-        _send_pipelined(state, replica)
+        _send_pipelined(state, role, replica)
     replica.heartbeat_due = False
 
 
-def _send_pipelined(state: RaftState, replica: Replica) -> None:
+def _send_pipelined(state: RaftState, role: Leader, replica: Replica) -> None:
     silent = True
     while replica.next_offset < state.log.end_offset and len(replica.in_flight) < state.config.max_in_flight:
-        _send_append(state, replica)
+        _send_append(state, role, replica)
         silent = False
     if silent and (replica.heartbeat_due or replica.sent_high_watermark < state.high_watermark):
-        _send_append(state, replica, without_entries=True)
+        _send_append(state, role, replica, without_entries=True)
 
 
-def _send_append(state: RaftState, replica: Replica, *, without_entries: bool = False) -> None:
+def _send_append(state: RaftState, role: Leader, replica: Replica, *, without_entries: bool = False) -> None:
     base_offset = replica.next_offset
     entries = () if without_entries else state.log.whole_batches(base_offset, state.config.max_append_bytes)
     request = AppendRequest(
@@ -114,6 +116,7 @@ def _send_append(state: RaftState, replica: Replica, *, without_entries: bool = 
         previous_epoch=state.log.epoch_at(base_offset - 1),
         entries=entries,
         high_watermark=state.high_watermark,
+        round_ms=role.round_ms,
     )
     state.send(replica.node_id, request)
     replica.sent_high_watermark = state.high_watermark
@@ -127,7 +130,7 @@ def _send_append(state: RaftState, replica: Replica, *, without_entries: bool = 
 
 def on_append_response(state: RaftState, source: NodeId, response: AppendResponse, now_ms: int) -> None:
     """A replica accepted or refused entries."""
-    replica = hear_replica(state, source, epoch=response.epoch, directory_id=response.directory_id, now_ms=now_ms)
+    replica = hear_replica(state, source, response, now_ms)
     if replica is None:
         return
     if response.accepted:
@@ -136,12 +139,13 @@ def on_append_response(state: RaftState, source: NodeId, response: AppendRespons
         _move_back(state, replica, response)
 
 
-def hear_replica(state: RaftState, source: NodeId, *, epoch: int, directory_id: bytes, now_ms: int) -> Replica | None:
+def hear_replica(state: RaftState, source: NodeId, response: AppendResponse | SnapshotResponse, now_ms: int) -> Replica | None:
     """Notes a sign of life; None when the answer is not for this leader, or has just ended its leadership.
 
     Of an answer from another directory nothing is carried over: that is another log. It may come late, from a disk that is gone: it is as
     true as it was, of a voter that will never vote again.
     """
+    epoch, directory_id = response.epoch, response.directory_id
     if epoch > state.epoch:
         state.become_unattached(epoch, deadline_ms=now_ms + state.round_timeout_ms(), reason=f"node {source} is ahead")
         return None
@@ -157,6 +161,7 @@ def hear_replica(state: RaftState, source: NodeId, *, epoch: int, directory_id: 
         if source in state.voters and not replica.is_voter:
             state.observe("another-directory", node=source)
     replica.contact_ms = now_ms
+    replica.confirmed_ms = now_ms if response.round_ms == NOT_SAID else max(replica.confirmed_ms, response.round_ms)
     return replica
 
 
@@ -231,7 +236,7 @@ def leader_tick(state: RaftState, role: Leader, now_ms: int) -> None:
         role.transfer = None
     if now_ms < role.heartbeat_ms:
         return
-    role.heartbeat_ms = now_ms + state.config.heartbeat_interval_ms
+    role.round_ms, role.heartbeat_ms = now_ms, now_ms + state.config.heartbeat_interval_ms
     for replica in list(role.replicas.values()):
         replica.heartbeat_due = True
         if not replica.is_voter and now_ms - replica.contact_ms > state.config.observer_timeout_ms:

@@ -64,6 +64,8 @@ class Candidate:
 
     deadline_ms: int
     votes: dict[NodeId, bool]
+    leader_heard_ms: int = 0
+    """None of the others that voted for it has heard a leader after this."""
 
 
 @attrs.define(eq=False, kw_only=True)
@@ -88,6 +90,8 @@ class Replica:
     is_voter: bool
     next_offset: int
     contact_ms: int
+    confirmed_ms: int = 0
+    """It still followed this leader after this time. `contact_ms` cannot tell: an answer may be long under way."""
     match_offset: int = 0
     probing: bool = True
     probe_sent: bool = False
@@ -118,6 +122,8 @@ class Leader:
     start_offset: int
     heartbeat_ms: int
     replicas: dict[NodeId, Replica]
+    round_ms: int = 0
+    """When the last round of heartbeats began."""
     transfer: Transfer | None = None
 
 

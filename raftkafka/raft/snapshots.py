@@ -52,7 +52,7 @@ def begin_snapshot(state: RaftState, replica: Replica) -> None:
     state.observe("snapshot-sending", to=replica.node_id, end_offset=snapshot.end_offset, size_bytes=len(snapshot.data))
 
 
-def send_chunk(state: RaftState, replica: Replica) -> None:
+def send_chunk(state: RaftState, replica: Replica, round_ms: int) -> None:
     """Sends the chunk that is due, or sends it again."""
     sent = replica.snapshot
     assert sent is not None
@@ -66,6 +66,7 @@ def send_chunk(state: RaftState, replica: Replica) -> None:
         checksum=sent.checksum,
         data=snapshot.data[sent.position : sent.position + state.config.snapshot_chunk_bytes],
         voters=snapshot.voters,
+        round_ms=round_ms,
     )
     state.send(replica.node_id, request)
     replica.chunk_sent = True
@@ -144,6 +145,10 @@ def _install(state: RaftState, snapshot: Snapshot) -> None:
 
 def _answer(state: RaftState, source: NodeId, request: SnapshotRequest, *, next_position: int) -> None:
     response = SnapshotResponse(
-        epoch=state.epoch, end_offset=request.end_offset, next_position=next_position, directory_id=state.directory_id
+        epoch=state.epoch,
+        end_offset=request.end_offset,
+        next_position=next_position,
+        directory_id=state.directory_id,
+        round_ms=request.round_ms,
     )
     state.send(source, response)

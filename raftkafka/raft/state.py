@@ -23,6 +23,7 @@ from raftkafka.raft.config import RaftConfig
 from raftkafka.raft.effects import (
     Barrier,
     Committed,
+    HeardLeader,
     LeaderChanged,
     LeadershipLost,
     NodeEffect,
@@ -57,6 +58,8 @@ class RaftState:
     persisted_end_offset: int = 0
     role: Role = attrs.Factory(lambda: Unattached(deadline_ms=NEVER_MS))
     leader_id: NodeId | None = None
+    last_leader: HeardLeader | None = None
+    """None: it has followed nobody since it started, or since it led."""
     failed_rounds: int = 0
     lost_peers: dict[NodeId, None] = attrs.Factory(dict)
     contacts: dict[NodeId, None] = attrs.Factory(dict)

@@ -64,21 +64,6 @@ def status_of(state: RaftState, now_ms: int) -> RaftStatus:
     )
 
 
-def quorum_silence_ms(state: RaftState, now_ms: int) -> int:
-    """How long ago a majority of the voters had last answered this leader: all its life, for one that leads no more.
-
-    Another one can be elected only after that, since who has just answered votes for nobody else (thesis 4.2.3).
-    """
-    role = state.role
-    if not isinstance(role, Leader):
-        return now_ms
-    heard_ms = [replica.contact_ms for replica in role.replicas.values() if replica.is_voter]
-    if state.is_voter:
-        heard_ms.append(now_ms)
-    heard_ms.sort(reverse=True)
-    return now_ms - heard_ms[state.majority - 1] if len(heard_ms) >= state.majority else now_ms
-
-
 def role_name(state: RaftState) -> str:
     """`leader`, `follower`, `candidate`, `prospective`, `unattached`, or `observer` for any node that has no vote."""
     if not state.is_voter and isinstance(state.role, Follower):

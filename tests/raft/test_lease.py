@@ -1,0 +1,81 @@
+"""What a leader can say of how current it is, and its successor of how long it has been silent."""
+
+from __future__ import annotations
+
+import random
+
+import pytest
+
+from raftkafka.base.ids import NodeId
+from raftkafka.raft.codec import decode_message, encode_message
+from raftkafka.raft.config import RaftConfig
+from raftkafka.raft.effects import LeadershipGained, SendAtOnce, SendMessage
+from raftkafka.raft.election import ask_for_votes
+from raftkafka.raft.lease import quorum_silence_ms
+from raftkafka.raft.node import RaftNode
+from raftkafka.raft.voters import Voter
+
+
+def started(number, count=3):
+    voters = {NodeId(each): Voter() for each in range(1, count + 1)}
+    node = RaftNode(node_id=NodeId(number), directory_id=b"d" * 16, voters=voters, config=RaftConfig(), rng=random.Random(0))
+    node.start(epoch=0, voted_for=None, snapshot=None, entries=(), now_ms=0)
+    return node
+
+
+def deliver(sender, receivers, now_ms, *, of_earlier_release=False):
+    """What `sender` has for them arrives; the rest is lost."""
+    sender.settle()
+    for effect in sender.take_effects():
+        for receiver in receivers:
+            if isinstance(effect, SendMessage | SendAtOnce) and effect.to == receiver.state.node_id:
+                encoded = encode_message(effect.message)
+                receiver.receive(sender.state.node_id, decode_message(encoded[:-1] if of_earlier_release else encoded), now_ms)
+
+
+@pytest.fixture
+def nodes():
+    """The first leads; both others have heard it at 100."""
+    one, two, three = (started(number) for number in (1, 2, 3))
+    ask_for_votes(one.state, 100)
+    deliver(one, [two], 100)
+    deliver(two, [one], 100)
+    deliver(one, [two, three], 100)
+    return one, two, three
+
+
+def test_sole_voter_is_always_current_and_who_leads_no_more_never_was():
+    node = started(1, count=1)
+    assert quorum_silence_ms(node.state, 5_000) == 0
+    node.state.become_unattached(9, deadline_ms=8_000, reason="another one is ahead")
+    assert quorum_silence_ms(node.state, 7_000) == 7_000
+
+
+def test_silence_counts_from_the_last_round_that_a_majority_has_answered_however_late(nodes):
+    one, two, three = nodes
+    one.tick(300)
+    deliver(one, [two], 310)
+    deliver(two, [one], 9_000)
+    deliver(three, [one], 9_000)
+    assert quorum_silence_ms(one.state, 9_000) == 8_700
+    assert quorum_silence_ms(one.state, 9_000, asker=NodeId(3)) == 0
+    assert quorum_silence_ms(one.state, 9_000, asker=NodeId(4)) == 8_700, "it has no vote"
+
+
+def test_an_answer_of_an_earlier_release_counts_when_it_comes(nodes):
+    one, two, _ = nodes
+    deliver(two, [one], 400, of_earlier_release=True)
+    assert quorum_silence_ms(one.state, 500) == 100
+
+
+@pytest.mark.parametrize(("voter", "heard_ms"), [("heard it later", 715), ("has just started", 2_005), ("is older", 2_005)])
+def test_a_successor_counts_from_when_any_of_its_voters_may_have_heard_a_leader(nodes, voter, heard_ms):
+    one, two, three = nodes
+    one.tick(700)
+    deliver(one, [three], 710)
+    if voter == "has just started":
+        three = started(3)
+    ask_for_votes(two.state, 2_000)
+    deliver(two, [three], 2_000)
+    deliver(three, [two], 2_005, of_earlier_release=voter == "is older")
+    assert [each.predecessor for each in two.take_effects() if isinstance(each, LeadershipGained)] == [(1, heard_ms)]

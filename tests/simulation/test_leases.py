@@ -1,0 +1,69 @@
+"""A controller that hangs, wakes or is slow: no broker believes in a session that is over, and none loses one without need."""
+
+from __future__ import annotations
+
+import attrs
+import pytest
+
+from raftkafka.simulation.faults import FaultPlan
+from raftkafka.simulation.profiles import Profile
+from raftkafka.simulation.run import Run
+from raftkafka.simulation.spectator import controller_of, newest_image, running_nodes
+from tests.broker.test_hot_paths import QUIET
+
+REAL_TIMES = {"broker.session.timeout.ms": "1000", "broker.heartbeat.interval.ms": "100", "controller.quorum.election.timeout.ms": "400"}
+
+
+def standing(seed, node_count=3):
+    """A cluster at rest, and the name of its controller."""
+    profile = Profile(node_count=node_count, properties=REAL_TIMES, workload=attrs.evolve(Profile().workload, **QUIET))
+    run = Run(seed, profile=profile, plan=FaultPlan(), broken_rules=(), sink=None, detailed=False)
+    run._start()
+    run.world.run_for(500 + 17 * seed)
+    return run.world, controller_of(run.world)
+
+
+def has_session(world, name):
+    return not dict(running_nodes(world))[name].parts.lifecycle.session.is_lost(world.machines[name].clock.now_ms())
+
+
+def is_fenced(image, name):
+    return image.brokers[int(name[1:])].fenced
+
+
+@pytest.mark.parametrize("seed", range(3))
+def test_answers_that_lay_in_a_socket_give_no_session_back(seed):
+    world, name = standing(seed)
+    node, machine = dict(running_nodes(world))[name], world.machines[name]
+    role = node.parts.raft.state.role
+    due_ms = role.heartbeat_ms
+    assert world.run_until(lambda: role.heartbeat_ms > due_ms, timeout_ms=200)
+    machine.pause()
+    world.run_for(3_000)
+    assert is_fenced(newest_image(world), name)
+    offset, believed = node.parts.services.image.offset, []
+    world.machine_checks.append(lambda *_: believed.append(node.parts.services.image.offset == offset and has_session(world, name)))
+    machine.resume()
+    world.run_for(1_000)
+    assert believed and not any(believed)
+    assert has_session(world, name), "once it knows what has happened"
+
+
+@pytest.mark.parametrize("node_count", [3, 5])
+@pytest.mark.parametrize("seed", range(4))
+def test_a_controller_that_hangs_is_fenced_after_one_session_and_not_before_it_knows(seed, node_count):
+    world, name = standing(seed, node_count)
+    world.machines[name].pause()
+    assert world.run_until(lambda: is_fenced(newest_image(world), name), timeout_ms=1_150)
+    assert not has_session(world, name)
+    assert [each for each in world.machines if is_fenced(newest_image(world), each)] == [name]
+
+
+def test_three_voters_keep_their_sessions_with_a_slow_controller():
+    world, name = standing(1)
+    for other in world.machines.keys() - {name}:
+        world.network.slow(name, other, 250_000)
+        world.network.slow(other, name, 250_000)
+    world.run_for(2_000)
+    assert not world.run_until(lambda: not all(has_session(world, each) for each in world.machines), timeout_ms=3_000)
+    assert controller_of(world) == name

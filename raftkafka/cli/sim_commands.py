@@ -13,7 +13,12 @@ from raftkafka.cluster.output_files import writable_file
 EXIT_CODES = "Exit code: 0 good, 1 an invariant is broken, 2 bad input."
 
 seed_option = click.option("--seed", type=int, help="The seed; with its profile it decides everything. Default: 1.")
-profile_option = click.option("--profile", "profile_name", metavar="NAME|FILE", help="What to run; `raftkafka profiles` lists them.")
+profile_option = click.option(
+    "--profile",
+    "profile_name",
+    metavar="NAME|FILE",
+    help="What to run; `raftkafka profiles` lists them. NAME+mixed: with clients of every kind.",
+)
 break_option = click.option(
     "--break", "broken", default="", metavar="RULE[,RULE]", help="Run without these rules; `raftkafka rules` lists them."
 )

@@ -9,7 +9,7 @@ from raftkafka.base.advice import advised
 from raftkafka.base.rules import Rule, UnknownRule, rule_named
 from raftkafka.base.text_files import UnreadableText, read_text_file
 from raftkafka.simulation.faults import FaultPlan
-from raftkafka.simulation.profiles import DEFAULT, Profile, ProfileError, load_profile, profile_names
+from raftkafka.simulation.profiles import DEFAULT, MIXED, Profile, ProfileError, load_profile, profile_names
 from raftkafka.simulation.script import Script, ScriptError, parse_script
 from raftkafka.simulation.settings_paths import UnknownSetting, changed_settings, with_settings
 
@@ -99,9 +99,10 @@ def profile_of(name: str) -> Profile:
 
 def profiles_of(name: str | None) -> list[tuple[str, Profile]]:
     """The profiles that take turns: one, or `all` of them without those that must fail."""
-    if name != ALL_PROFILES:
+    if name not in (ALL_PROFILES, ALL_PROFILES + MIXED):
         return [(name or DEFAULT, profile_of(name or DEFAULT))]
-    profiles = [(each, profile_of(each)) for each in profile_names()]
+    ending = "" if name == ALL_PROFILES else MIXED
+    profiles = [(each + ending, profile_of(each + ending)) for each in profile_names()]
     return [(each, profile) for each, profile in profiles if not profile.must_fail]
 
 

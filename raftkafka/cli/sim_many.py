@@ -53,6 +53,8 @@ def run_many(what: ManySeeds) -> int:
                     failed.append(report)
                     if not what.keep_going:
                         break
+                    tally.end()
+                    print(f"seed {report.job.seed} failed: {report.failure.invariant}", file=sys.stderr, flush=True)
         except KeyboardInterrupt:
             print("\ninterrupted", file=sys.stderr)
     tally.end()
@@ -122,10 +124,10 @@ class Tally:
         kinds = ", ".join(f"{count} {kind}" for kind, count in sorted(self._faults.items()))
         lines = [f"{self._line()}: {verdict}", f"faults: {kinds or 'none'}"]
         if with_table:
-            lines.append(f"{'profile':<20} {'seeds':>6} {'failed':>6} {'virtual s':>10} {'faults':>8} {'acknowledged':>12}")
+            lines.append(f"{'profile':<26} {'seeds':>6} {'failed':>6} {'virtual s':>10} {'faults':>8} {'acknowledged':>12}")
             for name, seeds in sorted(self._seeds_of.items()):
                 lines.append(
-                    f"{name:<20} {seeds:>6} {self._failed_of[name]:>6} {self._virtual_ms_of[name] / 1000:>10.0f}"
+                    f"{name:<26} {seeds:>6} {self._failed_of[name]:>6} {self._virtual_ms_of[name] / 1000:>10.0f}"
                     f" {self._faults_of[name]:>8} {self._acknowledged_of[name]:>12}"
                 )
         return "\n".join(lines)

@@ -33,6 +33,9 @@ SUFFIX = ".toml"
 ALL_KINDS = "all"
 PROPERTIES = "properties"
 FORMAT = 1
+MIXED = "+mixed"
+"""Behind the name of a profile: with clients of every kind."""
+MIXED_DURATION_MS = 5_000
 
 
 class ProfileError(ValueError):
@@ -84,6 +87,8 @@ def profile_names() -> list[str]:
 
 def load_profile(name_or_path: str) -> Profile:
     """A profile by its name, or from a file; raises `ProfileError`."""
+    if name_or_path.endswith(MIXED):
+        return _mixed(load_profile(name_or_path.removesuffix(MIXED)))
     path = Path(name_or_path) if name_or_path.endswith(SUFFIX) else DIRECTORY / f"{name_or_path}{SUFFIX}"
     if not path.is_file():
         raise ProfileError(f"there is no profile {name_or_path!r}; {_nearest(name_or_path, profile_names())}")
@@ -97,6 +102,37 @@ def load_profile(name_or_path: str) -> Profile:
         return profile_from(path.stem, values)
     except (ProfileError, UnknownFault) as error:
         raise ProfileError(f"{path}: {error}") from None
+
+
+def _mixed(profile: Profile) -> Profile:
+    """The same faults, with transactions, a group of both protocols and a share group among the clients.
+
+    They rest on logs that keep what is committed, so the run gets the minimum of replicas and the distance between power failures that
+    this needs. It is short, since so many clients make each second dear.
+    """
+    transactions, *groups = (load_profile(name) for name in ("transactions", "consumer-groups", "share-groups"))
+    workload = profile.workload
+    if not workload.transactional_writers:
+        workload = attrs.evolve(workload, transactional_writers=1, transaction_interval_ms=500)
+    workload = attrs.evolve(
+        workload,
+        topics=workload.topics or 1,
+        share_members=workload.share_members or 2,
+        group_members=workload.group_members or 2,
+        consumer_protocol_share=workload.consumer_protocol_share or 0.5,
+        min_insync_replicas=max(workload.min_insync_replicas, transactions.workload.min_insync_replicas),
+    )
+    distance_ms = max(profile.faults.power_off_distance_ms, transactions.faults.power_off_distance_ms)
+    properties = {key: value for each in (transactions, *groups) for key, value in each.properties.items() if not key.startswith("log.")}
+    return attrs.evolve(
+        profile,
+        name=profile.name + MIXED,
+        duration_ms=min(profile.duration_ms, MIXED_DURATION_MS),
+        faults=attrs.evolve(profile.faults, power_off_distance_ms=distance_ms),
+        workload=workload,
+        properties={**properties, **profile.properties},
+        choices={path: values for path, values in profile.choices.items() if path != "workload.group_members"},
+    )
 
 
 def profile_from(name: str, values: Mapping[str, Any]) -> Profile:

@@ -20,6 +20,7 @@ from raftkafka.simulation.codecs import same_everywhere
 from raftkafka.simulation.events import US_PER_MS
 from raftkafka.simulation.faults import Fault, FaultPlan, Nemesis, draw_plan
 from raftkafka.simulation.faults.settings import ACKS_OF_LEADER, rules_set_by
+from raftkafka.simulation.faults.values import FaultKind
 from raftkafka.simulation.invariants import Invariants
 from raftkafka.simulation.invariants.balance import balance_comes_to_rest
 from raftkafka.simulation.invariants.registry import silenced
@@ -130,6 +131,9 @@ class Run:
         self.clients = Clients(self.world, profile.workload)
         if any(fault.setting == ACKS_OF_LEADER for fault in self.plan.faults):
             self.clients.recording.options["acks"] = "1"  # A history is judged by the least that somebody asks for.
+        if self.clients.shares is not None:
+            rates_ppm = (fault.amount for fault in self.plan.faults if fault.kind is FaultKind.CLOCK_RATE)
+            self.clients.shares.book.fastest_clock += sum(max(0, ppm) for ppm in rates_ppm) / 1e6
         self.is_cluster = make_node is None
         if self.is_cluster:
             self.world.reconfigure = Reconfiguration(self.world, cluster, self.clients)
@@ -204,7 +208,7 @@ class Run:
     def _heal(self, nemesis: Nemesis) -> None:
         """Faults end; a core of the cluster, and then all of it, must get on, and what the clients have begun must end."""
         clients = self.clients
-        clients.stop_reassigning()
+        clients.calm_down()
         if self.is_cluster:
             self._demand_progress(nemesis)
         else:

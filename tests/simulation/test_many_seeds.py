@@ -23,6 +23,11 @@ def test_no_fresh_seed_of_any_profile_breaks_an_invariant() -> None:
     check("--fresh", "--count", "30")
 
 
+@pytest.mark.slow
+def test_no_profile_breaks_an_invariant_with_clients_of_every_kind() -> None:
+    check("--seed", "1", "--count", "47", "--profile", "all+mixed")
+
+
 def check(*arguments: str) -> None:
     done = simulate(*arguments)
     assert done.returncode == 0, f"{done.stdout[-4000:]}\n{done.stderr[-4000:]}"

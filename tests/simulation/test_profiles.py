@@ -97,3 +97,17 @@ def test_where_unclean_elections_are_allowed_faults_come_one_at_a_time() -> None
     """This seed draws the stop of both replicas in sync while the third one is away."""
     result = run_seed(411735084, profile=load_profile("unclean"))
     assert result.plan.faults and result.violations == ()
+
+
+@pytest.mark.slow
+def test_a_mixed_profile_has_clients_of_every_kind_at_work() -> None:
+    lines: list[str] = []
+    assert run_seed(3, profile=load_profile("quorum+mixed"), sink=lines.append).violations == ()
+    for sign in ("transactions were committed", "group=workers", "group=readers"):
+        assert any(sign in line for line in lines), sign
+
+
+@pytest.mark.slow
+def test_members_that_die_all_the_time_stay_when_all_has_healed() -> None:
+    profile = with_settings(load_profile("consumer-groups"), {"workload.crash_share": 0.9, "duration_ms": 1_000})
+    assert run_seed(1, profile=profile).violations == ()

@@ -64,6 +64,8 @@ ACKS_ALL = -1
 SET = 0
 """Of the operations on a setting."""
 MS_PER_SECOND = 1_000
+KEPT_FOR_EVER = CreatableTopicConfig(name="retention.ms", value="-1")
+"""Whether a transaction is whole can be told only while all of it is there."""
 
 PRODUCE_VERSIONS = (8, 9, 11, 13)
 FETCH_VERSIONS = (11, 12, 12, 16, 17)
@@ -110,7 +112,7 @@ class Clients:
             while not await self._create_topic(client, topic):
                 await client.retry_pause()
         for topic in self.ledger.topics if self.ledger is not None else ():
-            while not await self._create_topic(client, topic):
+            while not await self._create_topic(client, topic, configs=[self._minimum(), KEPT_FOR_EVER]):
                 await client.retry_pause()
         while self.table is not None and not await self._create_topic(
             client, TABLE_TOPIC, partitions=self.settings.table_partitions, configs=self.table.configs
@@ -237,8 +239,11 @@ class Clients:
                 return
             await client.retry_pause()
 
-    def stop_reassigning(self) -> None:
-        """What was asked for must finish now, limits are lifted, and the same partitions stay hot."""
+    def calm_down(self) -> None:
+        """What was asked for must finish now, limits are lifted, the same partitions stay hot, and members stay in their group: one that
+        dies keeps its partitions for a session, so a group in which that goes on need never settle."""
+        for member in self.members:
+            member.is_restless = False
         if self.skew is not None:
             self.skew.hold()
         if self.limiter is not None:
@@ -390,6 +395,9 @@ class Clients:
     def _replication_factor(self) -> int:
         return min(self.settings.replication_factor, len(self._world.machines))
 
+    def _minimum(self) -> CreatableTopicConfig:
+        return CreatableTopicConfig(name="min.insync.replicas", value=str(self.settings.min_insync_replicas))
+
     async def _create_topic(
         self, client: SimClient, name: str, *, partitions: int | None = None, configs: Sequence[CreatableTopicConfig] = ()
     ) -> bool:
@@ -400,7 +408,7 @@ class Clients:
             num_partitions=-1 if assignments else count,
             replication_factor=-1 if assignments else self._replication_factor(),
             assignments=assignments,
-            configs=list(configs) or [CreatableTopicConfig(name="min.insync.replicas", value=str(self.settings.min_insync_replicas))],
+            configs=list(configs) or [self._minimum()],
         )
         request = CreateTopicsRequest(topics=[topic], timeout_ms=CREATE_TIMEOUT_MS)
         try:

@@ -42,6 +42,8 @@ class ConsumerMember:
         instance_id: str | None,
     ) -> None:
         self.running = True
+        self.is_restless = True
+        """Whether it dies or leaves now and then."""
         self.finished = False
         self._client = client
         self._recording = recording
@@ -157,7 +159,7 @@ class ConsumerMember:
         if self._reader.has_uncommitted and rng.random() < 0.5:
             await self._commit()
         await self._client.heap.sleep(1 + rng.randrange(2 * settings.poll_pause_ms))
-        roll = rng.random()
+        roll = rng.random() if self.is_restless else 1.0
         if roll < settings.crash_share:
             self._reader.crash()
             self._begin_anew()

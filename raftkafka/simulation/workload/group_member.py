@@ -54,6 +54,8 @@ class GroupMember:
         instance_id: str | None,
     ) -> None:
         self.running = True
+        self.is_restless = True
+        """Whether it dies or leaves now and then."""
         self.finished = False
         self._client = client
         self._recording = recording
@@ -193,7 +195,7 @@ class GroupMember:
             if self._reader.has_uncommitted and not self._rejoin and rng.random() < 0.5:
                 await self._commit()
             await self._client.heap.sleep(1 + rng.randrange(2 * settings.poll_pause_ms))
-            roll = rng.random()
+            roll = rng.random() if self.is_restless else 1.0
             if roll < settings.crash_share:
                 self._reader.crash()
                 self._membership.forget()

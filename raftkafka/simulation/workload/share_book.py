@@ -66,6 +66,8 @@ class ShareBook:
     def __init__(self, *, reads_everything: bool = True) -> None:
         self._reads_everything = reads_everything
         self.listener: ShareListener | None = None
+        self.fastest_clock = 1.0
+        """How fast the clock of a broker may run: its locks end sooner by that."""
         self._done: dict[Slot, dict[int, None]] = {}
         self._read_up_to: dict[Slot, int] = {}
         self._first_given: dict[Slot, int] = {}

@@ -254,7 +254,7 @@ class ShareMember:
                 node_id=node_id,
                 leadership=leadership,
                 asked_us=asked_us,
-                locked_until_us=asked_us + int(US_PER_MS * lock_ms * CERTAIN_SHARE),
+                locked_until_us=asked_us + int(US_PER_MS * lock_ms * CERTAIN_SHARE / self._book.fastest_clock),
                 side=side,
             )
             session.given.append(given)

@@ -21,6 +21,7 @@ Sources: the message definitions of Apache Kafka 4.4; KIP-482.
 
 from __future__ import annotations
 
+import functools
 from collections.abc import Callable, Mapping
 from typing import Any, NamedTuple, TypeVar, dataclass_transform
 
@@ -46,6 +47,7 @@ class Versions(NamedTuple):
 NO_VERSIONS = Versions(0, -1)
 
 
+@functools.cache
 def versions(text: str) -> Versions:
     """The range that Kafka's notation says: `3`, `3-7`, `3+` or `none`."""
     if text == "none":
@@ -99,8 +101,7 @@ def array(element: WireType) -> Array:
     return Array(element)
 
 
-@attrs.frozen
-class FieldSpec:
+class FieldSpec(NamedTuple):
     """The wire side of one field. With a `tag` it is a tagged field in all its versions."""
 
     wire_type: WireType
@@ -108,6 +109,8 @@ class FieldSpec:
     nullable: Versions
     tag: int | None
     default: Any
+    factory: Callable[[], Any] | None
+    """Makes the default, where each message needs its own."""
 
 
 @attrs.frozen
@@ -134,20 +137,31 @@ def field(wire_type: WireType, in_versions: str, *, nullable: str = "none", tag:
                 factory = list
             case _:
                 factory = wire_type
-    spec = FieldSpec(wire_type, versions(in_versions), versions(nullable), tag, factory() if factory else default)
-    return attrs.field(default=attrs.Factory(factory) if factory else default, metadata={"spec": spec})
+    return FieldSpec(wire_type, versions(in_versions), versions(nullable), tag, factory() if factory else default, factory)
 
 
 @dataclass_transform(kw_only_default=True)
 def struct(cls: type[T]) -> type[T]:
-    """Declares a nested struct: an attrs class with keyword-only fields."""
-    # One shared equality and repr for all: generating them for 200 classes would double the import time.
-    cls.__eq__ = _equal  # type: ignore[method-assign]
-    cls.__repr__ = _repr  # type: ignore[method-assign]
-    declared = attrs.define(kw_only=True, eq=False, repr=False, match_args=False, getstate_setstate=False)(cls)
-    attributes = attrs.fields(declared)  # type: ignore[arg-type]
-    _FIELDS[declared] = {attribute.name: attribute.metadata["spec"] for attribute in attributes}
+    """Declares a nested struct: a class with slots and keyword-only fields, which attrs completes when the first one is made.
+
+    A node imports some 250 of them, and needs a few: compiling methods for all would be an eighth of its start.
+    """
+    specs = {name: value for name, value in vars(cls).items() if isinstance(value, FieldSpec)}
+    rest = {name: value for name, value in vars(cls).items() if name not in specs and name not in ("__dict__", "__weakref__")}
+    declared = type(cls.__name__, (), {**rest, "__slots__": tuple(specs), "__init__": _make_first, "__eq__": _equal, "__repr__": _repr})
+    _FIELDS[declared] = specs
     return declared
+
+
+def _make_first(self: Any, **values: Any) -> None:
+    """Stands for `__init__` until it is called, and has attrs put the real one in its place."""
+    cls = type(self)
+    fields = {
+        name: attrs.field(factory=spec.factory) if spec.factory else attrs.field(default=spec.default)
+        for name, spec in _FIELDS[cls].items()
+    }
+    attrs.define(cls, these=fields, slots=False, init=True, kw_only=True, eq=False, repr=False, match_args=False)
+    cls.__init__(self, **values)
 
 
 @dataclass_transform(kw_only_default=True)

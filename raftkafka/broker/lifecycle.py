@@ -39,6 +39,9 @@ from raftkafka.replication.traffic import CountedTraffic, TrafficMeter
 
 REGISTRATION_RETRY_MS = 50
 SHUTDOWN_HEARTBEAT_MS = 20
+LATE_SESSIONS = 3
+"""For so many sessions answers may be too late to renew one, before the broker gives up what it leads. Mostly they are late because the
+nodes are busy with leaders that have moved: moving more of them at once would keep it so for ever."""
 MAX_RENEWALS = 8
 """So many heartbeats may be under way beside the first one."""
 
@@ -195,10 +198,10 @@ class BrokerLifecycle:
         return not self._is_told_fenced and not self.session.has_unheard_fencing and self.state is not BrokerState.STOPPED
 
     def _is_deaf(self, now_ms: int) -> bool:
-        """Whether this broker has refused its clients for a while, since it hears no controller. One may hear it all the same: it is to
-        give the leaderships to others.
+        """Whether this broker has refused its clients for a while, since no answer comes in time. The controller may hear it all the
+        same: it is to give the leaderships to others. (Who hears nothing at all soon knows no controller, and falls silent.)
         """
-        return self._was_lost and now_ms - self._lost_ms >= self._settings.session_timeout_ms // 2
+        return self._was_lost and now_ms - self._lost_ms >= LATE_SESSIONS * self._settings.session_timeout_ms
 
     def _look_at_session(self, now_ms: int) -> None:
         is_lost = self.session.is_lost(now_ms)

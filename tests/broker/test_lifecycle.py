@@ -153,11 +153,12 @@ def test_the_session_goes_on_while_answers_are_slower_than_half_of_it() -> None:
 def test_a_broker_that_hears_no_controller_asks_to_be_fenced_as_one_may_hear_it() -> None:
     life = Life()
     wishes = {}
-    for now_ms in range(100, 5_000, 100):
+    for now_ms in range(100, 14_000, 100):
         life.sent.clear()
+        life.channel.tick(now_ms)
         life.lifecycle.tick(now_ms)
         for _, request in life.sent:
             assert isinstance(request, BrokerHeartbeat)
             wishes[now_ms] = request.want_fence
-    assert {now_ms for now_ms, wish in wishes.items() if not wish} == {now_ms for now_ms in wishes if now_ms < 4_000}
-    assert max(wishes) >= 4_000, "the session was lost at 2,401, and half a session went by"
+    assert {now_ms for now_ms, wish in wishes.items() if not wish} == {now_ms for now_ms in wishes if now_ms < 11_500}
+    assert max(wishes) >= 11_500, "the session was lost at 2,401, and three sessions went by"

@@ -118,6 +118,9 @@ def _when_committed(response: ConsumerGroupHeartbeatResponse, done: HeartbeatDon
 
 def _group(table: GroupTable, group_id: str) -> ConsumerGroup:
     group = table.consumers.get(group_id)
+    if group is None and table.find(group_id) is not None:
+        # It has become a classic one, as when the session of this member ended. Clients join again on this error, and die of the other.
+        raise ApiError(ErrorCode.UNKNOWN_MEMBER_ID, f"Group {group_id} has no members of the new protocol.")
     if group is None:
         raise ApiError(ErrorCode.GROUP_ID_NOT_FOUND, f"Consumer group {group_id} not found.")
     return group

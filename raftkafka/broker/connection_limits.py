@@ -19,18 +19,22 @@ from collections import OrderedDict
 import attrs
 
 from raftkafka.broker.config import BrokerConfig
+from raftkafka.broker.peer_requests import CLIENT_PREFIX as PEER_CLIENT_PREFIX
 from raftkafka.broker.quota_lookup import connection_rate_of, is_limited
 from raftkafka.broker.quota_rates import SampledRate
 from raftkafka.metadata.client_quotas import CONNECTION_CREATION_RATE, ClientQuotasImage
 from raftkafka.metadata.config_checks import parse_connection_overrides
 from raftkafka.protocol.fetch_codec import decode_fetch_request
-from raftkafka.protocol.framing import read_request_header
+from raftkafka.protocol.framing import API_VERSIONS_KEY, read_request_header
 from raftkafka.protocol.registry import APIS
 
 MAX_ADDRESSES = 10_000
 """So many addresses are remembered; who was not seen for longest is forgotten first."""
 NO_RATE = 2**31 - 1
 FETCH_KEY = 1
+LOGIN_KEYS = (17, 36)
+NODE_CLIENT_ID = "raftkafka-node"
+"""With which a node logs in at another one."""
 
 
 @attrs.frozen
@@ -85,12 +89,17 @@ class ConnectionLimits:
             return Admission(pause_ms=self._opened.wait_ms(max(self._rate_limit, 1), now_ms))
         return ADMITTED
 
-    def is_of_node(self, listener: str, first_frame: memoryview) -> bool:
-        """Whether a connection begins as another node's: with the fetch of a replica. To the controllers' listener nobody else comes: who
-        does not say there which node it is, is closed."""
+    def is_of_node(self, listener: str, first_frame: memoryview) -> bool | None:
+        """Whether a connection begins as another node's: with the fetch of a replica, or a request between coordinators and leaders. None
+        during a node's login: what follows it tells. To the controllers' listener nobody else comes: who does not say there which node it
+        is, is closed."""
         if listener == self._controller_listener:
             return True
         header, offset = read_request_header(first_frame)
+        if header.api_key in LOGIN_KEYS:
+            return None if header.client_id == NODE_CLIENT_ID else False
+        if (header.client_id or "").startswith(PEER_CLIENT_PREFIX) and header.api_key != API_VERSIONS_KEY:
+            return True
         if header.api_key != FETCH_KEY or not APIS[FETCH_KEY].supports(header.api_version):
             return False
         return decode_fetch_request(first_frame, offset, header.api_version).replica_id >= 0

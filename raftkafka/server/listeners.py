@@ -48,7 +48,7 @@ class Door(Protocol):
 
     def admit(self, address: str, *, listener: str, open_count: int, open_from_address: int, now_ms: int) -> Admission: ...
 
-    def is_of_node(self, listener: str, first_frame: memoryview) -> bool: ...
+    def is_of_node(self, listener: str, first_frame: memoryview) -> bool | None: ...
 
 
 class ListenError(Exception):
@@ -138,10 +138,11 @@ class Trial:
                 is_of_node = self._door.is_of_node(self._inbound.connection.listener, frame)
             except Exception:
                 is_of_node = False  # it cannot even be read
-            if not is_of_node:
+            if is_of_node:
+                self._door = None
+                self._passed(self._inbound)
+            elif is_of_node is not None:
                 raise PeerError(self.refusal)
-            self._door = None
-            self._passed(self._inbound)
         return self._inbound.frame(frame, now_ms)
 
 

@@ -7,11 +7,12 @@ from typing import Any
 import pytest
 
 from raftkafka.broker.config_loader import config_from_properties
-from raftkafka.broker.connection_limits import Admission, ConnectionLimits
+from raftkafka.broker.connection_limits import NODE_CLIENT_ID, Admission, ConnectionLimits
+from raftkafka.broker.peer_requests import CLIENT_PREFIX
 from raftkafka.metadata.client_quotas import ClientQuotasImage
 from raftkafka.metadata.records import QuotaEntity
 from raftkafka.protocol.fetch_codec import FetchRequestData, encode_fetch_request
-from raftkafka.protocol.framing import encode_request
+from raftkafka.protocol.framing import encode_request, start_request
 from raftkafka.protocol.messages.incremental_alter_configs import (
     AlterableConfig,
     AlterConfigsResource,
@@ -112,3 +113,18 @@ def test_the_first_request_tells_who_is_another_node(listener: str, replica_id: 
 
 def test_no_other_request_is_taken_for_a_nodes() -> None:
     assert not limits().is_of_node("PLAINTEXT", memoryview(encode_request(3, 9, 1, "x", MetadataRequest()))[4:])
+
+
+@pytest.mark.parametrize(
+    ("api_key", "client_id", "verdict"),
+    [
+        (17, NODE_CLIENT_ID, None),
+        (36, NODE_CLIENT_ID, None),
+        (17, "x", False),
+        (27, f"{CLIENT_PREFIX}2/a/0", True),
+        (18, CLIENT_PREFIX, False),
+    ],
+)
+def test_a_node_may_log_in_first_and_may_come_for_a_coordinator(api_key: int, client_id: str, verdict: bool | None) -> None:
+    """What a stranger may send before a login never ends a trial well."""
+    assert limits().is_of_node("PLAINTEXT", memoryview(start_request(api_key, 1, 1, client_id))[4:]) is verdict

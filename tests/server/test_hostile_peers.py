@@ -189,8 +189,8 @@ class FakeDoor:
         assert (address, listener) == ("127.0.0.1", "PLAINTEXT")
         return self._refusal if open_from_address else Admission()
 
-    def is_of_node(self, listener: str, first_frame: memoryview) -> bool:
-        return bytes(first_frame[:1]) == b"e"
+    def is_of_node(self, listener: str, first_frame: memoryview) -> bool | None:
+        return None if first_frame == b"entering" else bytes(first_frame[:1]) == b"e"
 
 
 @pytest.mark.parametrize("by_descriptors", [True, False])
@@ -206,6 +206,15 @@ async def test_clients_up_to_the_limit_do_not_keep_other_nodes_out(tmp_path: Pat
         assert await node.ask(b"e") == b"e"
         assert await first.ask(b"e") == b"e"
         assert server.node.frame_count == 3, "what a client sent beyond the limit reached the node"
+
+
+async def test_a_login_is_answered_on_trial_and_does_not_end_it(tmp_path: Path) -> None:
+    async with served(tmp_path, door=FakeDoor(Admission()), max_connections=1, trial_ms=60_000) as server:
+        _, client, node = [await server.connect() for _ in range(3)]
+        assert await client.ask(b"entering") == await node.ask(b"entering") == b"entering"
+        await client.send(b"s")
+        assert await client.closed_by_server()
+        assert await node.ask(b"e") == b"e"
 
 
 async def test_who_is_on_trial_for_longest_gives_way(tmp_path: Path) -> None:

@@ -14,6 +14,7 @@ from raftkafka.broker.connection import Connection
 from raftkafka.broker.control import Forward, ForwardReply, Hello, decode_control, encode_control
 from raftkafka.metadata.acls import AclResource, Operation, Permission
 from raftkafka.protocol.framing import encode_request, write_message
+from raftkafka.protocol.messages import alter_share_group_offsets, delete_share_group_offsets
 from raftkafka.protocol.messages.consumer_group_heartbeat import ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse
 from raftkafka.protocol.messages.create_acls import AclCreation, CreateAclsRequest, CreateAclsResponse
 from raftkafka.protocol.messages.create_topics import CreatableTopic, CreateTopicsRequest
@@ -324,3 +325,23 @@ def test_refused_topics_are_not_compared_with_each_other(
     request = APIS[api_key].request(group_id="g", topics=[topic_class(name=f"t{number}") for number in range(50)])
     assert len(node.request(request, APIS[api_key].response, version=version, connection=connect(node, "bob")).topics) == 50
     assert len(compared) == 0
+
+
+@pytest.mark.parametrize(("creates", "code"), [("true", DENIED), ("false", ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)])
+def test_the_right_to_create_is_asked_for_only_where_topics_are_made_by_asking(creates: str, code: int) -> None:
+    node = OneNode(authorizer_class_name=STANDARD_AUTHORIZER, super_users="User:ANONYMOUS", auto_create_topics_enable=creates)
+    allow(node, "bob", Operation.DESCRIBE)
+    request = MetadataRequest(topics=[MetadataRequestTopic(name=TOPIC)], allow_auto_topic_creation=True)
+    assert node.request(request, MetadataResponse, version=12, connection=connect(node, "bob")).topics[0].error_code == code
+
+
+def test_a_topic_whose_share_offsets_may_not_be_changed_is_named_with_its_error() -> None:
+    node, alter, delete = closed_node(), alter_share_group_offsets, delete_share_group_offsets
+    allow(node, "bob", Operation.ALL, "g", AclResource.GROUP)
+    bob = connect(node, "bob")
+    topic = alter.AlterShareGroupOffsetsRequestTopic(topic_name=TOPIC, partitions=[alter.AlterShareGroupOffsetsRequestPartition()])
+    altered = node.request(alter.AlterShareGroupOffsetsRequest(group_id="g", topics=[topic]), APIS[91].response, version=0, connection=bob)
+    assert [(each.topic_name, each.partitions[0].error_code) for each in altered.responses] == [(TOPIC, DENIED)]
+    request = delete.DeleteShareGroupOffsetsRequest(group_id="g", topics=[delete.DeleteShareGroupOffsetsRequestTopic(topic_name=TOPIC)])
+    deleted = node.request(request, APIS[92].response, version=0, connection=bob)
+    assert [(each.topic_name, each.error_code) for each in deleted.responses] == [(TOPIC, DENIED)]

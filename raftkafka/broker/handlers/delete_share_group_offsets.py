@@ -2,12 +2,16 @@
 
 from __future__ import annotations
 
-from raftkafka.base.errors import ApiError
+from raftkafka.base.errors import ApiError, ErrorCode
 from raftkafka.broker.context import RequestContext
 from raftkafka.broker.handlers.responder import Respond
 from raftkafka.broker.handlers.share_group_heartbeat import require_share_groups
 from raftkafka.broker.services import Services
-from raftkafka.protocol.messages.delete_share_group_offsets import DeleteShareGroupOffsetsRequest, DeleteShareGroupOffsetsResponse
+from raftkafka.protocol.messages.delete_share_group_offsets import (
+    DeleteShareGroupOffsetsRequest,
+    DeleteShareGroupOffsetsResponse,
+    DeleteShareGroupOffsetsResponseTopic,
+)
 
 API_KEY = 92
 
@@ -19,5 +23,11 @@ def handle(services: Services, request: DeleteShareGroupOffsetsRequest, context:
 
 
 def refuse(request: DeleteShareGroupOffsetsRequest, error: ApiError, version: int) -> DeleteShareGroupOffsetsResponse:
-    """The error instead of an answer."""
+    """The error instead of an answer; that of a missing right to a topic is said of each, since the others go on."""
+    if error.code == ErrorCode.TOPIC_AUTHORIZATION_FAILED:
+        topics = [
+            DeleteShareGroupOffsetsResponseTopic(topic_name=topic.topic_name, error_code=error.code, error_message=error.message)
+            for topic in request.topics
+        ]
+        return DeleteShareGroupOffsetsResponse(responses=topics)
     return DeleteShareGroupOffsetsResponse(error_code=error.code, error_message=error.message or None)

@@ -38,6 +38,8 @@ class Question:
     request: Any
     version: int
     image: MetadataImage
+    creates_topics: bool = False
+    """Whether this broker makes a topic that is asked for and not there."""
 
     def topic_name(self, item: Any) -> str | None:
         """The topic that an item of the request names, by whichever of its fields; None when there is no such id."""

@@ -25,7 +25,7 @@ def metadata(question: Question) -> Verdict:
             response.topics = [topic for topic in response.topics if client.may(Operation.DESCRIBE, AclResource.TOPIC, topic.name or "")]
 
         return Verdict(request, finish=finish)
-    creates = request.allow_auto_topic_creation and not client.may_of_cluster(Operation.CREATE)
+    creates = question.creates_topics and request.allow_auto_topic_creation and not client.may_of_cluster(Operation.CREATE)
 
     def may(topic: Any) -> bool:
         name = question.topic_name(topic)

@@ -124,16 +124,18 @@ JUDGES: Mapping[int, Judge] = {
 """The rights to records are asked for by Produce, Fetch, ShareFetch and ShareAcknowledge themselves (`rights.records`)."""
 
 
-def judge(client: Client, api_key: int, request: Any, version: int, image: MetadataImage) -> Verdict:
+def judge(client: Client, api_key: int, request: Any, version: int, image: MetadataImage, *, creates_topics: bool = False) -> Verdict:
     """What a client may have of a request; raises `ApiError` when that is nothing, and the API says so once."""
-    return JUDGES.get(api_key, of_cluster(CLUSTER_ACTION))(Question(client, request, version, image))
+    return JUDGES.get(api_key, of_cluster(CLUSTER_ACTION))(Question(client, request, version, image, creates_topics))
 
 
 def pass_judge(chosen: Any, services: Any, request: Any, context: Any, respond: Any) -> None:
     """Has the handler work on what the client has a right to, and joins the refusals to its answer."""
     client = client_of(services, context)
     assert client is not None
-    verdict = judge(client, context.api_key, request, context.api_version, services.image)
+    verdict = judge(
+        client, context.api_key, request, context.api_version, services.image, creates_topics=services.config.auto_create_topics_enable
+    )
     refused = [chosen.refuse(part, error, context.api_version) for part, error in verdict.refused]
 
     def finish(response: Any) -> None:

@@ -15,7 +15,7 @@ LinkId = NewType("LinkId", str)
 """An outbound connection, named by what it is for: `control/2` (to the controller listener of node 2) or `fetch/2`."""
 
 
-@attrs.frozen
+@attrs.define  # one for each answer: a frozen one costs twice as much to make
 class Flush:
     """Send `connection.out` and clear it."""
 
@@ -37,7 +37,7 @@ class OpenLink:
     port: int
 
 
-@attrs.frozen
+@attrs.define
 class SendOnLink:
     """Send a whole frame (with its length) on an open link; dropped when it has closed meanwhile."""
 

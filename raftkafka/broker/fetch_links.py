@@ -5,7 +5,8 @@ Between nodes of this program Fetch goes without an ApiVersions exchange: both s
 
 from __future__ import annotations
 
-from collections import deque
+import functools
+from collections import defaultdict, deque
 from collections.abc import Callable
 
 from raftkafka.base.errors import PeerError
@@ -25,16 +26,8 @@ class FetchLinks:
     def __init__(self, *, node_id: NodeId, emit: Callable[[NodeEffect], None]) -> None:
         self._client_id = f"broker-{node_id}-fetcher"
         self._emit = emit
-        self._outstanding: dict[NodeId, deque[int]] = {}
+        self._outstanding: defaultdict[NodeId, deque[int]] = defaultdict(deque)
         self._next_correlation_id = 0
-
-    def owns(self, link_id: LinkId) -> bool:
-        """Whether a link belongs here."""
-        return link_id.startswith(LINK_PREFIX)
-
-    def leader_of(self, link_id: LinkId) -> NodeId:
-        """The broker at the other end of a link of this kind."""
-        return NodeId(int(link_id.removeprefix(LINK_PREFIX)))
 
     def open(self, leader_id: NodeId, host: str, port: int) -> None:
         """Dials a leader."""
@@ -53,7 +46,7 @@ class FetchLinks:
         """Sends one fetch on the open link."""
         self._next_correlation_id = (self._next_correlation_id + 1) & 0x7FFFFFFF
         frame = encode_fetch_request(FETCH_VERSION, self._next_correlation_id, self._client_id, request)
-        self._outstanding.setdefault(leader_id, deque()).append(self._next_correlation_id)
+        self._outstanding[leader_id].append(self._next_correlation_id)
         self._emit(SendOnLink(_link_id(leader_id), (frame,)))
 
     def frame(self, leader_id: NodeId, frame: memoryview) -> FetchResponseData:
@@ -65,5 +58,12 @@ class FetchLinks:
         return decode_fetch_response(frame, offset, FETCH_VERSION)
 
 
+@functools.cache
+def leader_of(link_id: LinkId) -> NodeId:
+    """The broker at the other end of a link of this kind."""
+    return NodeId(int(link_id.removeprefix(LINK_PREFIX)))
+
+
+@functools.cache
 def _link_id(leader_id: NodeId) -> LinkId:
     return LinkId(f"{LINK_PREFIX}{leader_id}")

@@ -69,7 +69,7 @@ class MutedConnections:
 
     def next_deadline_ms(self) -> int:
         """When the first is to be listened to again."""
-        return self._deadlines.next_ms()
+        return self._deadlines.earliest_ms
 
     def tick(self, now_ms: int) -> None:
         """Listens again to those whose time is over, and serves what waits of them; who is muted by that gets the rest back by `hold`."""

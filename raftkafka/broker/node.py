@@ -32,6 +32,7 @@ from raftkafka.broker.control import ControlMessage, ControlReply, ControlReques
 from raftkafka.broker.control_links import Received
 from raftkafka.broker.early_requests import EarlyRequests
 from raftkafka.broker.effects import CloseConnection, Flush, Halt, LinkId, NodeEffect
+from raftkafka.broker.fetch_links import LINK_PREFIX as FETCH_LINK_PREFIX
 from raftkafka.broker.logins import Login
 from raftkafka.broker.metadata_flow import MetadataEffect, MetadataFlow
 from raftkafka.broker.metrics.request_counts import rounded
@@ -61,6 +62,9 @@ from raftkafka.storage.meta_properties import MetaProperties
 
 REQUESTS = (RegisterBroker, BrokerHeartbeat, AlterPartition, AllocateProducerIds, AssignReplicas, Forward)
 REPLIES = (RegisterBrokerReply, BrokerHeartbeatReply, AlterPartitionReply, AllocateProducerIdsReply, AssignReplicasReply, ForwardReply)
+
+SERVING, STOPPED = Step.SERVING, Step.STOPPED
+"""Asked for after every event; through its class a member of an enum is slow to get."""
 
 EARLY_WAIT_MS = 1_000
 """So long a client waits for a broker that opens its logs."""
@@ -129,7 +133,7 @@ class BrokerNode:
     @property
     def stopped(self) -> bool:
         """Whether a clean stop is complete."""
-        return self._shutdown.step is Step.STOPPED
+        return self._shutdown.step is STOPPED
 
     # Events
 
@@ -223,14 +227,14 @@ class BrokerNode:
 
     def link_frame(self, link_id: LinkId, frame: memoryview, now_ms: int) -> None:
         self._now_ms = now_ms
-        if self._parts.links.owns(link_id):
-            self._touch_others()
-            self._received(self._parts.links.link_frame(link_id, frame), now_ms)
-        elif self._parts.peers.owns(link_id):
-            self._touch_others()
-            self._parts.peers.link_frame(link_id, frame)
-        else:
+        if link_id.startswith(FETCH_LINK_PREFIX):
             self._replication.link_frame(link_id, frame, now_ms)
+            return
+        self._touch_others()
+        if self._parts.links.owns(link_id):
+            self._received(self._parts.links.link_frame(link_id, frame), now_ms)
+        else:
+            self._parts.peers.link_frame(link_id, frame)
 
     def link_closed(self, link_id: LinkId, *, refused: bool, now_ms: int) -> None:
         self._now_ms = now_ms
@@ -305,7 +309,8 @@ class BrokerNode:
             log.wall_offset_ms = self.wall_offset_ms
 
     def next_deadline_ms(self) -> int:
-        return min(self._next_deadline_of_others_ms(), self._parts.replicas.next_deadline_ms())
+        others_ms, replicas_ms = self._others_deadline_ms or self._next_deadline_of_others_ms(), self._parts.replicas.next_deadline_ms()
+        return others_ms if others_ms < replicas_ms else replicas_ms
 
     def _next_deadline_of_others_ms(self) -> int:
         if self._others_deadline_ms is None:
@@ -340,7 +345,7 @@ class BrokerNode:
     def settle(self, now_ms: int) -> list[NodeEffect]:
         """Moves outputs between the parts until nothing moves any more, and returns what the shell must do."""
         self._now_ms = now_ms
-        if self._shutdown.step is Step.SERVING:
+        if self._shutdown.step is SERVING:
             self._settle_parts(now_ms)
         else:
             self._settle_and_advance_shutdown(now_ms)
@@ -350,10 +355,10 @@ class BrokerNode:
             return [*(effect for effect in effects if isinstance(effect, Observed)), Halt(self._parts.logs.failure)]
         if self._touched:
             self._parts.services.requests.leave(self._touched, now_ms)
-        for connection in self._touched:
-            connection.touched = False
-            effects.append(Flush(connection))
-        self._touched.clear()
+            for connection in self._touched:
+                connection.touched = False
+                effects.append(Flush(connection))
+            self._touched.clear()
         return effects
 
     # What happens in a settle

@@ -8,7 +8,7 @@ from typing import Protocol, assert_never
 from raftkafka.base.observed import Observed
 from raftkafka.broker.control import ControlReply
 from raftkafka.broker.effects import LinkId, NodeEffect
-from raftkafka.broker.fetch_links import FetchLinks
+from raftkafka.broker.fetch_links import FetchLinks, leader_of
 from raftkafka.broker.parts import Parts
 from raftkafka.coordinator.share_states import SHARE_STATE_TOPIC
 from raftkafka.group.coordinator import OFFSETS_TOPIC
@@ -39,15 +39,15 @@ class ReplicaFlow:
         self._now_ms = 0
 
     def link_opened(self, link_id: LinkId, now_ms: int) -> None:
-        self._parts.replicas.leader_link_opened(self._links.leader_of(link_id), now_ms)
+        self._parts.replicas.leader_link_opened(leader_of(link_id), now_ms)
 
     def link_frame(self, link_id: LinkId, frame: memoryview, now_ms: int) -> None:
-        leader_id = self._links.leader_of(link_id)
+        leader_id = leader_of(link_id)
         response = self._links.frame(leader_id, frame)
         self._parts.replicas.fetch_response(leader_id, response, now_ms)
 
     def link_closed(self, link_id: LinkId, now_ms: int) -> None:
-        leader_id = self._links.leader_of(link_id)
+        leader_id = leader_of(link_id)
         self._links.closed(leader_id)
         self._parts.replicas.fetch_failed(leader_id, now_ms)
 

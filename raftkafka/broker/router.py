@@ -35,8 +35,9 @@ from raftkafka.protocol.registry import APIS
 
 PRODUCE_KEY = 0
 FETCH_KEY = 1
-REPLICA_KEYS = frozenset({b"\x00\x00", b"\x00\x01"})
-"""The keys of Produce and Fetch as a frame begins with them."""
+SERVED_VERSIONS = frozenset(
+    (key, version) for key in (*SERVED, *OWN) for version in range(APIS[key].min_version, APIS[key].max_version + 1)
+)
 
 MAX_REQUEST_BYTES = 1 << 20
 """Of a question. 50,000 partitions fit into it, and take most of a second."""
@@ -56,7 +57,7 @@ def _check_size(api_key: int, size_bytes: int) -> None:
 
 def concerns_replicas_only(frame: memoryview) -> bool:
     """Whether a request is for the replicas (Produce, Fetch), and for no other part of the node."""
-    return bytes(frame[:2]) in REPLICA_KEYS
+    return len(frame) > 1 and not frame[0] and frame[1] <= FETCH_KEY
 
 
 class Router:
@@ -73,11 +74,7 @@ class Router:
         try:
             header, offset = read_request_header(frame)
             key, version, correlation_id, client_id = header
-            if key not in SERVED and key not in OWN:
-                raise DecodeError(f"API key {key} is not served here")
-            if not APIS[key].supports(version):
-                if key != API_VERSIONS_KEY:
-                    raise DecodeError(f"version {version} of {APIS[key].name} is not served here")
+            if (key, version) not in SERVED_VERSIONS:
                 self._answer_unsupported(connection, header, now_ms)
                 return
             size_bytes = len(frame)
@@ -169,6 +166,11 @@ class Router:
             begin(context.now_ms, context.wall_ms)
 
     def _answer_unsupported(self, connection: Connection, header: RequestHeader, now_ms: int) -> None:
+        key = header.api_key
+        if key not in SERVED and key not in OWN:
+            raise DecodeError(f"API key {key} is not served here")
+        if key != API_VERSIONS_KEY:
+            raise DecodeError(f"version {header.api_version} of {APIS[key].name} is not served here")
         slot = connection.reserve(api_key=API_VERSIONS_KEY, now_ms=now_ms, changes=False)
         in_version_zero = RequestHeader(header.api_key, 0, header.correlation_id, header.client_id)
         slot.complete([encode_response(in_version_zero, unsupported_version())])

@@ -166,6 +166,8 @@ def _tag_reader(tagged: Sequence[NamedSpec], version: int) -> TagReader:
 
 
 def _tag_writer(tagged: Sequence[NamedSpec], version: int) -> Writer:
+    if not tagged:
+        return lambda out, value: out.append(0)
     in_order = sorted(tagged, key=lambda named: named[1].tag or 0)
     fields = [(spec.tag, attrgetter(name), spec.default, _field_codec(spec, version, True).write) for name, spec in in_order]
 

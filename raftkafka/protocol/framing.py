@@ -13,6 +13,7 @@ Sources: the Kafka protocol guide; KIP-482 (headers 2 and 1), KIP-511 (ApiVersio
 from __future__ import annotations
 
 import contextlib
+import functools
 import struct
 from collections.abc import Iterable
 from typing import Any, NamedTuple, TypeVar
@@ -22,15 +23,24 @@ from raftkafka.base.errors import DecodeError
 from raftkafka.protocol.compiler import message_codec
 from raftkafka.protocol.primitives import read_unsigned_varint, string_codec
 from raftkafka.protocol.registry import APIS
+from raftkafka.protocol.schema import LAST_POSSIBLE_VERSION
 
 M = TypeVar("M")
 
 API_VERSIONS_KEY = 18
 
 _HEADER_START = struct.Struct(">hhi")
+_CLIENT_ID_START = _HEADER_START.size
 _INT16 = struct.Struct(">h")
 _INT32 = struct.Struct(">i")
 _CLIENT_ID = string_codec(compact=False, nullable=True)
+_RESPONSE_START = struct.Struct(">ii")
+_IS_FLEXIBLE = {(key, each): api.is_flexible(each) for key, api in APIS.items() for each in range(api.min_version, api.max_version + 1)}
+"""Of every key and version that is known."""
+_FIRST_WITH_TAGS = {
+    key: LAST_POSSIBLE_VERSION if key == API_VERSIONS_KEY or api.flexible_from is None else api.flexible_from for key, api in APIS.items()
+}
+"""The first version of each API in which the header of a response has tagged fields."""
 
 
 class RequestHeader(NamedTuple):
@@ -66,21 +76,21 @@ def read_request_header(frame: memoryview) -> tuple[RequestHeader, int]:
         api_key, api_version, correlation_id = _HEADER_START.unpack_from(frame)
     except struct.error:
         raise DecodeError(f"a request of {len(frame)} bytes, shorter than its header") from None
-    api = APIS.get(api_key)
-    if api is None or not api.min_version <= api_version <= api.max_version:
+    is_flexible = _IS_FLEXIBLE.get((api_key, api_version))
+    if is_flexible is None:
         return _unknown_header(frame, api_key, api_version, correlation_id)
     try:
         client_id, offset = _read_client_id(frame)
     except (struct.error, UnicodeDecodeError) as error:
         raise DecodeError(f"the client id of a request: {error}") from None
-    if api.is_flexible(api_version):
+    if is_flexible:
         offset = _skip_tags(frame, offset)
     return RequestHeader(api_key, api_version, correlation_id, client_id), offset
 
 
 def _unknown_header(frame: memoryview, api_key: int, api_version: int, correlation_id: int) -> tuple[RequestHeader, int]:
     client_id: str | None = None
-    offset = _HEADER_START.size
+    offset = _CLIENT_ID_START
     with contextlib.suppress(DecodeError, struct.error, UnicodeDecodeError):
         client_id, offset = _read_client_id(frame)
     return RequestHeader(api_key, api_version, correlation_id, client_id), offset
@@ -88,8 +98,8 @@ def _unknown_header(frame: memoryview, api_key: int, api_version: int, correlati
 
 def _read_client_id(frame: memoryview) -> tuple[str | None, int]:
     """It follows the start of the header, in every version of it."""
-    (length,) = _INT16.unpack_from(frame, _HEADER_START.size)
-    offset = _HEADER_START.size + _INT16.size
+    (length,) = _INT16.unpack_from(frame, _CLIENT_ID_START)
+    offset = _CLIENT_ID_START + 2
     if 0 <= length <= len(frame) - offset:
         return str(frame[offset : offset + length], "utf-8"), offset + length
     if length == -1:
@@ -177,21 +187,27 @@ def encode_request(api_key: int, version: int, correlation_id: int, client_id: s
 
 def start_response(api_key: int, version: int, correlation_id: int) -> bytearray:
     """The beginning of a response frame: room for its length, and the header."""
-    out = bytearray(4)
-    out += _INT32.pack(correlation_id)
-    if api_key != API_VERSIONS_KEY and APIS[api_key].is_flexible(version):
+    out = bytearray(_RESPONSE_START.pack(0, correlation_id))
+    if version >= _FIRST_WITH_TAGS[api_key]:
         out.append(0)
     return out
 
 
 def start_request(api_key: int, version: int, correlation_id: int, client_id: str | None) -> bytearray:
     """The beginning of a request frame: room for its length, and the header."""
+    out = bytearray(_request_start(api_key, version, client_id))
+    _INT32.pack_into(out, 8, correlation_id)
+    return out
+
+
+@functools.lru_cache(maxsize=256)
+def _request_start(api_key: int, version: int, client_id: str | None) -> bytes:
     out = bytearray(4)
-    out += _HEADER_START.pack(api_key, version, correlation_id)
+    out += _HEADER_START.pack(api_key, version, 0)
     _CLIENT_ID.write(out, client_id)
     if APIS[api_key].is_flexible(version):
         out.append(0)
-    return out
+    return bytes(out)
 
 
 def finish_frame(out: bytearray, more_bytes: int = 0) -> bytes:
@@ -206,6 +222,6 @@ def read_response_header(frame: memoryview, api_key: int, version: int) -> tuple
         (correlation_id,) = _INT32.unpack_from(frame)
     except struct.error:
         raise DecodeError(f"a response of {len(frame)} bytes, shorter than its header") from None
-    if api_key != API_VERSIONS_KEY and APIS[api_key].is_flexible(version):
+    if version >= _FIRST_WITH_TAGS[api_key]:
         return correlation_id, _skip_tags(frame, 4)
     return correlation_id, 4

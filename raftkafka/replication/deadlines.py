@@ -20,13 +20,15 @@ Waiter = TypeVar("Waiter", bound=Hashable)
 class Deadlines(Generic[Waiter]):
     """Things that wait, by when they give up."""
 
-    __slots__ = ("_buckets", "_due", "_granularity_ms", "_heap")
+    __slots__ = ("_buckets", "_due", "_granularity_ms", "_heap", "earliest_ms")
 
     def __init__(self, *, granularity_ms: int) -> None:
         self._granularity_ms = granularity_ms
         self._buckets: dict[int, dict[Waiter, None]] = {}
         self._due: dict[Waiter, int] = {}
         self._heap: list[int] = []
+        self.earliest_ms = FAR_FUTURE_MS
+        """The earliest deadline, rounded up; far in the future when nothing waits. It is read much more often than it changes."""
 
     def __len__(self) -> int:
         return len(self._due)
@@ -37,12 +39,14 @@ class Deadlines(Generic[Waiter]):
 
     def set(self, waiter: Waiter, deadline_ms: int) -> None:
         """Adds the waiter, or moves it to another deadline."""
-        self.discard(waiter)
+        if waiter in self._due:
+            self.discard(waiter)
         due = -(-deadline_ms // self._granularity_ms)
         bucket = self._buckets.get(due)
         if bucket is None:
             bucket = self._buckets[due] = {}
             heapq.heappush(self._heap, due)
+            self.earliest_ms = self._heap[0] * self._granularity_ms
         bucket[waiter] = None
         self._due[waiter] = due
 
@@ -50,29 +54,29 @@ class Deadlines(Generic[Waiter]):
         """Forgets the waiter; nothing happens when it is not there."""
         due = self._due.pop(waiter, None)
         if due is not None:
-            del self._buckets[due][waiter]
+            bucket = self._buckets[due]
+            del bucket[waiter]
+            if not bucket:
+                self._drop_empty_front()
 
     def due_ms(self, waiter: Waiter) -> int:
         """When this waiter gives up; far in the future when it is not there."""
         due = self._due.get(waiter)
         return FAR_FUTURE_MS if due is None else due * self._granularity_ms
 
-    def next_ms(self) -> int:
-        """The earliest deadline, rounded up; far in the future when nothing waits."""
-        while self._heap:
-            due = self._heap[0]
-            if self._buckets[due]:
-                return due * self._granularity_ms
-            heapq.heappop(self._heap)
-            del self._buckets[due]
-        return FAR_FUTURE_MS
+    def _drop_empty_front(self) -> None:
+        heap, buckets = self._heap, self._buckets
+        while heap and not buckets[heap[0]]:
+            del buckets[heapq.heappop(heap)]
+        self.earliest_ms = heap[0] * self._granularity_ms if heap else FAR_FUTURE_MS
 
     def expire(self, now_ms: int, *, at_most: int = sys.maxsize) -> list[Waiter]:
         """Removes and returns, in the order of their deadlines, those whose time is up; the others of them stay when they are too many."""
         expired: list[Waiter] = []
-        while len(expired) < at_most and self.next_ms() <= now_ms:
+        while len(expired) < at_most and self.earliest_ms <= now_ms:
             bucket = self._buckets[self._heap[0]]
             for waiter in list(islice(bucket, at_most - len(expired))):
                 del bucket[waiter], self._due[waiter]
                 expired.append(waiter)
+            self._drop_empty_front()
         return expired

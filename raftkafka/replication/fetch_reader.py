@@ -152,8 +152,9 @@ def is_throttled(replicas: Replicas, partition: Partition, replica_id: int) -> b
 
 def _check(partition: Partition, context: FetchContext, wanted: FetchPartition) -> Leader | None:
     """Fences the fetch; the leader's state, or None when this broker serves it as a follower."""
-    partition.require_online()
-    partition.check_leader_epoch(wanted.current_leader_epoch)
+    if partition.log.offline_reason is not None or wanted.current_leader_epoch != partition.leader_epoch:
+        partition.require_online()
+        partition.check_leader_epoch(wanted.current_leader_epoch)
     leader = partition.leader
     if leader is None:
         if context.allow_follower and partition.leader_id >= 0:
@@ -169,9 +170,10 @@ def _check(partition: Partition, context: FetchContext, wanted: FetchPartition) 
 def diverging_epoch(partition: Partition, wanted: FetchPartition) -> tuple[int, int] | None:
     """None when the fetcher's log is a prefix of this one; else (epoch, end offset) of the largest epoch here not above its last."""
     last_fetched_epoch = wanted.last_fetched_epoch
-    if last_fetched_epoch < 0:
+    log = partition.log
+    if last_fetched_epoch < 0 or (last_fetched_epoch == log.epochs.latest_epoch and wanted.fetch_offset <= log.log_end_offset):
         return None
-    epoch, end_offset = partition.log.epochs.end_offset_for(last_fetched_epoch)
+    epoch, end_offset = log.epochs.end_offset_for(last_fetched_epoch)
     if epoch < 0:
         raise ApiError(ErrorCode.OFFSET_OUT_OF_RANGE, f"{partition} knows nothing of epoch {last_fetched_epoch}")
     return (epoch, end_offset) if epoch < last_fetched_epoch or end_offset < wanted.fetch_offset else None

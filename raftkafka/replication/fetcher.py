@@ -187,10 +187,9 @@ class LeaderFetcher:
         settings = self._settings
         self._throttle.begin_request()
         partitions = [self._ask(key, now_ms) for key in self._changed]
-        forgotten = [(None, bytes(key.topic_id), key.partition) for key in self._forgotten]
         request = FetchRequestData(
             partitions=partitions,
-            forgotten=list(forgotten),
+            forgotten=[(None, bytes(key.topic_id), key.partition) for key in self._forgotten] if self._forgotten else [],
             max_wait_ms=0 if self._session_id == NO_SESSION and not self._sessions_refused else settings.fetch_wait_max_ms,
             min_bytes=settings.fetch_min_bytes,
             max_bytes=settings.fetch_response_max_bytes,
@@ -223,7 +222,7 @@ class LeaderFetcher:
             target.asked_offset,
             self._throttle.max_bytes(partition, self._settings.fetch_max_bytes, now_ms),
             current_leader_epoch=partition.leader_epoch,
-            last_fetched_epoch=log.latest_epoch() if self._tells_epoch else -1,
+            last_fetched_epoch=log.epochs.latest_epoch if self._tells_epoch else -1,
             log_start_offset=NO_REPLICA if partition.is_leaving else log.log_start_offset,
             high_watermark=WANTS_NEWS if partition.cut_acks else partition.high_watermark,
         )
@@ -433,7 +432,7 @@ class FetcherPool:
 
     def next_deadline_ms(self) -> int:
         if self._deadline_ms is None:
-            self._deadline_ms = min((fetcher.next_deadline_ms() for fetcher in self._fetchers.values()), default=FAR_FUTURE_MS)
+            self._deadline_ms = min(map(LeaderFetcher.next_deadline_ms, self._fetchers.values())) if self._fetchers else FAR_FUTURE_MS
         return self._deadline_ms
 
     def tick(self, now_ms: int) -> None:

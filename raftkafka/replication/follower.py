@@ -35,7 +35,7 @@ class Verdict(enum.Enum):
 
 def apply_fetched(replicas: Replicas, partition: Partition, result: FetchPartitionResult) -> Verdict:
     """Takes over one partition's answer; raises `CorruptRecord` when the records do not fit, `ApiError` when the log fails."""
-    if result.error_code != ErrorCode.NONE:
+    if result.error_code:
         return _refused(replicas, partition, result)
     if result.diverging_epoch is not None:
         _truncate_where_logs_part(replicas, partition, *result.diverging_epoch)

@@ -195,6 +195,8 @@ class Leader:
         if not self._counts_whole_isr:
             return self._advance_by_majority()
         end_offset = self.partition.log.log_end_offset
+        if end_offset <= self.partition.high_watermark:
+            return False
         new = self.partition.held_end_offset
         for progress in self.followers.values():
             if progress.log_end_offset < new and (

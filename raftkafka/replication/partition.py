@@ -111,10 +111,11 @@ class Partition:
 
         A log that was closed for a clean stop has not failed: whoever asks for it is told, with NOT_LEADER_OR_FOLLOWER, where to go.
         """
+        if self.log.offline_reason is None:
+            return
         if self.log.offline_reason == STOPPING and self.leader is None:
             raise ApiError(ErrorCode.NOT_LEADER_OR_FOLLOWER, f"this broker is stopping, and does not lead {self}")
-        if self.log.offline_reason is not None:
-            raise ApiError(ErrorCode.KAFKA_STORAGE_ERROR, f"the log of {self} is offline: {self.log.offline_reason}")
+        raise ApiError(ErrorCode.KAFKA_STORAGE_ERROR, f"the log of {self} is offline: {self.log.offline_reason}")
 
     def require_leader(self) -> Leader:
         """The leader's state; refuses with NOT_LEADER_OR_FOLLOWER when another broker leads, KAFKA_STORAGE_ERROR when the log is broken."""

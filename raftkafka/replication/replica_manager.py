@@ -240,7 +240,8 @@ class ReplicaManager:
         to a topic, of those in its session too (None: to all).
         """
         if request.replica_id >= 0:
-            self.broker_seen(NodeId(request.replica_id))
+            if self._replicas.gone:
+                self.broker_seen(NodeId(request.replica_id))
             self._replicas.throttle.now_ms = now_ms
         self._fetches.fetch(request, version=version, now_ms=now_ms, done=done, room=room, may_read=may_read)
 
@@ -504,9 +505,9 @@ class ReplicaManager:
     def next_deadline_ms(self) -> int:
         """When `tick` has something to do."""
         return min(
-            self._acknowledgements.deadlines.next_ms(),
-            self._deletions.deadlines.next_ms(),
-            self._fetches.deadlines.next_ms(),
+            self._acknowledgements.deadlines.earliest_ms,
+            self._deletions.deadlines.earliest_ms,
+            self._fetches.deadlines.earliest_ms,
             self._fetchers.next_deadline_ms(),
             self._proposals.next_deadline_ms(),
             self._next_isr_check_ms,

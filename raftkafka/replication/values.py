@@ -61,7 +61,7 @@ class ProduceEntry:
     records: Buffer
 
 
-@attrs.frozen(kw_only=True)
+@attrs.define(kw_only=True)
 class FetchReply:
     """The answer to a fetch: a whole-request error, or results (a session leaves out what did not change)."""
 
@@ -127,7 +127,7 @@ class CloseLeaderLink:
     leader_id: NodeId
 
 
-@attrs.frozen
+@attrs.define
 class SendFetch:
     """A Fetch v18 on the open link; answered in order by `fetch_response`, or by `fetch_failed` for all that are outstanding."""
 

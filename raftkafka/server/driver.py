@@ -117,6 +117,9 @@ class NodeDriver:
                     stream.send(connection.out)
                     stream.resume()
                     connection.out.clear()
+                elif type(effect) is SendOnLink:
+                    assert self.links is not None
+                    self.links.send(effect)
                 else:
                     self._carry_out(effect)
             deadline_ms = node.next_deadline_ms()
@@ -167,9 +170,6 @@ class NodeDriver:
                 self._nursery.start_soon(self._persist, effect)
             case Observed():
                 self._observe(effect)
-            case SendOnLink():
-                assert self.links is not None
-                self.links.send(effect)
             case OpenLink():
                 assert self.links is not None
                 self.links.open(effect)
@@ -184,7 +184,7 @@ class NodeDriver:
                 stream.close(effect.reason)
             case Halt():
                 raise NodeHalted(effect.reason)
-            case Flush():
+            case Flush() | SendOnLink():
                 raise AssertionError("carried out by settle")
             case _:
                 assert_never(effect)

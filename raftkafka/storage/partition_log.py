@@ -323,8 +323,11 @@ class PartitionLog:
         segment = self._segments.active
         if start_offset < segment.base_offset:
             segment = self._segments.at(start_offset)
-        with _OfflineOnFailure(self):
+        try:
             data, next_offset = segment.read(start_offset, end_offset=end, max_bytes=max_bytes, at_least_one_batch=at_least_one_batch)
+        except (DiskError, CorruptRecord) as error:  # as `_OfflineOnFailure`, which would cost each fetch three calls
+            self.failed(error)
+            raise ApiError(ErrorCode.KAFKA_STORAGE_ERROR, str(error)) from error
         if not data:
             return LogRead((), 0, start_offset)
         return LogRead((data,), len(data), next_offset)

@@ -10,8 +10,8 @@ def test_those_whose_time_is_up_leave_in_order_and_a_few_at_a_time() -> None:
     for waiter, deadline_ms in {"c": 25, "a": 5, "b": 7, "d": 95}.items():
         deadlines.set(waiter, deadline_ms)
     assert deadlines.expire(30, at_most=1) == ["a"]
-    assert deadlines.next_ms() == 10
+    assert deadlines.earliest_ms == 10
     deadlines.discard("b")
     assert deadlines.expire(30, at_most=2) == ["c"]
     assert deadlines.expire(30) == []
-    assert deadlines.next_ms() == 100
+    assert deadlines.earliest_ms == 100

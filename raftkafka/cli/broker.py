@@ -51,6 +51,7 @@ def run_broker_command(arguments: Sequence[str]) -> int:
         return 1
     from raftkafka.server.main import run_broker
 
+    gc.freeze()  # or the first collections would go through all of it after all
     gc.enable()
     return run_broker(config, leash=leash)
 

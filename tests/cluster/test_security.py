@@ -24,13 +24,16 @@ from kafka import KafkaConsumer, KafkaProducer
 
 from raftkafka.base.program import program
 from raftkafka.client.cluster import open_cluster
+from raftkafka.cluster.certificates import ON_THIS_MACHINE, Authority
 from raftkafka.cluster.further_ports import with_further_ports
 from raftkafka.cluster.node_files import http_address
 from raftkafka.cluster.securing import (
     ADMIN,
     ADMIN_NAME,
+    AUTHORITY,
     FILES,
     FOLDER,
+    NODE_FILE,
     TRUSTED,
     USER,
     USER_NAME,
@@ -311,6 +314,28 @@ def test_all_nodes_stop_and_start_and_know_each_other_again(own_cluster: Callabl
     cluster.start(*cluster.node_ids)
     view = cluster.view()
     assert view is not None and view.all_unfenced(cluster.node_ids)
+
+
+def test_each_node_may_have_a_name_of_its_own_on_both_listeners(tmp_path: Path) -> None:
+    cluster = RealCluster(tmp_path, secured=True, settings={"min.insync.replicas": "3"})
+    directory = cluster.layout.directory
+    authority = Authority.load((directory / FOLDER / AUTHORITY).read_bytes())
+    passwords = {f"n{each}": f"secret{each}" for each in cluster.node_ids}
+    users = " ".join(f'user_{name}="{password}"' for name, password in passwords.items())
+    supers = ";".join(f"User:{each};User:CN={each}" for each in passwords)
+    for node in cluster.layout.nodes:
+        name = f"n{node.node_id}"
+        (node.directory / NODE_FILE).write_bytes(authority.issue(name, hosts=ON_THIS_MACHINE))
+        text = re.sub(
+            'username=.* user_node="[^"]*"', f'username="{name}" password="{passwords[name]}" {users}', node.properties_path.read_text()
+        )
+        node.properties_path.write_text(re.sub("super.users=.*", f"super.users=User:{ADMIN_NAME};{supers}", text))
+    try:
+        cluster.up()
+        trio.run(_prepare, cluster)
+        test_confluent_kafka_writes_and_reads(cluster, "SCRAM-SHA-256")
+    finally:
+        cluster.close()
 
 
 def test_an_open_cluster_is_closed_while_it_works(own_cluster: Callable[..., RealCluster]) -> None:

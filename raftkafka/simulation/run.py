@@ -252,8 +252,8 @@ class Run:
         )
         if clients.shares is not None:
             shares = clients.shares
-            self.world.run_until(lambda: not shares.unread(reader.logs), timeout_ms=liveness_ms)
-            everything_is_read(shares.unread(reader.logs))
+            self.world.run_until(lambda: not shares.unread(reader.logs, first_offsets(self.world)), timeout_ms=liveness_ms)
+            everything_is_read(shares.unread(reader.logs, first_offsets(self.world)))
         clients.stop_reading()
         self._wait(lambda: not behind_in_metadata(self.world), "not every broker came to know the newest metadata")  # any may be asked
         if clients.asker is not None:

@@ -35,16 +35,17 @@ def test_a_broker_that_may_have_begun_anew_counts_anew() -> None:
 def test_every_record_is_read_in_the_end() -> None:
     book, log = ShareBook(), {SLOT: [(0, 7), (1, 8), (3, 9)]}
     book.done_with(SLOT, [0, 3], 0, is_certain=True)
-    assert book.unread(log) == ["jobs-0 from offset 1"]
+    assert book.unread(log, {}) == ["jobs-0 from offset 1"]
     book.done_with(SLOT, [1], 0, is_certain=False)
-    assert not book.unread(log)
+    assert not book.unread(log, {})
 
 
 def test_a_group_that_comes_late_reads_on_from_the_first_record_that_anybody_was_given() -> None:
     book, log = ShareBook(reads_everything=False), {SLOT: [(0, 7), (5, 8), (6, 9)]}
-    assert not book.unread(log)
+    assert not book.unread(log, {})
     book.given(given(records=[(6, 9)]), 0)
     book.done_with(SLOT, [6], 0, is_certain=True)
-    assert not book.unread(log)
+    assert not book.unread(log, {})
     book.given(given(records=[(5, 8)]), 0)
-    assert book.unread(log) == ["jobs-0 from offset 5"]
+    assert book.unread(log, {}) == ["jobs-0 from offset 5"]
+    assert not book.unread(log, {"jobs-0": 6}), "retention has taken it"

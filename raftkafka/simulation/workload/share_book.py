@@ -90,13 +90,15 @@ class ShareBook:
         if is_certain and self.listener is not None:
             self.listener.done_with(slot, offsets, now_us)
 
-    def unread(self, logs: Mapping[Slot, Sequence[tuple[int, int]]]) -> list[str]:
-        """The first record of each partition that no member is done with, by what the members say and by what is durable."""
+    def unread(self, logs: Mapping[Slot, Sequence[tuple[int, int]]], log_starts: Mapping[str, int]) -> list[str]:
+        """The first record of each partition that no member is done with, by what the members say and by what is durable. What
+        retention has taken since the logs were read is owed to nobody."""
         found = []
         for slot, log in logs.items():
             first_offset = 0 if self._reads_everything else self._first_given.get(slot)
             if first_offset is None:
                 continue
+            first_offset = max(first_offset, log_starts.get(key_of(slot), 0))
             done, position = self._done.get(slot, {}), self._read_up_to.get(slot, 0)
             while position < len(log) and log[position][0] < first_offset:
                 position += 1

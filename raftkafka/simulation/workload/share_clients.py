@@ -76,6 +76,6 @@ class ShareClients:
         for member in self._members:
             member.running = False
 
-    def unread(self, logs: Mapping[Slot, Sequence[tuple[int, int]]]) -> list[str]:
+    def unread(self, logs: Mapping[Slot, Sequence[tuple[int, int]]], log_starts: Mapping[str, int]) -> list[str]:
         """What the group is not done with."""
-        return self.book.unread(logs)
+        return self.book.unread(logs, log_starts)

@@ -24,7 +24,7 @@ from raftkafka.group.consumer.draft import Draft
 from raftkafka.group.consumer.joining import speak, take_place, write
 from raftkafka.group.consumer.leaving import remove
 from raftkafka.group.consumer.values import ClassicProtocols, Member, MemberState, Partitions
-from raftkafka.group.consumer.watch import member_sync_key, watch_rejoin, watch_session, watch_sync
+from raftkafka.group.consumer.watch import member_sync_key, newcomer_key, watch_rejoin, watch_session, watch_sync
 from raftkafka.group.consumer_protocol import CONSUMER_PROTOCOL_TYPE, read_subscription, write_assignment
 from raftkafka.group.context import RequestContext, TopicResolver
 from raftkafka.group.group_table import GroupTable
@@ -52,11 +52,18 @@ def join(
         request.member_id or f"{request.group_instance_id or context.client_id or ''}-{uuid.UUID(bytes=table.rng.randbytes(16), version=4)}"
     )
     subscription = _accepted(table, group, member_id, request, protocols)
+    owned, newcomer = _owned(subscription, table.topics), newcomer_key(group.group_id, member_id)
     if not request.member_id and request.group_instance_id is None and context.api_version >= _FIRST_VERSION_REQUIRING_MEMBER_ID:
+        if owned:  # not every client forgets its partitions with its id
+            table.timers.schedule(newcomer, instant.now_ms + request.session_timeout_ms, lambda _: None)
         done(JoinGroupResponse(error_code=ErrorCode.MEMBER_ID_REQUIRED, member_id=member_id, protocol_name=""))
         return
     draft = Draft(group)
     _check_instance(group, request.member_id, request.group_instance_id)
+    if owned and request.member_id and member_id not in group.members and newcomer not in table.timers:
+        # It has been taken for dead. Let in as it is, it would give its partitions back with a commit, behind those who have gone on there.
+        raise ApiError(ErrorCode.UNKNOWN_MEMBER_ID)
+    table.timers.cancel(newcomer)
     settings = table.consumer_settings(group.group_id)
     take_place(draft, member_id, request.group_instance_id, is_classic=True, max_size=settings.max_size)
     member = attrs.evolve(
@@ -71,7 +78,7 @@ def join(
         assignor=None,
         classic=ClassicProtocols(session_timeout_ms=request.session_timeout_ms, protocols=protocols),
     )
-    holding = speak(table, draft, member_id, member, _owned(subscription, table.topics), instant)
+    holding = speak(table, draft, member_id, member, owned, instant)
     response = JoinGroupResponse(
         generation_id=holding.epoch,
         protocol_type=CONSUMER_PROTOCOL_TYPE,

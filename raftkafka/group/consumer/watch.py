@@ -34,6 +34,11 @@ def rejoin_key(group_id: str, member_id: str) -> TimerKey:
     return ("rejoin", group_id, member_id)
 
 
+def newcomer_key(group_id: str, member_id: str) -> TimerKey:
+    """The timer of a classic member that was given its id, and has to join with it."""
+    return ("newcomer", group_id, member_id)
+
+
 def member_sync_key(group_id: str, member_id: str) -> TimerKey:
     """The timer of a classic member that has joined."""
     return ("member-sync", group_id, member_id)

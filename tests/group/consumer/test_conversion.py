@@ -154,3 +154,14 @@ def test_a_mixed_group_survives_its_coordinator() -> None:
         old.beat()
         settle(new, rounds=1)
     assert sorted([*old.partitions, *(partition for _, partition in new.partitions)]) == [0, 1, 2, 3]
+
+
+def test_who_was_taken_for_dead_hears_that_its_partitions_are_lost_and_gets_in_as_another() -> None:
+    world = World()
+    Member(world, "N").join()
+    dead = Classic(world, cooperative=True)
+    dead.member_id, dead.partitions = "taken-for-dead", [1]
+    assert dead.join() == ErrorCode.UNKNOWN_MEMBER_ID
+    dead.member_id = ""
+    assert dead.join() == ErrorCode.NONE, "though it still names them"
+    assert dead.partitions == []

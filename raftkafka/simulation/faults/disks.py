@@ -5,10 +5,11 @@ What takes records away is only done to a node whose records others have (`other
 
 from __future__ import annotations
 
+import contextlib
 import random
 from collections.abc import Callable
 
-from raftkafka.base.errors import DiskError
+from raftkafka.base.errors import CorruptRecord, DiskError
 from raftkafka.simulation.cluster import LOG_DIR
 from raftkafka.simulation.disk import SimDisk
 from raftkafka.simulation.events import US_PER_MS
@@ -16,10 +17,12 @@ from raftkafka.simulation.faults.values import Fault
 from raftkafka.simulation.spectator import others_have_all, others_vote_with_their_disks, running_nodes
 from raftkafka.simulation.world import World
 from raftkafka.storage import landmarks
+from raftkafka.storage.record_batch import CRC_START, batches
 from raftkafka.storage.segment import LOG_SUFFIX
 
 Undo = Callable[[], None]
 
+EPOCH_BYTES = range(12, 16)
 KEPT_BY_WIPE = ("__cluster_metadata-0", "meta.properties")
 REPLACED_OF = 4
 """Of so many directories that fail one is replaced."""
@@ -148,7 +151,7 @@ def flip_bit(world: World, fault: Fault) -> Undo:
     soft = [(path, start, end) for path in logs for start, end in [_looked_at(machine.disk, path)] if start < end]
     if soft:
         path, start, end = rng.choice(soft)
-        position = rng.randrange(start, end)
+        position = _telling(machine.disk.read_file(path), rng.randrange(start, end))
         machine.disk.flip_bit(path, position, rng.randrange(8))
         world.trace.line(fault.node, f"a bit of {path} flips at {position}")
         machine.lost_something()
@@ -158,6 +161,16 @@ def flip_bit(world: World, fault: Fault) -> Undo:
         world.heap.after(REPAIR_AFTER_MS * US_PER_MS, lambda: _repair(world, fault.node))
 
     return undo
+
+
+def _telling(log: bytes, position: int) -> int:
+    """A position near this one where damage shows. It does not in the leader epoch of the last batch: Kafka's format leaves that out of the
+    checksum, and no batch follows that could contradict it."""
+    with contextlib.suppress(CorruptRecord):
+        last = max((at for at, _ in batches(log)), default=0)
+        if position - last in EPOCH_BYTES:
+            return last + CRC_START
+    return position
 
 
 def _looked_at(disk: SimDisk, path: str) -> tuple[int, int]:

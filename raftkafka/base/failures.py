@@ -15,6 +15,7 @@ from __future__ import annotations
 
 import traceback
 from collections.abc import Callable
+from typing import TypeVar
 
 import attrs
 
@@ -23,6 +24,8 @@ from raftkafka.base.observed import Observed, observed
 
 UNFORESEEN = "unforeseen-failure"
 """The kind of `Observed` that tells of one."""
+
+Told = TypeVar("Told")
 
 TOLD_EACH = 10
 MAX_ERROR_CHARS = 500
@@ -70,6 +73,13 @@ class Failures:
         if isinstance(error, DiskError | CorruptRecord):
             return ApiError(ErrorCode.KAFKA_STORAGE_ERROR, str(error))
         return ApiError(ErrorCode.UNKNOWN_SERVER_ERROR, "the broker failed at this for a reason of its own, which its log tells")
+
+    def call(self, action: Callable[[Told], None], told: Told, *, part: str) -> None:
+        """Lets a request go on that has waited for another part, or another node. If that fails it stays unanswered, and is sent again."""
+        try:
+            action(told)
+        except Exception as error:
+            self.refusal(error, part=part)
 
 
 def _place(error: Exception) -> str:

@@ -297,6 +297,7 @@ def assemble(
             incarnation_id=incarnation_id,
             endpoint_of=lambda node_id: services.endpoint(node_id, config.inter_broker_listener_name),
             emit=ports.emit,
+            failures=failures,
         ),
         channel=channel,
         links=ControlLinks(

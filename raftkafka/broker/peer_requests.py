@@ -17,6 +17,7 @@ from typing import Any
 import attrs
 
 from raftkafka.base.errors import PeerError
+from raftkafka.base.failures import Failures
 from raftkafka.base.ids import NodeId
 from raftkafka.broker.channel import FAR_FUTURE_MS
 from raftkafka.broker.connection import Connection
@@ -58,7 +59,9 @@ class PeerRequests:
         incarnation_id: bytes,
         endpoint_of: Callable[[NodeId], Endpoint | None],
         emit: Callable[[NodeEffect], None],
+        failures: Failures,
     ) -> None:
+        self._failures = failures
         self._name = f"{CLIENT_PREFIX}{node_id}/{incarnation_id.hex()}/"
         self._endpoint_of = endpoint_of
         self._emit = emit
@@ -123,7 +126,7 @@ class PeerRequests:
         _, offset = read_response_header(frame, pending.api_key, pending.version)
         response_class: type[Any] = APIS[pending.api_key].response
         response, _ = read_message(response_class, pending.version, frame, offset)
-        pending.done(response)
+        self._failures.call(pending.done, response, part="peer-request")
 
     def broker_left(self, node_id: NodeId) -> None:
         """The broker's process is gone, or is fenced: nobody waits for its answers, and its successor gets another link."""
@@ -138,7 +141,7 @@ class PeerRequests:
             return False
         lost, self._lost = self._lost, deque()
         for done in lost:
-            done(None)
+            self._failures.call(done, None, part="peer-request")
         return True
 
     def tick(self, now_ms: int) -> None:

@@ -111,7 +111,7 @@ class ShareGroups:
         self._instant = instant = Instant(now_ms, wall_ms)
         moved = self.has_work
         while self._local:
-            self._local.popleft()(instant)
+            self._parts.services.failures.call(self._local.popleft(), instant, part="share-groups")
         if self._leader is not None:
             self._leader.settle(instant)
         if self._coordinator is not None:

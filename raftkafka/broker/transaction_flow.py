@@ -60,7 +60,7 @@ class TransactionFlow:
             self._send(batch, instant)
             moved = True
         while self._local:
-            self._local.popleft()(instant)
+            parts.services.failures.call(self._local.popleft(), instant, part="transactions")
             moved = True
         return moved
 

@@ -127,7 +127,7 @@ class ProduceService:
         result.error_code = int(error.code)
         result.error_message = error.message or None
         result.record_errors = list(error.record_errors)
-        if error.code in ERRORS_WITH_LOG_START:
-            result.log_start_offset = self._replicas.find(entry.key).log.log_start_offset
+        if error.code in ERRORS_WITH_LOG_START and (partition := self._replicas.by_key.get(entry.key)) is not None:
+            result.log_start_offset = partition.log.log_start_offset
         if error.code in LEADER_HINT_ERRORS:
             result.current_leader = self._replicas.leader_hint(entry.key)

@@ -177,7 +177,14 @@ class TransactionalProduce:
             self._append(request, instant)
             self._go_on(producer_id, instant)
 
-        self.ask(question, answered)
+        def answered_or_given_up(codes: Mapping[TopicPartition, ErrorCode], instant: Instant) -> None:
+            try:
+                answered(codes, instant)
+            except Exception:
+                self._held.pop(producer_id, None)  # or all that this producer sends again would wait behind it
+                raise
+
+        self.ask(question, answered_or_given_up)
 
     def _refuse_unasked_beginnings(self, request: _Request, asked: Collection[int]) -> None:
         """Batches that needed no question have waited with the others: meanwhile a marker may have ended their transaction, or this broker

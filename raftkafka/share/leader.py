@@ -312,8 +312,9 @@ class ShareLeader:
         settings, records, key = led.settings, led.records, led.key.partition
         readable = self._log.readable(key, reads_committed=settings.reads_committed)
         if readable.start_offset > records.start_offset:
-            records.log_begins_at(readable.start_offset)
-            led.look_at_changes(instant)
+            with led.contained(instant):
+                records.log_begins_at(readable.start_offset)
+                led.look_at_changes(instant)
         offset = records.next_offset(settings)
         if offset is None or offset >= readable.end_offset:
             return None

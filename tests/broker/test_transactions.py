@@ -180,3 +180,12 @@ def test_a_marker_that_fails_for_an_unforeseen_reason_is_written_again(monkeypat
     monkeypatch.undo()
     client.cluster.run(1_000)
     assert client.stable == (2, 2)
+
+
+def test_a_batch_that_fails_when_its_coordinator_has_answered_can_be_sent_again(monkeypatch: pytest.MonkeyPatch) -> None:
+    client = Client(has_own_epoch=True)
+    monkeypatch.setattr("raftkafka.replication.transactional_produce.TransactionalProduce._let_in", lambda *_: 1 / 0)
+    with pytest.raises(AssertionError):  # no answer comes
+        client.send()
+    monkeypatch.undo()
+    assert client.send() == 0

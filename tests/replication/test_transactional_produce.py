@@ -195,3 +195,13 @@ def test_a_batch_that_only_its_predecessor_in_the_request_would_make_room_for_be
     answer = producer.send_together(ProduceEntry(KEY, TOPIC, plain[1]), entry(KEY, 2))
     assert [each.error_code for each in answer] == [ErrorCode.INVALID_REQUEST] * 2
     assert producer.stable_end == (1, 1)
+
+
+@pytest.mark.parametrize("said", [ErrorCode.NONE, ErrorCode.NETWORK_EXCEPTION, ErrorCode.PRODUCER_FENCED])
+def test_a_batch_whose_replica_is_gone_when_the_coordinator_answers_is_refused(said: ErrorCode) -> None:
+    producer = Producer()
+    answers = producer.send(0)
+    producer.world.delete_topic()
+    producer.world.run()
+    producer.answer(said)
+    assert answers[0].error_code

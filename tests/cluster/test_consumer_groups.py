@@ -94,6 +94,17 @@ class Readers:
 
         eventually(all_read, timeout_s=30, what="every record read")
 
+    def wait_for_commits(self) -> None:
+        """Until the group has the end of each partition as its offset. Members commit by their timers, some time after they have read."""
+        ends = Counter(number % PARTITIONS for number in range(self.written))
+
+        def all_committed() -> bool:
+            self._poll()
+            committed = self.consumers[0].committed([TopicPartition(self.topic, each) for each in ends], timeout=10)
+            return {each.partition: each.offset for each in committed} == ends
+
+        eventually(all_committed, timeout_s=30, what=f"commits of {dict(ends)}")
+
 
 ReadersOf = Callable[[RealCluster], Readers]
 
@@ -126,8 +137,7 @@ def test_members_share_go_and_come_while_their_coordinator_dies(own_cluster: Sta
     readers.stop(first)
     readers.wait_for(3, 3)
     readers.read_all()
-    committed = readers.consumers[0].committed([TopicPartition(readers.topic, each) for each in range(PARTITIONS)], timeout=10)
-    assert all(each.offset > 0 for each in committed)
+    readers.wait_for_commits()
 
 
 @pytest.mark.java

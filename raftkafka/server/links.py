@@ -30,10 +30,10 @@ if TYPE_CHECKING:  # loaded where it is configured
     from raftkafka.server.tls import ListenerTls
 
 IP_BIND_ADDRESS_NO_PORT = 24
+"""Of Linux; Python does not name it."""
 UNACKNOWLEDGED_TIMEOUT_MS = 5_000
 """A link whose bytes the other machine does not acknowledge for so long is given up and dialed anew. After a failure of the network of one
 minute TCP by itself would wait up to another minute with its next attempt."""
-"""Of Linux; Python does not name it."""
 
 
 class Link:

@@ -200,9 +200,7 @@ def _tls(config: BrokerConfig, node: BrokerNode, log: ServerLog, clock: NodeCloc
         own=own,
         others=[name for name in secured if name not in own],
         settings_of=settings_of,
-        listener_of=lambda link: (
-            config.controller_listener_name if leads_to_controller_listener(link) else config.inter_broker_listener_name
-        ),
+        listener_of=partial(_listener_of, config),
         log=log,
         now_ms=clock.now_ms,
         optional=[config.controller_listener_name] if config.controller_listener_tls_optional else [],

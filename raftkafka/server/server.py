@@ -44,7 +44,8 @@ if TYPE_CHECKING:  # loaded where it is configured
 LAST_FLUSH_SECONDS = 1.0
 
 GC_THRESHOLDS = (20_000, 50, 100)
-"""Young objects die by reference count here; a collection finds cycles only, so it may be rare."""
+"""Young objects die by reference count here; a collection finds cycles only, so it may be rare. More frequent ones would be no
+shorter: what each connection waits with is made anew for every request, and is young at any threshold."""
 
 AT_REST_SECONDS = 0.5
 """How often a node that has just started is asked whether it has come to rest."""

@@ -65,7 +65,7 @@ class Router:
 
     def __init__(self, services: Services, touch: Touch, slices: Slices) -> None:
         self.order = RequestOrder()
-        self._crowds = Crowds(slices)
+        self._crowds = Crowds(slices, loading_takes_time=services.request_timer is not None)
         self._services = services
         self._touch = touch
 
@@ -161,7 +161,7 @@ class Router:
             self.order.wait(respond.slot, begin)
         elif is_in_crowd:
             wall_offset_ms = context.wall_ms - context.now_ms
-            self._crowds.wait(context.connection, lambda now_ms: begin(now_ms, now_ms + wall_offset_ms))
+            self._crowds.wait(header.api_key, context.connection, lambda now_ms: begin(now_ms, now_ms + wall_offset_ms))
         else:
             begin(context.now_ms, context.wall_ms)
 

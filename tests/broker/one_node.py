@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import random
+from collections.abc import Callable
 from typing import Any, TypeVar
 
 import attrs
@@ -41,7 +42,7 @@ PROPERTIES = {
 class OneNode:
     """A single-node cluster that is up, or has only just been started. `observed` and `closed` gather what happened."""
 
-    def __init__(self, *, is_up: bool = True, **properties: str) -> None:
+    def __init__(self, *, is_up: bool = True, request_timer: Callable[[], int] | None = None, **properties: str) -> None:
         settings = {**PROPERTIES, **{key.replace("_", "."): value for key, value in properties.items()}}
         self.disk = SimDisk()
         self.now_ms = START_MS
@@ -54,7 +55,9 @@ class OneNode:
         for number, path in enumerate(config.log_dirs):
             directory_id = DirectoryId(bytes([ord("d") + number]) * 16)
             write_meta_properties(self.disk, path, attrs.evolve(meta, directory_id=directory_id))
-        self._new_node = lambda: BrokerNode(config=config, disk=self.disk, rng=random.Random(self.now_ms), meta=meta)
+        self._new_node = lambda: BrokerNode(
+            config=config, disk=self.disk, rng=random.Random(self.now_ms), meta=meta, request_timer=request_timer
+        )
         self.node = self._new_node()
         self.node.start(self.now_ms, self.now_ms)
         if is_up:

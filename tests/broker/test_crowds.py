@@ -2,7 +2,12 @@
 
 from __future__ import annotations
 
-from raftkafka.broker.crowds import AT_ONCE
+import importlib
+import itertools
+
+import pytest
+
+from raftkafka.broker.crowds import AT_ONCE, CODE
 from raftkafka.protocol.framing import encode_request
 from raftkafka.protocol.messages.consumer_group_heartbeat import ConsumerGroupHeartbeatRequest
 from raftkafka.protocol.messages.find_coordinator import FindCoordinatorRequest, FindCoordinatorResponse
@@ -13,21 +18,25 @@ MEMBERS = 300
 HEARTBEAT = 68
 
 
-def test_a_crowd_of_members_lets_producers_through() -> None:
-    node = OneNode()
+def _with_coordinator(node: OneNode) -> OneNode:
     node.create_topic("orders")
     node.request(FindCoordinatorRequest(coordinator_keys=["readers"]), FindCoordinatorResponse, version=4)
     node.run(1_000)
+    return node
+
+
+def _joining(number: int) -> bytes:
+    request = ConsumerGroupHeartbeatRequest(
+        group_id="readers", member_id=f"m{number}", rebalance_timeout_ms=60_000, subscribed_topic_names=["orders"], topic_partitions=[]
+    )
+    return encode_request(HEARTBEAT, 1, number, "test", request)[4:]
+
+
+def test_a_crowd_of_members_lets_producers_through() -> None:
+    node = _with_coordinator(OneNode())
     crowd = [node.connect() for _ in range(MEMBERS)]
     for number, connection in enumerate(crowd):
-        request = ConsumerGroupHeartbeatRequest(
-            group_id="readers",
-            member_id=f"m{number}",
-            rebalance_timeout_ms=60_000,
-            subscribed_topic_names=["orders"],
-            topic_partitions=[],
-        )
-        node.send(connection, encode_request(HEARTBEAT, 1, number, "test", request)[4:])
+        node.send(connection, _joining(number))
     assert sum(bool(node.frames(connection)) for connection in crowd) == AT_ONCE
     assert produce_values(node, "orders", b"a").error_code == 0
     node.node.connection_closed(crowd[-1], node.now_ms)
@@ -39,6 +48,27 @@ def test_a_crowd_of_members_lets_producers_through() -> None:
     members = {member for table in _tables(node) for member in table}
     assert members == {f"m{number}" for number in range(MEMBERS - 1)}
     assert all(node.frames(connection) for connection in crowd[AT_ONCE:-1])
+
+
+@pytest.mark.parametrize("modules", [CODE[HEARTBEAT], ("group.missing", "group.lost")])
+def test_producers_are_served_while_the_code_for_a_first_member_is_loaded(monkeypatch: pytest.MonkeyPatch, modules: tuple[str]) -> None:
+    monkeypatch.setitem(CODE, HEARTBEAT, modules)
+    node = _with_coordinator(OneNode(request_timer=lambda: 0))
+    first, later = node.connect(), node.connect()
+    node.send(first, _joining(0))
+    for _ in modules:
+        node.tick()
+        assert produce_values(node, "orders", b"a").error_code == 0
+        assert not node.frames(first)
+    node.tick()
+    assert node.frames(first)
+    node.send(later, _joining(1))
+    assert node.frames(later)
+
+
+@pytest.mark.parametrize("module", sorted(set(itertools.chain(*CODE.values()))))
+def test_what_is_loaded_for_a_first_member_exists(module: str) -> None:
+    assert importlib.import_module(f"raftkafka.{module}").__file__
 
 
 def _tables(node: OneNode) -> list[list[str]]:

@@ -11,6 +11,7 @@ from __future__ import annotations
 
 import itertools
 from collections.abc import Iterable
+from typing import NamedTuple
 
 from jepsen_like.checker.availability import availability
 from jepsen_like.checker.consumption import consume_counts
@@ -42,20 +43,40 @@ def check(history: History) -> Verdict:
     observed = observe(history)
     orders = version_orders(observed)
     counts = _counts(history, observed)
-    found = list(_anomalies(observed, orders)) if counts["sent ok"] and counts["polls ok"] else list(_without_reads(observed))
-    allowed_kinds = allowed_of(observed)
-    anomalies = tuple(each for each in found if each.kind not in allowed_kinds)
+    anomalies, allowed = _findings(observed, orders, counts)
     outcome, reason = _outcome(counts, anomalies)
     return Verdict(
         outcome=outcome,
         reason=reason,
         anomalies=anomalies,
-        allowed=tuple(each for each in found if each.kind in allowed_kinds),
+        allowed=allowed,
         counts=counts,
         availability=availability(history, observed),
         unseen=unseen_over_time(observed),
         lags=realtime_lags(observed, orders),
         consume_counts=consume_counts(observed),
+    )
+
+
+class Findings(NamedTuple):
+    """What is wrong with a history, and what its workload allows."""
+
+    anomalies: tuple[Anomaly, ...]
+    allowed: tuple[Anomaly, ...]
+
+
+def findings(history: History) -> Findings:
+    """What `check` finds, without the figures for a report."""
+    observed = observe(history)
+    return _findings(observed, version_orders(observed), _counts(history, observed))
+
+
+def _findings(observed: Observed, orders: dict[str, VersionOrder], counts: dict[str, int]) -> Findings:
+    found = list(_anomalies(observed, orders)) if counts["sent ok"] and counts["polls ok"] else list(_without_reads(observed))
+    allowed_kinds = allowed_of(observed)
+    return Findings(
+        anomalies=tuple(each for each in found if each.kind not in allowed_kinds),
+        allowed=tuple(each for each in found if each.kind in allowed_kinds),
     )
 
 

@@ -83,7 +83,7 @@ class DirectoryReports:
         if broker is None:
             return
         replicas = self._differences()
-        cordoned = self._cordoned()
+        cordoned = self._placement.cordoned()
         if not replicas and cordoned == broker.cordoned:
             return
         self._sent = replicas
@@ -121,12 +121,9 @@ class DirectoryReports:
                 found.append(AssignedReplica(topic_id=key.topic_id, partition=key.partition, directory=directory, made_anew=made_anew))
         return tuple(found)
 
-    def _cordoned(self) -> tuple[DirectoryId, ...]:
-        return tuple(each.directory_id for each in self._placement.online() if self._placement.is_cordoned(each))
-
     def _must_tell_cordoned(self) -> bool:
         broker = self._registration()
-        return broker is not None and broker.cordoned != self._cordoned()
+        return broker is not None and broker.cordoned != self._placement.cordoned()
 
     def _answered(self, reply: ControlReply | None) -> None:
         """What was granted is seen in the metadata a moment later: until then nothing is told again."""

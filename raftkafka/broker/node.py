@@ -43,6 +43,7 @@ from raftkafka.broker.router import concerns_replicas_only
 from raftkafka.broker.share_groups import ShareGroups
 from raftkafka.broker.shutdown import Shutdown, Step
 from raftkafka.broker.transaction_flow import TransactionFlow
+from raftkafka.coordinator.timers import Instant
 from raftkafka.metadata.control_messages import (
     AllocateProducerIds,
     AllocateProducerIdsReply,
@@ -413,9 +414,10 @@ class BrokerNode:
         elif self._early and self._sends_clients_away(now_ms):
             for connection, _ in self._early.take():
                 self._close(connection, OPENING_LOGS)
-        if self._transactions.settle(now_ms, now_ms + self.wall_offset_ms):
+        instant = Instant(now_ms, now_ms + self.wall_offset_ms)
+        if self._transactions.settle(instant):
             moved = True
-        if self._share.settle(now_ms, now_ms + self.wall_offset_ms):
+        if self._share.settle(instant):
             moved = True
         for log_output in parts.logs.drain():
             self._log_lane.push(log_output)

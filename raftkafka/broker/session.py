@@ -77,9 +77,9 @@ class AbsentVoters:
 
     @property
     def needs_this_node(self) -> bool:
-        """Whether no majority of the voters is possible without this node."""
+        """Whether no majority of the voters is possible without this node: it is the only one, or one of two."""
         voters = self._voters()
-        return self._node_id in voters and len(voters) - 1 < _majority(voters)
+        return len(voters) <= 2 and self._node_id in voters
 
     def no_controller(self) -> tuple[int, int] | None:
         """Since when nothing can have been decided without this node, and the last time at which there certainly was no controller; None

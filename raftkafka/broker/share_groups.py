@@ -106,9 +106,9 @@ class ShareGroups:
         """Whether something waits for `settle`."""
         return bool(self._local) or (self._leader is not None and self._leader.has_work)
 
-    def settle(self, now_ms: int, wall_ms: int) -> bool:
+    def settle(self, instant: Instant) -> bool:
         """Does what concerns this node; whether anything has moved."""
-        self._instant = instant = Instant(now_ms, wall_ms)
+        self._instant = instant
         moved = self.has_work
         while self._local:
             self._parts.services.failures.call(self._local.popleft(), instant, part="share-groups")

@@ -51,12 +51,12 @@ class TransactionFlow:
         """Whether something waits for `settle` that this node itself has asked for."""
         return bool(self._local)
 
-    def settle(self, now_ms: int, wall_ms: int) -> bool:
+    def settle(self, instant: Instant) -> bool:
         """Sends what is to be sent, and does what concerns this node; whether anything has moved."""
-        self._instant = instant = Instant(now_ms, wall_ms)
+        self._instant = instant
         parts = self._parts
         moved = parts.peers.settle()
-        for batch in parts.transactions.settle(now_ms, wall_ms):
+        for batch in parts.transactions.settle(instant.now_ms, instant.wall_ms):
             self._send(batch, instant)
             moved = True
         while self._local:

@@ -129,7 +129,7 @@ class BrokerSessions:
 
     def next_deadline_ms(self, unfenced: Iterable[NodeId]) -> int:
         """When the first of `unfenced` is to be fenced."""
-        return min((self._deadline_ms(node_id) for node_id in unfenced), default=FAR_FUTURE_MS)
+        return min(map(self._deadline_ms, unfenced), default=FAR_FUTURE_MS)
 
     def refresh_all(self, now_ms: int) -> None:
         """This controller itself did not run for a while: nobody could be heard meanwhile, and nobody is blamed for it."""

@@ -338,7 +338,7 @@ class LeaderFetcher:
         deadline_ms = self._response_deadline_ms
         if self.targets and not self._link_wanted:
             deadline_ms = min(deadline_ms, self._link_retry_ms)
-        return min(deadline_ms, self._next_delay_end_ms)
+        return deadline_ms if deadline_ms < self._next_delay_end_ms else self._next_delay_end_ms
 
     def tick(self, now_ms: int) -> None:
         """Gives up a leader that does not answer, asks again for what was delayed, opens the link again."""

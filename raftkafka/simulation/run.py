@@ -11,7 +11,7 @@ from typing import Any
 
 import attrs
 
-from jepsen_like.checker import check
+from jepsen_like.checker.verdict import findings
 from jepsen_like.history import History
 from raftkafka.base.rules import BROKEN_RULES_KEY, Rule
 from raftkafka.simulation.checks import violations_of
@@ -276,11 +276,11 @@ class Run:
 
     def _judge_history(self) -> list[Violation]:
         """What the checker finds, once everything has been read back: before, what nobody has read yet would count as lost."""
-        verdict = check(self.clients.recording.history())
-        self._allowed_losses = sum(anomaly.kind == LOST_WRITE for anomaly in verdict.allowed)
+        found = findings(self.clients.recording.history())
+        self._allowed_losses = sum(anomaly.kind == LOST_WRITE for anomaly in found.allowed)
         return [
             Violation(f"{anomaly.text} (operations {', '.join(map(str, anomaly.operations))})", invariant=f"checker {anomaly.kind}")
-            for anomaly in verdict.anomalies
+            for anomaly in found.anomalies
         ]
 
     def _judge_clients(self) -> list[Violation]:

@@ -41,7 +41,8 @@ class Work:
         moved_bytes = self._disk.moved_bytes
         if sliced_us == self._sliced_us and moved_bytes == self._moved_bytes:
             return 0
-        self.longest_slice_us = max(self.longest_slice_us, sliced_us - self._sliced_us)
+        if sliced_us != self._sliced_us:
+            self.longest_slice_us = max(self.longest_slice_us, sliced_us - self._sliced_us)
         # A bit of sliced work says what the bytes cost that it reads, often for some bits to come.
         cost_us = sliced_us - self._sliced_us or (moved_bytes - self._moved_bytes) // BYTES_PER_US
         self._sliced_us, self._moved_bytes = sliced_us, moved_bytes

@@ -119,6 +119,10 @@ class LogPlacement:
         """These directories take no new logs; `*` stands for all."""
         self._cordoned = tuple(paths)
 
+    def cordoned(self) -> tuple[DirectoryId, ...]:
+        """Those that work, and take no new logs."""
+        return tuple(each.directory_id for each in self.online() if self.is_cordoned(each)) if self._cordoned else ()
+
     def is_cordoned(self, directory: LogDirectory) -> bool:
         """Whether it takes no new logs."""
         return ALL_CORDONED in self._cordoned or directory.path in self._cordoned

@@ -138,10 +138,9 @@ class TransactionCoordinator:
 
     def settle(self, now_ms: int, wall_ms: int) -> list[MarkerBatch]:
         """Ends the transactions that have all their markers; returns the markers to be sent, each to be given back with `answered`."""
-        instant = Instant(now_ms, wall_ms)
         for ending in self._markers.finished():
             try:
-                self._complete(ending, instant)
+                self._complete(ending, Instant(now_ms, wall_ms))
             except ApiError:
                 self._markers.finish_later(ending)  # its shard has only begun; one that is over has left no endings
         return self._markers.take(now_ms)

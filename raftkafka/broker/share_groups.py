@@ -45,7 +45,6 @@ class ShareGroups:
         self._leader: ShareLeader | None = None
         self._coordinator: ShareCoordinator | None = None
         self._local: deque[Callable[[Instant], None]] = deque()
-        self._instant = Instant(0, 0)
         parts.groups.ask_share_states = self.ask
         parts.groups.ask_end_offsets = self.ask_end_offsets
 
@@ -108,7 +107,6 @@ class ShareGroups:
 
     def settle(self, instant: Instant) -> bool:
         """Does what concerns this node; whether anything has moved."""
-        self._instant = instant
         moved = self.has_work
         while self._local:
             self._parts.services.failures.call(self._local.popleft(), instant, part="share-groups")
@@ -187,7 +185,7 @@ class ShareGroups:
                 return
             refusal = refusals.get(SHARE_STATE_TOPIC)
             answer = _not_available(f"{SHARE_STATE_TOPIC} is being created" if refusal is None else refusal.message)
-            answered(dict.fromkeys(questions, answer), self._instant)
+            self._local.append(partial(answered, dict.fromkeys(questions, answer)))
 
         create_topics(self._parts.services, [SHARE_STATE_TOPIC], created, now_ms=instant.now_ms)
 
@@ -213,7 +211,7 @@ class ShareGroups:
 
             def answered(response: object | None) -> None:
                 lost = dict.fromkeys(questions, _not_available("the share coordinator did not answer"))
-                done(lost if response is None else {**lost, **answers_in(response)}, self._instant)
+                self._local.append(partial(done, lost if response is None else {**lost, **answers_in(response)}))
 
             self._parts.peers.ask(leader, api, request_of(api, group_id, questions), answered, deadline_ms=instant.now_ms + TIMEOUT_MS)
 

@@ -27,6 +27,7 @@ from raftkafka.protocol.messages.add_partitions_to_txn import (
     AddPartitionsToTxnTopic,
     AddPartitionsToTxnTransaction,
 )
+from raftkafka.protocol.messages.write_txn_markers import WriteTxnMarkersResponse
 from raftkafka.transaction.coordinator import TRANSACTIONS_TOPIC
 from raftkafka.transaction.markers import MarkerBatch
 from raftkafka.transaction.values import EPOCH_FOR_EACH, Producer
@@ -80,7 +81,11 @@ class TransactionFlow:
         answered = partial(self._parts.transactions.answered, batch)
         request = batch.request()
         if batch.node_id == self._parts.services.node_id:
-            self._local.append(lambda now: write_markers(self._parts.services, request, answered, instant=now))
+
+            def written(response: WriteTxnMarkersResponse) -> None:
+                self._local.append(lambda _: answered(response))  # a follower's fetch brings this about, which wakes no coordinator
+
+            self._local.append(lambda now: write_markers(self._parts.services, request, written, instant=now))
         else:
             self._parts.peers.ask(batch.node_id, WRITE_MARKERS_KEY, request, answered, deadline_ms=instant.now_ms + TIMEOUT_MS)
 

@@ -10,8 +10,9 @@ Invariants
 - The replicas see no metadata before this broker has applied its own registration: an outdated leader role is never taken up (KIP-631).
   Clients are not answered before it is unfenced.
 - The image is what the metadata log says up to its high watermark; uncommitted work lives in the controller alone.
-- Produce, Fetch and the answers to fetches, nearly all that happens, concern the replicas only. Whatever else happens says
-  `_touch_others`; only after that are the other parts asked what they have to say, and when they want to be called.
+- Produce, Fetch and the answers to fetches, nearly all that happens, concern the replicas only, and a message of Raft that brings about
+  nothing but messages concerns Raft only. Whatever else happens says `_touch_others`; only after that are the other parts asked what they
+  have to say, and when they want to be called.
 """
 
 from __future__ import annotations
@@ -125,6 +126,8 @@ class BrokerNode:
         self._log_lane: Lane[Observed] = Lane()
         self._others_unsettled = True
         self._others_deadline_ms: int | None = None  # None: to be asked for
+        self._raft_unsettled = False
+        self._deadline_beside_raft_ms: int | None = None
 
     @property
     def parts(self) -> Parts:
@@ -168,7 +171,6 @@ class BrokerNode:
         if conn.login is not None and self._is_of_login(conn, conn.login, frame, now_ms):
             return
         if conn.listener == self.config.controller_listener_name:
-            self._touch_others()
             self._received(self._parts.links.connection_frame(conn, frame), now_ms)
         elif conn.muted:
             self._muted.hold(conn, frame)
@@ -231,10 +233,10 @@ class BrokerNode:
         if link_id.startswith(FETCH_LINK_PREFIX):
             self._replication.link_frame(link_id, frame, now_ms)
             return
-        self._touch_others()
         if self._parts.links.owns(link_id):
             self._received(self._parts.links.link_frame(link_id, frame), now_ms)
         else:
+            self._touch_others()
             self._parts.peers.link_frame(link_id, frame)
 
     def link_closed(self, link_id: LinkId, *, refused: bool, now_ms: int) -> None:
@@ -315,10 +317,14 @@ class BrokerNode:
 
     def _next_deadline_of_others_ms(self) -> int:
         if self._others_deadline_ms is None:
+            self._others_deadline_ms = min(self._parts.raft.next_deadline_ms(), self._next_deadline_beside_raft_ms())
+        return self._others_deadline_ms
+
+    def _next_deadline_beside_raft_ms(self) -> int:
+        if self._deadline_beside_raft_ms is None:
             parts = self._parts
-            self._others_deadline_ms = min(
+            self._deadline_beside_raft_ms = min(
                 parts.slices.next_deadline_ms(),
-                parts.raft.next_deadline_ms(),
                 parts.links.next_deadline_ms(),
                 parts.channel.next_deadline_ms(),
                 parts.services.suspects.next_deadline_ms(),
@@ -337,7 +343,7 @@ class BrokerNode:
                 FAR_FUTURE_MS if parts.directories is None else parts.directories.next_deadline_ms(),
                 self._shutdown.next_deadline_ms(),
             )
-        return self._others_deadline_ms
+        return self._deadline_beside_raft_ms
 
     def begin_shutdown(self, now_ms: int) -> None:
         self._touch_others()
@@ -367,7 +373,7 @@ class BrokerNode:
     def _touch_others(self) -> None:
         """Something happens that may concern other parts than the replicas."""
         self._others_unsettled = True
-        self._others_deadline_ms = None
+        self._others_deadline_ms = self._deadline_beside_raft_ms = None
 
     def _settle_and_advance_shutdown(self, now_ms: int) -> None:
         step: Step | None = None
@@ -382,9 +388,12 @@ class BrokerNode:
         moved = self._replication.settle(now_ms, wall_ms)
         if moved or self._parts.logs.has_news or order.can_go_on(self._touched) or self._transactions.has_questions:
             self._touch_others()
+        if self._raft_unsettled and not self._others_unsettled and self._settle_raft(now_ms):
+            self._touch_others()
         while self._others_unsettled:
             moved = self._settle_others(now_ms)
-            self._others_unsettled = self._replication.settle(now_ms, wall_ms) or moved or order.can_go_on(self._touched)
+            moved = self._replication.settle(now_ms, wall_ms) or moved
+            self._others_unsettled = moved or order.can_go_on(self._touched) or self._transactions.has_questions
 
     def _settle_others(self, now_ms: int) -> bool:
         """One round of the other parts; whether anything moved."""
@@ -398,9 +407,7 @@ class BrokerNode:
             to, correlation_id, reply = self._replies.popleft()
             self._deliver_reply(to, correlation_id, reply, now_ms)
             moved = True
-        outputs = parts.raft.drain()
-        if outputs:
-            self._raft_outputs(outputs, now_ms)
+        if self._settle_raft(now_ms):
             moved = True
         if self._metadata.settle(now_ms):
             self._announce_applied(now_ms)
@@ -436,7 +443,7 @@ class BrokerNode:
             moved = True
         if parts.lifecycle is not None and parts.lifecycle.failure is not None:
             self._effects.append(Halt(parts.lifecycle.failure))
-        return moved
+        return moved or bool(self._local)
 
     def _sends_clients_away(self, now_ms: int) -> bool:
         """Whether the logs take so long that whoever waits here had better ask another broker, if there is one: with each closed connection
@@ -452,25 +459,36 @@ class BrokerNode:
             except (DecodeError, PeerError) as error:
                 self._close(connection, str(error))
 
-    def _raft_outputs(self, outputs: list[raft_effects.DriverEffect], now_ms: int) -> None:
-        for output in outputs:
-            match output:
-                case raft_effects.SendMessage():
-                    self._parts.links.send(output.to, RaftFrame(message=output.message))
-                case Persist() | Observed():
-                    self._emit_mapped("raft", output)
-                case raft_effects.LeaderChanged():
-                    leader = output.leader if output.leader is not None else NO_NODE
-                    self._effects.append(observed("metadata-leader", epoch=output.epoch, leader=leader))
-                    self._parts.channel.controller_changed(leader)
-                    self._parts.links.leader_changed(output.leader, now_ms)
-                    self._quorum_changed(now_ms)
-                case raft_effects.VotersChanged():
-                    self._parts.links.voters_changed(_addresses_of(output.voters))
-                    self._quorum_changed(now_ms)
-                    self._effects.append(observed("voters", voters=",".join(map(str, sorted(output.voters)))))
-                case _:
-                    self._take_metadata(output, now_ms)
+    def _settle_raft(self, now_ms: int) -> bool:
+        """Carries out what Raft has to say; whether that is more than messages, which leave the node and concern no other part."""
+        parts = self._parts
+        self._raft_unsettled = moved = False
+        for output in parts.raft.drain():
+            if isinstance(output, raft_effects.SendMessage):
+                parts.links.send(output.to, RaftFrame(message=output.message))
+            else:
+                self._raft_output(output, now_ms)
+                moved = True
+        return moved
+
+    def _raft_output(
+        self, output: Persist | Observed | raft_effects.LeaderChanged | raft_effects.VotersChanged | MetadataEffect, now_ms: int
+    ) -> None:
+        match output:
+            case Persist() | Observed():
+                self._emit_mapped("raft", output)
+            case raft_effects.LeaderChanged():
+                leader = output.leader if output.leader is not None else NO_NODE
+                self._effects.append(observed("metadata-leader", epoch=output.epoch, leader=leader))
+                self._parts.channel.controller_changed(leader)
+                self._parts.links.leader_changed(output.leader, now_ms)
+                self._quorum_changed(now_ms)
+            case raft_effects.VotersChanged():
+                self._parts.links.voters_changed(_addresses_of(output.voters))
+                self._quorum_changed(now_ms)
+                self._effects.append(observed("voters", voters=",".join(map(str, sorted(output.voters)))))
+            case _:
+                self._take_metadata(output, now_ms)
 
     def _quorum_changed(self, now_ms: int) -> None:
         if self._parts.own_vote is not None:
@@ -513,12 +531,15 @@ class BrokerNode:
     # Messages between nodes
 
     def _received(self, received: Received | None, now_ms: int) -> None:
+        if received is not None and isinstance(received.message, RaftFrame):
+            self._raft_unsettled, self._others_deadline_ms = True, None
+            self._parts.raft.receive(received.source, received.message.message, now_ms)
+            return
+        self._touch_others()
         if received is None:
             return
         message = received.message
-        if isinstance(message, RaftFrame):
-            self._parts.raft.receive(received.source, message.message, now_ms)
-        elif isinstance(message, REQUESTS):
+        if isinstance(message, REQUESTS):
             self._serve(received.source, received.correlation_id, message, now_ms)
         elif isinstance(message, REPLIES):
             self._parts.channel.reply(received.correlation_id, message, now_ms)

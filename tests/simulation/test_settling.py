@@ -1,0 +1,49 @@
+"""A node asks only those of its parts that an event concerns. One that is passed over by mistake does nothing wrong, it only waits for the
+next heartbeat: no invariant sees that."""
+
+from __future__ import annotations
+
+import attrs
+import pytest
+
+from raftkafka.broker.node import BrokerNode
+from raftkafka.broker.share_groups import ShareGroups
+from raftkafka.simulation.profiles import load_profile
+from raftkafka.simulation.run import run_seed
+
+pytestmark = pytest.mark.slow
+
+
+@pytest.mark.parametrize("profile", ["transactions", "groups+mixed", "disks+mixed", "log-dirs+mixed", "swarm+mixed"])
+@pytest.mark.parametrize("seed", [8, 25])
+def test_asking_every_part_after_a_settle_brings_nothing_new(monkeypatch: pytest.MonkeyPatch, profile: str, seed: int) -> None:
+    settle = BrokerNode.settle
+
+    def settle_twice(node, now_ms):
+        effects = settle(node, now_ms)
+        if node.parts.logs.failure is None and not node.stopped:
+            deadline_ms = node.next_deadline_ms()
+            node._touch_others()
+            assert settle(node, now_ms) == []
+            assert max(now_ms, node.next_deadline_ms()) >= deadline_ms
+        return effects
+
+    monkeypatch.setattr(BrokerNode, "settle", settle_twice)
+    assert run_seed(seed, profile=attrs.evolve(load_profile(profile), duration_ms=5_000)).violations == ()
+
+
+def test_answers_of_share_coordinators_come_with_the_time_of_their_arrival(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Time-outs and the broker's session are judged by it."""
+    ask, settle, times, ages = ShareGroups.ask, BrokerNode.settle, [], []
+
+    def timed_ask(share, api, group_id, questions, answered):
+        def told(answers, instant):
+            ages.append(times[-1] - instant.now_ms)
+            answered(answers, instant)
+
+        ask(share, api, group_id, questions, told)
+
+    monkeypatch.setattr(ShareGroups, "ask", timed_ask)
+    monkeypatch.setattr(BrokerNode, "settle", lambda node, now_ms: times.append(now_ms) or settle(node, now_ms))
+    run_seed(6, profile=load_profile("groups+mixed"))
+    assert set(ages) == {0}

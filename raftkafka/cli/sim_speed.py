@@ -1,7 +1,7 @@
 """`raftkafka sim-speed`: how much virtual time of a loaded cluster passes in a second of one core, with every invariant checked.
 
 The load is undisturbed, so that the same work is measured each time: three nodes, one topic of two partitions with three replicas, two
-idempotent producers that wait for all replicas, and two consumers that follow both partitions. A batch has one to five records.
+idempotent producers that wait for all replicas, and two consumers that follow both partitions. A batch has one to five ordinary records.
 """
 
 from __future__ import annotations
@@ -28,6 +28,7 @@ LOADED = WorkloadSettings(
     admin_interval_ms=0,
     acks_one_share=0,
     plain_share=0,
+    odd_share=0,
     move_share=0,
     crash_share=0,
     leave_share=0,

@@ -59,7 +59,7 @@ class _Link:
         return not self.open and not self.dialing and self.redial_at_ms == FAR_FUTURE_MS
 
 
-@attrs.frozen(kw_only=True)
+@attrs.define(kw_only=True)  # one for each message: a frozen one costs twice as much to make
 class Received:
     """A message, who sent it, and its correlation id."""
 

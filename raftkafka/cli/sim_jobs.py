@@ -23,7 +23,7 @@ from raftkafka.simulation.profiles import Profile
 from raftkafka.simulation.run import run_seed
 from raftkafka.simulation.shrink import Case, Failure, failure_of, first_failure
 
-GARBAGE_OBJECTS = 50_000
+GARBAGE_OBJECTS = 200_000
 """So many new objects are made before those in cycles are looked for; some megabytes."""
 
 
@@ -69,7 +69,7 @@ def run_job(job: Job) -> Report:
 def collect_garbage_seldom() -> None:
     """For a process that only simulates: a world makes much garbage, nearly all of it without cycles, and what was imported stays."""
     gc.freeze()
-    gc.set_threshold(GARBAGE_OBJECTS, 20, 50)
+    gc.set_threshold(GARBAGE_OBJECTS, 5, 50)
 
 
 def core_count() -> int:

@@ -234,6 +234,8 @@ class RaftDriver:
         store = self._store
         for effect in effects:
             match effect:
+                case SendAtOnce():
+                    (self._at_once if store.vote_is_stable else self._queue).append(SendMessage(effect.to, effect.message))
                 case WriteVote(epoch=epoch, voted_for=voted_for):
                     store.write_vote(epoch, voted_for)
                 case WriteEntries(start_offset=start_offset, entries=entries):
@@ -242,7 +244,5 @@ class RaftDriver:
                     store.write_snapshot(snapshot, reset=reset)
                 case Barrier():
                     self._queue.append(_Gate(store.written))
-                case SendAtOnce(to=to, message=message):
-                    (self._at_once if store.vote_is_stable else self._queue).append(SendMessage(to, message))
                 case _:
                     self._queue.append(effect)

@@ -11,7 +11,7 @@ from __future__ import annotations
 
 import random
 from collections.abc import Mapping, Sequence
-from typing import Any
+from typing import Any, NamedTuple
 
 import attrs
 
@@ -98,8 +98,7 @@ class RequestLost(Exception):
         self.sent = sent
 
 
-@attrs.frozen
-class Address:
+class Address(NamedTuple):
     host: str
     port: int
 

@@ -9,6 +9,7 @@ from __future__ import annotations
 import random
 import re
 from collections.abc import Iterable, Mapping, Sequence
+from functools import lru_cache
 
 from raftkafka.base.errors import ApiError, ErrorCode
 from raftkafka.base.ids import NodeId, TopicId, random_id
@@ -74,7 +75,6 @@ class _Creation:
             if "." in name or "_" in name:
                 self._collision_keys.setdefault(_collision_key(name), name)
         self._partition_count = 0
-        self._described: dict[tuple[tuple[str, str], ...], list[CreatableTopicConfigs]] = {}
         self.records: list[Record] = []
         self.observed: list[Observed] = []
 
@@ -114,22 +114,8 @@ class _Creation:
         )
 
     def _in_effect(self, overrides: Mapping[str, str]) -> list[CreatableTopicConfigs]:
-        """All settings of a topic, with where each comes from; topics with equal overrides share them."""
-        key = tuple(sorted(overrides.items()))
-        known = self._described.get(key)
-        if known is None:
-            cluster = self._image.configs.get(ResourceType.BROKER, CLUSTER_DEFAULT)
-            known = self._described[key] = [
-                CreatableTopicConfigs(
-                    name=config.name,
-                    value=config.value,
-                    read_only=config.read_only,
-                    config_source=config.source,
-                    is_sensitive=config.sensitive,
-                )
-                for config in describe_topic(overrides, BrokerLayers(cluster=cluster, static=self._settings.static))
-            ]
-        return known
+        cluster = self._image.configs.get(ResourceType.BROKER, CLUSTER_DEFAULT)
+        return list(_described(tuple(overrides.items()), tuple(cluster.items()), tuple(self._settings.static.items())))
 
     def _refuse_name(self, name: str) -> None:
         if name == "__cluster_metadata":
@@ -179,6 +165,20 @@ def refuse_topic_name(name: str) -> None:
 def _collision_key(name: str) -> str:
     """Metric names do not tell '.' from '_'."""
     return name.replace(".", "_")
+
+
+_Settings = tuple[tuple[str, str], ...]
+
+
+@lru_cache(maxsize=32)
+def _described(overrides: _Settings, cluster: _Settings, static: _Settings) -> tuple[CreatableTopicConfigs, ...]:
+    """All settings of a topic, with where each comes from. That is most of the work of creating one, and the same for most of them."""
+    return tuple(
+        CreatableTopicConfigs(
+            name=config.name, value=config.value, read_only=config.read_only, config_source=config.source, is_sensitive=config.sensitive
+        )
+        for config in describe_topic(dict(overrides), BrokerLayers(cluster=dict(cluster), static=dict(static)))
+    )
 
 
 def _checked_configs(configs: Iterable[CreatableTopicConfig]) -> dict[str, str]:

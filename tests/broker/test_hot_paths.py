@@ -60,13 +60,13 @@ def calls(workload: Mapping[str, Any]) -> tuple[int, int]:
 
 def test_three_nodes_at_rest() -> None:
     count, _ = calls({})
-    assert count < 3_700
+    assert count < 1_850
 
 
 def test_a_lone_record_that_three_replicas_have() -> None:
     count, batches = calls({"producers": 1, "batches_per_second": 2_000})
     assert batches > 100
-    assert count / batches < 545, "with what the nodes do at rest"
+    assert count / batches < 535, "with what the nodes do at rest"
 
 
 def test_who_is_served_leaves_no_cycles_behind() -> None:

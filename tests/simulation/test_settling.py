@@ -25,7 +25,8 @@ def test_asking_every_part_after_a_settle_brings_nothing_new(monkeypatch: pytest
             deadline_ms = node.next_deadline_ms()
             node._touch_others()
             assert settle(node, now_ms) == []
-            assert max(now_ms, node.next_deadline_ms()) >= deadline_ms
+            if node.parts.logs.moves.next_deadline_ms() >= deadline_ms:  # a copy that has caught up need not wake for each append
+                assert max(now_ms, node.next_deadline_ms()) >= deadline_ms
         return effects
 
     monkeypatch.setattr(BrokerNode, "settle", settle_twice)

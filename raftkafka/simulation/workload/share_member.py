@@ -220,10 +220,10 @@ class ShareMember:
             ],
         )
         leaderships = {slot: self._book.leadership(slot, node_id) for slot in slots}
+        session.slots = slots  # before the answer: when none comes, their leader is in doubt
         response = await self._ask(node_id, session, SHARE_FETCH_KEY, request, said)
         if response is None:
             return
-        session.slots = slots
         names = {bytes(self._known.topic_id(topic)): topic for topic in self._topics}
         for topic in response.responses:
             for result in topic.partitions:

@@ -17,6 +17,7 @@ import raftkafka.testing
 from raftkafka.cli.commands import commands
 from raftkafka.cluster.health import NodeView, PartitionView, QuorumView
 from raftkafka.protocol.messages import balance_cluster
+from raftkafka.protocol.schema import field_specs
 from raftkafka.testing import Cluster, plugin
 from raftkafka.tools.registry import SCRIPTS
 
@@ -101,8 +102,9 @@ def _verbs(cls: type) -> list[str]:
     return sorted(name for name in vars(cls) if not name.startswith("_"))
 
 
-def _fields(top: tuple[str, ...], *classes: type[attrs.AttrsInstance]) -> list[str]:
-    return sorted({*top, *(field.name for cls in classes for field in attrs.fields(cls))})
+def _fields(top: tuple[str, ...], *classes: type) -> list[str]:
+    """attrs knows the class of a message only once one was made."""
+    return sorted({*top, *(name for cls in classes for name in (attrs.fields_dict(cls) if attrs.has(cls) else field_specs(cls)))})
 
 
 def _listed(names: list[str]) -> str:

@@ -117,6 +117,15 @@ class ControllerSession:
         return now_ms >= self._deadline_ms and not self._is_for_ever and not self._absent.needs_this_node
 
     @property
+    def expiry_ms(self) -> int:
+        """When the lapse has lasted so long that clients should stop waiting here and look for another broker."""
+        return min(self.deadline_ms + self._timeout_ms, FAR_FUTURE_MS)
+
+    def is_expired(self, now_ms: int) -> bool:
+        """Whether the session has lapsed for longer than requests wait for it. This implies `is_lost`."""
+        return now_ms >= self.expiry_ms
+
+    @property
     def has_unheard_fencing(self) -> bool:
         """Whether a controller has fenced or unfenced this broker in metadata that has not come here yet."""
         return self._unapplied is not None

@@ -23,6 +23,13 @@ from raftkafka.storage.meta_properties import METADATA_DIRECTORY, MetaProperties
 
 LOG_DIR = "data"
 METADATA_DIR = f"{LOG_DIR}/{METADATA_DIRECTORY}"
+LONG_TIMEOUTS = {
+    "broker.heartbeat.interval.ms": "500",
+    "broker.session.timeout.ms": "3000",
+    "controller.quorum.election.timeout.ms": "600",
+    "controller.quorum.fetch.timeout.ms": "1800",
+}
+"""Most profiles use these instead of the defaults: their faults overlap often, and fewer heartbeats make a run cheaper."""
 
 
 class SimCluster:
@@ -35,12 +42,14 @@ class SimCluster:
         node_count: int,
         spare_count: int = 0,
         dynamic_quorum: bool = False,
+        default_timeouts: bool = False,
         overrides: Mapping[str, str] | None = None,
     ) -> None:
         self.rng = random.Random(f"{seed}/cluster")
         self.cluster_id = id_to_text(random_id(self.rng))
         self._founders, self._overrides = range(1, node_count + 1), overrides or {}
         self._is_dynamic = dynamic_quorum
+        self._timeouts = {} if default_timeouts else LONG_TIMEOUTS
         self._everybody = range(1, node_count + spare_count + 1)
         self.configs = {node_id: self._config(node_id, is_founder=node_id in self._founders) for node_id in self._everybody}
         self._seed = seed
@@ -124,11 +133,7 @@ class SimCluster:
                 "transaction.state.log.num.partitions": "2",
                 "group.initial.rebalance.delay.ms": "0",
                 "leader.rebalance.strategy": "preferred",  # profiles about balance choose "load"
-                # Longer than by default: a simulated network is slower than a machine's own, and faults overlap more often.
-                "broker.heartbeat.interval.ms": "500",
-                "broker.session.timeout.ms": "3000",
-                "controller.quorum.election.timeout.ms": "600",
-                "controller.quorum.fetch.timeout.ms": "1800",
+                **self._timeouts,
                 "log.cleaner.enable": "false",  # a profile turns it on: elsewhere logs are compared batch by batch
                 **self._overrides,
             }

@@ -32,6 +32,9 @@ from raftkafka.base.errors import DiskError
 PENDING_LIMIT = 10_000
 """Directory changes that may be pending at once; older ones become stable by themselves, as the kernel writes them out in time."""
 
+FSYNCS_PER_REPLACE = 2
+"""Replacing a file atomically takes one fsync of the new file and one of its directory."""
+
 
 class DiskFull(DiskError):
     """There is less room than was asked for; what there was is taken."""
@@ -191,6 +194,8 @@ class SimDisk:
         """How often it was replaced by an empty one."""
         self.moved_bytes = 0
         """All that was read and written through the port."""
+        self.blocking_fsyncs = 0
+        """The fsyncs that a node waited for itself, outside of a `Persist`."""
         self._crashes = 0
         self._root = _Directory()
         self._pending: dict[_Change, None] = {}
@@ -246,6 +251,10 @@ class SimDisk:
         return node.data if isinstance(node, _Content) else bytearray()
 
     def replace_file(self, path: str, data: bytes) -> None:
+        self.blocking_fsyncs += FSYNCS_PER_REPLACE
+        self._replace(path, data)
+
+    def _replace(self, path: str, data: bytes) -> None:
         self.take_space(path, len(data))
         self.moved_bytes += len(data)
         parent, name = self._parent(path)
@@ -286,7 +295,7 @@ class SimDisk:
         for write in persist.writes:
             if write.unless_gone and not isinstance(self._find(write.path.rpartition("/")[0]), _Directory):
                 continue
-            self.replace_file(write.path, write.data)
+            self._replace(write.path, write.data)
         for path in persist.syncs:
             node = self._find(path)
             if isinstance(node, _Content):

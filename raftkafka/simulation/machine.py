@@ -29,7 +29,7 @@ from raftkafka.broker.node_port import NodePort
 from raftkafka.protocol.framing import frames_of
 from raftkafka.simulation.client import GUEST
 from raftkafka.simulation.clock import SimClock
-from raftkafka.simulation.disk import SimDisk
+from raftkafka.simulation.disk import FSYNCS_PER_REPLACE, SimDisk
 from raftkafka.simulation.events import Event, EventHeap
 from raftkafka.simulation.network import Network, Side
 from raftkafka.simulation.trace import Trace
@@ -88,6 +88,8 @@ class Machine:
         """How often the disk has lost what was not stable, or all."""
         self.slowness = 1
         """How many times longer than estimated everything takes that a node computes here."""
+        self.fsync_us = 0
+        """How long every single fsync takes, in addition to the time that `disk_behaviour` gives a whole `Persist`."""
         self.may_fail = False
         """Whether the disk was damaged on purpose, so that a process may end by itself."""
         self.in_service = True
@@ -157,6 +159,11 @@ class Machine:
             self._trace("goes on")
             self.process.resume()
 
+    def stall(self, duration_us: int) -> None:
+        """The process gets no CPU time for this long. Unlike a pause, a stall ends by itself."""
+        if self.process is not None:
+            self.process.stall(duration_us)
+
     def erase(self) -> None:
         """No process runs, and the disk is replaced by an empty one: what starts there next has another directory id."""
         assert self.process is None, f"{self.name} runs"
@@ -225,6 +232,8 @@ class SimProcess:
         slices = node.parts.slices if isinstance(node, BrokerNode) else None
         self._work = Work(heap=surroundings.heap, disk=machine.disk, slices=slices)
         self._busy = False
+        self._busy_until_us = 0
+        self._blocking_fsyncs = machine.disk.blocking_fsyncs
 
     def start(self) -> None:
         clock = self._machine.clock
@@ -239,13 +248,26 @@ class SimProcess:
         self._missed.append(lambda now_ms: None)  # whatever was to be done meanwhile
         self._catch_up()
 
+    @property
+    def is_running(self) -> bool:
+        """Whether the process would handle an event now."""
+        return not (self.paused or self._busy or self.ended)
+
+    def stall(self, duration_us: int) -> None:
+        """The process handles no event for this long."""
+        heap = self._surroundings.heap
+        self._busy = True
+        self._busy_until_us = max(self._busy_until_us, heap.now_us + duration_us)
+        heap.surely_after(duration_us, self._rested)
+
     def _rested(self) -> None:
         """What kept the process busy is done."""
-        self._busy = False
-        self._catch_up()
+        if self._surroundings.heap.now_us >= self._busy_until_us:
+            self._busy = False
+            self._catch_up()
 
     def _catch_up(self) -> None:
-        while self._missed and not (self.paused or self._busy or self.ended):
+        while self._missed and self.is_running:
             self.tell(self._missed.popleft())
 
     def tell(self, event: Callable[[int], None]) -> None:
@@ -282,9 +304,10 @@ class SimProcess:
         busy_us = self._work.take(machine.slowness)
         if self._work.longest_slice_us > MOST_SLICED_US:
             self._surroundings.broken(f"{machine.name}: one step did {self._work.longest_slice_us} µs of work in slices")
+        busy_us += (machine.disk.blocking_fsyncs - self._blocking_fsyncs) * machine.fsync_us
+        self._blocking_fsyncs = machine.disk.blocking_fsyncs
         if busy_us:
-            self._busy = True
-            self._surroundings.heap.surely_after(busy_us, self._rested)
+            self.stall(busy_us)
 
     # Connections
 
@@ -406,6 +429,7 @@ class SimProcess:
         at_once = machine.rng.random() < 0.5
         error = self._persist(persist) if at_once else None
         delay_us = behaviour.min_sync_us + int(machine.rng.expovariate(1.0) * behaviour.mean_extra_sync_us)
+        delay_us += (FSYNCS_PER_REPLACE * len(persist.writes) + len(persist.syncs)) * machine.fsync_us
 
         def complete() -> None:
             if self.ended:

@@ -14,10 +14,11 @@ Invariants
 from __future__ import annotations
 
 import random
-from collections.abc import Callable
+from collections.abc import Callable, Collection
 from functools import partial
+from itertools import permutations
 from math import log
-from typing import Protocol
+from typing import NamedTuple, Protocol
 
 import attrs
 
@@ -35,6 +36,8 @@ class NetworkSettings:
     """How many messages take much longer than the others: Pareto-distributed from `tail_us` on, up to `LONGEST_TAIL` times as long
     and never longer than `LONGEST_DELAY_US`."""
     tail_us: int = 20_000
+    node_round_trip_ms: int = 0
+    """Added to the round trip between any two nodes, for the whole run. Clients are not affected."""
     connect_timeout_ms: int = 2_000
     reset_after_cut_share: float = 0.5
     """How many of the connections that bytes were held back on are reset when a cut ends."""
@@ -48,6 +51,14 @@ LONGEST_DELAY_US = 5_000_000
 FAULT_TAIL_SHARE = 0.02
 TAIL_SHAPE = 1.1
 """Of the Pareto distribution: near 1, so that a few are very long."""
+
+
+class Route(NamedTuple):
+    """The connections that one machine opens to one port of another."""
+
+    source: str
+    target: str
+    port: int
 
 
 class Receiver(Protocol):
@@ -79,6 +90,8 @@ class Side:
     """What the trace says when something sent from here arrives at the other end."""
     receiver: Receiver | None = None
     open: bool = True
+    route: Route | None = None
+    """Set on the side that opened the connection."""
     _peer: Side | None = None
     _arrives_us: int = 0
     _held: list[bytes | None] = attrs.field(factory=list)
@@ -104,6 +117,8 @@ class Network:
         """Whose owners do not read."""
         self._tail = (settings.tail_share, settings.tail_us)
         self._extra_delay_us: dict[tuple[str, str], int] = {}
+        self._link_delay_us: dict[tuple[str, str], int] = {}
+        self._refusals: dict[Route, int] = {}
         self._next_number = 1
 
     def add_machine(self, name: str, acceptor: Acceptor) -> None:
@@ -187,6 +202,7 @@ class Network:
             self._cuts[source, target] = 1
             self.heal(source, target)
         self._extra_delay_us.clear()
+        self._refusals.clear()
         self.lengthen_tail(0)
 
     def lengthen_tail(self, tail_us: int) -> None:
@@ -197,6 +213,23 @@ class Network:
     def slow(self, source: str, target: str, extra_delay_us: int) -> None:
         """Adds delay from source to target; 0 ends it."""
         self._extra_delay_us[source, target] = extra_delay_us
+
+    def add_round_trip(self, machines: Collection[str], round_trip_us: int) -> None:
+        """Lengthens the round trip between any two of these machines; a negative value shortens it again."""
+        for path in permutations(machines, 2):
+            self._link_delay_us[path] = self._link_delay_us.get(path, 0) + int(round_trip_us / 2)
+
+    def refuse(self, route: Route) -> None:
+        """Resets the connections of a route and refuses new ones, although the process listens. Refusals are counted."""
+        self._refusals[route] = self._refusals.get(route, 0) + 1
+        for side in [side for side in self._sides if side.route == route]:
+            self.reset(side)
+
+    def admit(self, route: Route) -> None:
+        """Ends one refusal."""
+        count = self._refusals.pop(route, 0)
+        if count > 1:
+            self._refusals[route] = count - 1
 
     def drop_connections(self, machine: str, peer_machine: str) -> None:
         """Resets every connection between two machines."""
@@ -211,7 +244,8 @@ class Network:
             self._heap.after(self.settings.connect_timeout_ms * US_PER_MS, lambda: failed(False))
             return
         near, far = self._make_connection(machine, host)
-        if acceptor.accept(far, port):
+        near.route = Route(machine, host, port)
+        if near.route not in self._refusals and acceptor.accept(far, port):
             self._sides[near] = self._sides[far] = None
             # The answer comes first: what the far side sends at once is not to arrive before the near side is open.
             near_open_us = self._heap.now_us + self._delay_us(host, machine)
@@ -297,4 +331,6 @@ class Network:
         share, tail_us = self._tail
         if share and self._rng.random() < share:
             delay_us += min(int(min(self._rng.paretovariate(TAIL_SHAPE), LONGEST_TAIL) * tail_us), LONGEST_DELAY_US)
+        if self._link_delay_us:
+            delay_us += self._link_delay_us.get((source, target), 0)
         return delay_us + self._extra_delay_us.get((source, target), 0) if self._extra_delay_us else delay_us

@@ -53,6 +53,10 @@ class Profile:
     """How many machines more there are that may be added to the cluster."""
     slowness: int = 1
     """How many times longer than estimated all takes that nodes compute: with it, small state does what large state does elsewhere."""
+    fsync_ms: int = 0
+    """How long every fsync takes on every machine, from the first start to the end of the run."""
+    default_timeouts: bool = False
+    """Whether the nodes use the product's default timeouts for sessions and elections instead of `cluster.LONG_TIMEOUTS`."""
     dynamic_quorum: bool = False
     """Whether the first voters are known by their log directories, as after a format with --initial-controllers, and not by properties."""
     duration_ms: int = 20_000

@@ -121,10 +121,15 @@ class Run:
             node_count=profile.node_count,
             spare_count=profile.spare_count,
             dynamic_quorum=profile.dynamic_quorum,
+            default_timeouts=profile.default_timeouts,
             overrides=overrides,
         )
         settings = WorldSettings(
-            node_count=profile.node_count, spare_count=profile.spare_count, network=profile.network, slowness=profile.slowness
+            node_count=profile.node_count,
+            spare_count=profile.spare_count,
+            network=profile.network,
+            slowness=profile.slowness,
+            fsync_ms=profile.fsync_ms,
         )
         self.world = World(seed, make_node=make_node or cluster.make_node, settings=settings, sink=sink, detailed=detailed)
         self.plan = plan if plan is not None else self._draw_plan()

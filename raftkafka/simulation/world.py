@@ -40,6 +40,7 @@ class WorldSettings:
 
     node_count: int = 3
     spare_count: int = 0
+    fsync_ms: int = 0
     network: NetworkSettings = attrs.field(factory=NetworkSettings)
     max_clock_drift_ppm: int = 200
     max_wall_offset_ms: int = 500
@@ -86,6 +87,8 @@ class World:
         surroundings = Surroundings(heap=self.heap, network=self.network, trace=self.trace, broken=self._broken, changed=self._changed)
         node_ids = range(1, self.settings.node_count + self.settings.spare_count + 1)
         self.machines = {f"n{node_id}": self._make_machine(node_id, make_node, surroundings) for node_id in node_ids}
+        if self.settings.network.node_round_trip_ms:
+            self.network.add_round_trip(self.machines, self.settings.network.node_round_trip_ms * US_PER_MS)
         self.bootstrap = [Address(name, CLIENT_PORT) for name, machine in self.machines.items() if machine.in_service]
         """Where a client asks first: the machines in service. All clients share it."""
         self.reconfigure: Callable[[str, str], None] = lambda key, value: None
@@ -183,6 +186,7 @@ class World:
             clock=SimClock(self.heap, rate_ppm=rng.randint(-drift, drift), wall_offset_ms=rng.randint(-offset, offset)),
         )
         machine.slowness = self.settings.slowness
+        machine.fsync_us = self.settings.fsync_ms * US_PER_MS
         machine.in_service = node_id <= self.settings.node_count
         return machine
 

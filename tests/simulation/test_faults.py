@@ -73,6 +73,9 @@ SCRIPTS = {
     "fsync": "1000 ms +500 fail-sync n3",
     "full": "1000 ms +500 disk-full n1 1000 bytes",
     "restarts": "500 ms +1500 rolling-restart all 200 ms\n2500 ms +100 kill-all all",
+    "stalls": "200 ms +900 stall n1 300 ms\n1200 ms +10 stall-all all 700 ms\n2000 ms +900 busy all 20 ms",
+    "slow": "200 ms +900 slow-fsync all 100 ms\n1200 ms +900 slow-links all 100 ms",
+    "refusals": "200 ms +500 refuse n1 n2\n900 ms +500 refuse-in n3 9092\n1600 ms +500 refuse-out n2 9092",
     "clocks": "200 ms +2000 clock-rate n1 100000 ppm\n400 ms +900 clock-skew n2 -5000 ms",
 }
 

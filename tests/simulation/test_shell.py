@@ -2,12 +2,15 @@
 
 from __future__ import annotations
 
+from typing import Any
+
 import pytest
 
 from raftkafka.base.errors import DiskError
+from raftkafka.simulation.network import NetworkSettings, Route
 from raftkafka.simulation.world import Violation, World, WorldSettings
 
-from .fake_nodes import PingNode
+from .fake_nodes import CONTROL_PORT, PingNode
 
 
 class Pair:
@@ -153,3 +156,44 @@ def test_the_digest_follows_from_the_seed() -> None:
 
     assert digest(5) == digest(5)
     assert digest(5) != digest(6)
+
+
+def test_a_refused_route_resets_its_connections_and_refuses_new_ones_until_every_refusal_has_ended() -> None:
+    pair = Pair()
+    network, route = pair.world.network, Route("n1", "n2", CONTROL_PORT)
+    pair.world.run_for(20)
+    network.refuse(Route("n2", "n1", CONTROL_PORT))
+    network.refuse(Route("n1", "n2", CONTROL_PORT + 1))
+    pair.world.run_for(20)
+    calls = pair.node("n1").calls
+    assert calls == ["link_opened"]
+    network.refuse(route)
+    network.refuse(route)
+    network.admit(route)
+    pair.world.run_for(20)
+    assert calls[1] == "link_closed refused=False" and set(calls[2:]) == {"link_closed refused=True"}
+    network.admit(route)
+    pair.world.run_for(20)
+    assert calls[-1] == "link_opened"
+
+
+def test_overlapping_stalls_last_until_the_later_end_and_lose_no_event() -> None:
+    pair = Pair()
+    pair.world.machines["n2"].stall(300_000)
+    pair.world.machines["n2"].stall(100_000)
+    pair.world.run_for(290)
+    assert pair.node("n2").pings == []
+    pair.world.run_for(15)
+    assert pair.node("n2").pings[:29] == list(range(29))
+
+
+@pytest.mark.parametrize("settings", [{"fsync_ms": 260}, {"network": NetworkSettings(node_round_trip_ms=130)}])
+def test_slow_disks_and_links_are_slow_from_the_start_and_after_healing(settings: dict[str, Any]) -> None:
+    """A pong takes one fsync, and two round trips including the connect."""
+    world = World(1, make_node=PingNode, settings=WorldSettings(node_count=2, **settings))
+    world.start()
+    world.heal()
+    node = next(world.nodes())
+    assert isinstance(node, PingNode)
+    assert world.run_until(lambda: bool(node.pongs), timeout_ms=300)
+    assert world.now_us > 260_000

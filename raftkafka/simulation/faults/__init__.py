@@ -3,7 +3,7 @@
 values    what a fault and a plan are, and their text
 draw      a plan from chance
 nemesis   puts a plan into a world's future, and undoes what still stands
-machines, network, disks    how each kind is done, and undone
+machines, stalls, network, disks    how each kind is done, and undone
 """
 
 from raftkafka.simulation.faults.draw import BASIC_KINDS, FaultSettings, draw_plan

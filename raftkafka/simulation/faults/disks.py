@@ -38,6 +38,15 @@ def slow_disk(world: World, fault: Fault) -> Undo:
     return machine.heal_disk
 
 
+def slow_fsync(world: World, fault: Fault) -> Undo:
+    def change(by_us: int) -> None:
+        for machine in world.machines.values():
+            machine.fsync_us += by_us
+
+    change(fault.amount * US_PER_MS)
+    return lambda: change(-fault.amount * US_PER_MS)
+
+
 def fail_sync(world: World, fault: Fault) -> Undo:
     """No fsync succeeds. What the page cache holds after one has failed is anybody's guess, so the machine is restarted at the end."""
     if _spared(world, fault):

@@ -78,5 +78,8 @@ def _draw_fault(rng: random.Random, settings: FaultSettings, kind: FaultKind, no
     node = rng.choice(nodes)
     peer = rng.choice([each for each in nodes if each != node]) if traits.has_peer else ""
     amount = rng.choice(traits.amounts) if traits.amounts else 0
-    duration_ms = rng.choice((10, 300, 1_500, rng.randint(1, settings.max_fault_ms)))
+    if traits.is_lasting:
+        duration_ms = rng.randint(settings.max_fault_ms // 4, settings.max_fault_ms)
+    else:
+        duration_ms = rng.choice((10, 300, 1_500, rng.randint(1, settings.max_fault_ms)))
     return Fault(at_ms=at_ms, duration_ms=duration_ms, kind=kind, node=ALL if traits.is_of_all else node, peer=peer, amount=amount)

@@ -12,7 +12,7 @@ from collections.abc import Callable, Mapping, Sequence
 from functools import partial
 
 from raftkafka.simulation.events import US_PER_MS, Event
-from raftkafka.simulation.faults import disks, machines, network
+from raftkafka.simulation.faults import disks, machines, network, stalls
 from raftkafka.simulation.faults.values import Fault, FaultPlan
 from raftkafka.simulation.faults.values import FaultKind as Kind
 from raftkafka.simulation.world import World
@@ -52,6 +52,15 @@ BEGINNINGS: Mapping[Kind, Begin] = {
     Kind.CLOG: network.clog,
     Kind.SWIZZLE_CLOG: network.swizzle_clog,
     Kind.HEAVY_TAILS: network.heavy_tails,
+    Kind.STALL: stalls.stall,
+    Kind.STALL_ALL: stalls.stall_all,
+    Kind.BUSY: stalls.busy,
+    Kind.SLOW_FSYNC: disks.slow_fsync,
+    Kind.SLOW_LINKS: network.slow_links,
+    Kind.REFUSE: network.refuse,
+    Kind.REFUSE_IN: network.refuse_in,
+    Kind.REFUSE_OUT: network.refuse_out,
+    Kind.REFUSE_NODE: network.refuse_node,
     Kind.SET: machines.set_setting,
 }
 

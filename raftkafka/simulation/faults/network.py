@@ -11,6 +11,7 @@ from itertools import pairwise
 
 from raftkafka.simulation.events import US_PER_MS, Event
 from raftkafka.simulation.faults.values import Fault
+from raftkafka.simulation.network import Route
 from raftkafka.simulation.spectator import controller_of, leaders_of
 from raftkafka.simulation.world import World
 
@@ -108,6 +109,42 @@ def slow_network(world: World, fault: Fault) -> Undo:
 def heavy_tails(world: World, fault: Fault) -> Undo:
     world.network.lengthen_tail(fault.amount * US_PER_MS)
     return lambda: world.network.lengthen_tail(0)
+
+
+def slow_links(world: World, fault: Fault) -> Undo:
+    world.network.add_round_trip(world.machines, fault.amount * US_PER_MS)
+    return lambda: world.network.add_round_trip(world.machines, -fault.amount * US_PER_MS)
+
+
+def refuse(world: World, fault: Fault) -> Undo:
+    return _refuse(world, fault, [(fault.node, fault.peer)])
+
+
+def refuse_in(world: World, fault: Fault) -> Undo:
+    return _refuse(world, fault, [(other, fault.node) for other in world.machines if other != fault.node])
+
+
+def refuse_out(world: World, fault: Fault) -> Undo:
+    return _refuse(world, fault, [(fault.node, other) for other in world.machines if other != fault.node])
+
+
+def refuse_node(world: World, fault: Fault) -> Undo:
+    return _refuse(world, fault, _both_ways([(fault.node, other) for other in world.machines if other != fault.node]))
+
+
+def _refuse(world: World, fault: Fault, paths: Paths) -> Undo:
+    """Acts as a proxy that stops, or a firewall that rejects, on the port that the fault's amount names."""
+    routes = [
+        Route(source, target, port) for source, target in paths for port in world.machines[target].listeners if fault.amount in (0, port)
+    ]
+    for route in routes:
+        world.network.refuse(route)
+
+    def undo() -> None:
+        for route in routes:
+            world.network.admit(route)
+
+    return undo
 
 
 def _isolate(world: World, nodes: Iterable[str]) -> Undo:

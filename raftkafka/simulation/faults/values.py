@@ -19,6 +19,7 @@ from collections.abc import Mapping
 import attrs
 
 from raftkafka.simulation.faults.settings import refusal_of
+from raftkafka.simulation.world import CLIENT_PORT, CONTROLLER_PORT
 
 ALL = "all"
 """The node of a fault that happens to the cluster as a whole."""
@@ -77,6 +78,25 @@ class FaultKind(enum.Enum):
     CLOCK_RATE = "clock-rate"
     """All of a machine's clocks run too fast or too slow."""
 
+    STALL = "stall"
+    """The process gets no CPU time for about the length of a broker session, repeatedly."""
+    STALL_ALL = "stall-all"
+    BUSY = "busy"
+    """Every process suffers many short scheduling delays."""
+    SLOW_FSYNC = "slow-fsync"
+    """Every single fsync on every machine takes the amount."""
+    SLOW_LINKS = "slow-links"
+    """The round trip between any two nodes grows by the amount."""
+
+    REFUSE = "refuse"
+    """Connections from the node to its live peer are reset, and new ones are refused. The amount is the port; 0 means every port."""
+    REFUSE_IN = "refuse-in"
+    """The same for connections from all other nodes to the node."""
+    REFUSE_OUT = "refuse-out"
+    """The same for connections from the node to all other nodes."""
+    REFUSE_NODE = "refuse-node"
+    """The same in both directions."""
+
     SET = "set"
     """From now on the cluster, or its producers, have another setting. Only people ask for it: none is drawn."""
 
@@ -91,9 +111,14 @@ class KindTraits:
     unit: str = ""
     lowest_nodes: int = 1
     has_setting: bool = False
+    is_lasting: bool = False
+    """Whether the fault matters only if it lasts for seconds, so that no very short one is drawn."""
 
 
 _CHANCE = tuple(range(1, 1_000))
+_STALLS_MS = (700, 850, 950, 1_050, 1_200, 1_600, 2_500, 3_200)
+"""Close to the default broker session (1 s), and to the one that most profiles use (3 s)."""
+_PORTS = (0, CLIENT_PORT, CONTROLLER_PORT, CONTROLLER_PORT)
 
 KIND_TRAITS: Mapping[FaultKind, KindTraits] = {
     FaultKind.KILL: KindTraits(),
@@ -127,13 +152,25 @@ KIND_TRAITS: Mapping[FaultKind, KindTraits] = {
     FaultKind.HEAVY_TAILS: KindTraits(is_of_all=True, amounts=(20, 200, 2_000), unit="ms"),
     FaultKind.CLOCK_SKEW: KindTraits(amounts=(-5_000, -300, 300, 5_000), unit="ms"),
     FaultKind.CLOCK_RATE: KindTraits(amounts=(-100_000, -1_000, 1_000, 100_000), unit="ppm"),
+    FaultKind.STALL: KindTraits(amounts=_STALLS_MS, unit="ms"),
+    FaultKind.STALL_ALL: KindTraits(is_of_all=True, amounts=_STALLS_MS, unit="ms"),
+    FaultKind.BUSY: KindTraits(is_of_all=True, amounts=(20, 50, 150), unit="ms", is_lasting=True),
+    FaultKind.SLOW_FSYNC: KindTraits(is_of_all=True, amounts=(100, 250, 500), unit="ms", is_lasting=True),
+    FaultKind.SLOW_LINKS: KindTraits(is_of_all=True, amounts=(100, 260, 500), unit="ms", lowest_nodes=2, is_lasting=True),
+    FaultKind.REFUSE: KindTraits(has_peer=True, amounts=_PORTS, lowest_nodes=2, is_lasting=True),
+    FaultKind.REFUSE_IN: KindTraits(amounts=_PORTS, lowest_nodes=2, is_lasting=True),
+    FaultKind.REFUSE_OUT: KindTraits(amounts=_PORTS, lowest_nodes=2, is_lasting=True),
+    FaultKind.REFUSE_NODE: KindTraits(amounts=_PORTS, lowest_nodes=2, is_lasting=True),
     FaultKind.SET: KindTraits(is_of_all=True, has_setting=True),
 }
 
 LOSSY_ENDS = (FaultKind.POWER_OFF, FaultKind.WIPE, FaultKind.LOSE_DISK, FaultKind.FLIP_BIT, FaultKind.FAIL_SYNC)
 """After these a replica may lack what it had acknowledged."""
 
-OF_OWN_PROFILES = (FaultKind.FAIL_DIRECTORY, FaultKind.LOSE_DISK, FaultKind.SET)
+REFUSALS = (FaultKind.REFUSE, FaultKind.REFUSE_IN, FaultKind.REFUSE_OUT, FaultKind.REFUSE_NODE)
+"""These refuse connections to a process that is alive."""
+
+OF_OWN_PROFILES = (FaultKind.FAIL_DIRECTORY, FaultKind.LOSE_DISK, FaultKind.SET, *REFUSALS)
 """These need nodes of another kind than most profiles have, or a person: where all kinds are meant, they are not."""
 
 UNCLEAN_ENDS = (FaultKind.KILL, FaultKind.KILL_ALL, FaultKind.DISK_FULL, FaultKind.FAIL_DIRECTORY, *LOSSY_ENDS)

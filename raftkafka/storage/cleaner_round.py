@@ -7,6 +7,7 @@ Invariants
 - The segments of a group are replaced when the cleaned one is stable; the next group is begun when that is stable, too; and the log counts
   as clean when all are. A crash anywhere leaves a log of which every key has its last value, to be cleaned again.
 - A segment of which nothing goes is not replaced.
+- A record of an aborted transaction never replaces another record, whichever segment holds the abort marker.
 
 Sources: Kafka's `Cleaner`; KIP-534. What is left of a batch: `cleaner_retention`. How segments are replaced: `cleaner_swap`.
 """
@@ -93,7 +94,8 @@ class CleaningRound:
         """The whole round. Raises `CorruptRecord` for a damaged log, `DiskError`, and `ApiError` when a swap has taken the log offline."""
         log = self.log
         segments = [segment for segment in log.segments if segment.next_offset <= self.plan.end_offset]
-        aborted = [each for segment in segments for each in segment.transaction_index.entries]
+        # An aborted transaction is indexed in the segment of its marker, which may be after the cleaned range.
+        aborted = log.aborted_transactions(log.segments[0].base_offset, self.plan.end_offset)
         keys = KeyOffsets(self.plan.first_dirty_offset, self._map_limit_bytes)
         dirty_aborted = [each for each in aborted if each.last_offset >= keys.end_offset]
         yield from self._gather(segments, keys, CleanedTransactions(dirty_aborted))

@@ -9,6 +9,7 @@ from raftkafka.base.disk import Buffer, DiskFile, Persist
 from raftkafka.base.ids import PartitionKey, TopicId
 from raftkafka.base.observed import Observed
 from raftkafka.simulation.disk import SimDisk
+from raftkafka.simulation.read_committed import read_committed
 from raftkafka.storage.cleaner import CleanerSettings
 from raftkafka.storage.compression import Compression
 from raftkafka.storage.config import LogConfig
@@ -131,6 +132,7 @@ class CompactWorld:
         epoch: int = 0,
         compression: Compression = Compression.NONE,
         producer_id: int = -1,
+        producer_epoch: int = 0,
         base_sequence: int = -1,
         is_transactional: bool = False,
         timestamp: int | None = None,
@@ -141,15 +143,15 @@ class CompactWorld:
             [Record(0, at + index, key, value, [("h", b"%d" % index)]) for index, (key, value) in enumerate(pairs)],
             compression=compression,
             producer_id=producer_id,
-            producer_epoch=min(producer_id, 0) if producer_id < 0 else 0,
+            producer_epoch=-1 if producer_id < 0 else producer_epoch,
             base_sequence=base_sequence,
             is_transactional=is_transactional,
         )
         return self.log.append_as_leader(bytearray(batch), leader_epoch=epoch, wall_ms=self.wall_ms)
 
-    def end_transaction(self, control_type: ControlType, producer_id: int) -> AppendResult:
+    def end_transaction(self, control_type: ControlType, producer_id: int, *, producer_epoch: int = 0) -> AppendResult:
         marker = build_end_transaction_marker(
-            producer_id=producer_id, producer_epoch=0, control_type=control_type, coordinator_epoch=0, timestamp=self.wall_ms
+            producer_id=producer_id, producer_epoch=producer_epoch, control_type=control_type, coordinator_epoch=0, timestamp=self.wall_ms
         )
         return self.log.append_as_leader(marker, leader_epoch=0, wall_ms=self.wall_ms, origin=AppendOrigin.COORDINATOR)
 
@@ -177,10 +179,20 @@ class CompactWorld:
         latest = {record.key: record.value for record in self.records()}
         return {key: value for key, value in latest.items() if value is not None}
 
-    def clean(self) -> int:
+    def committed_records(self) -> list[Record]:
+        """The records that a `read_committed` consumer gets."""
+        return list(read_committed(self.log, self.manager.high_watermark_of(KEY), max_bytes=300))
+
+    def committed_values(self) -> dict[bytes | None, bytes | None]:
+        """The table that a `read_committed` consumer ends with."""
+        latest = {record.key: record.value for record in self.committed_records()}
+        return {key: value for key, value in latest.items() if value is not None}
+
+    def clean(self, *, roll: bool = True) -> int:
         """Lets the cleaner do all that there is to do; returns how many rounds it took."""
         before = sum(event.kind == "log-cleaned" for event in self.observed)
-        self.log.roll()
+        if roll:
+            self.log.roll()
         self.pass_time(self.cleaner_settings.backoff_ms)
         while self.manager.cleaner.cleaning is not None or self.manager.cleaner.next_deadline_ms() <= self.now_ms:
             self.pass_time(2)

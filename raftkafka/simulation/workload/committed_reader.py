@@ -7,11 +7,12 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from raftkafka.protocol.fetch_codec import FetchPartition, FetchPartitionResult, FetchRequestData
+from raftkafka.protocol.fetch_codec import FetchPartition, FetchRequestData
 from raftkafka.simulation.client import FETCH_KEY, RequestLost, SimClient
+from raftkafka.simulation.read_committed import committed_records
 from raftkafka.simulation.workload.known_cluster import KnownCluster, Slot
 from raftkafka.simulation.workload.recording import Recording
-from raftkafka.storage.record_batch import ControlType, batches, decode_records, read_end_transaction_marker
+from raftkafka.storage.record_batch import Record
 
 READ_COMMITTED = 1
 MAX_WAIT_MS = 200
@@ -31,6 +32,11 @@ class CommittedReader:
 
     async def read(self, slot: Slot, position: int) -> tuple[Found, int]:
         """What is committed from an offset on, at most a few kilobytes, and where to go on; nothing when the leader cannot say now."""
+        records, next_position = await self.read_records(slot, position)
+        return [(record.offset, int(record.value or b"-1")) for record in records], next_position
+
+    async def read_records(self, slot: Slot, position: int) -> tuple[list[Record], int]:
+        """Like `read`, but returns whole records."""
         leader = self._known.leader(slot) or await self._known.find_leader(slot)
         if leader is None:
             return [], position
@@ -48,9 +54,10 @@ class CommittedReader:
             self._known.suspect(slot)
             await self._client.retry_pause()
             return [], position
-        found, next_position = _committed(response.partitions[0], position)
+        result = response.partitions[0]
+        found, next_position = committed_records(result.records, result.aborted_transactions or (), position)
         if found and self._recording.transactions.read is not None:
-            self._recording.transactions.read(slot, found[-1][0])
+            self._recording.transactions.read(slot, found[-1].offset)
         return found, next_position
 
     async def read_all(self, slot: Slot, end_offset: int) -> Found:
@@ -64,24 +71,3 @@ class CommittedReader:
             if position == before:  # perhaps a leader that was replaced, and does not know it
                 self._known.suspect(slot)
         return found
-
-
-def _committed(result: FetchPartitionResult, position: int) -> tuple[Found, int]:
-    aborted = sorted(result.aborted_transactions or (), key=lambda each: each[1], reverse=True)
-    dropped: dict[int, None] = {}
-    found: Found = []
-    for buffer in result.records:
-        data = memoryview(buffer)
-        for at, header in batches(data):
-            if header.next_offset <= position:
-                continue
-            while aborted and aborted[-1][1] <= header.last_offset:
-                dropped[aborted.pop()[0]] = None
-            if header.is_control:
-                marker = read_end_transaction_marker(data, at)
-                if marker is not None and marker.control_type is ControlType.ABORT:
-                    dropped.pop(header.producer_id, None)
-            elif not (header.is_transactional and header.producer_id in dropped):
-                found += [(record.offset, int(record.value or b"-1")) for record in decode_records(data, at) if record.offset >= position]
-            position = header.next_offset
-    return found, position

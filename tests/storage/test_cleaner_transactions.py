@@ -1,0 +1,114 @@
+"""Compaction combined with transactions: a `read_committed` consumer ends with the committed value of every key."""
+
+from __future__ import annotations
+
+import attrs
+import pytest
+
+from raftkafka.base.ids import TopicPartition
+from raftkafka.coordinator.records import decode_batches
+from raftkafka.group.records import CommittedOffset, offset_record
+from raftkafka.group.state import GroupState
+from raftkafka.storage.record_batch import ControlType
+from tests.storage.compact_world import DELETE_RETENTION_MS, SMALL, CompactWorld
+
+PRODUCER = 5
+COMMIT, ABORT = ControlType.COMMIT, ControlType.ABORT
+
+
+def send(world: CompactWorld, key: bytes, value: bytes | None, *, producer_id: int = PRODUCER) -> None:
+    """Appends a record to the producer's transaction."""
+    entry = world.log.producers.get(producer_id)
+    sequence = 0 if entry is None else entry.last_sequence + 1
+    world.append((key, value), producer_id=producer_id, base_sequence=sequence, is_transactional=True)
+
+
+def with_open_transaction(value: bytes | None, world: CompactWorld | None = None) -> CompactWorld:
+    """Returns a log whose sealed segment has two committed values of key `k` and then `value` in an open transaction."""
+    world = world or CompactWorld()
+    world.append((b"k", b"old"))
+    world.append((b"k", b"committed"))
+    send(world, b"k", value)
+    world.log.roll()
+    return world
+
+
+def values(world: CompactWorld) -> list[bytes | None]:
+    return [record.value for record in world.records() if record.key == b"k"]
+
+
+@pytest.mark.parametrize("policy", [("compact",), ("compact", "delete")])
+@pytest.mark.parametrize("aborted", [b"aborted", None], ids=["value", "tombstone"])
+def test_an_aborted_record_replaces_nothing_when_its_marker_is_in_the_active_segment(
+    policy: tuple[str, ...], aborted: bytes | None
+) -> None:
+    world = with_open_transaction(aborted, CompactWorld(attrs.evolve(SMALL, cleanup_policy=policy)))
+    world.end_transaction(ABORT, PRODUCER)
+    assert world.clean(roll=False) == 1
+    assert values(world) == [b"committed"]
+
+
+def test_an_aborted_record_replaces_nothing_when_its_marker_is_after_an_open_transaction() -> None:
+    world = with_open_transaction(b"aborted")
+    send(world, b"other", b"aborted", producer_id=6)
+    world.end_transaction(ABORT, 6)
+    send(world, b"other", b"open", producer_id=6)
+    world.log.roll()
+    world.end_transaction(ABORT, PRODUCER)
+    assert world.clean() == 1
+    assert values(world) == [b"committed"]
+
+
+def test_an_aborted_record_replaces_nothing_when_its_marker_is_younger_than_the_compaction_lag() -> None:
+    world = with_open_transaction(b"aborted", CompactWorld(attrs.evolve(SMALL, min_compaction_lag_ms=500)))
+    world.pass_time(600)
+    world.end_transaction(ABORT, PRODUCER)
+    assert world.clean() == 1
+    assert values(world) == [b"committed"]
+
+
+def test_a_committed_record_replaces_older_ones_when_its_marker_is_in_the_active_segment() -> None:
+    world = with_open_transaction(b"new")
+    world.end_transaction(COMMIT, PRODUCER)
+    world.clean(roll=False)
+    assert values(world) == [b"new"]
+
+
+def test_an_aborted_offset_commit_does_not_replace_the_committed_offset_of_a_group() -> None:
+    world = CompactWorld()
+    for offset, end in ((10, COMMIT), (20, COMMIT), (30, ABORT)):
+        record = offset_record("g", "orders", 0, CommittedOffset(offset=offset, commit_timestamp_ms=0))
+        send(world, record.key, record.value)
+        world.log.roll()
+        world.end_transaction(end, PRODUCER)
+    assert world.clean(roll=False) == 1
+    state = GroupState()
+    state.load_transactional(decode_batches(b"".join(world.batches()))[0])
+    committed = state.committed_offset("g", TopicPartition("orders", 0))
+    assert committed is not None
+    assert committed.offset == 20
+
+
+def test_a_follower_cleans_its_copy_by_its_own_transaction_index() -> None:
+    leader = with_open_transaction(b"aborted")
+    leader.end_transaction(ABORT, PRODUCER)
+    follower = CompactWorld()
+    for batch in leader.batches():
+        follower.log.roll()
+        follower.log.append_as_follower(batch)
+    assert follower.clean(roll=False) == 1
+    assert values(follower) == [b"committed"]
+
+
+def test_an_abort_marker_and_its_index_entry_are_removed_only_after_the_aborted_records() -> None:
+    world = with_open_transaction(b"aborted")
+    marker_offset = world.end_transaction(ABORT, PRODUCER).base_offset
+    world.clean(roll=False)
+    for number in range(10):
+        send(world, b"later", b"%d" % number)
+        world.end_transaction(COMMIT, PRODUCER)
+        world.pass_time(DELETE_RETENTION_MS)
+        world.clean()
+        assert world.committed_values() == {b"k": b"committed", b"later": b"%d" % number}
+    assert marker_offset not in [record.offset for record in world.records()]
+    assert world.log.aborted_transactions(0, world.log.log_end_offset) == []

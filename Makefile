@@ -109,12 +109,15 @@ balance-demo: $(VENV)/.dev ## all leaders on one of three brokers, a skewed load
 SIM_CHOICE = $(if $(PROFILE),--profile $(PROFILE)) $(if $(BREAK),--break $(BREAK))
 SIM_SEED = $(if $(filter command line environment,$(origin SEED)),--seed $(SEED))
 
-.PHONY: sim sim-many sim-shrink soak
+.PHONY: sim sim-many sim-coverage sim-shrink soak
 sim: $(VENV)/.runtime ## one simulated cluster with its trace: SEED=7 PROFILE=name BREAK=rule,rule PLAN=file HTML=page.html HISTORY=file
 	@$(RUN) sim $(SIM_SEED) $(SIM_CHOICE) $(if $(PLAN),--plan $(PLAN)) $(if $(HISTORY),--history $(HISTORY)) $(if $(HTML),--html $(HTML),--trace)
 
 sim-many: $(VENV)/.runtime ## many seeds on all cores, stopping at the first failure: COUNT=500 PROFILE=all BREAK=rule
 	@$(RUN) sim-many $(SIM_SEED) $(SIM_CHOICE) --count $(COUNT)
+
+sim-coverage: $(VENV)/.dev ## the branches that a set of seeds never reaches: SEED=1 COUNT=100 PROFILE=all (default: one seed per profile)
+	@$(RUN) sim-coverage $(SIM_SEED) $(if $(PROFILE),--profile $(PROFILE)) $(if $(filter command line environment,$(origin COUNT)),--count $(COUNT))
 
 sim-shrink: $(VENV)/.runtime ## a smaller run with the same failure: SEED=7 PROFILE=name BREAK=rule
 	@$(RUN) sim-shrink $(SIM_SEED) $(SIM_CHOICE) $(if $(PLAN),--plan $(PLAN))

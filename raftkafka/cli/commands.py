@@ -17,7 +17,7 @@ from raftkafka.cli.console_command import console
 from raftkafka.cli.elastic_commands import roll, scale_in, scale_out, secure, wipe
 from raftkafka.cli.generate_commands import generate
 from raftkafka.cli.rules import rules
-from raftkafka.cli.sim_commands import profiles, sim, sim_many, sim_shrink, sim_speed
+from raftkafka.cli.sim_commands import profiles, sim, sim_coverage, sim_many, sim_shrink, sim_speed
 from raftkafka.cli.teaching_commands import learn, site
 from raftkafka.cluster.output_files import writable_file
 from raftkafka.tools.registry import TOOLS
@@ -129,6 +129,7 @@ commands.add_command(generate)
 commands.add_command(learn)
 commands.add_command(profiles)
 commands.add_command(sim)
+commands.add_command(sim_coverage)
 commands.add_command(sim_many)
 commands.add_command(sim_shrink)
 commands.add_command(sim_speed)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import random
 import sys
+from importlib.util import find_spec
 from pathlib import Path
 
 import click
@@ -100,6 +101,24 @@ def sim_many(seed: int, fresh: bool, count: int, profile_name: str | None, broke
         processes=processes or core_count(),
     )
     sys.exit(run_many(what))
+
+
+@click.command("sim-coverage", epilog=EXIT_CODES)
+@click.option("--seed", type=int, default=1, show_default=True, help="The first seed.")
+@click.option("--count", type=click.IntRange(min=1), help="How many seeds. Default: one per profile.")
+@click.option("--profile", "profile_name", metavar="NAME|FILE|all", default="all", show_default=True, help="As for sim-many.")
+@processes_option
+def sim_coverage(seed: int, count: int | None, profile_name: str, processes: int | None) -> None:
+    """Report the branches of the broker's code that a set of seeds never reaches (needs coverage.py)."""
+    from raftkafka.cli.sim_input import profiles_of
+    from raftkafka.cli.sim_jobs import core_count
+
+    profile_count = len(profiles_of(profile_name))
+    if find_spec("coverage") is None:
+        raise click.UsageError("coverage.py is not installed; install it with: pip install coverage")
+    from raftkafka.cli.sim_coverage import measure
+
+    sys.exit(measure(profile_name=profile_name, seeds=range(seed, seed + (count or profile_count)), processes=processes or core_count()))
 
 
 @click.command("sim-shrink", epilog=EXIT_CODES)

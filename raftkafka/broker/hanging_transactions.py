@@ -1,46 +1,52 @@
-"""Ends transactions that are open in a partition, and that no coordinator knows: nobody else ever would.
+"""Aborts hanging transactions: those that are open in a partition and that no coordinator owns, so that no marker would ever arrive.
 
-None begins here (`replication.transactional_produce`). They come with the logs of another broker that did not verify, and from coordinators
-whose log was lost. Until somebody ends them, consumers of committed records wait.
+They come from brokers that did not verify transactional batches (`replication.transactional_produce`), and from coordinators whose log was
+lost. Until they end, `read_committed` consumers cannot read past them.
 
 Invariants
-- Only what has been open for longer than any transaction may take (`transaction.max.timeout.ms`), as this leader itself has seen, is asked
-  about. It is aborted when every coordinator has answered, twice, and none has this partition in a transaction of the producer.
-- It costs a look at the led partitions a minute, and nothing more where nothing is open.
+- A transaction is *late* when this leader has seen it open for longer than `transaction.max.timeout.ms`. Being late only starts a check.
+- A late transaction is aborted only on proof: the coordinator of every partition of `__transaction_state` has confirmed that it owes this
+  partition no marker for the producer (`transaction.ownership`). An error, a timeout, a missing coordinator and a broker too old to know
+  the request prove nothing: the transaction is reported and stays open.
+- The proof holds for the log as it was before the requests were sent. It is discarded if the producer has appended anything since, because
+  those records may belong to a newer transaction, or if leadership has changed, because the log may have been truncated.
+- Where nothing is open, the cost is one pass over the led partitions a minute.
 
-Source: KIP-664, which leaves this to people (`kafka-transactions find-hanging`, `abort`).
+Source: KIP-664, which leaves this to an operator (`kafka-transactions find-hanging`, `abort`).
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable
 from functools import partial
 from typing import NamedTuple
 
 import attrs
 
-from raftkafka.base.errors import ErrorCode
-from raftkafka.base.ids import NodeId, PartitionKey, TopicPartition
-from raftkafka.base.observed import Observed, observed
+from raftkafka.base.ids import NO_NODE, NodeId, PartitionKey, TopicPartition
+from raftkafka.base.observed import observed
 from raftkafka.base.slices import Work
 from raftkafka.broker.marker_writes import write_markers
 from raftkafka.broker.parts import Parts
 from raftkafka.coordinator.timers import Instant
-from raftkafka.coordinator.verification import AskCoordinator, TransactionQuestion
-from raftkafka.protocol.messages.list_transactions import ListTransactionsRequest, ListTransactionsResponse
+from raftkafka.protocol.messages.find_transaction_owners import FindTransactionOwnersRequest, FindTransactionOwnersResponse
 from raftkafka.protocol.messages.write_txn_markers import (
     WritableTxnMarker,
     WritableTxnMarkerTopic,
     WriteTxnMarkersRequest,
     WriteTxnMarkersResponse,
 )
+from raftkafka.replication.leader import Leader
 from raftkafka.transaction.coordinator import TRANSACTIONS_TOPIC
 
-LIST_TRANSACTIONS_KEY = 66
+FIND_OWNERS_KEY = 10_003
 LONGEST_INTERVAL_MS = 60_000
-ROUNDS = 2
-TIMEOUT_MS = 5_000
-LOOK_US = 2
+TIMEOUT_MS = 10_000
+"""Longer than a coordinator waits for a commit: a request that times out closes the link, which also carries markers."""
+SCAN_US = 2
+
+Defer = Callable[[Callable[[Instant], None]], None]
+"""Runs a function later in this step of the node, when no other component is in the middle of its work."""
 
 
 class _Open(NamedTuple):
@@ -52,146 +58,160 @@ class _Open(NamedTuple):
 
 
 @attrs.define(eq=False)
-class _Suspicion:
+class _Tracked:
+    """Since when this leader has seen a transaction open, and the reason last reported for leaving it open."""
+
+    place: TopicPartition
     since_ms: int
-    unknown_rounds: int = 0
+    reported: str = ""
+
+
+class _Position(NamedTuple):
+    """The state of an open transaction in the log. Every batch and marker of its producer changes it, and so does a new leader."""
+
+    leader: Leader
+    producer_epoch: int
+    coordinator_epoch: int
+    last_offset: int
+
+
+@attrs.define(eq=False)
+class _Check:
+    """One round of requests to all coordinators. `failure` says why it proves nothing."""
+
+    positions: dict[_Open, _Position]
+    unanswered: int = 0
+    owned: set[tuple[int, TopicPartition]] = attrs.field(factory=set)
+    failure: str = ""
 
 
 class HangingTransactions:
-    """Of the partitions that this node leads. `ask` verifies a partition, see `coordinator.verification`."""
+    """Watches the open transactions of the partitions that this node leads."""
 
-    def __init__(self, parts: Parts, ask: AskCoordinator, emit: Callable[[Observed], None]) -> None:
+    def __init__(self, parts: Parts, defer: Defer) -> None:
         self._parts = parts
-        self._ask = ask
-        self._emit = emit
+        self._defer = defer
         self._max_timeout_ms = parts.services.config.transaction_max_timeout_ms
         self._interval_ms = min(LONGEST_INTERVAL_MS, max(100, self._max_timeout_ms // 4))
-        self._next_look_ms = 0
-        self._suspicions: dict[_Open, _Suspicion] = {}
+        self._next_scan_ms = 0
+        self._tracked: dict[_Open, _Tracked] = {}
+        self._check: _Check | None = None
 
     def tick(self, now_ms: int) -> None:
-        """Looks when it is time."""
-        if now_ms < self._next_look_ms:
+        """Starts a scan when one is due."""
+        if now_ms < self._next_scan_ms:
             return
-        is_first, self._next_look_ms = self._next_look_ms == 0, now_ms + self._interval_ms
+        is_first, self._next_scan_ms = self._next_scan_ms == 0, now_ms + self._interval_ms
         if not is_first:
-            self._parts.slices.begin(self._look(now_ms))
+            self._parts.slices.begin(self._scan(now_ms))
 
     def next_deadline_ms(self) -> int:
-        return self._next_look_ms
+        return self._next_scan_ms
 
-    def _look(self, now_ms: int) -> Work:
-        """Notes what is open, and asks about what has been for too long."""
-        found: dict[_Open, _Suspicion] = {}
+    def _scan(self, now_ms: int) -> Work:
+        """Tracks the open transactions, and starts a check if some are late."""
+        found: dict[_Open, _Tracked] = {}
         for key, partition in list(self._parts.replicas.hosted.items()):
             if partition.leader is not None:
                 for producer_id, first_offset in partition.log.producers.open_transactions():
                     each = _Open(key, producer_id, first_offset)
-                    found[each] = self._suspicions.get(each) or _Suspicion(now_ms)
-            yield LOOK_US
-        self._suspicions = found
-        old = [each for each, suspicion in found.items() if now_ms - suspicion.since_ms > self._max_timeout_ms + self._interval_ms]
-        if old:
-            self._find_ids(old, now_ms)
+                    found[each] = self._tracked.get(each) or _Tracked(TopicPartition(partition.topic, key.partition), now_ms)
+            yield SCAN_US
+        self._tracked = found
+        late = [each for each, tracked in found.items() if now_ms - tracked.since_ms > self._max_timeout_ms + self._interval_ms]
+        if late:
+            self._defer(partial(self._start_check, late))
 
-    def _find_ids(self, old: list[_Open], now_ms: int) -> None:
-        """Asks every coordinator which transactional ids these producers have."""
-        services = self._parts.services
-        topic = services.image.topics.by_name.get(TRANSACTIONS_TOPIC)
-        leaders = sorted({partition.leader for partition in topic.partitions.values()}) if topic is not None else []
-        if any(leader < 0 for leader in leaders):
+    def _start_check(self, late: list[_Open], instant: Instant) -> None:
+        """A partition knows a producer id but not its transactional id, so any coordinator may be the owner."""
+        positions = {each: position for each in late if (position := self._position(each)) is not None}
+        if self._check is not None or not positions:
             return
-        ids: dict[int, dict[str, None]] = {}
-        unanswered = len(leaders)
+        coordinators = self._coordinators()
+        if not coordinators or NO_NODE in coordinators:
+            failure = f"a partition of {TRANSACTIONS_TOPIC} has no leader" if coordinators else f"{TRANSACTIONS_TOPIC} does not exist"
+            self._finish(_Check(positions, failure=failure), instant)
+            return
+        check = self._check = _Check(positions, unanswered=len(coordinators))
+        producer_ids = sorted({each.producer_id for each in positions})
+        for node_id, state_partitions in coordinators.items():
+            request = FindTransactionOwnersRequest(state_partitions=state_partitions, producer_ids=producer_ids)
+            self._send(check, node_id, request, instant)
 
-        def answered(response: ListTransactionsResponse | None) -> None:
-            nonlocal unanswered
-            if response is None or response.error_code:
-                return  # not everybody can say: the next look asks again
-            for state in response.transaction_states:
-                ids.setdefault(state.producer_id, {})[state.transactional_id] = None
-            unanswered -= 1
-            if unanswered == 0:
-                self._verify(old, ids)
+    def _coordinators(self) -> dict[NodeId, list[int]]:
+        """The partitions of `__transaction_state` by their leaders."""
+        topic = self._parts.services.image.topics.by_name.get(TRANSACTIONS_TOPIC)
+        coordinators: dict[NodeId, list[int]] = {}
+        for index, partition in topic.partitions.items() if topic is not None else ():
+            coordinators.setdefault(partition.leader, []).append(index)
+        return coordinators
 
-        if not leaders:
-            self._verify(old, ids)
-        request = ListTransactionsRequest(producer_id_filters=sorted({each.producer_id for each in old}))
-        for leader in leaders:
-            self._list(leader, request, answered, now_ms)
+    def _send(self, check: _Check, node_id: NodeId, request: FindTransactionOwnersRequest, instant: Instant) -> None:
+        def done(response: FindTransactionOwnersResponse | None) -> None:
+            self._defer(partial(self._answered, check, node_id, response))
 
-    def _list(
-        self,
-        leader: NodeId,
-        request: ListTransactionsRequest,
-        answered: Callable[[ListTransactionsResponse | None], None],
-        now_ms: int,
-    ) -> None:
-        if leader == self._parts.services.node_id:
-            wall_ms = now_ms + self._parts.group_log.wall_offset_ms
-            self._parts.transactions.list_transactions(request, answered, now_ms=now_ms, wall_ms=wall_ms)
+        if node_id == self._parts.services.node_id:
+            self._parts.transactions.find_owners(request, done, instant)
         else:
-            self._parts.peers.ask(leader, LIST_TRANSACTIONS_KEY, request, answered, deadline_ms=now_ms + TIMEOUT_MS)
+            self._parts.peers.ask(node_id, FIND_OWNERS_KEY, request, done, deadline_ms=instant.now_ms + TIMEOUT_MS)
 
-    def _verify(self, old: list[_Open], ids: dict[int, dict[str, None]]) -> None:
-        """A producer may have a transaction, and this partition not be in it."""
-        for each in old:
-            place, epoch = self._place(each), self._epoch(each)
-            if place is None or epoch is None:
+    def _answered(self, check: _Check, node_id: NodeId, response: FindTransactionOwnersResponse | None, instant: Instant) -> None:
+        check.unanswered -= 1
+        if not check.unanswered:
+            self._check = None
+        if response is None:
+            check.failure = f"the coordinator on broker {node_id} did not respond"
+        elif response.error_code:
+            check.failure = f"the coordinator on broker {node_id} responded with error code {int(response.error_code)}"
+        else:
+            check.owned.update((each.producer_id, TopicPartition(each.topic, each.partition)) for each in response.owned)
+        if not check.unanswered:
+            self._finish(check, instant)
+
+    def _finish(self, check: _Check, instant: Instant) -> None:
+        for each, position in check.positions.items():
+            tracked = self._tracked.get(each)
+            if tracked is None or self._position(each) != position:
                 continue
-            for transactional_id in ids.get(each.producer_id, ()):
-                question = TransactionQuestion(
-                    transactional_id=transactional_id, producer_id=each.producer_id, producer_epoch=epoch, partitions=(place,), adds=False
-                )
-                self._ask(question, partial(self._answered, each, place))
-            if each.producer_id not in ids:
-                self._told(each, ErrorCode.TRANSACTIONAL_ID_NOT_FOUND)
+            if (each.producer_id, tracked.place) in check.owned:
+                self._report(each, tracked, "its coordinator has not finished it")
+            elif check.failure:
+                self._report(each, tracked, check.failure)
+            else:
+                self._abort(each, tracked.place, position, instant)
 
-    def _answered(self, each: _Open, place: TopicPartition, codes: Mapping[TopicPartition, ErrorCode], _: Instant) -> None:
-        self._told(each, codes[place])
-
-    def _told(self, each: _Open, code: ErrorCode) -> None:
-        suspicion = self._suspicions.get(each)
-        if suspicion is None:
-            return
-        is_unknown = code in (
-            ErrorCode.TRANSACTIONAL_ID_NOT_FOUND,
-            ErrorCode.TRANSACTION_ABORTABLE,
-            ErrorCode.PRODUCER_FENCED,
-            ErrorCode.INVALID_PRODUCER_ID_MAPPING,
-        )
-        suspicion.unknown_rounds = suspicion.unknown_rounds + 1 if is_unknown else 0
-        if suspicion.unknown_rounds >= ROUNDS:
-            self._abort(each)
-
-    def _place(self, each: _Open) -> TopicPartition | None:
+    def _position(self, each: _Open) -> _Position | None:
+        """None if the transaction has ended or this node no longer leads the partition."""
         partition = self._parts.replicas.partition(each.key)
-        return None if partition is None else TopicPartition(partition.topic, each.key.partition)
+        if partition is None or partition.leader is None:
+            return None
+        entry = partition.log.producers.get(each.producer_id)
+        if entry is None or entry.transaction_first_offset != each.first_offset:
+            return None
+        last_offset = entry.batches[-1].last_offset if entry.batches else each.first_offset
+        return _Position(partition.leader, entry.producer_epoch, entry.coordinator_epoch, last_offset)
 
-    def _epoch(self, each: _Open) -> int | None:
-        """The epoch of a transaction that is still open, and led here."""
-        partition = self._parts.replicas.partition(each.key)
-        entry = partition.log.producers.get(each.producer_id) if partition is not None and partition.leader is not None else None
-        return entry.producer_epoch if entry is not None and entry.transaction_first_offset == each.first_offset else None
+    def _report(self, each: _Open, tracked: _Tracked, reason: str) -> None:
+        if reason != tracked.reported:
+            tracked.reported = reason
+            where = str(tracked.place)
+            self._parts.emit(
+                observed("late-transaction", partition=where, producer=each.producer_id, offset=each.first_offset, reason=reason)
+            )
 
-    def _abort(self, each: _Open) -> None:
-        place, epoch = self._place(each), self._epoch(each)
-        del self._suspicions[each]
-        if place is None or epoch is None:
-            return
-        entry = self._parts.replicas.hosted[each.key].log.producers.get(each.producer_id)
-        assert entry is not None, "a producer with an epoch is not known"
+    def _abort(self, each: _Open, place: TopicPartition, position: _Position, instant: Instant) -> None:
         marker = WritableTxnMarker(
             producer_id=each.producer_id,
-            producer_epoch=epoch,
-            coordinator_epoch=entry.coordinator_epoch,
+            producer_epoch=position.producer_epoch,
+            coordinator_epoch=position.coordinator_epoch,
             topics=[WritableTxnMarkerTopic(name=place.topic, partition_indexes=[place.partition])],
         )
-        self._emit(observed("hanging-transaction-aborted", partition=str(place), producer=each.producer_id, offset=each.first_offset))
-        now_ms = self._parts.services.clock()
-        instant = Instant(now_ms, now_ms + self._parts.group_log.wall_offset_ms)
         write_markers(self._parts.services, WriteTxnMarkersRequest(markers=[marker]), _ignore, instant=instant)
+        if self._position(each) is None:
+            self._parts.emit(
+                observed("hanging-transaction-aborted", partition=str(place), producer=each.producer_id, offset=each.first_offset)
+            )
 
 
 def _ignore(response: WriteTxnMarkersResponse) -> None:
-    """What was not written is found again."""
+    """If the marker was rejected or is lost, the next scan finds the transaction again."""

@@ -45,7 +45,7 @@ class TransactionFlow:
         self._local: deque[Callable[[Instant], None]] = deque()
         self._instant = Instant(0, 0)
         parts.replicas.transactional.ask = parts.groups.ask = self._ask
-        self.hanging = HangingTransactions(parts, self._ask, parts.emit)
+        self.hanging = HangingTransactions(parts, self._local.append)
 
     @property
     def has_questions(self) -> bool:

@@ -129,6 +129,7 @@ _DECLARED = (
     Api(92, "DeleteShareGroupOffsets", 0, 0, 0),
     Api(10_001, "BalanceCluster", 0, 0, 0),
     Api(10_002, "DescribeFailures", 0, 0, 0),
+    Api(10_003, "FindTransactionOwners", 0, 0, 0),
 )
 
 FIRST_PRIVATE_KEY = 10_000

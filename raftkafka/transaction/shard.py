@@ -134,6 +134,10 @@ class TransactionShard:
         if not self._decides_first:
             self._begin_ending(transactional_id)
 
+    def write_barrier(self, committed: Committed, instant: Instant) -> None:
+        """Appends a record that changes nothing: a tombstone for the empty transactional id, which no producer can have."""
+        self._handle.append([transaction_record("", None, cluster_version=self.cluster_version())], committed, instant)
+
     def wait(
         self, transactional_id: str, go_on: Callable[[Instant], None], refuse: Callable[[ApiError], None], *, deadline_ms: int
     ) -> None:

@@ -89,7 +89,7 @@ SERVED: Mapping[int, str] = {
 }
 """The APIs that are served and advertised: key to module."""
 
-OWN: Mapping[int, str] = {10_001: "balance_cluster", 10_002: "describe_failures"}
+OWN: Mapping[int, str] = {10_001: "balance_cluster", 10_002: "describe_failures", 10_003: "find_transaction_owners"}
 """APIs of this project: served, and known only to who asks for them."""
 
 Handle = Callable[[Services, Any, RequestContext, Respond], None]

@@ -305,6 +305,7 @@ const KOREAN = {
     "and more partitions": "그 밖의 파티션",
     "transfer given up": "자리 넘기기를 그만둠",
     "hanging transaction aborted": "버려진 트랜잭션을 중단함",
+    "late transaction": "트랜잭션이 너무 오래 열려 있음",
     "transaction timed out": "트랜잭션 시간이 지남",
     "transactional id expired": "트랜잭션 id가 만료됨",
     "transaction records unreadable": "트랜잭션 기록을 읽지 못함",

@@ -1,0 +1,26 @@
+"""FindTransactionOwners (10003, this project's own), version 0: the partitions in unfinished transactions of some producers.
+
+Only brokers send it, so it needs CLUSTER_ACTION. Unlike ListTransactions it is never filtered by ACLs, and it fails as a whole unless this
+broker can confirm the state of every requested partition of `__transaction_state` (`transaction.ownership`).
+"""
+
+from __future__ import annotations
+
+from raftkafka.base.errors import ApiError
+from raftkafka.broker.context import RequestContext
+from raftkafka.broker.handlers.responder import Respond
+from raftkafka.broker.services import Services
+from raftkafka.coordinator.timers import Instant
+from raftkafka.protocol.messages.find_transaction_owners import FindTransactionOwnersRequest, FindTransactionOwnersResponse
+
+API_KEY = 10_003
+
+
+def handle(services: Services, request: FindTransactionOwnersRequest, context: RequestContext, respond: Respond) -> None:
+    """Responds after one replication round trip on each requested partition."""
+    services.transactions.find_owners(request, respond, Instant(context.now_ms, context.wall_ms))
+
+
+def refuse(request: FindTransactionOwnersRequest, error: ApiError, version: int) -> FindTransactionOwnersResponse:
+    """The error instead of a list."""
+    return FindTransactionOwnersResponse(error_code=error.code)

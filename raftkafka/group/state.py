@@ -207,7 +207,7 @@ class GroupState:
             self.unreadable_count += 1
 
     def finish_loading(self) -> Work:
-        """Reads the metadata of the groups that were loaded."""
+        """Reads the metadata of the groups that were loaded. A cancelled call can be repeated: it continues with the unread records."""
         while self._unread:
             group_id, value = self._unread.popitem()
             try:
@@ -216,7 +216,8 @@ class GroupState:
                 self.unreadable_count += 1
             yield READ_GROUP_US + len(value) // READ_BYTES_PER_US
         spent_us = 0
-        for key, value in self._unread_changes.items():
+        for key in list(self._unread_changes):
+            value = self._unread_changes.pop(key)
             try:
                 if is_consumer_group_key(key):
                     self._change_consumer_group(*_read_consumer_group_change(key, value), is_tombstone=False)
@@ -228,7 +229,6 @@ class GroupState:
             if spent_us >= BIT_US // 2:
                 yield spent_us
                 spent_us = 0
-        self._unread_changes.clear()
         self._known_partitions.clear()
 
     def forget(self) -> Work:

@@ -41,10 +41,9 @@ class ShareStates:
                 self._unread[key] = value
 
     def finish_loading(self) -> Work:
-        """Reads what was loaded."""
-        unread, self._unread = self._unread, {}
-        for key, value in unread.items():
-            self._apply(key, value)
+        """Reads what was loaded. A record stays in `_unread` until it is applied, so a cancelled call can be repeated."""
+        for key in list(self._unread):
+            self._apply(key, self._unread.pop(key))
             yield READ_US
 
     def _apply(self, encoded: bytes, value: bytes | None) -> None:

@@ -54,11 +54,10 @@ class TransactionStates:
                 self._unread[key] = value
 
     def finish_loading(self) -> Work:
-        """Reads what was loaded."""
-        unread, self._unread = self._unread, {}
-        for key, value in unread.items():
+        """Reads what was loaded. A record stays in `_unread` until it is applied, so a cancelled call can be repeated."""
+        for key in list(self._unread):
             try:
-                self._apply(key, value)
+                self._apply(key, self._unread.pop(key))
             except DecodeError:
                 self.unreadable_count += 1
             yield READ_US

@@ -201,6 +201,9 @@ def assemble(
     def session_lost(now_ms: int) -> bool:
         return lifecycle is not None and lifecycle.session.is_lost(now_ms)
 
+    def session_expired(now_ms: int) -> bool:
+        return lifecycle is not None and lifecycle.session.is_expired(now_ms)
+
     def knows_rights(now_ms: int) -> bool:
         return not session_lost(now_ms) and (lifecycle is None or lifecycle.is_waited_for)
 
@@ -220,6 +223,7 @@ def assemble(
         consumer_settings=SettingsInEffect(consumer_group_settings, lambda: services.config, lambda: services.image),
         share_settings=SettingsInEffect(share_group_settings, lambda: services.config, lambda: services.image),
         session_lost=session_lost,
+        session_expired=session_expired,
         failures=failures,
     )
     producer_ids = ProducerIds(channel, node_id=config.node_id, broker_epoch=broker_epoch)
@@ -232,6 +236,7 @@ def assemble(
         cluster_version=lambda: services.image.features.get(TRANSACTION_VERSION, 0),
         allocate_producer_id=producer_ids.allocate,
         session_lost=session_lost,
+        session_expired=session_expired,
         failures=failures,
     )
     services = Services(

@@ -80,6 +80,7 @@ class ShareGroups:
                 slices=self._parts.slices,
                 commit_timeout_ms=services.config.share_coordinator_write_timeout_ms,
                 session_lost=self._session_lost,
+                session_expired=self._session_expired,
                 disabled_rules=services.config.disabled_rules,
                 failures=services.failures,
             )
@@ -93,6 +94,10 @@ class ShareGroups:
     def _session_lost(self, now_ms: int) -> bool:
         """Whether the controller may take this broker for dead."""
         return self._parts.lifecycle is not None and self._parts.lifecycle.session.is_lost(now_ms)
+
+    def _session_expired(self, now_ms: int) -> bool:
+        """Whether the session has lapsed for longer than requests wait for it."""
+        return self._parts.lifecycle is not None and self._parts.lifecycle.session.is_expired(now_ms)
 
     def _partition_count(self) -> int:
         topic = self._parts.services.image.topics.by_name.get(SHARE_STATE_TOPIC)

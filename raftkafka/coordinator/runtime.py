@@ -16,8 +16,11 @@ Invariants
   fails while it loads stays closed until the next election. Neither costs another shard anything.
 - An active shard knows everything that an earlier leader has acknowledged, as committed: a new leader's high watermark may lag behind what
   clients have been told, so it answers nobody before it has caught up.
-- Who may have been replaced answers nobody (`session_lost`): another coordinator may have written since. Who waits is told NOT_COORDINATOR
-  at once. When the session comes back, and with it the certainty that nobody has, the shards begin anew with the state that they have.
+- A lapsed session (`session_lost`) pauses the shards, because another coordinator may have taken over. New requests get NOT_COORDINATOR,
+  nothing is appended, and no timer or sliced task of a shard runs. State, timers, tasks and parked requests are kept, and continue when the
+  session is valid again. If the session expires first (`session_expired`), parked requests get their responses, so that clients can look
+  for another coordinator. Only `resigned` discards anything.
+- A lapse, or a stall of this process, is not held against clients: it postpones their deadlines (`timers.Outage`), but never restarts them.
 - The topic is compacted: a state depends on the last record of each key only.
 
 Sources: KIP-848 (the coordinator runtime), Kafka's `CoordinatorRuntime`. Differences: a shard decides against its pending state; a failed
@@ -49,7 +52,7 @@ from raftkafka.coordinator.records import (
     encode_batches,
     read_keyed,
 )
-from raftkafka.coordinator.timers import NEVER_MS, Instant, Timers
+from raftkafka.coordinator.timers import NEVER_MS, Instant, Outage, Timers
 from raftkafka.storage.record_batch import batches, crc_matches
 
 LOAD_CHUNK_BYTES = 256 << 10
@@ -63,6 +66,13 @@ US_PER_BATCH, US_PER_RECORD, CHECKED_BYTES_PER_US = 5, 3, 1_000
 
 DUE_AT_ONCE = 10
 """So many timers run in one step; when hundreds of members fall silent together, the others have their turn in the next ones."""
+
+STALL_MS = 250
+"""If the runtime is called this much later than it asked for, its process was stalled."""
+
+STALL_CHECK_MS = 2 * STALL_MS
+"""The runtime asks for an extra tick this long before a timer is due. Otherwise it would miss a stall that ends right at the deadline, and
+remove a member whose heartbeat is still in a socket buffer."""
 
 SLOW_CHUNK_BYTES, SLOW_PAUSE_MS = 1_024, 20
 """How slowly a log is read in the background where the rule is broken that nobody is answered meanwhile."""
@@ -113,6 +123,9 @@ class Shard(Protocol):
     def begin(self, instant: Instant) -> Work:
         """All that was loaded is committed: start what the state calls for (timers). Nobody is answered before it is done."""
 
+    def release_parked(self, instant: Instant) -> None:
+        """Responds to parked requests with NOT_COORDINATOR because the session has expired. The shard may still continue later."""
+
     def end(self, instant: Instant) -> None:
         """Nobody is answered any more: answer what is parked with NOT_COORDINATOR, and keep the replicated state alone."""
 
@@ -129,20 +142,27 @@ class ShardHandle:
     def __init__(self, runtime: CoordinatorRuntime[S], partition: int, leader_epoch: int) -> None:
         self.partition = partition
         self.leader_epoch = leader_epoch
-        self.timers = Timers(runtime.wake_at)
+        self.timers = Timers(runtime.wake_for_timer)
         self.waiting: deque[_Waiting] = deque()
         self.end_offset = 0
         self._runtime = runtime
 
     def append(
-        self, records: Iterable[CoordinatorRecord], committed: Committed, instant: Instant, *, producer: BatchProducer = NO_PRODUCER
+        self,
+        records: Iterable[CoordinatorRecord],
+        committed: Committed,
+        instant: Instant,
+        *,
+        producer: BatchProducer = NO_PRODUCER,
+        outlives_session: bool = False,
     ) -> None:
         """Appends and replays the records; `committed` is called later, or before this returns. Raises `ApiError` when the log refuses.
 
         Many records are cut into several batches, and a refusal of a later one leaves the earlier ones in place. With a `producer` they are
-        part of its transaction.
+        part of its transaction. Use `outlives_session` if `committed` continues a state transition rather than a single request: it then
+        keeps waiting when the session expires.
         """
-        self._runtime.append(self, records, committed, instant, producer=producer)
+        self._runtime.append(self, records, committed, instant, producer=producer, outlives_session=outlives_session)
 
     def end_transaction(
         self, marker: bytes, *, producer_id: int, commits: bool, has_own_epoch: bool, committed: Committed, instant: Instant
@@ -173,17 +193,29 @@ class ShardHandle:
         if not self.waiting:
             committed(None, instant)
         else:
-            self._runtime.wait(self, committed, instant)
+            self._runtime.wait(self, committed, instant, _Wait.READ)
 
     def observe(self, kind: str, /, **fields: object) -> None:
         """Reports something that a person may want to know."""
         self._runtime.report(observed(kind, partition=self.partition, **fields))
 
 
-class _Waiting:
-    __slots__ = ("committed", "deadline_ms", "done", "end_offset", "handle")
+class _Wait(enum.Enum):
+    """What waits for a commit. This decides what happens to it when the session expires."""
 
-    def __init__(self, handle: ShardHandle, deadline_ms: int, committed: Committed) -> None:
+    READ = "read"
+    """Fails, because a successor may have changed the state."""
+    WRITE = "write"
+    """Succeeds if the high watermark has passed it, and fails otherwise."""
+    TRANSITION = "transition"
+    """Keeps waiting."""
+
+
+class _Waiting:
+    __slots__ = ("committed", "deadline_ms", "done", "end_offset", "handle", "kind")
+
+    def __init__(self, handle: ShardHandle, deadline_ms: int, committed: Committed, kind: _Wait) -> None:
+        self.kind = kind
         self.handle = handle
         self.end_offset = handle.end_offset
         self.deadline_ms = deadline_ms
@@ -214,7 +246,17 @@ class _Term(Generic[S]):
         self.opened_ms = 0
         self.next_offset = 0
         self.record_count = 0
+        self.high_watermark = 0
         self.works: dict[Work, None] = {}
+
+
+class _Lapse:
+    """The current lapse of the session."""
+
+    def __init__(self, start_ms: int) -> None:
+        self.start_ms = start_ms
+        self.has_expired = False
+        self.rejected_requests = False
 
 
 class CoordinatorRuntime(Generic[S]):
@@ -229,6 +271,7 @@ class CoordinatorRuntime(Generic[S]):
         slices: Slices,
         commit_timeout_ms: int,
         session_lost: Callable[[int], bool] = lambda now_ms: False,
+        session_expired: Callable[[int], bool] = lambda now_ms: False,
         disabled_rules: Rules = NO_RULES,
         failures: Failures | None = None,
     ) -> None:
@@ -240,9 +283,10 @@ class CoordinatorRuntime(Generic[S]):
         self._slices = slices
         self._commit_timeout_ms = commit_timeout_ms
         self._session_lost = session_lost
+        self._session_expired = session_expired
         self.load_times_ms: Counter[int] = Counter()
         """How often a partition was loaded, by how long that took."""
-        self._is_cut_off = False
+        self._lapse: _Lapse | None = None
         self._failures = failures or Failures()
         self._terms: dict[int, _Term[S]] = {}
         self._to_load: deque[_Term[S]] = deque()
@@ -254,13 +298,27 @@ class CoordinatorRuntime(Generic[S]):
         self._observed: list[Observed] = []
 
     def elected(self, partition: int, leader_epoch: int, instant: Instant) -> None:
-        """This node leads the partition: its log is loaded. A new epoch of a term under way changes nothing."""
-        self.now = instant
+        """This node leads the partition: its log is loaded.
+
+        A new epoch of a term under way keeps state and timers. That also holds if another node led in between, as long as the local log
+        is the one that the state was built from.
+        """
+        self.look_at_session(instant)
         term = self._terms.get(partition)
         if term is not None and term.phase is not _Phase.FAILED:
-            term.handle.leader_epoch = leader_epoch
-            return
+            if self._matches_log(term):
+                term.handle.leader_epoch = leader_epoch
+                return
+            self.resigned(partition, instant)
         self._open(partition, leader_epoch)
+
+    def _matches_log(self, term: _Term[S]) -> bool:
+        """Whether the local log still ends where the shard expects it to."""
+        try:
+            end_offset = self._log.end_offset(term.handle.partition)
+        except (ApiError, DiskError):
+            return False
+        return end_offset >= term.next_offset if term.phase is _Phase.LOADING else end_offset == term.handle.end_offset
 
     def _open(self, partition: int, leader_epoch: int) -> None:
         """A new term with an empty shard, which begins to load."""
@@ -291,10 +349,6 @@ class CoordinatorRuntime(Generic[S]):
         self.report(observed("coordinator-resigned", partition=f"{self._topic}-{partition}", leader_epoch=term.handle.leader_epoch))
 
     def _end(self, term: _Term[S], instant: Instant) -> None:
-        self._fall_silent(term, instant)
-        self._slices.add(term.shard.forget())
-
-    def _fall_silent(self, term: _Term[S], instant: Instant) -> None:
         """Tells everybody who waits, whatever becomes of the others, and forgets works and timers."""
         for work in term.works:
             self._slices.cancel(work)
@@ -307,30 +361,78 @@ class CoordinatorRuntime(Generic[S]):
         except Exception as error:
             self._failures.refusal(error, part="coordinator", partition=term.handle.partition)
         term.handle.timers.clear()
+        self._slices.add(term.shard.forget())
+
+    # --- lapses and stalls
 
     def look_at_session(self, instant: Instant) -> None:
-        """Ends or begins to answer when the session of this node is lost or regained; `tick` and `operate` do it by themselves."""
-        is_lost = self._session_lost(instant.now_ms)
-        if is_lost == self._is_cut_off:
+        """Pauses or resumes the shards if the session has lapsed or is valid again. Every call that is given the time does this first."""
+        previous_ms = self.now.now_ms
+        if instant.now_ms >= previous_ms:
+            self.now = instant
+        now_ms, lapse = self.now.now_ms, self._lapse
+        if lapse is None and now_ms > max(self._wake_ms, previous_ms) + STALL_MS:
+            # The start of the gap counts as normal time, so that timers also run on a machine where every tick is late.
+            self._postpone(Outage(previous_ms + STALL_MS, now_ms))
+        if not self._session_lost(now_ms):
+            if lapse is not None:
+                self._resume(lapse)
             return
-        self._is_cut_off = is_lost
-        for term in list(self._terms.values()):
-            if is_lost and term.phase in (_Phase.BEGINNING, _Phase.ACTIVE):
-                term.phase = _Phase.LOADED
-                self._fall_silent(term, instant)
-            elif not is_lost and term.phase is _Phase.LOADED:
-                with contextlib.suppress(ApiError, DiskError):  # not led any more: it is about to resign
-                    self.high_watermark_advanced(term.handle.partition, self._log.high_watermark(term.handle.partition), instant)
+        if lapse is None:
+            lapse = self._pause()
+        if not lapse.has_expired and self._session_expired(now_ms):
+            lapse.has_expired = lapse.rejected_requests = True
+            for term in list(self._terms.values()):
+                if term.phase is _Phase.ACTIVE:
+                    self._release_parked(term)
+
+    def _pause(self) -> _Lapse:
+        """Takes the shards' tasks off the scheduler, and keeps them for `_resume`."""
+        self._lapse = _Lapse(self.now.now_ms)
+        for term in self._terms.values():
+            for work in term.works:
+                self._slices.cancel(work)
+        return self._lapse
+
+    def _resume(self, lapse: _Lapse) -> None:
+        self._lapse = None
+        self._postpone(Outage(lapse.start_ms, self.now.now_ms, lapse.rejected_requests))
+        self.wake_at(self.now.now_ms)
+        for term in self._terms.values():
+            for work in term.works:
+                self._slices.add(work)
+        for partition in self.partitions():
+            with contextlib.suppress(ApiError, DiskError):  # not led any more: it is about to resign
+                self.high_watermark_advanced(partition, self._log.high_watermark(partition), self.now)
+
+    def _postpone(self, outage: Outage) -> None:
+        for waiting in self._deadlines:
+            waiting.deadline_ms = outage.postponed(waiting.deadline_ms)
+        for term in self._terms.values():
+            term.handle.timers.postpone(outage)
+
+    def _release_parked(self, term: _Term[S]) -> None:
+        """Responds to every request that waits in the shard."""
+        for waiting in list(term.handle.waiting):
+            if waiting.kind is not _Wait.TRANSITION:
+                is_acknowledged = waiting.kind is _Wait.WRITE and waiting.end_offset <= term.high_watermark
+                self._complete(waiting, None if is_acknowledged else ApiError(ErrorCode.NOT_COORDINATOR), self.now)
+        try:
+            term.shard.release_parked(self.now)
+        except Exception as error:
+            self._begin_again(term.handle, error, self.now)
 
     @property
     def is_cut_off(self) -> bool:
-        """Whether nobody is answered because this node may have been replaced."""
-        return self._is_cut_off
+        """Whether the session has lapsed, so that this node may have been replaced."""
+        return self._lapse is not None
+
+    # --- requests and timers
 
     def shard(self, partition: int) -> S:
         """The active shard; raises NOT_COORDINATOR or COORDINATOR_LOAD_IN_PROGRESS."""
         term = self._terms.get(partition)
-        if term is None or term.phase is _Phase.FAILED or self._is_cut_off:
+        if term is None or term.phase is _Phase.FAILED or self._lapse is not None:
             raise ApiError(ErrorCode.NOT_COORDINATOR)
         if term.phase is not _Phase.ACTIVE and not self._serves_while_loading:
             raise ApiError(ErrorCode.COORDINATOR_LOAD_IN_PROGRESS)
@@ -348,6 +450,8 @@ class CoordinatorRuntime(Generic[S]):
     def operate(self, partition: int, operation: Callable[[S], None], instant: Instant) -> None:
         """Lets an operation work on the active shard. Raises what `shard` does, and what the operation refuses."""
         self.look_at_session(instant)
+        if self._lapse is not None:
+            self._lapse.rejected_requests = True
         shard = self.shard(partition)
         handle = self._terms[partition].handle
         try:
@@ -378,13 +482,17 @@ class CoordinatorRuntime(Generic[S]):
         is_active = term is not None and term.phase is _Phase.ACTIVE and term.handle.leader_epoch == leader_epoch
         return term.shard if term is not None and is_active else None
 
+    def active_shards(self) -> list[S]:
+        """Returns the active shards, even during a lapse. The caller may give them tasks, but must not respond from their state."""
+        return [term.shard for _, term in sorted(self._terms.items()) if term.phase is _Phase.ACTIVE]
+
     def partitions(self) -> list[int]:
         """The partitions with a term under way, in order."""
         return sorted(self._terms)
 
     def high_watermark_advanced(self, partition: int, high_watermark: int, instant: Instant) -> None:
-        """Completes what waited for it."""
-        self.now = instant
+        """Completes what waited for it. During a lapse that is deferred, because the next step of a request may have to append."""
+        self.look_at_session(instant)
         term = self._terms.get(partition)
         if term is None:
             return
@@ -398,18 +506,19 @@ class CoordinatorRuntime(Generic[S]):
 
     def tick(self, instant: Instant) -> None:
         """Gives up commits that take too long, and runs the shards' timers."""
-        self.now = instant
         self.look_at_session(instant)
         if instant.now_ms < self._wake_ms:
             return
         self._wake_ms = NEVER_MS
+        if self._lapse is not None:
+            return
         left = DUE_AT_ONCE
         while left and self._deadlines and (self._deadlines[0].done or self._deadlines[0].deadline_ms <= instant.now_ms):
             left -= not self._deadlines[0].done
             self._complete(self._deadlines.popleft(), ApiError(ErrorCode.REQUEST_TIMED_OUT, "not committed in time"), instant)
         for partition in self.partitions():
             term = self._terms.get(partition)
-            if term is None:
+            if term is None or term.phase is _Phase.BEGINNING:
                 continue
             if term.phase is _Phase.LOADING and self._serves_while_loading:
                 self._add_work(term, self._load(term))
@@ -417,7 +526,7 @@ class CoordinatorRuntime(Generic[S]):
                 left -= term.handle.timers.run_due(instant, at_most=left)
             except Exception as error:
                 self._begin_again(term.handle, error, instant)
-            self.wake_at(term.handle.timers.next_deadline_ms())
+            self.wake_for_timer(term.handle.timers.next_deadline_ms())
         if self._deadlines:
             self.wake_at(self._deadlines[0].deadline_ms)
 
@@ -439,6 +548,11 @@ class CoordinatorRuntime(Generic[S]):
         if deadline_ms < self._wake_ms:
             self._wake_ms = deadline_ms
 
+    def wake_for_timer(self, deadline_ms: int) -> None:
+        """Like `wake_at`, with the extra tick of `STALL_CHECK_MS`."""
+        check_ms = deadline_ms - STALL_CHECK_MS
+        self.wake_at(check_ms if check_ms > self.now.now_ms and deadline_ms != NEVER_MS else deadline_ms)
+
     def append(
         self,
         handle: ShardHandle,
@@ -447,13 +561,14 @@ class CoordinatorRuntime(Generic[S]):
         instant: Instant,
         *,
         producer: BatchProducer = NO_PRODUCER,
+        outlives_session: bool = False,
     ) -> None:
         """See `ShardHandle.append`."""
         term = self._term_of(handle)
         for batch, written in encode_batches(records, wall_ms=instant.wall_ms, producer=producer):
             end_offset = self._log.append(handle.partition, batch, instant.now_ms)
             self._replay(term, written, end_offset, producer)
-        self._appended(term, committed, instant)
+        self._appended(term, committed, instant, _Wait.TRANSITION if outlives_session else _Wait.WRITE)
 
     def end_transaction(
         self,
@@ -471,7 +586,7 @@ class CoordinatorRuntime(Generic[S]):
         end_offset = self._log.append(handle.partition, marker, instant.now_ms, has_own_epoch=has_own_epoch)
         term.shard.replay(TransactionEnd(end_offset - 1, producer_id, commits))
         handle.end_offset = end_offset
-        self._appended(term, committed, instant)
+        self._appended(term, committed, instant, _Wait.WRITE)
 
     def has_open_transaction(self, partition: int, producer: BatchProducer) -> bool:
         """See `ShardHandle.has_open_transaction`."""
@@ -479,21 +594,21 @@ class CoordinatorRuntime(Generic[S]):
 
     def _term_of(self, handle: ShardHandle) -> _Term[S]:
         term = self._terms.get(handle.partition)
-        if term is None or term.handle is not handle or self._is_cut_off:
+        if term is None or term.handle is not handle or self._lapse is not None:
             raise ApiError(ErrorCode.NOT_COORDINATOR)
         return term
 
-    def _appended(self, term: _Term[S], committed: Committed, instant: Instant) -> None:
+    def _appended(self, term: _Term[S], committed: Committed, instant: Instant, kind: _Wait) -> None:
         handle = term.handle
         if self._answers_early:
             committed(None, instant)
             return
-        self.wait(handle, committed, instant)
+        self.wait(handle, committed, instant, kind)
         self._advance(term, self._log.high_watermark(handle.partition), instant)
 
-    def wait(self, handle: ShardHandle, committed: Committed, instant: Instant) -> None:
+    def wait(self, handle: ShardHandle, committed: Committed, instant: Instant, kind: _Wait) -> None:
         """Queues `committed` behind the end of the log as it is now."""
-        waiting = _Waiting(handle, instant.now_ms + self._commit_timeout_ms, committed)
+        waiting = _Waiting(handle, instant.now_ms + self._commit_timeout_ms, committed, kind)
         handle.waiting.append(waiting)
         self._deadlines.append(waiting)
         self.wake_at(waiting.deadline_ms)
@@ -505,9 +620,10 @@ class CoordinatorRuntime(Generic[S]):
         term.handle.end_offset = end_offset
 
     def _advance(self, term: _Term[S], high_watermark: int, instant: Instant) -> None:
+        term.high_watermark = high_watermark
         term.shard.committed(high_watermark)
         waiting = term.handle.waiting
-        while waiting and waiting[0].end_offset <= high_watermark:
+        while self._lapse is None and waiting and waiting[0].end_offset <= high_watermark:
             self._complete(waiting.popleft(), None, instant)
         while self._deadlines and self._deadlines[0].done:
             self._deadlines.popleft()
@@ -530,7 +646,9 @@ class CoordinatorRuntime(Generic[S]):
         term = self._terms.get(handle.partition)
         if term is None or term.handle is not handle or term.phase is not _Phase.ACTIVE:
             return
-        if at_once:
+        if self._lapse is not None:
+            term.works[self._contained(term, work)] = None
+        elif at_once:
             contained = self._contained(term, work)
             if self._slices.begin(contained):
                 self._keep(term, contained)
@@ -605,7 +723,7 @@ class CoordinatorRuntime(Generic[S]):
         self._begin_if_committed(term, self._log.high_watermark(partition))
 
     def _begin_if_committed(self, term: _Term[S], high_watermark: int) -> None:
-        if high_watermark >= term.handle.end_offset and not self._is_cut_off:
+        if high_watermark >= term.handle.end_offset and self._lapse is None:
             term.phase = _Phase.BEGINNING
             term.shard.committed(high_watermark)
             self._add_work(term, self._begin(term), at_once=True)
@@ -615,7 +733,7 @@ class CoordinatorRuntime(Generic[S]):
         handle = term.handle
         term.phase = _Phase.ACTIVE
         self.load_times_ms[self.now.now_ms - term.opened_ms] += 1
-        self.wake_at(handle.timers.next_deadline_ms())
+        self.wake_for_timer(handle.timers.next_deadline_ms())
         where = f"{self._topic}-{handle.partition}"
         self.report(observed("coordinator-loaded", partition=where, leader_epoch=handle.leader_epoch, records=term.record_count))
 

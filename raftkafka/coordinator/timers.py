@@ -25,13 +25,34 @@ class Instant(NamedTuple):
     wall_ms: int
 
 
+class Outage(NamedTuple):
+    """A period in which a coordinator could not take requests: its session had lapsed, or its process was stalled."""
+
+    start_ms: int
+    end_ms: int
+    rejected_requests: bool = False
+    """Whether clients got errors. Otherwise their requests were only delayed, and are served right after the outage."""
+
+    def postponed(self, deadline_ms: int) -> int:
+        """Returns a deadline that does not hold this outage against a client.
+
+        No deadline moves by more than the length of the outage, so time between outages always counts and every timer runs eventually.
+        If requests were only delayed, a deadline that is at least that length away from the end of the outage does not move at all.
+        """
+        length_ms = self.end_ms - self.start_ms
+        if self.rejected_requests:
+            return deadline_ms + length_ms
+        return max(deadline_ms, min(deadline_ms, self.end_ms) + length_ms)
+
+
 Action = Callable[[Instant], None]
 
 
 class _Timer:
-    __slots__ = ("action", "deadline_ms", "queued_ms")
+    __slots__ = ("action", "deadline_ms", "is_fixed", "queued_ms")
 
-    def __init__(self, deadline_ms: int, action: Action) -> None:
+    def __init__(self, deadline_ms: int, action: Action, *, is_fixed: bool) -> None:
+        self.is_fixed = is_fixed
         self.deadline_ms = deadline_ms
         self.queued_ms = deadline_ms
         self.action = action
@@ -52,14 +73,17 @@ class Timers:
     def __contains__(self, key: Hashable) -> bool:
         return key in self._timers
 
-    def schedule(self, key: Hashable, deadline_ms: int, action: Action) -> None:
-        """Runs the action at the deadline unless the key is cancelled or scheduled again before."""
+    def schedule(self, key: Hashable, deadline_ms: int, action: Action, *, is_fixed: bool = False) -> None:
+        """Runs the action at the deadline unless the key is cancelled or scheduled again before.
+
+        `is_fixed` is for periodic checks, which wait for no client: `postpone` does not move them.
+        """
         timer = self._timers.get(key)
         if timer is None:
-            self._timers[key] = _Timer(deadline_ms, action)
+            self._timers[key] = _Timer(deadline_ms, action, is_fixed=is_fixed)
             self._queue(key, deadline_ms)
             return
-        timer.deadline_ms, timer.action = deadline_ms, action
+        timer.deadline_ms, timer.action, timer.is_fixed = deadline_ms, action, is_fixed
         if deadline_ms < timer.queued_ms:
             timer.queued_ms = deadline_ms
             self._queue(key, deadline_ms)
@@ -67,6 +91,12 @@ class Timers:
     def cancel(self, key: Hashable) -> None:
         """Forgets the timer; nothing happens when there is none."""
         self._timers.pop(key, None)
+
+    def postpone(self, outage: Outage) -> None:
+        """Moves the deadlines that clients could not meet because of the outage."""
+        for timer in self._timers.values():
+            if not timer.is_fixed:
+                timer.deadline_ms = outage.postponed(timer.deadline_ms)
 
     def clear(self) -> None:
         """Forgets all timers."""

@@ -8,7 +8,6 @@ Groups are classic ones, consumer groups of the new protocol (`consumer`), or sh
 
 from __future__ import annotations
 
-import contextlib
 import random
 from collections.abc import Callable, Generator, Mapping, Sequence
 from functools import partial
@@ -100,10 +99,11 @@ class GroupCoordinator:
         consumer_settings: ConsumerSettings | None = None,
         share_settings: Callable[[str], ShareGroupSettings] = lambda group_id: ShareGroupSettings(),
         session_lost: Callable[[int], bool] = lambda now_ms: False,
+        session_expired: Callable[[int], bool] = lambda now_ms: False,
         failures: Failures | None = None,
     ) -> None:
         """`consumer_settings`, `share_settings`: those of such a group, now. `session_lost` tells at any time whether another node may have
-        taken over: then nobody is answered here.
+        taken over, and `session_expired` whether parked requests should stop waiting: see `coordinator.runtime`.
         """
         self._consumer_settings = consumer_settings or (lambda group_id: ConsumerGroupSettings())
         turns = Turns()
@@ -127,6 +127,7 @@ class GroupCoordinator:
             slices=slices,
             commit_timeout_ms=settings.offset_commit_timeout_ms,
             session_lost=session_lost,
+            session_expired=session_expired,
             disabled_rules=settings.disabled_rules,
             failures=failures,
         )
@@ -161,14 +162,18 @@ class GroupCoordinator:
 
     def topics_deleted(self, topics: Mapping[str, TopicId], now_ms: int, wall_ms: int) -> None:
         """Removes the offsets in topics that are gone."""
-        for partition in self._runtime.partitions():
-            # One that is loading is left alone: these offsets expire, and are not served for another topic of the name meanwhile.
-            with contextlib.suppress(ApiError):
-                self._runtime.operate(partition, lambda shard: shard.remove_offsets_of_topics(topics), Instant(now_ms, wall_ms))
+        self._runtime.look_at_session(Instant(now_ms, wall_ms))
+        # One that is loading is left alone: these offsets expire, and are not served for another topic of the name meanwhile.
+        for shard in self._runtime.active_shards():
+            shard.remove_offsets_of_topics(topics)
 
     def tick(self, now_ms: int, wall_ms: int) -> None:
         """Runs what is due."""
         self._runtime.tick(Instant(now_ms, wall_ms))
+
+    def look_at_session(self, now_ms: int, wall_ms: int) -> None:
+        """Brings `is_cut_off` up to date."""
+        self._runtime.look_at_session(Instant(now_ms, wall_ms))
 
     def next_deadline_ms(self) -> int:
         """When `tick` has something to do at the earliest."""

@@ -145,9 +145,11 @@ class GroupTable:
         assert machine is not None, "a group record was replayed and there is no group"
         return machine
 
-    def write(self, group: ClassicGroup, assignments: dict[str, bytes], committed: Committed, instant: Instant) -> None:
+    def write(
+        self, group: ClassicGroup, assignments: dict[str, bytes], committed: Committed, instant: Instant, *, outlives_session: bool = False
+    ) -> None:
         """Writes the group's current generation with these assignments; raises `ApiError` when the log refuses."""
-        self.append([group_record(group.group_id, group.metadata(assignments))], committed, instant)
+        self.append([group_record(group.group_id, group.metadata(assignments))], committed, instant, outlives_session=outlives_session)
 
     def write_tombstones(self, group_ids: Iterable[str], records: list[CoordinatorRecord], committed: Committed, instant: Instant) -> None:
         """Writes removals in these groups; the machines of those that are gone then go with them."""

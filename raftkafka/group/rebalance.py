@@ -11,9 +11,10 @@ from __future__ import annotations
 
 from raftkafka.base.errors import ApiError, ErrorCode
 from raftkafka.base.rules import Rule
+from raftkafka.base.slices import Work, for_each
 from raftkafka.coordinator.timers import Instant
 from raftkafka.group.classic_group import UNKNOWN_MEMBER_ID, Answer, ClassicGroup, ClassicGroupState, Member
-from raftkafka.group.group_table import GroupTable, heartbeat_key, join_key, sync_key
+from raftkafka.group.group_table import US_PER_WATCHED, GroupTable, heartbeat_key, join_key, sync_key
 from raftkafka.protocol.messages.join_group import JoinGroupResponse
 from raftkafka.protocol.messages.sync_group import SyncGroupResponse
 
@@ -162,6 +163,16 @@ def schedule_heartbeat(table: GroupTable, group: ClassicGroup, member: Member, i
         instant.now_ms + (member.session_timeout_ms if timeout_ms is None else timeout_ms),
         lambda later: expire_heartbeat(table, group, member_id, later),
     )
+
+
+def watch_members(table: GroupTable, group: ClassicGroup) -> Work:
+    """Starts the session of every member. Each session counts from the step that starts it, because a lapse may pause this task."""
+
+    def watch(member: Member) -> None:
+        if group.members.get(member.member_id) is member:
+            schedule_heartbeat(table, group, member, table.now())
+
+    return for_each(list(group.members.values()), watch, us_each=US_PER_WATCHED)
 
 
 def expire_heartbeat(table: GroupTable, group: ClassicGroup, member_id: str, instant: Instant) -> None:

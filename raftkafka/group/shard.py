@@ -4,19 +4,18 @@ from __future__ import annotations
 
 import random
 from collections.abc import Mapping, Sequence
-from functools import partial
 
 from raftkafka.base.errors import ErrorCode
 from raftkafka.base.ids import TopicId
-from raftkafka.base.slices import Work, for_each
+from raftkafka.base.slices import Work
 from raftkafka.coordinator.records import KeyValue, LogEntry
 from raftkafka.coordinator.runtime import ShardHandle
 from raftkafka.coordinator.timers import Instant
-from raftkafka.group.classic_group import ClassicGroupState
+from raftkafka.group.classic_group import Answer, ClassicGroupState
 from raftkafka.group.context import TopicResolver
-from raftkafka.group.group_table import US_PER_WATCHED, ConsumerSettings, GroupTable, ShareSupport
+from raftkafka.group.group_table import ConsumerSettings, GroupTable, ShareSupport
 from raftkafka.group.joining import join_error
-from raftkafka.group.rebalance import prepare_rebalance, schedule_heartbeat
+from raftkafka.group.rebalance import prepare_rebalance, schedule_heartbeat, watch_members
 from raftkafka.group.removal import expire, remove_offsets_of_topics
 from raftkafka.group.settings import GroupSettings
 from raftkafka.group.turns import Turns
@@ -68,22 +67,34 @@ class GroupShard:
             group = table.find(group_id)
             assert group is not None, "a group of the state has no machine"
             yield US_PER_GROUP + US_PER_RESTORED_MEMBER * len(group.members)
-            yield from for_each(group.members.values(), partial(schedule_heartbeat, table, group, instant=instant), us_each=US_PER_WATCHED)
+            yield from watch_members(table, group)
             if len(group.members) > table.settings.max_size:
-                prepare_rebalance(table, group, "the group is larger than group.max.size", instant)
+                prepare_rebalance(table, group, "the group is larger than group.max.size", table.now())
         for consumer_group in list(table.consumers.values()):
             from raftkafka.group.consumer.watch import watch_all  # only who has such groups loads it
 
             yield US_PER_GROUP
-            yield from watch_all(table, consumer_group, instant)
+            yield from watch_all(table, consumer_group)
         for share_group in list(table.shares.values()):
             from raftkafka.group.share.heartbeat import watch_all as watch_readers  # only who has such groups loads it
 
             yield US_PER_GROUP
-            yield from watch_readers(table, share_group, instant)
+            yield from watch_readers(table, share_group)
         if table.state.unreadable_count:
             table.observe("group-records-unreadable", count=table.state.unreadable_count)
         self._schedule_expiry(instant)
+
+    def release_parked(self, instant: Instant) -> None:
+        """Rejects parked JoinGroup and SyncGroup requests. Their members stay in the group, and can send them again."""
+        answers: list[Answer] = []
+        for group in self.table.machines.values():
+            for member in group.members.values():
+                if member.awaiting_join is not None or member.awaiting_sync is not None:
+                    answers += member.answers_to_join(join_error(member.member_id, ErrorCode.NOT_COORDINATOR))
+                    answers += member.answers_to_sync(SyncGroupResponse(error_code=ErrorCode.NOT_COORDINATOR))
+                    # A member sends no heartbeats while it is parked, so its session timer may have run out already.
+                    schedule_heartbeat(self.table, group, member, instant)
+        self.table.answer_all(answers)
 
     def end(self, instant: Instant) -> None:
         """Tells everyone who is parked that the coordinator is elsewhere."""
@@ -108,4 +119,6 @@ class GroupShard:
             self.table.work_on(expire(self.table, self._handle.now))
             self._schedule_expiry(later)
 
-        self.table.timers.schedule(_EXPIRY_KEY, instant.now_ms + self.table.settings.offsets_retention_check_interval_ms, run)
+        self.table.timers.schedule(
+            _EXPIRY_KEY, instant.now_ms + self.table.settings.offsets_retention_check_interval_ms, run, is_fixed=True
+        )

@@ -72,7 +72,7 @@ def _write_assignments(table: GroupTable, group: ClassicGroup, request: SyncGrou
             rebalance_or_complete_join(table, group, f"the assignments were not written: {error}", later)
 
     try:
-        table.write(group, assignments, committed, instant)
+        table.write(group, assignments, committed, instant, outlives_session=True)
     except ApiError as error:
         committed(error, instant)
 

@@ -63,6 +63,9 @@ class ShareShard:
         if self.state.unreadable_count:
             self._handle.observe("share-records-unreadable", count=self.state.unreadable_count)
 
+    def release_parked(self, instant: Instant) -> None:
+        """Requests only wait for commits, and the runtime releases those."""
+
     def end(self, instant: Instant) -> None:
         """Who waits is told by the runtime."""
 
@@ -110,6 +113,7 @@ class ShareCoordinator:
         slices: Slices,
         commit_timeout_ms: int,
         session_lost: Callable[[int], bool] = lambda now_ms: False,
+        session_expired: Callable[[int], bool] = lambda now_ms: False,
         disabled_rules: Rules = NO_RULES,
         failures: Failures | None = None,
     ) -> None:
@@ -124,6 +128,7 @@ class ShareCoordinator:
             slices=slices,
             commit_timeout_ms=commit_timeout_ms,
             session_lost=session_lost,
+            session_expired=session_expired,
             disabled_rules=disabled_rules,
             failures=failures,
         )
@@ -156,11 +161,7 @@ class ShareCoordinator:
 
     def topics_deleted(self, topics: Collection[TopicId]) -> None:
         """Removes the states of their partitions. A coordinator that loads just now keeps them: nobody asks for them any more."""
-        for partition in self._runtime.partitions():
-            try:
-                shard = self._runtime.shard(partition)
-            except ApiError:
-                continue
+        for shard in self._runtime.active_shards():
             shard.work_on(shard.remove_topics(topics))
 
     def active_shard(self, partition: int, leader_epoch: int) -> ShareShard | None:

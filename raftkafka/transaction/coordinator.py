@@ -88,9 +88,10 @@ class TransactionCoordinator:
         cluster_version: Callable[[], int],
         allocate_producer_id: AllocateProducerId,
         session_lost: Callable[[int], bool] = lambda now_ms: False,
+        session_expired: Callable[[int], bool] = lambda now_ms: False,
         failures: Failures | None = None,
     ) -> None:
-        """`cluster_version` is the finalized level of `transaction.version`; `session_lost`: whether another node may have taken over."""
+        """`cluster_version` is the finalized level of `transaction.version`. See `coordinator.runtime` for the session."""
         self._markers = markers = MarkerQueue(topics.leader_of)
 
         def open_shard(handle: ShardHandle) -> TransactionShard:
@@ -103,6 +104,7 @@ class TransactionCoordinator:
             slices=slices,
             commit_timeout_ms=settings.commit_timeout_ms,
             session_lost=session_lost,
+            session_expired=session_expired,
             disabled_rules=settings.disabled_rules,
             failures=failures,
         )
@@ -116,6 +118,7 @@ class TransactionCoordinator:
     def elected(self, partition: int, leader_epoch: int, now_ms: int, wall_ms: int) -> None:
         """This node leads the partition of `__transaction_state`."""
         self._runtime.elected(partition, leader_epoch, Instant(now_ms, wall_ms))
+        self._markers.epoch_changed(partition, leader_epoch)
 
     def resigned(self, partition: int, now_ms: int, wall_ms: int) -> None:
         """This node does not lead the partition any more."""
@@ -140,11 +143,12 @@ class TransactionCoordinator:
 
     def settle(self, now_ms: int, wall_ms: int) -> list[MarkerBatch]:
         """Ends the transactions that have all their markers; returns the markers to be sent, each to be given back with `answered`."""
-        for ending in self._markers.finished():
+        # Markers of a committed decision are safe to send during a lapse, but the record that completes the transaction has to wait.
+        for ending in () if self._runtime.is_cut_off else self._markers.finished():
             try:
                 self._complete(ending, Instant(now_ms, wall_ms))
             except ApiError:
-                self._markers.finish_later(ending)  # its shard has only begun; one that is over has left no endings
+                self._markers.finish_later(ending)  # its shard has only begun or is paused; one that is over has left no endings
         return self._markers.take(now_ms)
 
     def _complete(self, ending: Ending, instant: Instant) -> None:

@@ -86,6 +86,12 @@ class MarkerQueue:
             del self._endings[key]
         self._finished = [ending for ending in self._finished if ending.state_partition != state_partition]
 
+    def epoch_changed(self, state_partition: int, coordinator_epoch: int) -> None:
+        """Uses the new epoch for markers from now on. If another coordinator led in between, partitions reject the old epoch."""
+        for ending in self._endings.values():
+            if ending.state_partition == state_partition:
+                ending.coordinator_epoch = coordinator_epoch
+
     def leaders_changed(self) -> None:
         """Who leads what may have changed: whatever is not on its way to the right broker goes there now."""
         for ending in self._endings.values():

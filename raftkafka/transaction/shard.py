@@ -100,9 +100,14 @@ class TransactionShard:
         self._is_active = False
         self._markers.resigned(self._handle.partition)
         self._last_epochs.clear()
+        self.release_parked(instant)
+
+    def release_parked(self, instant: Instant) -> None:
+        """Rejects the requests that wait for the previous transaction of their id."""
         waiting, self._waiting = self._waiting, {}
         for of_id in waiting.values():
             for each in of_id:
+                self._handle.timers.cancel(each)
                 each.refuse(ApiError(ErrorCode.NOT_COORDINATOR))
 
     def forget(self) -> Work:
@@ -194,7 +199,7 @@ class TransactionShard:
             self._handle.work_on(work())
             self._repeat(key, interval_ms, work, later)
 
-        self._handle.timers.schedule(key, instant.now_ms + interval_ms, run)
+        self._handle.timers.schedule(key, instant.now_ms + interval_ms, run, is_fixed=True)
 
     def _abort_timed_out(self) -> Work:
         """Transactions that have been open for longer than their producer has allowed."""

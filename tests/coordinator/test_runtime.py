@@ -42,6 +42,9 @@ class Memory:
         yield 1
         self.events.append("begun")
 
+    def release_parked(self, instant: Instant) -> None:
+        self.events.append("released")
+
     def end(self, instant: Instant) -> None:
         self.events.append("ended")
 
@@ -289,23 +292,24 @@ def test_append_inside_an_answer_keeps_the_order_of_answers() -> None:
     assert order == ["first", "second", "third"]
 
 
-def cut_off(log: FakeLog, *, from_ms: int, until_ms: int) -> Runtime:
+def cut_off(log: FakeLog, *, from_ms: int, until_ms: int, expires_ms: int = NEVER_MS) -> Runtime:
     """On a node that has lost its session in between."""
-    return started(log, session_lost=lambda now_ms: from_ms <= now_ms < until_ms)
+    return started(
+        log, session_lost=lambda now_ms: from_ms <= now_ms < until_ms, session_expired=lambda now_ms: expires_ms <= now_ms < until_ms
+    )
 
 
-def test_who_may_have_been_replaced_tells_everybody_to_look_elsewhere() -> None:
-    runtime = cut_off(FakeLog(commits_at_once=False), from_ms=10, until_ms=1_000)
-    shard, first = runtime.shard(3), Outcome()
-    shard.handle.append(records("a"), first, at(1))
+def test_nothing_is_decided_during_a_lapse() -> None:
+    runtime = cut_off(FakeLog(), from_ms=10, until_ms=1_000)
+    shard = runtime.shard(3)
     shard.handle.timers.schedule("late", 20, lambda instant: pytest.fail("nothing is decided meanwhile"))
     runtime.tick(at(10))
-    assert first.errors == [ErrorCode.NOT_COORDINATOR]
     with pytest.raises(ApiError, match="NOT_COORDINATOR"):
         runtime.operate(3, lambda shard: pytest.fail("it must not be asked"), at(11))
     with pytest.raises(ApiError, match="NOT_COORDINATOR"):
         shard.handle.append(records("b"), Outcome(), at(11))
     runtime.tick(at(30))
+    assert runtime.next_deadline_ms() == NEVER_MS
 
 
 def test_request_notices_a_lost_session_before_any_tick() -> None:
@@ -315,16 +319,62 @@ def test_request_notices_a_lost_session_before_any_tick() -> None:
         runtime.operate(3, lambda shard: pytest.fail("it must not be asked"), at(500))
 
 
-def test_coordinator_that_was_not_replaced_goes_on_with_what_it_knows_when_all_is_committed() -> None:
+def test_commit_waiters_continue_after_a_lapse() -> None:
     log = FakeLog(commits_at_once=False)
     runtime = cut_off(log, from_ms=10, until_ms=1_000)
-    shard = runtime.shard(3)
-    shard.handle.append(records("a"), Outcome(), at(1))
+    shard, first, second = runtime.shard(3), Outcome(), Outcome()
+    shard.handle.append(records("a"), first, at(1))
+    shard.handle.append(records("b"), second, at(1))
     runtime.tick(at(10))
+    runtime.high_watermark_advanced(3, log.commit(3), at(20))
+    runtime.tick(at(500))
+    assert first.errors == []
     runtime.tick(at(1_000))
-    with pytest.raises(ApiError, match="COORDINATOR_LOAD_IN_PROGRESS"):
-        runtime.shard(3)
-    runtime.high_watermark_advanced(3, log.commit(3), at(1_001))
-    assert runtime.work().shard(3) is shard
-    assert shard.records == [(b"a", b"a")]
-    assert shard.events == ["begun", "ended", "begun"]
+    assert first.errors == [None]
+    assert second.errors == [None]
+    assert runtime.shard(3) is shard
+    assert shard.events == ["begun"]
+
+
+def test_expiry_acknowledges_committed_writes_and_rejects_everything_else() -> None:
+    log = FakeLog(commits_at_once=False)
+    runtime = cut_off(log, from_ms=10, expires_ms=500, until_ms=1_000)
+    shard, committed, read, pending = runtime.shard(3), Outcome(), Outcome(), Outcome()
+    shard.handle.append(records("a"), committed, at(1))
+    shard.handle.after_commit(read, at(1))
+    shard.handle.append(records("b"), pending, at(1))
+    runtime.high_watermark_advanced(3, 1, at(20))
+    assert read.errors == []
+    runtime.tick(at(500))
+    runtime.tick(at(600))
+    runtime.high_watermark_advanced(3, log.commit(3), at(1_000))
+    assert (committed.errors, read.errors, pending.errors) == ([None], [ErrorCode.NOT_COORDINATOR], [ErrorCode.NOT_COORDINATOR])
+    assert runtime.shard(3).events == ["begun", "released"]
+
+
+def test_resigning_during_a_lapse_discards_paused_tasks() -> None:
+    runtime = cut_off(FakeLog(), from_ms=10, until_ms=1_000)
+    runtime.shard(3).handle.work_on(pytest.fail("the term is over") for _ in range(1))
+    runtime.tick(at(10))
+    runtime.work().resigned(3, at(20))
+    runtime.elected(3, 3, at(30))
+    runtime.work().tick(at(1_000))
+    assert runtime.work().shard(3).events == ["begun"]
+
+
+def test_shard_is_reloaded_if_its_log_changed_between_two_epochs() -> None:
+    log = FakeLog()
+    runtime = cut_off(log, from_ms=10, until_ms=1_000)
+    runtime.tick(at(10))
+    started(log).shard(3).handle.append(records("a"), Outcome(), at(20))
+    runtime.elected(3, 3, at(1_000))
+    assert runtime.work().shard(3).records == [(b"a", b"a")]
+
+
+def test_timer_runs_although_every_tick_is_late() -> None:
+    runtime = started(FakeLog())
+    fired: list[int] = []
+    runtime.shard(3).handle.timers.schedule("session", 6_000, lambda instant: fired.append(instant.now_ms))
+    for now_ms in range(0, 12_000, 900):
+        runtime.tick(at(now_ms))
+    assert len(fired) == 1

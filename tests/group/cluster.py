@@ -31,6 +31,7 @@ from raftkafka.protocol.messages.offset_fetch import (
 )
 from raftkafka.protocol.messages.sync_group import SyncGroupRequest, SyncGroupRequestAssignment, SyncGroupResponse
 from tests.coordinator.fake_log import FakeLog
+from tests.coordinator.fake_session import FakeSession
 
 WALL_OFFSET_MS = 1_700_000_000_000
 T = TypeVar("T")
@@ -128,6 +129,7 @@ class World:
         self.now_ms = 1_000
         self.seed = seed
         self.slices = Slices()
+        self.session = FakeSession()
         self.coordinator = self._new_coordinator()
         for partition in range(partitions):
             self.coordinator.elected(partition, 1, *self.time)
@@ -146,6 +148,7 @@ class World:
             settings=self.settings,
             consumer_settings=lambda group_id: self.consumer,
             rng=random.Random(self.seed),
+            **self.session.arguments(),
         )
 
     def work(self) -> None:

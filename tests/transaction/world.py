@@ -21,6 +21,7 @@ from raftkafka.transaction.markers import MarkerBatch
 from raftkafka.transaction.settings import TransactionSettings
 from raftkafka.transaction.values import Producer, Transaction
 from tests.coordinator.fake_log import FakeLog
+from tests.coordinator.fake_session import FakeSession
 
 WALL_OFFSET_MS = 1_700_000_000_000
 ORDERS, CLICKS = TopicPartition("orders", 0), TopicPartition("clicks", 0)
@@ -34,6 +35,7 @@ class World:
         self.now_ms = 1_000
         self.leaders: dict[TopicPartition, NodeId] = {ORDERS: NodeId(1), CLICKS: NodeId(2)}
         self.slices = Slices()
+        self.session = FakeSession()
         self.sent: list[MarkerBatch] = []
         self.epoch = 1
         self._settings = TransactionSettings(**settings)
@@ -48,6 +50,7 @@ class World:
             settings=self._settings,
             cluster_version=lambda: 2,
             allocate_producer_id=lambda done, now_ms: done(next(self._producer_ids)),
+            **self.session.arguments(),
         )
         self.coordinator.elected(0, self.epoch, *self.time)
         while self.slices:

@@ -29,8 +29,8 @@ from raftkafka.group.consumer.values import ClassicProtocols, Member
 from raftkafka.group.consumer.watch import cancel_timers
 from raftkafka.group.consumer_protocol import CONSUMER_PROTOCOL_TYPE, write_assignment
 from raftkafka.group.context import TopicResolver
-from raftkafka.group.group_table import US_PER_WATCHED, GroupTable
-from raftkafka.group.rebalance import prepare_rebalance, schedule_heartbeat
+from raftkafka.group.group_table import GroupTable
+from raftkafka.group.rebalance import prepare_rebalance, watch_members
 from raftkafka.group.records import GroupMetadata, group_record
 
 US_PER_MEMBER, US_PER_REMOVAL = 40, 8
@@ -137,12 +137,7 @@ def _succeed(table: GroupTable, group: ConsumerGroup, successor: _Successor, why
         cancel_timers(table, group.group_id, member_id)
     table.observe("group-is-classic", group=group.group_id, generation=machine.generation, members=len(machine.members))
     prepare_rebalance(table, machine, f"the group has become a classic one: {why}", instant)
-
-    def watch(member: ClassicMember) -> None:
-        if machine.members.get(member.member_id) is member:
-            schedule_heartbeat(table, machine, member, instant)
-
-    table.work_on(for_each(list(machine.members.values()), watch, us_each=US_PER_WATCHED))
+    table.work_on(watch_members(table, machine))
 
 
 def _as_classic_member(group: ConsumerGroup, member_id: str, topics: TopicResolver) -> ClassicMember:

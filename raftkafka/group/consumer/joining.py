@@ -122,7 +122,7 @@ def write(table: GroupTable, draft: Draft, member_id: str, committed: Committed,
         cancel_timers(table, group_id, other)
     watch_session(table, group, member_id, instant)
     if before is None and len(group.members) > 1:  # it was a classic group
-        table.work_on(watch_others(table, group, instant))
+        table.work_on(watch_others(table, group))
     if draft.changes:
         watch_revocation(table, group, member_id, instant)
     if is_assigned:

@@ -88,23 +88,23 @@ def _schedule(table: GroupTable, key: TimerKey, timeout_ms: int, why: str, insta
     table.timers.schedule(key, instant.now_ms + timeout_ms, partial(remove_late, table, group_id, member_id, why))
 
 
-def watch_others(table: GroupTable, group: ConsumerGroup, instant: Instant) -> Work:
+def watch_others(table: GroupTable, group: ConsumerGroup) -> Work:
     """The group was a classic one until now: everybody has a whole session to be heard of."""
 
     def watch(member_id: str) -> None:
         if member_id in group.members:
-            watch_session(table, group, member_id, instant)
+            watch_session(table, group, member_id, table.now())
 
     return for_each(sorted(group.members), watch, us_each=US_PER_WATCHED)
 
 
-def watch_all(table: GroupTable, group: ConsumerGroup, instant: Instant) -> Work:
+def watch_all(table: GroupTable, group: ConsumerGroup) -> Work:
     """A new coordinator begins: everybody has a whole session to be heard of."""
 
     def watch(member_id: str) -> None:
-        watch_session(table, group, member_id, instant)
-        watch_revocation(table, group, member_id, instant)
+        watch_session(table, group, member_id, table.now())
+        watch_revocation(table, group, member_id, table.now())
 
     yield from for_each(sorted(group.members), watch, us_each=2 * US_PER_WATCHED)
     is_settled = group.state is ConsumerGroupState.STABLE
-    group.pace = Pace(changed_ms=None if is_settled else instant.now_ms)
+    group.pace = Pace(changed_ms=None if is_settled else table.now().now_ms)

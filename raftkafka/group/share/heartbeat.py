@@ -202,7 +202,11 @@ def _expire(table: GroupTable, group_id: str, member_id: str, instant: Instant) 
         table.timers.schedule(heartbeat_key(group_id, member_id), instant.now_ms + RETRY_MS, again)
 
 
-def watch_all(table: GroupTable, group: ShareGroup, instant: Instant) -> Work:
+def watch_all(table: GroupTable, group: ShareGroup) -> Work:
     """A new coordinator begins: everybody has a whole session to be heard of."""
-    yield from for_each(sorted(group.members), partial(watch_session, table, group.group_id, instant=instant), us_each=US_PER_WATCHED)
-    group.pace.changed_ms = instant.now_ms
+
+    def watch(member_id: str) -> None:
+        watch_session(table, group.group_id, member_id, table.now())
+
+    yield from for_each(sorted(group.members), watch, us_each=US_PER_WATCHED)
+    group.pace.changed_ms = table.now().now_ms

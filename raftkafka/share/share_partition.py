@@ -14,6 +14,7 @@ Invariants
   else of it. When it cannot be written the record is its member's again, or available when its lock has ended meanwhile (KAFKA-18084,
   KAFKA-19476).
 - `start_offset` moves over records that are done with, and never goes back. Acquiring writes nothing.
+- The lock window (`partition_max_record_locks`) limits only how far `end_offset` advances. It never holds back a record before that.
 - A record is delivered `delivery_count_limit` times at most. A release counts as a delivery, and the count never goes down.
 - Records that were delivered often come in ever smaller company, and for the last time alone: one that ends its consumers takes no others
   along.
@@ -157,13 +158,15 @@ class SharePartition:
         if offset is None:
             return acquired
         for batch in batches:
-            if left <= 0 or (batch.end_offset > self._runs.end_offset and self._room(settings) <= 0):
-                break
+            # A full lock window must not grow, but the available records inside it are delivered: only they can move it forward.
+            limit_offset = self._runs.end_offset if self._room(settings) <= 0 else batch.end_offset
             if batch.end_offset <= offset:
                 continue
-            first_offset = max(batch.first_offset, offset)
+            if left <= 0 or offset >= limit_offset:
+                break
+            first_offset = min(max(batch.first_offset, offset), limit_offset)
             self._skip(offset, first_offset)
-            offset = batch.end_offset
+            offset = min(batch.end_offset, limit_offset)
             if batch.is_hidden:
                 self._skip(first_offset, offset)
                 continue

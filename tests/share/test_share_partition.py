@@ -236,3 +236,43 @@ def test_random_walk(seed: int) -> None:
             accepted |= {offset} if kind is ACCEPT else set()
     assert partition.start_offset == 60
     assert all(offset in accepted or count == SETTINGS.delivery_count_limit for offset, count in deliveries.items())
+
+
+WINDOW = SETTINGS.partition_max_record_locks
+LARGE = LogBatch(0, 2 * WINDOW)
+
+
+def with_full_window() -> SharePartition:
+    """Member "slow" holds the first 500 records of a large batch. The rest of the lock window is accepted."""
+    partition = SharePartition(0)
+    assert take(partition, "slow", LARGE, exact=True) == [(0, 500, 1)]
+    assert take(partition, "quick", LARGE, records=2 * WINDOW, exact=True) == [(500, WINDOW, 1)]
+    say(partition, "quick", 500, WINDOW, ACCEPT)
+    assert partition.next_offset(SETTINGS) is None
+    return partition
+
+
+@pytest.mark.parametrize("exact", [True, False])
+@pytest.mark.parametrize("cause", ["release", "lock timeout", "member leaves", "new leader"])
+def test_returned_records_are_redelivered_when_their_batch_reaches_past_a_full_lock_window(cause: str, exact: bool) -> None:
+    partition = with_full_window()
+    if cause == "release":
+        say(partition, "slow", 0, 500, RELEASE)
+    elif cause == "lock timeout":
+        partition.expire(SETTINGS, LOCK_MS)
+    elif cause == "member leaves":
+        partition.release("slow", SETTINGS)
+    else:
+        partition = SharePartition(*partition.durable())
+    assert take(partition, "quick", LARGE, records=WINDOW, exact=exact) == [(0, 500, 1 if cause == "new leader" else 2)]
+    assert partition.end_offset == WINDOW, "a full window must not grow"
+    say(partition, "quick", 0, 500, ACCEPT)
+    assert take(partition, "quick", LARGE, records=WINDOW, exact=exact) == [(WINDOW, 2 * WINDOW, 1)]
+
+
+@pytest.mark.parametrize("batch", [LogBatch(WINDOW + 5, WINDOW + 6), LARGE._replace(is_hidden=True)], ids=["compacted", "hidden"])
+def test_a_full_lock_window_moves_past_released_records_that_can_no_longer_be_delivered(batch: LogBatch) -> None:
+    partition = with_full_window()
+    say(partition, "slow", 0, 500, RELEASE)
+    assert take(partition, "quick", batch) == []
+    assert partition.start_offset == WINDOW

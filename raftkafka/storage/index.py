@@ -19,7 +19,7 @@ import sys
 from array import array
 from bisect import bisect_left, bisect_right
 from itertools import islice
-from operator import lt
+from operator import attrgetter, lt
 from typing import NamedTuple
 
 from raftkafka.base.disk import Disk
@@ -30,6 +30,7 @@ MAX_RELATIVE_OFFSET = 2**31 - 1
 _TIME_ENTRY = struct.Struct(">qI")
 _ABORTED_ENTRY = struct.Struct(">hqqqq")
 _ABORTED_VERSION = 0
+_ABORTED_PER_BLOCK = 64
 
 
 class OffsetIndex:
@@ -220,20 +221,52 @@ class AbortedTransaction(NamedTuple):
 class TransactionIndex:
     """The aborted transactions whose markers lie in a segment, in the order of their markers. Aborts are rare: it is written at once."""
 
-    __slots__ = ("_disk", "_entries", "path")
+    __slots__ = ("_block_first_offsets", "_disk", "_entries", "path")
 
     def __init__(self, disk: Disk, path: str) -> None:
         self.path = path
         self._disk = disk
         self._entries: list[AbortedTransaction] = []
+        self._block_first_offsets: dict[int, int] = {}
+        """The lowest first offset in each full block of entries, computed when a lookup first passes the block."""
 
     @property
     def entries(self) -> list[AbortedTransaction]:
         return self._entries
 
+    def overlapping(self, start_offset: int, end_offset: int) -> list[AbortedTransaction]:
+        """The entries that have records in [start_offset, end_offset), in the order of their markers.
+
+        One long transaction holds the last stable offset back, so the search may have to pass many entries that begin after the range.
+        It skips them a block at a time.
+        """
+        entries = self._entries
+        found: list[AbortedTransaction] = []
+        index = bisect_left(entries, start_offset, key=attrgetter("last_offset"))
+        while index < len(entries):
+            block = index // _ABORTED_PER_BLOCK
+            after = (block + 1) * _ABORTED_PER_BLOCK
+            if after > len(entries) or self._first_offset_of(block) < end_offset:
+                found += [each for each in entries[index:after] if each.first_offset < end_offset]
+            if after > len(entries) or entries[after - 1].last_stable_offset >= end_offset:
+                break
+            index = after
+        return found
+
+    def is_stable_to(self, end_offset: int) -> bool:
+        """Whether the entries prove that no later segment has the abort marker of a transaction that began before `end_offset`."""
+        return bool(self._entries) and self._entries[-1].last_stable_offset >= end_offset
+
+    def _first_offset_of(self, block: int) -> int:
+        if block not in self._block_first_offsets:
+            entries = self._entries[block * _ABORTED_PER_BLOCK : (block + 1) * _ABORTED_PER_BLOCK]
+            self._block_first_offsets[block] = min(each.first_offset for each in entries)
+        return self._block_first_offsets[block]
+
     def load(self) -> None:
         """Reads the entries from the file; a torn last one is cut."""
         self._entries = []
+        self._block_first_offsets.clear()
         if not self._disk.exists(self.path):
             return
         data = self._disk.read_file(self.path)
@@ -259,11 +292,13 @@ class TransactionIndex:
             keep -= 1
         if keep < len(self._entries):
             del self._entries[keep:]
+            self._block_first_offsets.clear()
             _cut(self._disk, self.path, keep * _ABORTED_ENTRY.size)
 
     def clear(self) -> None:
         """Forgets all entries, also in the file."""
         self._entries = []
+        self._block_first_offsets.clear()
         _cut(self._disk, self.path, 0)
 
 

@@ -329,6 +329,10 @@ class LogManager:
 
     def checkpoint(self, high_watermarks: Mapping[PartitionKey, int]) -> None:
         """Takes note of high watermarks and writes all checkpoint files that have changed."""
+        for key, high_watermark in high_watermarks.items():
+            log = self._logs.get(key)
+            if log is not None:  # a replica that no consumer reads would otherwise keep every transaction in memory
+                log.producers.forget_replicated(high_watermark)
         self._checkpoints.write(high_watermarks)
 
     def tick(self, now_ms: int, wall_ms: int) -> None:

@@ -358,11 +358,11 @@ class PartitionLog:
         """The aborted transactions that have records in [start_offset, end_offset)."""
         found: list[AbortedTransaction] = []
         for segment in self._segments.from_offset(start_offset):
-            for aborted in segment.transaction_index.entries:
-                if aborted.last_offset >= start_offset and aborted.first_offset < end_offset:
-                    found.append(aborted)
-                if aborted.last_stable_offset >= end_offset:
-                    return found
+            index = segment.transaction_index
+            if index.entries:
+                found += index.overlapping(start_offset, end_offset)
+                if index.is_stable_to(end_offset):
+                    break
         return found
 
     # Shortening.

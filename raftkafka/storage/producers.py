@@ -237,13 +237,18 @@ class ProducerStates:
     def first_unstable_offset(self, high_watermark: int) -> int | None:
         """The first offset of the oldest transaction whose end is not known to be committed; `None` when all are."""
         if self._unreplicated:
-            for first_offset in [first for first, marker in self._unreplicated.items() if marker < high_watermark]:
-                del self._unreplicated[first_offset]
+            self.forget_replicated(high_watermark)
         oldest = next(iter(self._ongoing), None)
         if self._unreplicated:
             undecided = min(self._unreplicated)
             return undecided if oldest is None else min(oldest, undecided)
         return oldest
+
+    def forget_replicated(self, high_watermark: int) -> None:
+        """Forgets the completed transactions whose markers are below the high watermark."""
+        if self._unreplicated:
+            # A new dictionary, because iterating over one takes as long as it was large before its keys were deleted.
+            self._unreplicated = {first: marker for first, marker in self._unreplicated.items() if marker >= high_watermark}
 
     def expire(self, wall_ms: int, expiration_ms: int) -> int:
         """Forgets producers without an open transaction that were silent for `expiration_ms`; returns how many."""

@@ -123,6 +123,8 @@ class SettingsInEffect(Generic[S]):
             return settings
         known = self._of_groups.get(group_id)
         if known is None or known[0] is not own:
+            if len(self._of_groups) > len(self._image().configs.by_resource):
+                self._of_groups.clear()  # some entries are for groups whose settings were deleted
             known = self._of_groups[group_id] = own, settings.for_group(_within_bounds(own, config))
         return known[1]
 

@@ -61,7 +61,9 @@ class ShareGroups:
                 ask=self.ask,
                 settings=SettingsInEffect(share_settings, lambda: services.config, lambda: services.image),
                 session_limit=lambda: services.config.group_share_max_share_sessions,
+                has_topic=lambda topic_id: topic_id in services.image.topics.by_id,
                 session_lost=self._session_lost,
+                session_expired=self._session_expired,
                 disabled_rules=services.config.disabled_rules,
                 failures=services.failures,
             )
@@ -152,7 +154,9 @@ class ShareGroups:
             self._leader.leadership_lost(key, Instant(now_ms, wall_ms))
 
     def topics_deleted(self, topics: Collection[TopicId]) -> None:
-        """The states of their partitions go too."""
+        """The states of their partitions go too, and so do their counters."""
+        if self._leader is not None:
+            self._leader.counts.topics_deleted(topics)
         if self._coordinator is not None:
             self._coordinator.topics_deleted(topics)
 

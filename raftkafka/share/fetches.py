@@ -5,7 +5,7 @@ Invariant: what a member reads does not change while it waits, since its next re
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from typing import TypeVar
 
 import attrs
@@ -60,6 +60,10 @@ class ParkedFetches:
 
     def __contains__(self, fetch: ShareFetch) -> bool:
         return fetch in self._by_member.get((fetch.session.group_id, fetch.session.member_id), ())
+
+    def __iter__(self) -> Iterator[ShareFetch]:
+        for fetches in self._by_member.values():
+            yield from fetches
 
     def add(self, fetch: ShareFetch) -> None:
         """It waits for records of all partitions of its session."""

@@ -4,7 +4,9 @@ In one request what is said of earlier records comes first. When all of that is 
 time of their locks begins with the answer. That leaves when there are records, an error, or no time left.
 
 Invariants
-- Who may have been replaced hands out nothing (`session_lost`): another leader may give the same records to others.
+- While the broker's session with the controller has lapsed (`session_lost`), the leader hands out nothing: another leader may give the
+  same records to other members. It keeps its state, locks and share sessions, and fetches wait. They get NOT_LEADER_OR_FOLLOWER only
+  when the session has expired (`session_expired`).
 - Nobody asks whether a member is in its group; a member is who has a share session.
 - When a session ends, with its connection or by its member, what the member has is available at once.
 - A share-partition is remembered while its group has a session here. Its next leader, or this one, begins again from its durable state.
@@ -16,11 +18,12 @@ Source: KIP-932; Apache Kafka's SharePartitionManager.
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Mapping
+from functools import partial
 from typing import Any
 
 from raftkafka.base.errors import ApiError, ErrorCode
 from raftkafka.base.failures import Failures
-from raftkafka.base.ids import PartitionKey, TopicId
+from raftkafka.base.ids import NO_TOPIC_ID, PartitionKey, TopicId
 from raftkafka.base.rules import NO_RULES, Rules
 from raftkafka.coordinator.share_states import AskStates, ShareKey
 from raftkafka.coordinator.timers import Instant, Timers
@@ -51,7 +54,9 @@ class ShareLeader:
         ask: AskStates,
         settings: Callable[[str], ShareSettings],
         session_limit: Callable[[], int],
+        has_topic: Callable[[TopicId], bool] = lambda topic_id: True,
         session_lost: Callable[[int], bool] = lambda now_ms: False,
+        session_expired: Callable[[int], bool] = lambda now_ms: False,
         disabled_rules: Rules = NO_RULES,
         failures: Failures | None = None,
     ) -> None:
@@ -59,7 +64,11 @@ class ShareLeader:
         self._log = log
         self._ask = ask
         self._settings = settings
+        self._has_topic = has_topic
         self._session_lost = session_lost
+        self._session_expired = session_expired
+        self._was_expired = False
+        self._has_paused_fetches = False
         self._disabled_rules = disabled_rules
         self._failures = failures or Failures()
         self.counts = ShareCounts()
@@ -84,7 +93,12 @@ class ShareLeader:
             self._look(fetch, instant)
 
     def tick(self, instant: Instant) -> None:
-        """Ends locks and long polls."""
+        """Ends locks and long polls. Must also be called when the broker's session is valid again or has expired."""
+        is_expired = self._session_expired(instant.now_ms)
+        if (is_expired and not self._was_expired) or (self._has_paused_fetches and not self._is_paused(instant)):
+            self._has_paused_fetches = False
+            self._ready.update(dict.fromkeys(self._parked))
+        self._was_expired = is_expired
         self._timers.run_due(instant)
 
     def next_deadline_ms(self) -> int:
@@ -243,7 +257,7 @@ class ShareLeader:
         """What the member says of its records; `heard` is called for each partition."""
 
         def count_and_hear(key: PartitionKey, error: ApiError | None, later: Instant) -> None:
-            self.counts.acknowledgements[key.topic_id, 0 if error is None else int(error.code)] += 1
+            self.counts.acknowledgements[self._counted_topic(key), 0 if error is None else int(error.code)] += 1
             heard(key, error, later)
 
         for key, batches in told.items():
@@ -269,7 +283,9 @@ class ShareLeader:
         if fetch.unheard:
             self._park(fetch)
             return
-        found = self._read_all(fetch, instant)
+        is_paused = self._is_paused(instant)
+        self._has_paused_fetches |= is_paused
+        found = [] if is_paused else self._read_all(fetch, instant)
         if fetch.is_over:
             return  # a partition was lost with which it waited
         is_late = instant.now_ms >= fetch.deadline_ms
@@ -279,6 +295,10 @@ class ShareLeader:
             self._finish(fetch)
         else:
             self._park(fetch)
+
+    def _is_paused(self, instant: Instant) -> bool:
+        """Whether the broker's session has lapsed but not yet expired."""
+        return self._session_lost(instant.now_ms) and not self._session_expired(instant.now_ms)
 
     def _park(self, fetch: ShareFetch) -> None:
         """It is looked at again when something has changed, and when its time is over."""
@@ -321,8 +341,7 @@ class ShareLeader:
         data = self._log.read(key, offset, end_offset=readable.end_offset, max_bytes=max_bytes)
         if not len(data):
             return None
-        aborted = self._log.aborted(key, offset, readable.end_offset) if settings.reads_committed else ()
-        return ReadBatches(data, aborted)
+        return ReadBatches(data, partial(self._log.aborted, key) if settings.reads_committed else None)
 
     def _acquire_all(self, fetch: ShareFetch, found: Iterable[tuple[LedPartition, ReadBatches]], instant: Instant) -> None:
         request, session = fetch.request, fetch.session
@@ -369,13 +388,17 @@ class ShareLeader:
         fetch.is_answered = True
         for key, result in fetch.results.items():
             if result.error_code or result.acquired_records:
-                self.counts.fetches[key.topic_id, result.error_code] += 1
+                self.counts.fetches[self._counted_topic(key), result.error_code] += 1
         responses = [
             share_fetch.ShareFetchableTopicResponse(topic_id=topic_id, partitions=partitions)
             for topic_id, partitions in _by_topic(fetch.results).items()
         ]
         lock_ms = self._settings(fetch.session.group_id).record_lock_duration_ms
         fetch.done(share_fetch.ShareFetchResponse(acquisition_lock_timeout_ms=lock_ms, responses=responses))
+
+    def _counted_topic(self, key: PartitionKey) -> TopicId:
+        """Requests can name deleted or invented topics. These get no counters of their own, which nothing would ever remove."""
+        return key.topic_id if self._has_topic(key.topic_id) else NO_TOPIC_ID
 
     # --- the partitions
 
@@ -401,6 +424,7 @@ class ShareLeader:
                 settings=self._settings,
                 changed=self._changed,
                 lost=self._lost,
+                session_lost=self._session_lost,
                 disabled_rules=self._disabled_rules,
                 counts=self.counts,
                 failures=self._failures,

@@ -54,6 +54,7 @@ class LedPartition:
         settings: Callable[[str], ShareSettings],
         changed: Callable[[LedPartition, Instant], None],
         lost: Callable[[LedPartition, ApiError, Instant], None],
+        session_lost: Callable[[int], bool],
         disabled_rules: Rules = NO_RULES,
         counts: ShareCounts,
         failures: Failures,
@@ -75,6 +76,7 @@ class LedPartition:
         self._settings = settings
         self._changed = changed
         self._lost = lost
+        self._session_lost = session_lost
         self._answers_early = Rule.WRITE_ACKNOWLEDGEMENTS in disabled_rules
         self._gives_early = Rule.WRITE_SHARE_START in disabled_rules
         self._counts_releases = Rule.COUNT_RELEASES not in disabled_rules
@@ -128,6 +130,10 @@ class LedPartition:
     def _read(self, answer: StateAnswer, instant: Instant) -> None:
         if answer.error_code is not ErrorCode.NONE:
             self._again(answer, self.load, instant)
+            return
+        if self._session_lost(instant.now_ms):
+            # The state is compared with the log, which may be stale until the broker's session is valid again.
+            self._retry(self.load, instant)
             return
         try:
             readable = self._log.readable(self.key.partition, reads_committed=False)
@@ -258,7 +264,10 @@ class LedPartition:
         elif answer.error_code is ErrorCode.NOT_LEADER_OR_FOLLOWER:
             self._lost(self, ApiError(answer.error_code, answer.error_message or ""), instant)
         else:
-            self._timers.schedule(("again", self.key), instant.now_ms + RETRY_MS, partial(self._on_its_own, action))
+            self._retry(action, instant)
+
+    def _retry(self, action: Callable[[Instant], None], instant: Instant) -> None:
+        self._timers.schedule(("again", self.key), instant.now_ms + RETRY_MS, partial(self._on_its_own, action))
 
     def close(self, error: ApiError, instant: Instant) -> None:
         """This broker has nothing to say any more: who waits to be heard is told."""

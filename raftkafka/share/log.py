@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections import deque
+from collections.abc import Callable, Iterable, Sequence
 from typing import Protocol
 
 import attrs
@@ -11,7 +12,7 @@ from raftkafka.base.disk import Buffer
 from raftkafka.base.ids import PartitionKey
 from raftkafka.share.share_partition import LogBatch
 from raftkafka.storage.index import AbortedTransaction
-from raftkafka.storage.record_batch import batches
+from raftkafka.storage.record_batch import BatchHeader, batches
 
 
 @attrs.frozen(kw_only=True)
@@ -33,7 +34,7 @@ class SharedLog(Protocol):
         """Whole batches, one at least if there is one: from that which has `start_offset` to before that which has `end_offset`."""
 
     def aborted(self, key: PartitionKey, start_offset: int, end_offset: int) -> Sequence[AbortedTransaction]:
-        """The aborted transactions with records there."""
+        """The aborted transactions with records there, in the order of their markers."""
 
     def offset_at(self, key: PartitionKey, timestamp: int) -> int:
         """The first offset that is not before a time; the end where there is none. OFFSET_NOT_AVAILABLE: ask again soon."""
@@ -49,16 +50,20 @@ class SharedLog(Protocol):
 
 
 class ReadBatches:
-    """Whole batches of a log, and how they look to a share group."""
+    """Whole batches of a log, and how they look to a share group.
 
-    def __init__(self, data: Buffer, aborted: Sequence[AbortedTransaction]) -> None:
+    `aborted` returns the aborted transactions in a range of offsets, as `SharedLog.aborted` does. It is None for `read_uncommitted`.
+    """
+
+    def __init__(self, data: Buffer, aborted: Callable[[int, int], Sequence[AbortedTransaction]] | None) -> None:
         self._data = data
         self._positions: list[int] = []
         self.batches: list[LogBatch] = []
-        for position, header in batches(data):
-            is_aborted = header.is_transactional and any(
-                each.producer_id == header.producer_id and each.first_offset <= header.base_offset <= each.last_offset for each in aborted
-            )
+        headers = list(batches(data))
+        by_producer = _by_producer(aborted(headers[0][1].base_offset, headers[-1][1].next_offset)) if aborted and headers else {}
+        for position, header in headers:
+            pending = by_producer.get(header.producer_id)
+            is_aborted = pending is not None and header.is_transactional and _is_aborted(header, pending)
             self._positions.append(position)
             self.batches.append(LogBatch(header.base_offset, header.next_offset, header.is_control or is_aborted))
 
@@ -72,3 +77,17 @@ class ReadBatches:
             return b""
         start, after = self._positions[inside[0]], inside[-1] + 1
         return memoryview(self._data)[start : self._positions[after] if after < len(self._positions) else len(self._data)]
+
+
+def _by_producer(aborted: Iterable[AbortedTransaction]) -> dict[int, deque[AbortedTransaction]]:
+    by_producer: dict[int, deque[AbortedTransaction]] = {}
+    for each in aborted:
+        by_producer.setdefault(each.producer_id, deque()).append(each)
+    return by_producer
+
+
+def _is_aborted(header: BatchHeader, pending: deque[AbortedTransaction]) -> bool:
+    """Whether the batch belongs to one of its producer's aborted transactions. Removes those that end before the batch."""
+    while pending and pending[0].last_offset < header.base_offset:
+        pending.popleft()
+    return bool(pending) and pending[0].first_offset <= header.base_offset

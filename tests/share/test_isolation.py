@@ -2,9 +2,16 @@
 
 from __future__ import annotations
 
+from raftkafka.base.ids import NO_TOPIC_ID
+from raftkafka.protocol.messages.delete_topics import DeleteTopicsRequest, DeleteTopicsResponse
 from raftkafka.protocol.messages.find_coordinator import FindCoordinatorRequest, FindCoordinatorResponse
+from raftkafka.share.log import ReadBatches
+from raftkafka.storage.config import LogConfig
+from raftkafka.storage.record_batch import ControlType
 from tests.broker.test_transactions import Client
+from tests.executed_lines import executed_lines
 from tests.share.test_one_node import ACCEPT, Member, configure
+from tests.storage.log_world import LogWorld
 
 
 def member_of(client: Client, group: str, **configs: str) -> Member:
@@ -30,3 +37,30 @@ def test_what_is_aborted_or_open_comes_to_no_member_of_a_group_that_reads_the_co
     assert client.end() == 0
     assert careful.got(wait_ms=1_000) == [(2, 2, 1)]
     assert hasty.got((0, 0, ACCEPT), wait_ms=1_000) == [(2, 2, 1)]
+
+
+def test_deleting_a_topic_removes_its_share_counters() -> None:
+    client = Client(has_own_epoch=True, share_coordinator_state_topic_num_partitions="1")
+    member = member_of(client, "hasty")
+    assert client.send() == 0
+    assert member.got(wait_ms=1_000) == [(0, 0, 1)]
+    client.cluster.request(DeleteTopicsRequest(topic_names=["orders"], timeout_ms=1_000), DeleteTopicsResponse, version=5)
+    assert client.cluster.node.parts.services.share.leader.counts.fetches == {(NO_TOPIC_ID, 0): 1}
+
+
+def lines_to_hide_aborted(*, read: int, unread: int) -> int:
+    """Reads `read` transactions of one producer, every second one aborted, from a log in which `unread` more follow."""
+    world = LogWorld(LogConfig())
+    for number in range(read + unread):
+        world.append(b"job", producer_id=7, producer_epoch=0, base_sequence=number, is_transactional=True)
+        world.end_transaction(ControlType.ABORT if number % 2 else ControlType.COMMIT, producer_id=7)
+    (data,) = world.log.read(0, max_bytes=1 << 20, end_offset=2 * read).records
+    visible = [batch.first_offset for batch in ReadBatches(data, world.log.aborted_transactions).batches if not batch.is_hidden]
+    assert visible == list(range(0, 2 * read, 4))
+    return executed_lines(lambda: ReadBatches(data, world.log.aborted_transactions))
+
+
+def test_hiding_aborted_records_is_linear_in_the_batches_read() -> None:
+    few = lines_to_hide_aborted(read=40, unread=0)
+    assert lines_to_hide_aborted(read=400, unread=0) < 11 * few
+    assert lines_to_hide_aborted(read=40, unread=400) < 1.3 * few

@@ -7,8 +7,8 @@ from functools import partial
 from typing import Any
 from unittest.mock import Mock
 
-from raftkafka.base.errors import ErrorCode
-from raftkafka.base.ids import PartitionKey, TopicId
+from raftkafka.base.errors import ApiError, ErrorCode
+from raftkafka.base.ids import NO_TOPIC_ID, PartitionKey, TopicId
 from raftkafka.base.rules import NO_RULES, Rule, Rules
 from raftkafka.coordinator.share_states import NO_START_OFFSET, Answered, Questions, StateAnswer, StateApi
 from raftkafka.coordinator.timers import Instant
@@ -18,7 +18,8 @@ from raftkafka.share.log import ReadableRange
 from raftkafka.share.settings import ShareSettings
 from raftkafka.storage.record_batch import Record, build_batch
 
-KEY = PartitionKey(TopicId(bytes(16)), 0)
+KEY = PartitionKey(TopicId(b"t" * 16), 0)
+EXPIRY_MS = 300
 ACCEPT = 1
 
 
@@ -28,6 +29,7 @@ class World:
     def __init__(self, start_offset: int = 0, disabled_rules: Rules = NO_RULES) -> None:
         self.now_ms = 0
         self.session_ends_ms = 1_000_000
+        self.topics = {KEY.topic_id}
         self.answers: list[Any] = []
         self.questions: deque[Any] = deque()
         self._start_offset = start_offset
@@ -42,6 +44,8 @@ class World:
             settings=lambda group_id: ShareSettings(),
             session_limit=lambda: 10,
             session_lost=lambda now_ms: now_ms >= self.session_ends_ms,
+            session_expired=lambda now_ms: now_ms >= self.session_ends_ms + EXPIRY_MS,
+            has_topic=lambda topic_id: topic_id in self.topics,
             disabled_rules=disabled_rules,
         )
         self._connection = object()
@@ -53,6 +57,11 @@ class World:
 
     def ask(self, api: StateApi, group_id: str, questions: Questions, answered: Answered) -> None:
         self.questions.append(partial(answered, {KEY: StateAnswer(state_epoch=1, start_offset=self._start_offset)}))
+
+    def pass_time(self, milliseconds: int) -> None:
+        self.now_ms += milliseconds
+        self.leader.tick(self.instant)
+        self.leader.settle(self.instant)
 
     def coordinator_answers(self) -> None:
         while self.questions:
@@ -87,10 +96,10 @@ class World:
         return [(each.acquired_records[0].first_offset if each.acquired_records else -1, each.error_code) for each in partitions]
 
 
-def test_who_may_have_been_replaced_hands_out_nothing() -> None:
+def test_a_leader_whose_session_has_expired_hands_out_nothing() -> None:
     """Another leader may give the same records to others."""
     world = World()
-    world.session_ends_ms = 0
+    world.session_ends_ms = -EXPIRY_MS
     world.fetch()
     assert world.got == [(-1, ErrorCode.NOT_LEADER_OR_FOLLOWER)]
 
@@ -121,3 +130,79 @@ def test_where_a_group_begins_is_written_before_anybody_gets_a_record() -> None:
     assert (world.got, hasty.got) == ([], [(0, 0)])
     world.coordinator_answers_once()
     assert world.got == [(0, 0)]
+
+
+def lapsed_with_a_waiting_fetch() -> World:
+    """The member holds offset 0 and waits for more."""
+    world = World()
+    world.fetch()
+    world.coordinator_answers()
+    world.session_ends_ms = 0
+    world.fetch()
+    world.pass_time(100)
+    assert world.got == [(0, 0)]
+    return world
+
+
+def test_a_fetch_waits_through_a_session_lapse_and_locks_are_kept() -> None:
+    world = lapsed_with_a_waiting_fetch()
+    world.session_ends_ms = 1_000_000
+    world.pass_time(1)
+    assert world.got == [(0, 0), (1, 0)]
+    world.fetch(AcknowledgementBatch(first_offset=0, last_offset=1, acknowledge_types=[ACCEPT]))
+    world.coordinator_answers()
+    (led,) = world.leader.led_partitions()
+    assert led.records.start_offset == 2
+
+
+def test_a_waiting_fetch_gets_an_error_when_the_session_expires_and_locks_are_kept() -> None:
+    world = lapsed_with_a_waiting_fetch()
+    world.pass_time(EXPIRY_MS - 100)
+    assert world.got == [(0, 0), (-1, ErrorCode.NOT_LEADER_OR_FOLLOWER)]
+    world.session_ends_ms = 1_000_000
+    world.fetch()
+    assert world.got[-1] == (1, 0)
+
+
+def test_a_fetch_that_began_to_wait_before_the_lapse_gets_an_error_when_the_session_expires() -> None:
+    world = World(start_offset=2)
+    world.fetch()
+    world.coordinator_answers()
+    world.session_ends_ms = 0
+    world.pass_time(EXPIRY_MS)
+    assert world.got == [(-1, ErrorCode.NOT_LEADER_OR_FOLLOWER)]
+
+
+def test_a_fetch_whose_wait_ends_during_a_lapse_gets_an_empty_response() -> None:
+    world = World()
+    world.fetch()
+    world.session_ends_ms = 400
+    world.pass_time(450)
+    world.coordinator_answers()
+    world.pass_time(50)
+    assert [answer.responses for answer in world.answers] == [[]]
+
+
+def test_a_state_that_arrives_during_a_lapse_is_loaded_afterwards() -> None:
+    world = World()
+    world.fetch()
+    world.session_ends_ms = 0
+    world.log.readable.side_effect = ApiError(ErrorCode.NOT_LEADER_OR_FOLLOWER)
+    world.coordinator_answers()
+    world.session_ends_ms, world.log.readable.side_effect = 1_000_000, None
+    world.pass_time(100)
+    world.coordinator_answers()
+    assert world.got == [(0, 0)]
+
+
+def test_a_deleted_topic_has_no_counters_and_the_totals_do_not_decrease() -> None:
+    world = World()
+    world.fetch()
+    world.coordinator_answers()
+    world.topics.clear()
+    world.leader.counts.topics_deleted([KEY.topic_id])
+    error = ErrorCode.UNKNOWN_TOPIC_ID
+    world.log.readable.side_effect = ApiError(error)
+    world.fetch(AcknowledgementBatch(first_offset=0, last_offset=0, acknowledge_types=[ACCEPT]))
+    assert world.leader.counts.fetches == {(NO_TOPIC_ID, 0): 1, (NO_TOPIC_ID, error): 1}
+    assert world.leader.counts.acknowledgements == {(NO_TOPIC_ID, error): 1}

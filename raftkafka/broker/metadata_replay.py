@@ -16,11 +16,13 @@ from raftkafka.metadata.image import (
     open_snapshot,
     records_of,
 )
-from raftkafka.metadata.records import Record, encode, read_batch
+from raftkafka.metadata.records import AclRecord, Record, encode, read_batch
 from raftkafka.raft.messages import Entry, EntryKind
 
 US_PER_RECORD = 12
 """About how long it takes to decode and replay a record, or to encode one."""
+US_PER_ACL_RECORD = 36
+"""Replaying an ACL also updates its indexes."""
 
 
 def replay_entries(image: MetadataImage, entries: Sequence[Entry]) -> Generator[int, None, tuple[MetadataImage, MetadataDelta]]:
@@ -55,7 +57,7 @@ def _replay(replay: ImageReplay, records: Iterable[tuple[Record, int]]) -> Gener
     spent_us = 0
     for record, offset in records:
         replay.record(record, offset)
-        spent_us += US_PER_RECORD
+        spent_us += US_PER_ACL_RECORD if isinstance(record, AclRecord) else US_PER_RECORD
         if spent_us >= BIT_US // 2:
             yield spent_us
             spent_us = 0

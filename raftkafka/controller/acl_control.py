@@ -49,6 +49,12 @@ def matches(wanted: AclFilter, acl: Acl) -> bool:
     )
 
 
+def matching_acls(image: MetadataImage, wanted: AclFilter) -> list[Acl]:
+    """Returns the ACLs that match a filter, in creation order. Only a filter without a resource name and a principal scans all ACLs."""
+    candidates = image.acls.rules.candidates(resource_name=wanted.resource_name_filter, principal=wanted.principal_filter)
+    return [acl for acl in candidates if matches(wanted, acl)]
+
+
 def check_filter(wanted: AclFilter) -> None:
     """Refuses a filter with a number that stands for nothing."""
     for name, value, known in (
@@ -86,7 +92,7 @@ def decide_delete_acls(image: MetadataImage, request: DeleteAclsRequest) -> Deci
         except ApiError as refusal:
             results.append(DeleteAclsFilterResult(error_code=refusal.code, error_message=refusal.message))
             continue
-        found = [acl for acl in image.acls.rules if matches(wanted, acl)]
+        found = matching_acls(image, wanted)
         removed.update(dict.fromkeys(found))
         results.append(DeleteAclsFilterResult(matching_acls=[_matching(acl) for acl in found]))
     if len(removed) > MAX_REMOVED:

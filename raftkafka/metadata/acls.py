@@ -6,10 +6,13 @@ What follows from them for a request is decided elsewhere (`security.authorizer`
 from __future__ import annotations
 
 import enum
-from collections.abc import Mapping
+from collections.abc import Iterable, Iterator, Mapping
+from functools import reduce
+from itertools import chain, product
 
 import attrs
 
+from raftkafka.base.persistent_map import PersistentMap
 from raftkafka.metadata.records import Acl, AclRecord
 
 
@@ -67,31 +70,139 @@ CLUSTER_NAME = "kafka-cluster"
 WILDCARD = "*"
 """As a resource's name, a principal's name, or a host: all of them."""
 
+_CHUNK_SIZE = 128
+
+_Resource = tuple[int, int, str]
+"""Resource type, pattern type and name."""
+_Grantee = tuple[str, int, int]
+"""Principal, resource type and permission type."""
+
+
+@attrs.frozen(eq=False, repr=False)
+class AclSet:  # noqa: PLW1641 (not hashable, like the dictionaries of the image)
+    """An immutable set of ACLs that iterates in creation order, with indexes by resource and by principal.
+
+    Adding or removing an ACL updates the indexes and shares the rest with the previous set, so its cost barely depends on the set's size.
+    """
+
+    _by_resource: PersistentMap[_Resource, PersistentMap[str, tuple[Acl, ...]]] = attrs.field(factory=PersistentMap)
+    """The inner maps are by principal."""
+    _by_grantee: PersistentMap[_Grantee, PersistentMap[Acl, tuple[int, Acl]]] = attrs.field(factory=PersistentMap)
+    """Each ACL with its sequence number."""
+    _chunks: PersistentMap[int, tuple[int, tuple[Acl, ...]]] = attrs.field(factory=PersistentMap)
+    """The ACLs in creation order, in numbered chunks, so that a snapshot can iterate without sorting all of them in one step."""
+    _prefix_lengths: Mapping[int, int] = attrs.field(factory=dict)
+    """How many prefixed ACLs there are for each length of prefix."""
+    _next_sequence: int = 0
+    _size: int = 0
+
+    def __len__(self) -> int:
+        return self._size
+
+    def __iter__(self) -> Iterator[Acl]:
+        for _, chunk in sorted(self._chunks.values()):
+            yield from chunk
+
+    def __contains__(self, acl: Acl) -> bool:
+        return self._sequence(acl) is not None
+
+    def __eq__(self, other: object) -> bool:
+        return isinstance(other, AclSet) and len(self) == len(other) and all(acl in other for acl in self)
+
+    def __repr__(self) -> str:
+        return f"AclSet({list(self)})"
+
+    def added(self, acl: Acl) -> AclSet:
+        """Returns the set with this ACL."""
+        return self if acl in self else self._changed(acl, self._next_sequence, is_added=True)
+
+    def removed(self, acl: Acl) -> AclSet:
+        """Returns the set without this ACL."""
+        sequence = self._sequence(acl)
+        return self if sequence is None else self._changed(acl, sequence, is_added=False)
+
+    def applying_to(self, resource_type: int, name: str) -> Iterator[PersistentMap[str, tuple[Acl, ...]]]:
+        """Yields the ACLs, by principal, of each pattern that matches the resource: its name, the wildcard and its prefixes."""
+        patterns = [(Pattern.LITERAL, literal) for literal in dict.fromkeys((name, WILDCARD))]
+        patterns += [(Pattern.PREFIXED, name[:length]) for length in self._prefix_lengths if length <= len(name)]
+        for pattern, text in patterns:
+            by_principal = self._by_resource.get((resource_type, pattern, text))
+            if by_principal is not None:
+                yield by_principal
+
+    def of_principal(self, principal: str, *, resource_type: int, permission: int) -> Iterator[Acl]:
+        """Yields the ACLs that name exactly this principal, in no defined order."""
+        for _, acl in (self._by_grantee.get((principal, resource_type, permission)) or PersistentMap()).values():
+            yield acl
+
+    def candidates(self, *, resource_name: str | None, principal: str | None) -> Iterable[Acl]:
+        """Returns, in creation order, a superset of the ACLs that apply to this resource name and name this principal. None means any."""
+        found: list[Acl] = []
+        if resource_name is not None:
+            for resource_type in AclResource:
+                for by_principal in self.applying_to(resource_type, resource_name):
+                    found += chain.from_iterable(by_principal.values()) if principal is None else by_principal.get(principal) or ()
+        elif principal is not None:
+            for resource_type, permission in product(AclResource, Permission):
+                found += self.of_principal(principal, resource_type=resource_type, permission=permission)
+        else:
+            return self
+        return sorted(found, key=lambda acl: self._sequence(acl) or 0)
+
+    def _sequence(self, acl: Acl) -> int | None:
+        granted = self._by_grantee.get((acl.principal, acl.resource_type, acl.permission))
+        entry = None if granted is None else granted.get(acl)
+        return None if entry is None else entry[0]
+
+    def _changed(self, acl: Acl, sequence: int, *, is_added: bool) -> AclSet:
+        def changed(acls: tuple[Acl, ...]) -> tuple[Acl, ...]:
+            return (*acls, acl) if is_added else tuple(each for each in acls if each != acl)
+
+        resource, grantee = (acl.resource_type, acl.pattern, acl.resource_name), (acl.principal, acl.resource_type, acl.permission)
+        by_principal = self._by_resource.get(resource) or PersistentMap()
+        by_principal = by_principal.updated(acl.principal, changed(by_principal.get(acl.principal) or ()) or None)
+        granted = (self._by_grantee.get(grantee) or PersistentMap()).updated(acl, (sequence, acl) if is_added else None)
+        number = sequence // _CHUNK_SIZE
+        chunk = changed((self._chunks.get(number) or (number, ()))[1])
+        step, lengths = 1 if is_added else -1, self._prefix_lengths
+        if acl.pattern == Pattern.PREFIXED:
+            length = len(acl.resource_name)
+            lengths = {**lengths, length: lengths.get(length, 0) + step}
+            if not lengths[length]:
+                del lengths[length]
+        return AclSet(
+            by_resource=self._by_resource.updated(resource, by_principal or None),
+            by_grantee=self._by_grantee.updated(grantee, granted or None),
+            chunks=self._chunks.updated(number, (number, chunk) if chunk else None),
+            prefix_lengths=lengths,
+            next_sequence=self._next_sequence + is_added,
+            size=self._size + step,
+        )
+
+
+def _acl_set(acls: Iterable[Acl]) -> AclSet:
+    return acls if isinstance(acls, AclSet) else reduce(AclSet.added, acls, AclSet())
+
 
 @attrs.frozen(kw_only=True)
 class AclsImage:
     """The rules, in the order in which they came."""
 
-    rules: Mapping[Acl, None] = attrs.field(factory=dict)
+    rules: AclSet = attrs.field(factory=AclSet, converter=_acl_set)
 
 
 class AclsReplay:
-    """Replays records onto a copy of what was there."""
+    """Replays records on top of an image, which stays unchanged."""
 
     __slots__ = ("_base", "_rules")
 
     def __init__(self, base: AclsImage) -> None:
         self._base = base
-        self._rules: dict[Acl, None] | None = None
+        self._rules = base.rules
 
     def set(self, record: AclRecord) -> None:
-        if self._rules is None:
-            self._rules = dict(self._base.rules)
-        if record.present:
-            self._rules[record.acl] = None
-        else:
-            self._rules.pop(record.acl, None)
+        self._rules = self._rules.added(record.acl) if record.present else self._rules.removed(record.acl)
 
     def finish(self) -> AclsImage:
-        """The new image; the same one when nothing was set."""
-        return self._base if self._rules is None else AclsImage(rules=self._rules)
+        """The new image; the same one when nothing has changed."""
+        return self._base if self._rules is self._base.rules else AclsImage(rules=self._rules)

@@ -30,36 +30,6 @@ MAX_REMEMBERED = 20_000
 """Answers; then all are forgotten. Who asks for ever new names must not fill the memory."""
 
 
-@attrs.frozen(eq=False)
-class _Index:
-    """The rules of an image by what they name."""
-
-    literal: Mapping[tuple[int, str], list[Acl]]
-    prefixed: Mapping[int, Mapping[int, Mapping[str, list[Acl]]]]
-    """By type, length of the prefix, and prefix."""
-
-    @classmethod
-    def of(cls, acls: AclsImage) -> _Index:
-        literal: dict[tuple[int, str], list[Acl]] = {}
-        prefixed: dict[int, dict[int, dict[str, list[Acl]]]] = {}
-        for acl in acls.rules:
-            if acl.pattern == Pattern.PREFIXED:
-                by_length = prefixed.setdefault(acl.resource_type, {})
-                by_length.setdefault(len(acl.resource_name), {}).setdefault(acl.resource_name, []).append(acl)
-            else:
-                literal.setdefault((acl.resource_type, acl.resource_name), []).append(acl)
-        return cls(literal, prefixed)
-
-    def about(self, resource_type: int, name: str) -> Iterator[Acl]:
-        """The rules that name this resource, in any way."""
-        yield from self.literal.get((resource_type, name), ())
-        if name != WILDCARD:
-            yield from self.literal.get((resource_type, WILDCARD), ())
-        for length, prefixes in self.prefixed.get(resource_type, {}).items():
-            if length <= len(name):
-                yield from prefixes.get(name[:length], ())
-
-
 class Authorizer:
     """Answers for one node. `acls` gives the rules as they are now."""
 
@@ -68,7 +38,6 @@ class Authorizer:
         self._super_users = frozenset(super_users)
         self._allow_if_no_acl = allow_if_no_acl
         self._seen: AclsImage | None = None
-        self._index = _Index({}, {})
         self._answers: dict[tuple[str, str, int, int, str], bool] = {}
 
     def allows(self, principal: str, host: str, operation: int, resource_type: int, name: str) -> bool:
@@ -89,11 +58,16 @@ class Authorizer:
         if principal in self._super_users:
             return True
         host = canonical_host(host)
-        rules = [acl for acl in self._acls().rules if acl.resource_type == resource_type and _is_for(acl, principal, host)]
-        denied = [acl for acl in rules if acl.permission == Permission.DENY and acl.operation in (operation, Operation.ALL)]
+
+        def rules(permission: Permission) -> Iterator[Acl]:
+            for name in (principal, EVERYBODY):
+                acls = self._acls().rules.of_principal(name, resource_type=resource_type, permission=permission)
+                yield from (acl for acl in acls if _is_for_host(acl, host))
+
+        denied = [acl for acl in rules(Permission.DENY) if acl.operation in (operation, Operation.ALL)]
         if any(_covers_all(acl) for acl in denied):
             return False
-        allowed = [acl for acl in rules if acl.permission == Permission.ALLOW and _is_allowed_by(acl, operation)]
+        allowed = (acl for acl in rules(Permission.ALLOW) if _is_allowed_by(acl, operation))
         return self._allow_if_no_acl or any(not any(_covers(deny, allow) for deny in denied) for allow in allowed)
 
     @property
@@ -107,22 +81,23 @@ class Authorizer:
     def _look(self) -> None:
         acls = self._acls()
         if acls is not self._seen:
-            self._seen, self._index = acls, _Index.of(acls)
+            self._seen = acls
             self._answers.clear()
 
     def _decide(self, principal: str, host: str, operation: int, resource_type: int, name: str) -> bool:
         if principal in self._super_users:
             return True
         found = allowed = False
-        for acl in self._index.about(resource_type, name):
+        for by_principal in self._acls().rules.applying_to(resource_type, name):
             found = True
-            if not _is_for(acl, principal, host):
-                continue
-            if acl.permission == Permission.DENY:
-                if acl.operation in (operation, Operation.ALL):
-                    return False
-            elif _is_allowed_by(acl, operation):
-                allowed = True
+            for acl in (*(by_principal.get(principal) or ()), *(by_principal.get(EVERYBODY) or ())):
+                if not _is_for_host(acl, host):
+                    continue
+                if acl.permission == Permission.DENY:
+                    if acl.operation in (operation, Operation.ALL):
+                        return False
+                elif _is_allowed_by(acl, operation):
+                    allowed = True
         return allowed or (not found and self._allow_if_no_acl)
 
 
@@ -177,8 +152,8 @@ def canonical_host(text: str) -> str:
     return str(mapped or address)
 
 
-def _is_for(acl: Acl, principal: str, host: str) -> bool:
-    return acl.principal in (principal, EVERYBODY) and (acl.host == WILDCARD or canonical_host(acl.host) == host)
+def _is_for_host(acl: Acl, host: str) -> bool:
+    return acl.host == WILDCARD or canonical_host(acl.host) == host
 
 
 def _is_allowed_by(acl: Acl, operation: int) -> bool:

@@ -6,7 +6,7 @@ from raftkafka.base.errors import ApiError, ErrorCode
 from raftkafka.broker.context import RequestContext
 from raftkafka.broker.handlers.responder import Respond
 from raftkafka.broker.services import Services
-from raftkafka.controller.acl_control import check_filter, matches
+from raftkafka.controller.acl_control import check_filter, matching_acls
 from raftkafka.protocol.messages.describe_acls import AclDescription, DescribeAclsRequest, DescribeAclsResource, DescribeAclsResponse
 
 API_KEY = 29
@@ -17,15 +17,14 @@ def handle(services: Services, request: DescribeAclsRequest, context: RequestCon
     require_authorizer(services)
     check_filter(request)
     resources: dict[tuple[int, str, int], DescribeAclsResource] = {}
-    for acl in services.image.acls.rules:
-        if matches(request, acl):
-            name = (acl.resource_type, acl.resource_name, acl.pattern)
-            resource = resources.setdefault(
-                name, DescribeAclsResource(resource_type=acl.resource_type, resource_name=acl.resource_name, pattern_type=acl.pattern)
-            )
-            resource.acls.append(
-                AclDescription(principal=acl.principal, host=acl.host, operation=acl.operation, permission_type=acl.permission)
-            )
+    for acl in matching_acls(services.image, request):
+        name = (acl.resource_type, acl.resource_name, acl.pattern)
+        resource = resources.setdefault(
+            name, DescribeAclsResource(resource_type=acl.resource_type, resource_name=acl.resource_name, pattern_type=acl.pattern)
+        )
+        resource.acls.append(
+            AclDescription(principal=acl.principal, host=acl.host, operation=acl.operation, permission_type=acl.permission)
+        )
     respond(DescribeAclsResponse(resources=list(resources.values())))
 
 

@@ -51,6 +51,11 @@ class ClientQuotas:
         self.limits_fetch = is_limited(quotas, CONSUMER_BYTE_RATE)
         self.limits_requests = is_limited(quotas, REQUEST_PERCENTAGE)
 
+    def limit(self, key: str, client_id: str | None) -> float | None:
+        """Returns the limit that applies to a client, or None if it has no such quota."""
+        quota = self._quota(key, client_id)
+        return None if quota is None else quota.limit
+
     def produced(self, client_id: str | None, size_bytes: int, now_ms: int) -> int:
         """A producer sent so many bytes; returns how long it is held back, in ms."""
         return self._used(PRODUCER_BYTE_RATE, client_id, size_bytes, now_ms)

@@ -7,6 +7,8 @@
 - `connection_creation_rate` of an address (KIP-612): beyond it a connection is closed, but only when the address may come again: who is
   refused at once comes back at once. Such a connection does not count.
 
+As in Kafka, neither wait is longer than one quota window, so a wait computed from an old rate ends soon after that rate is changed.
+
 All of them may be changed while the broker runs. None holds for the listener of controllers, on which the cluster itself rests.
 
 Sources: KIP-402, KIP-612; Apache Kafka's ConnectionQuotas.
@@ -83,10 +85,10 @@ class ConnectionLimits:
         if self._limits_addresses:
             wait_ms = self._from_address(address, now_ms)
             if wait_ms:
-                return Admission("connection_creation_rate of its address exceeded", close_after_ms=wait_ms)
+                return Admission("connection_creation_rate of its address exceeded", close_after_ms=min(wait_ms, self._window_ms))
         if self._rate_limit < NO_RATE:
             self._opened.record(1, now_ms)
-            return Admission(pause_ms=self._opened.wait_ms(max(self._rate_limit, 1), now_ms))
+            return Admission(pause_ms=min(self._opened.wait_ms(max(self._rate_limit, 1), now_ms), self._window_ms))
         return ADMITTED
 
     def is_of_node(self, listener: str, first_frame: memoryview) -> bool | None:

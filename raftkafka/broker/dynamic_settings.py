@@ -31,14 +31,16 @@ class DynamicSettings:
         services = self._parts.services
         if any(resource_type == ResourceType.BROKER for resource_type, _ in delta.changed_configs):
             own = image.configs.get(ResourceType.BROKER, str(services.node_id))
-            services.config = self._started_with.dynamic({**image.configs.get(ResourceType.BROKER, CLUSTER_DEFAULT), **own})
+            overrides = {**image.configs.get(ResourceType.BROKER, CLUSTER_DEFAULT), **own}
+            services.config = self._started_with.dynamic(overrides)
             self._parts.logs.cleaner.configure(cleaner_settings(services.config))
             self._parts.logs.placement.cordon(services.config.cordoned_log_dirs)
-            self._parts.logs.moves.limit(int(own.get(MOVE_RATE, LONG_MAX)))
+            self._parts.logs.moves.limit(int(overrides.get(MOVE_RATE, LONG_MAX)))
             services.connections.configure(services.config, image.quotas)
             self._verify_transactions()
         if delta.quotas_changed:
             services.quotas.configure(image.quotas)
+            services.muted.quotas_changed(services.quotas.limit, services.clock())
             services.connections.configure(services.config, image.quotas)
 
     def _verify_transactions(self) -> None:

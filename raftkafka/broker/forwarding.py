@@ -10,6 +10,7 @@ from raftkafka.broker.context import RequestContext
 from raftkafka.broker.control import ControlReply, Forward, ForwardReply
 from raftkafka.broker.handlers.responder import Refuse, Respond
 from raftkafka.broker.services import Services
+from raftkafka.metadata.client_quotas import CONTROLLER_MUTATION_RATE
 from raftkafka.protocol.framing import read_message, write_message
 
 NOT_REPEATABLE = frozenset({19, 20, 37, 80, 81})
@@ -44,7 +45,7 @@ def forward(
             response = read_message(response_class, version, reply.body)[0]
             throttle_ms = getattr(response, "throttle_time_ms", 0)  # a response without it is never held back
             if throttle_ms:
-                services.mute(context.connection, services.clock() + throttle_ms)
+                services.throttle(context.connection, CONTROLLER_MUTATION_RATE, context.client_id, until_ms=services.clock() + throttle_ms)
             respond(completed(response))
             return
         code = reply.error if isinstance(reply, ForwardReply) else ErrorCode.REQUEST_TIMED_OUT

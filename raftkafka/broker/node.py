@@ -111,7 +111,7 @@ class BrokerNode:
                 touch=self._touch,
                 send_control=self._send_request,
                 gone=self._peer_gone,
-                mute=self._muted.mute,
+                muted=self._muted,
                 clock=lambda: self._now_ms,
             ),
             request_timer=request_timer,

@@ -32,6 +32,7 @@ from raftkafka.broker.metrics.node_counts import NodeCounts
 from raftkafka.broker.metrics.replica_counts import ReplicaCounts
 from raftkafka.broker.metrics.request_counts import RequestCounts
 from raftkafka.broker.mutation_quota import MutationQuota
+from raftkafka.broker.muted import MutedConnections
 from raftkafka.broker.own_vote import OwnVote, OwnVoteSettings
 from raftkafka.broker.peer_requests import PeerRequests
 from raftkafka.broker.producer_ids import ProducerIds
@@ -167,7 +168,7 @@ class Ports:
     touch: Callable[[Connection], None]
     send_control: Callable[[NodeId, int, ControlRequest], bool]
     gone: Callable[[NodeId, bytes | None], None]
-    mute: Callable[[Connection, int], None]
+    muted: MutedConnections
     clock: Callable[[], int]
 
 
@@ -256,7 +257,7 @@ def assemble(
         suspects=Suspects(),
         quotas=ClientQuotas(window_count=config.quota_window_num, window_ms=config.quota_window_size_seconds * 1_000),
         connections=ConnectionLimits(config),
-        mute=ports.mute,
+        muted=ports.muted,
         clock=ports.clock,
         request_timer=request_timer,
         close_connection=lambda connection, reason: ports.emit(CloseConnection(connection, reason)),
@@ -448,7 +449,7 @@ def _logins(config: BrokerConfig, services: Services, rng: random.Random, ports:
         emit=ports.emit,
         touch=ports.touch,
         close=services.close_connection,
-        mute=ports.mute,
+        mute=ports.muted.mute,
     )
 
 

@@ -18,11 +18,13 @@ from raftkafka.broker.connection_limits import ConnectionLimits
 from raftkafka.broker.described_topics import DescribedTopics
 from raftkafka.broker.metrics.replica_counts import ReplicaCounts
 from raftkafka.broker.metrics.request_counts import PartitionResult, RequestCounts
+from raftkafka.broker.muted import MutedConnections, QuotaWait
 from raftkafka.broker.peer_requests import PeerLinks
 from raftkafka.broker.producer_ids import ProducerIds
 from raftkafka.broker.suspects import Suspects
 from raftkafka.group.coordinator import GroupCoordinator
 from raftkafka.metadata.brokers import BrokerRegistration, Endpoint
+from raftkafka.metadata.client_quotas import REQUEST_PERCENTAGE
 from raftkafka.metadata.image import MetadataImage
 from raftkafka.metadata.topics import PartitionRegistration
 from raftkafka.raft.driver import RaftDriver
@@ -55,7 +57,7 @@ class Services:
     described_topics: DescribedTopics = attrs.field(factory=DescribedTopics)
     quotas: ClientQuotas
     connections: ConnectionLimits
-    mute: Callable[[Connection, int], None]
+    muted: MutedConnections
     """Listens to a connection again at this time only, in ms."""
     clock: Callable[[], int]
     """The node's time, for answers that leave later than their request came."""
@@ -107,8 +109,14 @@ class Services:
         """Mutes a client's connection for what its earlier requests took of `request_percentage`; returns for how long, in ms."""
         throttle_ms = self.quotas.request_wait_ms(client_id, now_ms)
         if throttle_ms:
-            self.mute(connection, now_ms + throttle_ms)
+            self.throttle(connection, REQUEST_PERCENTAGE, client_id, until_ms=now_ms + throttle_ms)
         return throttle_ms
+
+    def throttle(self, connection: Connection, key: str, client_id: str | None, *, until_ms: int) -> None:
+        """Mutes the connection of a client that has exceeded the quota `key`, unless that quota has been removed since."""
+        limit = self.quotas.limit(key, client_id)
+        if limit is not None:
+            self.muted.throttle(connection, QuotaWait(key, client_id or "", limit, until_ms))
 
     def alive_brokers(self) -> list[BrokerRegistration]:
         """The registered brokers that are not fenced, by id."""

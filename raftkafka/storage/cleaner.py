@@ -77,6 +77,8 @@ class LogCleaner:
         self._now_ms = 0
         self._due_ms = FAR_FUTURE_MS
         self._began_ms = 0
+        self._last_part_ms = 0
+        self._last_part_bytes = 0
 
     @property
     def failing_count(self) -> int:
@@ -89,9 +91,11 @@ class LogCleaner:
         return self._round.log if self._round is not None else None
 
     def configure(self, settings: CleanerSettings) -> None:
-        """Takes other settings, from the next part on."""
+        """Takes other settings, from the next part on. A higher I/O rate also shortens the current wait."""
         self._settings = settings
-        if self._round is None and self._candidates:
+        if self._round is not None:
+            self._due_ms = min(self._due_ms, self._end_of_wait_ms())
+        elif self._candidates:
             self._due_ms = min(self._due_ms, self._now_ms + settings.backoff_ms)
 
     def note(self, log: PartitionLog) -> None:
@@ -189,7 +193,11 @@ class LogCleaner:
         except (CorruptRecord, DiskError, ApiError) as error:
             self._give_up(str(error))
             return
-        self._due_ms = self._now_ms + max(PAUSE_MS, int(1000 * io_bytes / max(self._settings.io_max_bytes_per_second, 1.0)))
+        self._last_part_ms, self._last_part_bytes = self._now_ms, io_bytes
+        self._due_ms = self._end_of_wait_ms()
+
+    def _end_of_wait_ms(self) -> int:
+        return self._last_part_ms + max(PAUSE_MS, int(1000 * self._last_part_bytes / max(self._settings.io_max_bytes_per_second, 1.0)))
 
     def _finish(self) -> None:
         assert self._round is not None

@@ -61,15 +61,17 @@ class LogMove:
 
 
 class LogMoves:
-    """The moves under way. `rate_bytes` is how much may be copied in a second (`replica.alter.log.dirs.io.max.bytes.per.second`)."""
+    """The moves under way."""
 
     def __init__(self, disk: Disk, rng: random.Random, observe: Callable[[Observed], None]) -> None:
-        self.rate_bytes = LONG_MAX
+        self._rate_bytes = LONG_MAX
         self._disk = disk
         self._rng = rng
         self._observe = observe
         self._moves: dict[PartitionKey, LogMove] = {}
         self._next_ms = 0
+        self._last_slice_ms = 0
+        self._last_slice_bytes = 0
 
     def __iter__(self) -> Iterator[LogMove]:
         return iter(self._moves.values())
@@ -77,6 +79,11 @@ class LogMoves:
     def get(self, key: PartitionKey) -> LogMove | None:
         """The move of a partition."""
         return self._moves.get(key)
+
+    def limit(self, rate_bytes: int) -> None:
+        """Sets the bytes per second (`replica.alter.log.dirs.io.max.bytes.per.second`). A higher rate also shortens the current wait."""
+        self._rate_bytes = max(rate_bytes, 1)
+        self._next_ms = min(self._next_ms, self._end_of_wait_ms())
 
     def begin(self, log: PartitionLog, target: LogDirectory) -> LogMove:
         """Begins to copy a log; raises `DiskError` when the other directory does not let us."""
@@ -137,8 +144,12 @@ class LogMoves:
             self.discard(move, str(error))
             return None
         if copied:
-            self._next_ms = now_ms + copied * 1000 // self.rate_bytes
+            self._last_slice_ms, self._last_slice_bytes = now_ms, copied
+            self._next_ms = self._end_of_wait_ms()
         return move if move.lag == 0 else None
+
+    def _end_of_wait_ms(self) -> int:
+        return self._last_slice_ms + self._last_slice_bytes * 1000 // self._rate_bytes
 
     def _rests(self, move: LogMove) -> bool:
         return move.syncing and move.lag == 0

@@ -73,7 +73,7 @@ class LogRelocation:
 
     def limit(self, rate_bytes: int) -> None:
         """How many bytes may be copied in a second."""
-        self._moves.rate_bytes = rate_bytes
+        self._moves.limit(rate_bytes)
 
     def move(self, log: PartitionLog, target: LogDirectory) -> None:
         """Takes a log to another directory, or has it stay; one that is on its way to a third goes there no longer.

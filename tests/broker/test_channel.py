@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import random
+from unittest.mock import Mock
 
 from raftkafka.base.errors import ApiError, ErrorCode
 from raftkafka.base.ids import NO_NODE, DirectoryId, NodeId
@@ -134,7 +135,7 @@ def test_two_processes_of_a_node_do_not_use_the_same_correlation_ids() -> None:
             touch=lambda connection: None,
             send_control=lambda to, correlation_id, request, sent=sent: sent.add(correlation_id) is None,  # type: ignore[misc]
             gone=lambda node_id, incarnation_id: None,
-            mute=lambda connection, until_ms: None,
+            muted=Mock(),
             clock=lambda: 0,
         )
         meta = MetaProperties(node_id=NodeId(1), directory_id=DirectoryId(b"d" * 16), cluster_id=CLUSTER_ID)

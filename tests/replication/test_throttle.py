@@ -119,8 +119,9 @@ def test_many_partitions_share_a_throttle(end: str) -> None:
         assert world.now_ms - start_ms < 20_000, "170 KB at 20 KB a second take 8 s"
 
 
+@pytest.mark.parametrize("change", ["rate removed", "rate raised", "replicas removed"])
 @pytest.mark.parametrize("end", ["leader", "follower"])
-def test_a_throttle_that_is_lifted_lets_the_rest_pass_at_once(end: str) -> None:
+def test_a_throttle_that_is_lifted_lets_the_rest_pass_at_once(end: str, change: str) -> None:
     rate, replicas = RATES[end]
     world = filled_world(40)
     configure(world, rate, "1", broker=CLUSTER_DEFAULT)
@@ -128,7 +129,10 @@ def test_a_throttle_that_is_lifted_lets_the_rest_pass_at_once(end: str) -> None:
     add_node_3(world)
     world.advance(5_000)
     assert 3 not in world.isr()
-    configure(world, rate, None, broker=CLUSTER_DEFAULT)
+    if change == "replicas removed":
+        configure(world, replicas, None)
+    else:
+        configure(world, rate, "1000000000" if change == "rate raised" else None, broker=CLUSTER_DEFAULT)
     world.advance(1_600)
     assert 3 in world.isr()
 

@@ -6,7 +6,7 @@ import attrs
 import pytest
 
 from raftkafka.broker.connection import Connection
-from raftkafka.broker.muted import MutedConnections
+from raftkafka.broker.muted import MutedConnections, QuotaWait
 from raftkafka.controller import controller
 from raftkafka.controller.decision import Decision
 from raftkafka.metadata.image import MetadataImage
@@ -26,13 +26,13 @@ def calm() -> Profile:
 @pytest.mark.slow
 def test_clients_are_limited_and_lose_nothing(monkeypatch: pytest.MonkeyPatch) -> None:
     muted: list[int] = []
-    mute = MutedConnections.mute
+    throttle = MutedConnections.throttle
 
-    def counted(self: MutedConnections, connection: Connection, until_ms: int) -> None:
-        muted.append(until_ms)
-        mute(self, connection, until_ms)
+    def counted(self: MutedConnections, connection: Connection, wait: QuotaWait) -> None:
+        muted.append(wait.until_ms)
+        throttle(self, connection, wait)
 
-    monkeypatch.setattr(MutedConnections, "mute", counted)
+    monkeypatch.setattr(MutedConnections, "throttle", counted)
     lines: list[str] = []
     result = run_seed(1, profile=calm(), sink=lines.append)
     assert result.violations == ()

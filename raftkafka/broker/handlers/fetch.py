@@ -23,6 +23,7 @@ from raftkafka.broker.metrics.request_counts import FOLLOWERS_FETCH, ROUNDED, ro
 from raftkafka.broker.old_clients import hide_storage_errors
 from raftkafka.broker.rights.records import readable, refused_follower, sends_reader_away
 from raftkafka.broker.services import Services
+from raftkafka.metadata.client_quotas import CONSUMER_BYTE_RATE
 from raftkafka.protocol.fetch_codec import decode_fetch_request, encode_fetch_response
 from raftkafka.protocol.hot_path import NodeEndpoint
 from raftkafka.replication.values import FetchReply
@@ -115,5 +116,5 @@ def consumed(services: Services, context: RequestContext, size_bytes: int) -> in
     now_ms = services.clock()
     throttle_ms = services.quotas.fetched(context.client_id, size_bytes, now_ms)
     if throttle_ms:
-        services.mute(context.connection, now_ms + throttle_ms)
+        services.throttle(context.connection, CONSUMER_BYTE_RATE, context.client_id, until_ms=now_ms + throttle_ms)
     return throttle_ms

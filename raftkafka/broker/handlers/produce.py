@@ -26,6 +26,7 @@ from raftkafka.broker.old_clients import hide_storage_errors
 from raftkafka.broker.rights.records import take_out_unwritable
 from raftkafka.broker.services import Services
 from raftkafka.broker.topic_creation import is_internal
+from raftkafka.metadata.client_quotas import PRODUCER_BYTE_RATE
 from raftkafka.metadata.topics import TopicsImage
 from raftkafka.protocol.hot_path import NodeEndpoint
 from raftkafka.protocol.produce_codec import (
@@ -66,9 +67,10 @@ def handle_frame(services: Services, context: RequestContext, frame: memoryview,
         refused += [_refusal(partition, error) for partition, error in unwritable]
     throttle_ms = context.throttle_ms
     if services.quotas.limits_produce:
-        throttle_ms = max(throttle_ms, services.quotas.produced(context.client_id, len(frame), context.now_ms))
-        if throttle_ms:
-            services.mute(connection, context.now_ms + throttle_ms)
+        wait_ms = services.quotas.produced(context.client_id, len(frame), context.now_ms)
+        if wait_ms:
+            services.throttle(connection, PRODUCER_BYTE_RATE, context.client_id, until_ms=context.now_ms + wait_ms)
+            throttle_ms = max(throttle_ms, wait_ms)
     if request.acks == 0:
 
         def done_silently(results: list[ProducePartitionResult]) -> None:

@@ -1,0 +1,97 @@
+"""A move between log directories can be cancelled after any of its steps without losing a record."""
+
+from __future__ import annotations
+
+import random
+from collections.abc import Iterator
+from itertools import count, islice
+
+import pytest
+
+from raftkafka.base.disk import Persist
+from raftkafka.storage.log_manager import LogManager, LogManagerSettings
+from tests.storage.test_log_moves import CONFIG, PLACE, World, copied_until_it_is_in_place
+
+
+def moving() -> tuple[World, str, str]:
+    """A log of several segments whose move has been requested, with its source and its target."""
+    world = World(1)
+    for _ in range(30):
+        world.append()
+    source, target = ("a", "b") if world.where == "a" else ("b", "a")
+    world.manager.move(PLACE, target)
+    return world, source, target
+
+
+def steps_of_move(world: World, target: str, pending: list[Persist]) -> Iterator[None]:
+    """Yields after every tick and every fsync until the old log is gone. `pending` holds the fsyncs that have not completed."""
+    while world.directories() != [target]:
+        world.now_ms += 1
+        world.manager.tick(world.now_ms, world.now_ms)
+        pending += [output for output in world.manager.drain() if isinstance(output, Persist)]
+        yield
+        while pending:
+            complete(world, pending.pop(0))
+            yield
+
+
+def complete(world: World, persist: Persist) -> None:
+    world.disk.persist(persist)
+    world.manager.persisted(persist.token)
+
+
+def assert_nothing_is_lost(world: World, where: str) -> None:
+    """The log takes another record, ends up in one directory, and has all records, also after a restart."""
+    world.append()
+    copied_until_it_is_in_place(world)
+    assert (world.where, world.directories(), world.found()) == (where, [where], world.values)
+    assert len(list(world.manager.placement.online())) == 2
+    world.disk.kill()
+    world.start()
+    assert (world.where, world.found()) == (where, world.values)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("cancellation", ["move back", "graceful shutdown", "kill"])
+def test_cancelling_a_move_after_any_step_loses_nothing(cancellation: str) -> None:
+    for limit in count():
+        world, source, target = moving()
+        pending: list[Persist] = []
+        done = len(list(islice(steps_of_move(world, target, pending), limit)))
+        world.append()
+        if cancellation == "move back":
+            world.manager.move(PLACE, source)
+        elif cancellation == "graceful shutdown":
+            world.manager.clean_shutdown(1)
+        if cancellation != "kill":
+            for persist in pending:
+                complete(world, persist)
+            world.settle()
+        if cancellation != "move back":
+            world.disk.kill()
+            world.start()
+        assert_nothing_is_lost(world, source if cancellation == "move back" else target)
+        if done < limit:
+            break
+    assert limit > 5
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("move_steps", [2, 6, 8])
+def test_cancelling_the_start_that_resumes_a_move_after_any_step_loses_nothing(move_steps: int) -> None:
+    for limit in count():
+        world, _, target = moving()
+        list(islice(steps_of_move(world, target, []), move_steps))
+        world.disk.kill()
+        settings = LogManagerSettings(default_config=CONFIG)
+        world.manager = LogManager(disk=world.disk, log_dirs=["a", "b"], settings=settings, rng=random.Random(99))
+        world.manager.identify()
+        done = len(list(islice(world.manager.loading(), limit)))
+        world.manager.clean_shutdown(1)
+        world.settle()
+        world.disk.kill()
+        world.start()
+        assert_nothing_is_lost(world, target)
+        if done < limit:
+            break
+    assert limit > 2

@@ -57,6 +57,8 @@ class Profile:
     """How long every fsync takes on every machine, from the first start to the end of the run."""
     default_timeouts: bool = False
     """Whether the nodes use the product's default timeouts for sessions and elections instead of `cluster.LONG_TIMEOUTS`."""
+    checks_timing: bool = False
+    """Whether F1 to F5 apply. They assume that only the plan's faults disturb the nodes: no heavy tails, no scaling, no core."""
     dynamic_quorum: bool = False
     """Whether the first voters are known by their log directories, as after a format with --initial-controllers, and not by properties."""
     duration_ms: int = 20_000

@@ -23,6 +23,7 @@ from raftkafka.simulation.faults.settings import ACKS_OF_LEADER, rules_set_by
 from raftkafka.simulation.faults.values import FaultKind
 from raftkafka.simulation.invariants import Invariants
 from raftkafka.simulation.invariants.balance import balance_comes_to_rest
+from raftkafka.simulation.invariants.failure_detection_checker import FailureDetectionChecker
 from raftkafka.simulation.invariants.registry import silenced
 from raftkafka.simulation.invariants.restated import restated_by
 from raftkafka.simulation.invariants.shares import everything_is_read
@@ -144,6 +145,10 @@ class Run:
             self.world.reconfigure = Reconfiguration(self.world, cluster, self.clients)
             self._invariants = Invariants(self.world)
             self._invariants.listen(self.clients)
+        self._detection: FailureDetectionChecker | None = None
+        if self.is_cluster and profile.checks_timing:
+            self._detection = FailureDetectionChecker(self.world, self._invariants.memory)
+            self.clients.recording.ack_told = self._detection.acknowledged
 
     def run(self) -> Result:
         """Everything from the start to the verdict."""
@@ -207,6 +212,8 @@ class Run:
 
     def _record_fault(self, fault: Fault, phase: str) -> None:
         """The history says when each fault begins and ends, so that a reader of it can see what a client suffered from."""
+        if self._detection is not None:
+            self._detection.fault_changed(fault)
         nodes = list(fault.machines or self.world.machines)
         self.clients.recording.nemesis(fault.kind.value, {"fault": fault.kind.value, "nodes": nodes, "phase": phase})
 

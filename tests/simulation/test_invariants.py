@@ -64,6 +64,7 @@ from tests.simulation.doctored import (
     unattached,
     voter,
 )
+from tests.simulation.failure_detection_cases import FAILURE_DETECTION_CASES
 from tests.simulation.share_cases import SHARE_CASES
 
 Call = Callable[[], Any]
@@ -143,6 +144,7 @@ uncommitted = {"1": {10: None}}
 
 CASES: dict[str, tuple[Call, Call]] = {
     **SHARE_CASES,
+    **FAILURE_DETECTION_CASES,
     # id: (all is well, one thing is wrong)
     "D1": (lambda: replicas.leader_completeness(replica(), partition()), lambda: replicas.leader_completeness(short, partition())),
     "D1a": (

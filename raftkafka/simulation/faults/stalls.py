@@ -67,12 +67,18 @@ def _stall_repeatedly(world: World, fault: Fault, machines: Sequence[Machine]) -
 def _repeat(world: World, action: Callable[[], int]) -> Undo:
     """Calls `action` now, and again after as many microseconds as it returns."""
 
-    def again() -> None:
-        nonlocal event
-        event = world.heap.after(max(action(), US_PER_MS), again)
+    has_ended = False
 
-    event = world.heap.after(0, again)
-    return lambda: event.cancel()  # noqa: PLW0108 (`event` is rebound)
+    def again() -> None:
+        if not has_ended:
+            world.heap.surely_after(max(action(), US_PER_MS), again)
+
+    def undo() -> None:
+        nonlocal has_ended
+        has_ended = True
+
+    again()
+    return undo
 
 
 def _rng_of(world: World, fault: Fault) -> random.Random:

@@ -54,6 +54,8 @@ class Batch:
     number: int = 0
     """How many batches its queue sent before it."""
     sequence: int = -1
+    timestamp_ms: int = -1
+    """The time of its records, set when it is first sent."""
     unsure: bool = False
     unanswered: bool = False
     """Whether nobody has said what became of it when it was sent last."""

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 
+import attrs
+
 from raftkafka.base.errors import ErrorCode
 from raftkafka.metadata.configs import ResourceType
 from raftkafka.protocol.messages.create_topics import (
@@ -33,6 +35,7 @@ from raftkafka.simulation.workload.batch import build_payload
 from raftkafka.simulation.workload.consumer import Consumer, FinalReader
 from raftkafka.simulation.workload.consumer_member import ConsumerMember
 from raftkafka.simulation.workload.coordinator_link import CoordinatorLink
+from raftkafka.simulation.workload.dead_clients import DeadClients
 from raftkafka.simulation.workload.deleter import Deleter
 from raftkafka.simulation.workload.directory_mover import DirectoryMover
 from raftkafka.simulation.workload.group_member import COOPERATIVE, RANGE, GroupMember
@@ -64,6 +67,8 @@ ACKS_ALL = -1
 SET = 0
 """Of the operations on a setting."""
 MS_PER_SECOND = 1_000
+PIPELINE_LANES = 6
+"""Lanes per partition that keep a pipelining producer sending while it waits for responses."""
 KEPT_FOR_EVER = CreatableTopicConfig(name="retention.ms", value="-1")
 """Whether a transaction is whole can be told only while all of it is there."""
 
@@ -96,6 +101,7 @@ class Clients:
         self.upgrader: Upgrader | None = None
         self.scaler: Scaler | None = None
         self.asker: Asker | None = None
+        self.dead_clients: DeadClients | None = None
         self.hoarders: list[Hoarder] = []
         self.lag_watchers: list[LagWatcher] = []
         self.skew = self._make_skew() if settings.skew else None
@@ -132,7 +138,7 @@ class Clients:
     def start(self) -> None:
         """All clients begin."""
         heap = self._world.heap
-        self.producers = [self._make_producer() for _ in range(self.settings.producers)]
+        self.producers = [self._make_producer(number) for number in range(self.settings.producers)]
         self.consumers = [self._make_consumer() for _ in range(self.settings.consumers)]
         self.members = [self._make_member(number) for number in range(self.settings.group_members)]
         for producer in self.producers:
@@ -174,6 +180,10 @@ class Clients:
         ]
         for watcher in self.lag_watchers:
             heap.spawn(watcher.run())
+        if self.settings.dead_client_interval_ms:
+            interval_ms, timeout_ms = self.settings.dead_client_interval_ms, self.settings.session_timeout_ms
+            self.dead_clients = DeadClients(self._world, interval_ms=interval_ms, timeout_ms=timeout_ms)
+            heap.spawn(self.dead_clients.run())
         if self.settings.question_interval_ms:
             client, interval_ms = self._world.add_client(), self.settings.question_interval_ms
             self.asker = Asker(client=client, recording=self.recording, slots=self.slots, interval_ms=interval_ms)
@@ -213,7 +223,7 @@ class Clients:
         for producer in self.producers:
             producer.running = False
         self._style = Style(acks=acks, idempotent=acks == ACKS_ALL)
-        others = [self._make_producer() for _ in range(self.settings.producers)]
+        others = [self._make_producer(number) for number in range(self.settings.producers)]
         self.producers += others
         for producer in others:
             producer.start()
@@ -244,6 +254,8 @@ class Clients:
         dies keeps its partitions for a session, so a group in which that goes on need never settle."""
         for member in self.members:
             member.is_restless = False
+        if self.dead_clients is not None:
+            self.dead_clients.running = False
         if self.skew is not None:
             self.skew.hold()
         if self.limiter is not None:
@@ -308,7 +320,7 @@ class Clients:
 
     def writing_finished(self) -> bool:
         changing = (self.admin, self.deleter, self.reassigner, self.mover, self.limiter, self.asker, self.guest, self.upgrader)
-        others = [each for each in changing if each is not None]
+        others = [each for each in (*changing, self.dead_clients) if each is not None]
         if any(kind is not None and not kind.writing_finished for kind in (self.table, self.ledger)):
             return False
         return all(producer.finished for producer in self.producers) and all(other.finished for other in others)
@@ -333,12 +345,16 @@ class Clients:
         client.versions[FETCH_KEY] = client.rng.choice(FETCH_VERSIONS)
         return client
 
-    def _make_producer(self) -> Producer:
+    def _make_producer(self, number: int) -> Producer:
         client, settings = self._client(), self.settings
         style = draw_producer_style(self._rng, settings, self._style)
         lanes = 1 if style.max_in_flight == 1 else 4
         odd = OddBatches(self._world.rng(f"{client.name}/odd"), self.recording.odd_times)
         is_odd = self._odd_rng.random() < settings.odd_share
+        if style.idempotent and number < settings.librdkafka_producers:
+            style = attrs.evolve(style, like_librdkafka=True, max_in_flight=settings.max_in_flight)
+            lanes = PIPELINE_LANES * len(self.slots)
+            is_odd = False  # An odd batch is random, and would not keep its timestamps when it is rebuilt for a new epoch.
         per_lane_ms = MS_PER_SECOND * settings.producers * lanes // max(1, settings.batches_per_second)
         return Producer(
             client=client,

@@ -8,8 +8,12 @@ Invariants
 - A leader that was deposed answers NOT_LEADER_OR_FOLLOWER only for what it has not appended, or has cut off again. A plain producer that
   sends such a batch again (`resends`) therefore makes no double; after a time-out, or without an answer, it may.
 
-Sources: KIP-98, KIP-360, KIP-951; the Java client's Sender and TransactionManager: OUT_OF_ORDER_SEQUENCE_NUMBER is worth a retry unless
-the batch is the next one in order.
+A producer that is `like_librdkafka` differs in two ways. After an error it waits for the partition's other responses, and then pipelines
+its retries. And OUT_OF_ORDER_SEQUENCE_NUMBER for a batch behind an unacknowledged one is not retried, but reported (`on_gap`): the
+producer then renumbers the batches of all its partitions. For the first unacknowledged batch, both clients treat that error as fatal.
+
+Sources: librdkafka's rd_kafka_handle_idempotent_Produce_error; KIP-98, KIP-360, KIP-951; the Java client's Sender and TransactionManager:
+OUT_OF_ORDER_SEQUENCE_NUMBER is worth a retry unless the batch is the next one in order.
 """
 
 from __future__ import annotations
@@ -20,7 +24,7 @@ from typing import Any
 
 from raftkafka.base.errors import RETRIABLE, ErrorCode
 from raftkafka.protocol.messages.produce import PartitionProduceData, ProduceRequest, TopicProduceData
-from raftkafka.simulation.client import PRODUCE_KEY, RETRY_MS, Address, RequestLost, SimClient
+from raftkafka.simulation.client import PRODUCE_KEY, REQUEST_TIMEOUT_MS, RETRY_MS, Address, RequestLost, SimClient
 from raftkafka.simulation.clock import EPOCH_MS
 from raftkafka.simulation.events import US_PER_MS, Promise
 from raftkafka.simulation.workload.batch import Batch, BatchState, Delivery, build_payload, identity_of
@@ -29,6 +33,8 @@ from raftkafka.simulation.workload.recording import Recording, SentBatch, SentBy
 from raftkafka.simulation.workload.settings import ProducerStyle
 
 PRODUCE_TIMEOUT_MS = 2_000
+LATE_READER_TIMEOUT_MS = 6_000
+"""The request timeout of a producer that reads its responses late."""
 
 REFUSED_BEFORE_APPEND = frozenset(
     {
@@ -74,6 +80,8 @@ class PartitionQueue:
         style: ProducerStyle,
         delivery_timeout_ms: int,
         on_broken: Callable[[], None],
+        on_gap: Callable[[], None] = lambda: None,
+        on_response: Callable[[], None] = lambda: None,
         payload: Callable[..., bytes] = build_payload,
     ) -> None:
         """`payload` makes the bytes of a batch, see `batch.build_payload`."""
@@ -87,6 +95,8 @@ class PartitionQueue:
         self._style = style
         self._delivery_timeout_us = delivery_timeout_ms * US_PER_MS
         self._on_broken = on_broken
+        self._on_gap = on_gap
+        self._on_response = on_response
         self._build_payload = payload
         self._new: deque[Batch] = deque()
         self._in_flight: list[Batch] = []
@@ -119,6 +129,21 @@ class PartitionQueue:
         for batch in given_up:
             self._finish(batch, Delivery(error=error, definite=not batch.unsure and batch.state is not BatchState.SENT))
 
+    @property
+    def is_drained(self) -> bool:
+        """Whether no request is waiting for its response."""
+        return all(batch.state is not BatchState.SENT for batch in self._in_flight)
+
+    def renumber(self) -> None:
+        """The producer has a new epoch: unacknowledged batches are sent again, with sequence numbers that start at 0."""
+        assert self.is_drained
+        for batch in self._in_flight:
+            batch.state = BatchState.NEW
+        self._new.extendleft(reversed(self._in_flight))
+        self._in_flight = []
+        self._next_sequence = 0
+        self._last_acknowledged = -1
+
     async def run(self) -> None:
         """Sends until closed."""
         while not self._closed:
@@ -139,8 +164,11 @@ class PartitionQueue:
     def _sendable(self) -> Batch | None:
         if self.held:
             return None
-        for batch in self._in_flight:
+        for index, batch in enumerate(self._in_flight):
             if batch.state is not BatchState.SENT:
+                if self._style.like_librdkafka:
+                    is_drained = all(later.state is not BatchState.SENT for later in self._in_flight[index:])
+                    return batch if is_drained and batch.state is BatchState.READY else None
                 first = self._in_flight[0]
                 return first if first.state is BatchState.READY else None
         oldest = self._in_flight[0].number if self._in_flight else self._sent_count
@@ -161,8 +189,15 @@ class PartitionQueue:
             partition_data=[PartitionProduceData(index=partition, records=batch.payload)],
         )
         request = ProduceRequest(acks=self._style.acks, timeout_ms=PRODUCE_TIMEOUT_MS, topic_data=[data])
-        promise = self._client.request(leader.address, PRODUCE_KEY, request)
-        promise.then(lambda: self._answered(batch, promise))
+        timeout_ms = LATE_READER_TIMEOUT_MS if self._style.like_librdkafka else REQUEST_TIMEOUT_MS
+        promise = self._client.request(leader.address, PRODUCE_KEY, request, timeout_ms=timeout_ms)
+        sent_us = self._client.heap.now_us
+
+        def answered() -> None:
+            self._answered(batch, promise, leader, sent_us)
+            self._on_response()
+
+        promise.then(answered)
 
     def _give_sequence(self, batch: Batch) -> None:
         identity, style = self._identity, self._style
@@ -171,7 +206,9 @@ class PartitionQueue:
         if style.idempotent:
             batch.sequence = self._next_sequence
             self._next_sequence += len(batch.values)
-        timestamp_ms = EPOCH_MS + self._client.heap.now_us // US_PER_MS
+        if batch.timestamp_ms < 0:
+            batch.timestamp_ms = EPOCH_MS + self._client.heap.now_us // US_PER_MS
+        timestamp_ms = batch.timestamp_ms
         batch.payload = payload = self._build_payload(
             batch.values,
             timestamp_ms=timestamp_ms,
@@ -191,7 +228,7 @@ class PartitionQueue:
 
     # Answers
 
-    def _answered(self, batch: Batch, promise: Promise[Any]) -> None:
+    def _answered(self, batch: Batch, promise: Promise[Any], leader: Leader, sent_us: int) -> None:
         if batch.state is not BatchState.SENT:
             return  # it was given up
         try:
@@ -205,6 +242,8 @@ class PartitionQueue:
         outcome = response.responses[0].partition_responses[0]
         code = outcome.error_code
         if code in (ErrorCode.NONE, ErrorCode.DUPLICATE_SEQUENCE_NUMBER):
+            if self._recording.ack_told is not None:
+                self._recording.ack_told(self._slot, leader.node_id, sent_us)
             self._last_acknowledged = max(self._last_acknowledged, batch.sequence)
             self._finish(batch, Delivery(base_offset=outcome.base_offset))
             return
@@ -215,6 +254,9 @@ class PartitionQueue:
         endpoints = [(endpoint.node_id, Address(endpoint.host, endpoint.port)) for endpoint in response.node_endpoints]
         self._known.hint(self._slot, (hint.leader_id, hint.leader_epoch), endpoints)
         is_early = code == ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER and batch is not self._in_flight[0]
+        if is_early and self._style.like_librdkafka:
+            self._recording.note(self._client.name, f"{key_of(self._slot)} rejected sequence {batch.sequence} as out of order")
+            self._on_gap()
         if code in RETRIABLE or is_early:
             self._refused(batch, error_name(code))
         else:
@@ -255,7 +297,8 @@ class PartitionQueue:
         """No leader is known: batches whose time is over are given up."""
         latest_us = self._client.heap.now_us - self._delivery_timeout_us
         while self._new and self._new[0].begun_us < latest_us:
-            self._finish(self._new.popleft(), Delivery(error="expired before it was sent"))
+            batch = self._new.popleft()
+            self._finish(batch, Delivery(error="expired before it was sent", definite=not batch.unsure))
         waiting = self._in_flight[0] if self._in_flight else None
         if waiting is not None and waiting.state is not BatchState.SENT and waiting.begun_us < latest_us:
             self._give_up(waiting, "expired")

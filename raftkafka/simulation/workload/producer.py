@@ -2,6 +2,10 @@
 
 Several lanes to one partition are what makes several batches be in flight there.
 
+A producer that is `like_librdkafka` recovers from a sequence gap in any partition by draining all partitions, bumping its epoch locally,
+and resending every unacknowledged batch with new sequence numbers. A leader cannot recognize these as duplicates, so the cluster must not
+provoke this while it holds a batch for which the producer has no acknowledgement.
+
 Sources: KIP-98 (producer ids), KIP-360 (a producer that loses a batch raises its epoch), docs/checker.md (result classes).
 """
 
@@ -53,6 +57,7 @@ class Producer:
         self._identity = Identity()
         self._queues = {slot: self._make_queue(slot) for slot in slots}
         self._renewing = False
+        self._draining = False
 
     @property
     def finished(self) -> bool:
@@ -67,6 +72,17 @@ class Producer:
             heap.spawn(queue.run())
         for _ in range(self._lanes):
             heap.spawn(self._write())
+        if self._style.like_librdkafka:
+            heap.spawn(self._read_late())
+
+    async def _read_late(self) -> None:
+        """Leaves responses unread half of the time, so that new batches are sent before the errors of earlier ones are known."""
+        client, longest_ms = self._client, self._settings.late_read_ms
+        while self.running:
+            await client.heap.sleep(client.rng.randint(1, longest_ms))
+            client.stop_reading()
+            await client.heap.sleep(client.rng.randint(1, longest_ms))
+            client.read_on()
 
     # Writing
 
@@ -121,8 +137,22 @@ class Producer:
             style=self._style,
             delivery_timeout_ms=self._settings.delivery_timeout_ms,
             on_broken=lambda: self._restart("the producer began anew", new_id=False),
+            on_gap=self._drain,
+            on_response=self._bump_epoch_if_drained,
             payload=self._payload,
         )
+
+    def _drain(self) -> None:
+        self._draining = True
+        self._hold(True)
+
+    def _bump_epoch_if_drained(self) -> None:
+        if self._draining and all(queue.is_drained for queue in self._queues.values()):
+            self._recording.note(self._client.name, "bumps its epoch and resends all unacknowledged batches")
+            self._draining = False
+            for queue in self._queues.values():
+                queue.renumber()
+            self._renew(new_id=False)
 
     def _crash(self, process: int) -> None:
         """The program ends and starts again: all it had not finished is lost, and the new one gets a new id."""
@@ -132,6 +162,7 @@ class Producer:
 
     def _restart(self, error: str, *, new_id: bool) -> None:
         """A new incarnation: with the next epoch, as a client raises it by itself, or with a new id."""
+        self._draining = False
         self._hold(True)
         for queue in self._queues.values():
             queue.restart(error)

@@ -73,6 +73,8 @@ class Recording:
         """By value the time of a record that has another one than its batch was made at."""
         self.told: Callable[[str, Any], None] | None = None
         """Called with f and value of every operation that succeeds; it may raise `Violation`."""
+        self.ack_told: Callable[[Slot, int, int], None] | None = None
+        """Called when a batch is acknowledged, with its partition, the broker, and the time at which the request was sent."""
         self.end_told: Callable[[Slot, int, int, Mapping[int, int]], None] | None = None
         self.ends_known: Callable[[Slot], Mapping[int, int]] | None = None
         """Called when a leader has said where a partition ends: the partition, the leader's epoch, the end."""

@@ -41,6 +41,11 @@ class WorkloadSettings:
     """In how many of these they retry whatever was not acknowledged, as librdkafka does when nothing is configured: what had no answer may
     then be there twice, and nothing else. In the others they do not retry what may have been appended."""
 
+    librdkafka_producers: int = 0
+    """How many of the producers, if they are idempotent, pipeline and recover as librdkafka does, and read their responses late."""
+    late_read_ms: int = 1_500
+    """The longest time for which such a producer reads no response."""
+
     odd_share: float = 0.3
     """How many producers write batches that are odd and legal (`odd_batch`)."""
     question_interval_ms: int = 0
@@ -72,6 +77,9 @@ class WorkloadSettings:
     """Members of a share group."""
     share_start_ms: int = 0
     """When they come, to read what is written from then on; 0: they are there at once, and read everything."""
+
+    dead_client_interval_ms: int = 0
+    """The pause between clients that die as group members or with an open transaction; 0: there are none."""
 
     lag_watchers: int = 0
     """Clients that keep asking what the group has committed."""
@@ -166,6 +174,8 @@ class ProducerStyle:
     acks: int
     idempotent: bool
     resends: bool = False
+    like_librdkafka: bool = False
+    """Whether it bumps its epoch after a sequence gap and resends all unacknowledged batches; the Java client only retries."""
     max_in_flight: int
     compression: Compression
     padding_bytes: int

@@ -1,0 +1,90 @@
+"""What failure detection must do on a slow or busy machine: F1 to F7 of docs/invariants.md."""
+
+from __future__ import annotations
+
+from raftkafka.simulation.invariants.registry import Breach, invariant
+
+
+@invariant("F1", "no-flapping")
+def no_flapping(node_id: int, fencing_count: int, why: str) -> Breach | None:
+    """While the same connections are refused and nothing else fails, a live broker is fenced at most once.
+
+    Hazard: every refused connection fences the broker and every heartbeat unfences it, so leaders and ISRs change several times a second.
+    Source: Chandra and Toueg, Unreliable Failure Detectors (JACM 1996), eventual accuracy.
+    """
+    if fencing_count <= 1:
+        return None
+    return Breach(f"n{node_id} is alive and was fenced {fencing_count} times: {why}", "fenced and unfenced", "fenced again")
+
+
+@invariant("F2", "shared-stalls-fence-nobody")
+def shared_stalls_fence_nobody(node_id: int, why: str, *, only_shared_stalls: bool) -> Breach | None:
+    """No broker is fenced because all nodes stalled at once; in particular, a single node never fences itself.
+
+    Hazard: the controller counts its own stall as the silence of a broker, and takes healthy partitions offline.
+    Source: Dadgar et al., Lifeguard: Local Health Awareness for More Accurate Failure Detection (2018).
+    """
+    if not only_shared_stalls:
+        return None
+    return Breach(f"n{node_id} stalled only when the controller stalled too, and was fenced: {why}", "all nodes stalled", "fenced")
+
+
+@invariant("F3", "stable-without-faults")
+def stable_without_faults(who: str, event: str, settled_for_ms: int) -> Breach | None:
+    """Once a cluster without faults has settled, it has no fencing, no election and no session lapse, even over slow links.
+
+    Hazard: timeouts that suit a single machine make a cluster that spans continents fail over continuously.
+    Source: the Raft paper, 5.6 (the election timeout must be much longer than a round trip).
+    """
+    if settled_for_ms < 0:
+        return None
+    return Breach(f"{who} reported `{event}` {settled_for_ms} ms after the cluster should have settled", "no fault", event)
+
+
+@invariant("F4", "controller-is-elected")
+def controller_is_elected(election_count: int, waited_ms: int) -> Breach | None:
+    """A new cluster elects a controller in bounded time, even on slow disks.
+
+    Hazard: candidates give up before the voters have made their votes durable, and start another epoch every time.
+    Source: the Raft paper, 5.6; Dwork, Lynch and Stockmeyer, Consensus in the Presence of Partial Synchrony (JACM 1988).
+    """
+    if election_count:
+        return None
+    return Breach(f"no controller became active within {waited_ms} ms", "all voters run", "no controller")
+
+
+@invariant("F5", "fenced-leaders-stop")
+def fenced_leaders_stop(where: str, node_id: int, *, fenced_for_ms: int, session_ms: int) -> Breach | None:
+    """A broker that has been fenced for longer than a session acknowledges no new records.
+
+    Hazard: a broker takes refused connections as proof that no controller exists, and acknowledges records that are then lost.
+    Source: Gray and Cheriton, Leases (SOSP 1989).
+    """
+    if fenced_for_ms <= session_ms:
+        return None
+    text = f"n{node_id} acknowledged a batch for {where} that was sent {fenced_for_ms} ms after it was fenced"
+    return Breach(text, f"a session lasts at most {session_ms} ms", "still acknowledges")
+
+
+@invariant("F6", "dead-members-leave")
+def dead_members_leave(group_id: str, *, silent_ms: int, limit_ms: int) -> Breach | None:
+    """While its coordinator stays the same, a silent member leaves its group after its session timeout, not counting stalls.
+
+    Hazard: every lapse of the broker's session restarts the member's timer, and nobody consumes the dead member's partitions.
+    Source: KIP-62 and KIP-848 (session timeouts).
+    """
+    if silent_ms <= limit_ms:
+        return None
+    return Breach(f"{group_id} still has a member that has been silent for {silent_ms} ms", f"due within {limit_ms} ms", "still a member")
+
+
+@invariant("F7", "abandoned-transactions-end")
+def abandoned_transactions_end(transactional_id: str, *, silent_ms: int, limit_ms: int) -> Breach | None:
+    """While its coordinator stays the same, an abandoned transaction ends at the first check after its timeout, not counting stalls.
+
+    Hazard: every lapse of the broker's session postpones the check, and read_committed consumers wait for ever.
+    Source: KIP-98 (transaction.timeout.ms).
+    """
+    if silent_ms <= limit_ms:
+        return None
+    return Breach(f"the transaction of {transactional_id} is still open after {silent_ms} ms", f"due within {limit_ms} ms", "still open")

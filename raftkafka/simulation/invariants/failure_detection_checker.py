@@ -1,0 +1,85 @@
+"""Compares fencings, elections and session lapses with the faults that were injected, and checks F1 to F5.
+
+It uses only the events that nodes log, the committed metadata and the responses that producers get. Unlike the safety invariants, these
+checks depend on timing, so they apply only to profiles in which every disturbance is a fault of the plan (`Profile.checks_timing`).
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+
+from raftkafka.base.observed import Observed
+from raftkafka.simulation.events import US_PER_MS
+from raftkafka.simulation.faults.values import REFUSALS, Fault, FaultKind
+from raftkafka.simulation.invariants import failure_detection
+from raftkafka.simulation.invariants.memory import ClusterMemory
+from raftkafka.simulation.machine import Machine
+from raftkafka.simulation.workload.known_cluster import Slot, key_of
+from raftkafka.simulation.world import World
+
+FENCED, ELECTED, LAPSED = "broker-fenced", "controller-active", "session-lost"
+SETTLING_MS = 4_000
+"""How long after the clients have started the timeouts may still be adapting."""
+ELECTION_LIMIT_MS = 40_000
+LONGEST_SESSION_MS = 10_000
+SINGLE_NODE_STALLS = frozenset({FaultKind.STALL, FaultKind.STALL_ALL, FaultKind.BUSY, FaultKind.PAUSE, FaultKind.SLOW_FSYNC})
+
+
+class FailureDetectionChecker:
+    """Watches one world from its start."""
+
+    def __init__(self, world: World, memory: ClusterMemory) -> None:
+        self._world = world
+        self._memory = memory
+        self._kinds: set[FaultKind] = set()
+        """The kinds of all faults so far."""
+        self._fencings: Counter[int] = Counter()
+        """By broker, since a fault last began or ended."""
+        self._election_count = 0
+        self._brokers = memory.image.brokers
+        self._fenced_since_us: dict[int, int] = {}
+        world.trace.listeners.append(self._observed)
+        world.machine_checks.append(self._note_fenced_brokers)
+        world.heap.after(ELECTION_LIMIT_MS * US_PER_MS, self._check_election)
+
+    def fault_changed(self, fault: Fault) -> None:
+        """A fault has begun or ended."""
+        self._kinds.add(fault.kind)
+        self._fencings.clear()
+
+    def acknowledged(self, slot: Slot, node_id: int, sent_us: int) -> None:
+        """A broker has acknowledged a batch that a producer sent at `sent_us`."""
+        since_us = self._fenced_since_us.get(node_id)
+        if since_us is not None:
+            fenced_for_ms = (sent_us - since_us) // US_PER_MS
+            failure_detection.fenced_leaders_stop(key_of(slot), node_id, fenced_for_ms=fenced_for_ms, session_ms=LONGEST_SESSION_MS)
+
+    def _observed(self, who: str, event: Observed) -> None:
+        if event.kind not in (FENCED, ELECTED, LAPSED):
+            return
+        world = self._world
+        self._election_count += event.kind == ELECTED
+        if not self._kinds and world.start_us:
+            failure_detection.stable_without_faults(who, str(event), (world.now_us - world.start_us) // US_PER_MS - SETTLING_MS)
+        if event.kind == FENCED:
+            self._fenced(int(str(event.fields["node"])), str(event.fields["why"]))
+
+    def _fenced(self, node_id: int, why: str) -> None:
+        failure_detection.shared_stalls_fence_nobody(node_id, why, only_shared_stalls=self._had_only_shared_stalls())
+        if self._kinds and self._kinds.issubset(REFUSALS):
+            self._fencings[node_id] += 1
+            failure_detection.no_flapping(node_id, self._fencings[node_id], why)
+
+    def _had_only_shared_stalls(self) -> bool:
+        if len(self._world.machines) == 1:
+            return self._kinds <= SINGLE_NODE_STALLS
+        return self._kinds == {FaultKind.STALL_ALL}
+
+    def _check_election(self) -> None:
+        failure_detection.controller_is_elected(self._election_count, ELECTION_LIMIT_MS)
+
+    def _note_fenced_brokers(self, machine: Machine) -> None:
+        brokers = self._memory.image.brokers
+        if brokers is not self._brokers:
+            self._brokers, before, now_us = brokers, self._fenced_since_us, self._world.now_us
+            self._fenced_since_us = {node_id: before.get(node_id, now_us) for node_id, broker in brokers.items() if broker.fenced}

@@ -20,6 +20,7 @@ from jepsen_like.chaos.proxy import Pair
 from jepsen_like.chaos.systems import Cluster
 
 MAX_DELAY_MS = 300
+NO_FAULTS = "none"
 
 
 class UnknownFault(ValueError):
@@ -48,8 +49,10 @@ class Fault:
 
 
 def faults_named(text: str) -> tuple[str, ...]:
-    """The faults of a list separated by commas; `UnknownFault` for the first that is none."""
+    """The faults of a list separated by commas; `UnknownFault` for the first that is none. `NO_FAULTS` is the empty list."""
     names = tuple(name.strip().lower() for name in text.split(",") if name.strip())
+    if names == (NO_FAULTS,):
+        return ()
     for name in names:
         if name not in FAULTS:
             near = difflib.get_close_matches(name, FAULTS, n=1, cutoff=0.5)

@@ -33,20 +33,25 @@ class Planned:
     seed: int
 
 
-def plan_faults(*, seed: int, faults: Sequence[str], time_s: float) -> tuple[Planned, ...]:
-    """The faults of a run of `time_s` seconds, in order of time. A run too short for one gets one all the same, cut short."""
+def plan_faults(*, seed: int, faults: Sequence[str], time_s: float, interval_s: float | None = None) -> tuple[Planned, ...]:
+    """The faults of a run of `time_s` seconds, in order of time. A run too short for one gets one all the same, cut short.
+
+    With `interval_s`, a fault begins in the middle of each interval and ends within it.
+    """
     rng = Random(f"nemesis {seed}")
     planned: list[Planned] = []
     bag: list[str] = []
-    at_s = min(FIRST_AFTER_S, time_s / 4)
+    at_s = min(FIRST_AFTER_S, time_s / 4) if interval_s is None else min(interval_s, time_s) / 2
     end_s = time_s - min(QUIET_AT_THE_END_S, time_s / 4)
-    while at_s < end_s:
+    while faults and at_s < end_s:
         if not bag:
             bag = rng.sample(list(faults), len(faults))
         fault = bag.pop()
         duration_s = min(rng.uniform(*FAULTS[fault].duration_s), end_s - at_s)
+        if interval_s is not None:
+            duration_s = min(duration_s, interval_s / 2)
         planned.append(Planned(at_s=round(at_s, 1), duration_s=round(duration_s, 1), fault=fault, seed=rng.randrange(1 << 32)))
-        at_s += duration_s + rng.uniform(*QUIET_S)
+        at_s += duration_s + rng.uniform(*QUIET_S) if interval_s is None else interval_s
     return tuple(planned)
 
 

@@ -10,7 +10,7 @@ from __future__ import annotations
 
 import threading
 import time
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
@@ -27,6 +27,8 @@ class Progress:
     failed: int = 0
     unknown: int = 0
     read: int = 0
+    transactions: int = 0
+    """The committed transactions that wrote something."""
     last_acknowledged_s: float = 0.0
     longest_gap_s: float = 0.0
 
@@ -46,6 +48,10 @@ class Recording:
         self._count = 0
         self._closed = False
         self._start_ns = time.monotonic_ns()
+        self.start_epoch_s = time.time()
+        self._group_of: dict[int, str] = {}
+        self._values_read: dict[tuple[str, str], set[int]] = {}
+        """By group and key."""
 
     def elapsed_s(self) -> float:
         """Seconds since the start."""
@@ -61,11 +67,31 @@ class Recording:
         if f == "send":
             self._count_sends(kind, len(value), now_s)
         elif f == "txn":
-            self._count_sends(kind, sum(micro[0] == "send" for micro in value), now_s)
+            sends = sum(micro[0] == "send" for micro in value)
+            self._count_sends(kind, sends, now_s)
+            self.progress.transactions += kind is OpType.OK and sends > 0
         elif f == "poll" and kind is OpType.OK:
-            self.progress.read += sum(map(len, value[0][1].values()))
+            self._count_reads(process, value[0][1])
         elif f == "take" and kind is OpType.OK:
-            self.progress.read += sum(map(len, value.values()))
+            self._count_reads(process, value)
+
+    def join(self, process: int, group: str, keys: Sequence[str]) -> None:
+        """Records that a process reads for a group, which must read every committed value of these keys."""
+        with self._lock:
+            self._group_of[process] = group
+        value = {"group": group, "keys": list(keys)}
+        self.invoke(process, "join", value)
+        self.complete(OpType.OK, process, "join", value)
+
+    def values_read(self, group: str, key: str) -> frozenset[int]:
+        """Returns the values of a key that the members of a group have read so far."""
+        with self._lock:
+            return frozenset(self._values_read.get((group, key), ()))
+
+    def groups(self) -> list[str]:
+        """Returns the groups that processes have joined."""
+        with self._lock:
+            return sorted(set(self._group_of.values()))
 
     def nemesis(self, fault: str, value: Mapping[str, Any]) -> None:
         """A fault begins or ends."""
@@ -86,6 +112,13 @@ class Recording:
                 self._writer.write(Op(index=self._count, time_ns=now_ns, type=kind, process=process, f=f, value=value, error=error))
                 self._count += 1
             return now_ns / 1e9
+
+    def _count_reads(self, process: int, records: Mapping[str, list[list[int]]]) -> None:
+        with self._lock:
+            self.progress.read += sum(map(len, records.values()))
+            if process in self._group_of:
+                for key, pairs in records.items():
+                    self._values_read.setdefault((self._group_of[process], key), set()).update(value for _, value in pairs)
 
     def _count_sends(self, kind: OpType, count: int, now_s: float) -> None:
         progress = self.progress

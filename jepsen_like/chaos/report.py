@@ -18,6 +18,7 @@ import attrs
 
 from jepsen_like.chaos.charts import acknowledged_chart
 from jepsen_like.chaos.grouping import Group, grouped
+from jepsen_like.chaos.node_events import NodeEvent
 from jepsen_like.chaos.onlooker import Look, hardships
 from jepsen_like.checker import Anomaly, Availability, Outcome, Verdict
 from jepsen_like.checker.availability import fault_spans
@@ -58,6 +59,8 @@ class Report:
     """Whether the cluster came to itself after the healing."""
     looks: list[Look] = attrs.field(factory=list)
     """How the partitions of a running cluster fared."""
+    unprovoked_fencings: list[NodeEvent] = attrs.field(factory=list)
+    """The fencings after the warm-up of a run without faults."""
 
 
 def write_report(directory: Path, report: Report, history: History, verdict: Verdict) -> None:
@@ -97,6 +100,8 @@ def report_text(report: Report, history: History, verdict: Verdict, *, files: Se
 
 def judgement(report: Report, verdict: Verdict) -> tuple[Outcome, str]:
     """What the clients saw; where there were none of ours, what became of the cluster."""
+    if report.unprovoked_fencings and verdict.outcome is not Outcome.INVALID:
+        return Outcome.INVALID, f"A broker was fenced at {report.unprovoked_fencings[0].at_s:.0f} s although no fault was injected."
     if report.has_own_clients:
         return verdict.outcome, verdict.reason
     if report.is_well and not report.crashes:

@@ -27,8 +27,10 @@ from confluent_kafka import KafkaException
 from confluent_kafka.admin import AdminClient
 from confluent_kafka.cimpl import NewTopic
 
+from jepsen_like.chaos.busy_loops import busy_loops
 from jepsen_like.chaos.faults import DEFAULT_FAULTS, faults_named
 from jepsen_like.chaos.nemesis import Nemesis, Planned, plan_faults
+from jepsen_like.chaos.node_events import event_counts, late_fencings, node_events
 from jepsen_like.chaos.onlooker import Onlooker
 from jepsen_like.chaos.progress import ProgressLine
 from jepsen_like.chaos.recording import Recording
@@ -36,6 +38,7 @@ from jepsen_like.chaos.report import Report, write_report
 from jepsen_like.chaos.scripted import NotOnProcesses, Scripted, Step, steps_of
 from jepsen_like.chaos.session import TOPIC, copies_of
 from jepsen_like.chaos.share_worker import HELD_MS, MEMBERS, ShareWorker, begin_at_the_first_record, take_the_rest
+from jepsen_like.chaos.steady import SteadyLoad, history_options, record_counts
 from jepsen_like.chaos.systems import SYSTEMS, Cluster, KafkaUnavailable, make_cluster, wait_until
 from jepsen_like.chaos.transactional_worker import COPY_KEYS, TransactionalWorker, end_transactions
 from jepsen_like.chaos.worker import Consumers, Known, Worker, WorkloadSettings, Workplace
@@ -66,6 +69,10 @@ class Wishes:
 
     time_s: float = 120.0
     faults: str = DEFAULT_FAULTS
+    fault_interval_s: float | None = None
+    """The time from the start of one fault to the start of the next. By default, faults follow each other after a few seconds."""
+    busy_loops: int = 0
+    """The number of processes that compete for CPU time during `time_s`."""
     system: str = "raftkafka"
     broken_rules: str = ""
     seed: int = 1
@@ -91,7 +98,7 @@ class Done:
 
     @property
     def exit_code(self) -> int:
-        if self.report.crashes or not self.report.is_well:
+        if self.report.crashes or not self.report.is_well or self.report.unprovoked_fencings:
             return 1
         return EXIT_CODES[self.outcome] if self.report.has_own_clients else 0
 
@@ -129,7 +136,7 @@ def run_chaos(wishes: Wishes) -> Done:
         finally:
             shutil.rmtree(scratch, ignore_errors=True)
         line.say("Checking the history.")
-    return _judge(directory, report)
+    return _judge(wishes, directory, report)
 
 
 def _running(wishes: Wishes) -> Cluster | None:
@@ -168,7 +175,7 @@ def _plan(wishes: Wishes) -> tuple[Planned, ...]:
         raise BadWish("rules can be broken in raftkafka only.")
     if wishes.node_count < 1 or wishes.time_s <= 0:
         raise BadWish("a run needs at least one node and some time.")
-    return plan_faults(seed=wishes.seed, faults=faults_named(wishes.faults), time_s=wishes.time_s)
+    return plan_faults(seed=wishes.seed, faults=faults_named(wishes.faults), time_s=wishes.time_s, interval_s=wishes.fault_interval_s)
 
 
 def _report_directory(wishes: Wishes) -> Path:
@@ -183,7 +190,9 @@ def _report_directory(wishes: Wishes) -> Path:
 
 def _make(wishes: Wishes, scratch: Path) -> Cluster:
     try:
-        return make_cluster(wishes.system, scratch, wishes.node_count, broken_rules=wishes.broken_rules)
+        return make_cluster(
+            wishes.system, scratch, wishes.node_count, broken_rules=wishes.broken_rules, default_settings=wishes.workload.is_steady
+        )
     except KafkaUnavailable as error:
         raise BadWish(str(error)) from None
 
@@ -205,6 +214,7 @@ def _play(wishes: Wishes, make_nemesis: MakeNemesis, cluster: Cluster, directory
         "acks": "all",
         "subscribe": wishes.workload.consumers.subscribe,
         **({"shared": wishes.workload.keys, "held_ms": HELD_MS} if shares else {}),
+        **(history_options(wishes.workload) if wishes.workload.is_steady else {}),
         "transactions": False,
         "system": cluster.version,
         "nodes": len(cluster.node_ids),
@@ -231,20 +241,28 @@ def _play(wishes: Wishes, make_nemesis: MakeNemesis, cluster: Cluster, directory
         TransactionalWorker: wishes.workload.transactional_workers,
         ShareWorker: MEMBERS if shares else 0,
     }
-    workers: list[Worker] = [kind(number, place) for kind, count in kinds.items() for number in range(1, count + 1)]
+    steady = SteadyLoad(place) if wishes.workload.is_steady else None
+    workers = steady.workers if steady else [kind(number, place) for kind, count in kinds.items() for number in range(1, count + 1)]
     try:
-        for thread in (*workers, nemesis, *([onlooker] if cluster.stays else [])):
-            thread.start()
-        try:
-            _watch(wishes, nemesis, workers, recording, line)
-        except KeyboardInterrupt:
-            report.notes.append(f"Interrupted after {recording.elapsed_s():.0f} s.")
-        stop.set()
+        # The loops end with the load, so that a slow recovery or a slow final read is not mistaken for a loss.
+        with busy_loops(wishes.busy_loops) as loops:
+            for thread in (*workers, nemesis, *([onlooker] if cluster.stays else [])):
+                thread.start()
+            try:
+                _watch(wishes, nemesis, workers, recording, line)
+            except KeyboardInterrupt:
+                report.notes.append(f"Interrupted after {recording.elapsed_s():.0f} s.")
+            stop.set()
+        if wishes.busy_loops:
+            report.notes.append(f"The busy loops used {loops.cpu_s / recording.elapsed_s():.2f} cores.")
         recording.nemesis("heal", {"fault": "heal", "nodes": [], "phase": "begin"})
         _heal(cluster, nemesis, report, line)
-        for worker in workers:
-            worker.join(WORKERS_END_S)
-        if workers:
+        if steady is not None:
+            line.say("Reading everything back, and waiting for the groups to catch up.")
+            report.notes.extend(steady.finish())
+        elif workers:
+            for worker in workers:
+                worker.join(WORKERS_END_S)
             _read_back(wishes, cluster, topic, known, recording, report, line)
         if workers and cluster.stays:
             _delete_topics(cluster, topic)
@@ -252,6 +270,10 @@ def _play(wishes: Wishes, make_nemesis: MakeNemesis, cluster: Cluster, directory
         report.notes.append("Interrupted again before everything was read back.")
     finally:
         stop.set()
+        if steady is not None:
+            steady.stop()
+        if wishes.system == "raftkafka":
+            _note_events(wishes, cluster, directory, recording, report)
         report.fault_log.extend(nemesis.log)
         report.crashes.extend(nemesis.crashes)
         report.looks.extend(onlooker.looks)
@@ -287,6 +309,16 @@ def _watch(
         for name, error in ((nemesis.name, nemesis.error), *((worker.name, worker.error) for worker in workers)):
             if error is not None:
                 raise ChaosError(f"{name} ended with {error!r}") from error
+
+
+def _note_events(wishes: Wishes, cluster: Cluster, directory: Path, recording: Recording, report: Report) -> None:
+    """Collects the events before the nodes are stopped, because a graceful shutdown fences them too."""
+    logs = [path.read_text(errors="replace") for path in cluster.log_paths().values() if path.exists()]
+    events = node_events((line for log in logs for line in log.splitlines()), start_epoch_s=recording.start_epoch_s)
+    write_whole(directory / "events.txt", "".join(f"{event}\n" for event in events))
+    report.notes.append(event_counts(events))
+    if not wishes.script and not faults_named(wishes.faults):
+        report.unprovoked_fencings.extend(late_fencings(events))
 
 
 def _heal(cluster: Cluster, nemesis: Nemesis | Scripted, report: Report, line: ProgressLine) -> None:
@@ -333,7 +365,7 @@ def _create_topic(cluster: Cluster, wishes: Wishes, name: str) -> None:
     try:
         for made in admin.create_topics([NewTopic(each, count, replicas, config=config) for each, count in counts.items()]).values():
             made.result(30)
-        if wishes.workload.consumers is Consumers.SHARE:
+        if wishes.workload.consumers is Consumers.SHARE or wishes.workload.is_steady:
             begin_at_the_first_record(cluster.client, name)
     except KafkaException as error:
         raise ChaosError(f"the topics could not be prepared: {error}") from None
@@ -363,11 +395,16 @@ def _wishes_as_text(wishes: Wishes, node_count: int) -> dict[str, str]:
         "partitions": str(wishes.workload.partitions),
         "consumers": wishes.workload.consumers.sentence,
     }
+    if wishes.workload.is_steady:
+        clients["consumers"] = "a classic group, a consumer group and a share group"
+        clients["steady rate"] = f"{wishes.workload.steady_records_per_s:g} records/s"
     return {
         "system": f"the cluster {wishes.cluster}" if wishes.cluster else SYSTEMS[wishes.system],
         "time": f"{wishes.time_s:.0f} s",
         "faults": "by a script" if wishes.script else wishes.faults,
         "broken rules": wishes.broken_rules or "none",
+        **({"fault every": f"{wishes.fault_interval_s:g} s"} if wishes.fault_interval_s else {}),
+        **({"busy loops": str(wishes.busy_loops)} if wishes.busy_loops else {}),
         "seed": str(wishes.seed),
         "nodes": str(node_count),
         "workers": str(wishes.workload.workers),
@@ -376,10 +413,12 @@ def _wishes_as_text(wishes: Wishes, node_count: int) -> dict[str, str]:
     }
 
 
-def _judge(directory: Path, report: Report) -> Done:
+def _judge(wishes: Wishes, directory: Path, report: Report) -> Done:
     write_whole(directory / "faults.txt", "".join(f"{line}\n" for line in report.fault_log))
     history = read_history(directory / "history.jsonl")
     verdict = check(history)
+    if wishes.workload.is_steady:
+        report.notes.extend(record_counts(history))
     write_report(directory, report, history, verdict)
     return Done(outcome=verdict.outcome, directory=directory, report=report)
 

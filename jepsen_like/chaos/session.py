@@ -21,27 +21,13 @@ from confluent_kafka import Consumer, KafkaException, Message, Producer, TopicPa
 
 from jepsen_like.chaos.recording import Recording
 from jepsen_like.chaos.results import class_of, class_of_all
+from jepsen_like.chaos.tuning import SHORT_TIMEOUTS, Tuning
 from jepsen_like.history import OpType
 
 SEND_TIMEOUT_S = 10.0
 POLL_TIMEOUT_S = 0.05
 MAX_MESSAGES = 500
 COMMIT_TIMEOUT_S = 5.0
-
-FAST_RETRIES = {
-    "socket.timeout.ms": 1500,
-    "reconnect.backoff.ms": 50,
-    "reconnect.backoff.max.ms": 500,
-    "topic.metadata.refresh.interval.ms": 1000,
-    "log_level": 0,
-    "error_cb": lambda error: None,  # what matters comes with the operation that it spoils
-}
-
-GROUP_PROTOCOLS: Mapping[str, Mapping[str, object]] = {
-    "classic": {"group.protocol": "classic", "session.timeout.ms": 6000},
-    "consumer": {"group.protocol": "consumer"},  # the brokers say how long a session is
-}
-"""What makes a consumer a member of a group of each protocol."""
 
 SILENT = logging.getLogger("jepsen_like.chaos.clients")
 SILENT.addHandler(logging.NullHandler())
@@ -51,7 +37,17 @@ SILENT.propagate = False
 class Session:
     """The clients of one process number."""
 
-    def __init__(self, *, process: int, client: Mapping[str, str], topic: str, group: str, protocol: str, recording: Recording) -> None:
+    def __init__(
+        self,
+        *,
+        process: int,
+        client: Mapping[str, str],
+        topic: str,
+        group: str,
+        protocol: str,
+        recording: Recording,
+        tuning: Tuning = SHORT_TIMEOUTS,
+    ) -> None:
         self.process = process
         self.broken = False
         self.positions: dict[str, int] = {}
@@ -66,11 +62,9 @@ class Session:
                 "client.id": f"chaos-{process}",
                 "enable.idempotence": True,
                 "acks": "all",
-                "linger.ms": 0,
                 "message.timeout.ms": int(SEND_TIMEOUT_S * 1000),
-                "request.timeout.ms": 1500,
-                "retry.backoff.ms": 50,
-                **FAST_RETRIES,
+                **tuning.common,
+                **tuning.producer,
             },
             logger=SILENT,
         )
@@ -83,11 +77,8 @@ class Session:
                 "enable.auto.offset.store": False,
                 "auto.offset.reset": "earliest",
                 "check.crcs": True,
-                **GROUP_PROTOCOLS[protocol],
-                "fetch.wait.max.ms": 50,
-                "fetch.error.backoff.ms": 50,
                 "topic.metadata.propagation.max.ms": 5000,
-                **FAST_RETRIES,
+                **tuning.member(protocol),
             },
             logger=SILENT,
         )

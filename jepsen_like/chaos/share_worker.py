@@ -20,7 +20,8 @@ from confluent_kafka.admin import (  # type: ignore[attr-defined]
 )
 
 from jepsen_like.chaos.recording import Recording
-from jepsen_like.chaos.session import FAST_RETRIES, SILENT, key_of, record_of
+from jepsen_like.chaos.session import SILENT, key_of, record_of
+from jepsen_like.chaos.tuning import SHORT_TIMEOUTS, Tuning
 from jepsen_like.chaos.worker import Known, Worker
 from jepsen_like.history import OpType
 
@@ -29,24 +30,24 @@ CRASH_EVERY_S = 20.0
 HELD_MS = 10_000
 """For so long a record is held for the member that was given it (`group.share.record.lock.duration.ms`)."""
 _TAKE_S = 0.2
-_ACCEPT_S = 5.0
 _REST_S = 120.0
 
 
 class ShareSession:
     """The consumer of one process number."""
 
-    def __init__(self, *, process: int, client: Mapping[str, str], topic: str, recording: Recording) -> None:
-        self._process = process
+    def __init__(self, *, process: int, client: Mapping[str, str], topic: str, recording: Recording, tuning: Tuning) -> None:
+        self.process = process
+        self._accept_timeout_s = tuning.attempt_timeout_s
         self._topic = topic
         self._recording = recording
-        settings = {**client, "client.id": f"chaos-{process}", "group.id": group_of(topic), **FAST_RETRIES}
+        settings = {**client, "client.id": f"chaos-{process}", "group.id": group_of(topic), **tuning.common}
         self._consumer = ShareConsumer(settings, logger=SILENT)
         self._consumer.subscribe([topic])
 
     def take(self) -> int:
         """Takes what there is, and accepts it; how many records came."""
-        self._recording.invoke(self._process, "take", {})
+        self._recording.invoke(self.process, "take", {})
         taken: dict[str, list[list[int]]] = {}
         error: str | None = None
         try:
@@ -54,7 +55,7 @@ class ShareSession:
                 taken.setdefault(key, []).append([offset, value])
         except KafkaException as failed:
             error = failed.args[0].name()
-        self._recording.complete(OpType.OK if taken or error is None else OpType.FAIL, self._process, "take", taken, error)
+        self._recording.complete(OpType.OK if taken or error is None else OpType.FAIL, self.process, "take", taken, error)
         if taken:
             self._accept({key: [offset for offset, _ in records] for key, records in taken.items()})
         return sum(map(len, taken.values()))
@@ -72,11 +73,11 @@ class ShareSession:
         return [record_of(message, self._topic) for message in messages or () if message.error() is None]
 
     def _accept(self, offsets: dict[str, list[int]]) -> None:
-        self._recording.invoke(self._process, "accept", offsets)
+        self._recording.invoke(self.process, "accept", offsets)
         accepted: dict[str, list[int]] = {}
         refused: list[str] = []
         try:
-            for partition, failed in self._consumer.commit_sync(_ACCEPT_S).items():
+            for partition, failed in self._consumer.commit_sync(self._accept_timeout_s).items():
                 key = key_of(partition.partition)
                 if failed is None and key in offsets:
                     accepted[key] = offsets[key]
@@ -85,7 +86,7 @@ class ShareSession:
         except KafkaException as failed:
             refused.append(failed.args[0].name())
         kind = OpType.OK if accepted else OpType.INFO
-        self._recording.complete(kind, self._process, "accept", accepted or offsets, ", ".join(sorted(set(refused))) or None)
+        self._recording.complete(kind, self.process, "accept", accepted or offsets, ", ".join(sorted(set(refused))) or None)
 
 
 class ShareWorker(Worker):
@@ -97,7 +98,9 @@ class ShareWorker(Worker):
         place = self._place
         interval_s = 1 / place.settings.operations_per_s
         while not place.stop.is_set():
-            session = _new_session(place.known, place.client, place.topic, place.recording)
+            session = _new_session(place.known, place.client, place.topic, place.recording, place.settings.tuning)
+            if place.settings.is_steady:
+                place.recording.join(session.process, group_of(place.topic), place.settings.keys)
             end_s = time.monotonic() + self._rng.uniform(0.5, 1.5) * CRASH_EVERY_S
             while not place.stop.wait(interval_s) and time.monotonic() < end_s:
                 session.take()
@@ -134,5 +137,7 @@ def group_of(topic: str) -> str:
     return f"{topic}-takers"
 
 
-def _new_session(known: Known, client: Mapping[str, str], topic: str, recording: Recording) -> ShareSession:
-    return ShareSession(process=next(known.processes), client=client, topic=topic, recording=recording)
+def _new_session(
+    known: Known, client: Mapping[str, str], topic: str, recording: Recording, tuning: Tuning = SHORT_TIMEOUTS
+) -> ShareSession:
+    return ShareSession(process=next(known.processes), client=client, topic=topic, recording=recording, tuning=tuning)

@@ -196,23 +196,23 @@ class OwnFaults:
         pass
 
 
-def raftkafka(directory: Path, node_count: int, *, broken_rules: str = "") -> Cluster:
+def raftkafka(directory: Path, node_count: int, *, broken_rules: str = "", default_settings: bool = False) -> Cluster:
     """A cluster of ours; `broken_rules` are names of rules that its nodes do without, separated by commas."""
-    settings = _settings(node_count) | ({BROKEN_RULES_KEY: broken_rules} if broken_rules else {})
+    settings = ({} if default_settings else _settings(node_count)) | ({BROKEN_RULES_KEY: broken_rules} if broken_rules else {})
     system = systems.raftkafka(directory, node_count, lambda *_: settings)
     from importlib import metadata
 
     return Cluster("raftkafka", f"raftkafka {metadata.version('raftkafka')}", system, OwnFaults(system), settings)
 
 
-def apache_kafka(directory: Path, node_count: int) -> Cluster:
+def apache_kafka(directory: Path, node_count: int, *, default_settings: bool = False) -> Cluster:
     """A cluster of Apache Kafka, whose nodes reach each other through proxies of ours. Raises `KafkaUnavailable`."""
     kafka_home()
     cluster: list[Cluster] = []
     proxies = Proxies(pids=lambda: cluster[0].pids() if cluster else {})
     controller_proxies: dict[int, int] = {}
     internal_ports = unused_ports(node_count)
-    settings = _settings(node_count)
+    settings = {} if default_settings else _settings(node_count)
     wiring: dict[int, Mapping[str, object]] = {}
 
     def wired(node_id: int, port: int, controller_port: int) -> Mapping[str, object]:
@@ -240,11 +240,11 @@ def apache_kafka(directory: Path, node_count: int) -> Cluster:
 SYSTEMS: Mapping[str, str] = {"raftkafka": "our own brokers", "kafka": f"Apache Kafka {KAFKA_VERSION}"}
 
 
-def make_cluster(name: str, directory: Path, node_count: int, *, broken_rules: str = "") -> Cluster:
+def make_cluster(name: str, directory: Path, node_count: int, *, broken_rules: str = "", default_settings: bool = False) -> Cluster:
     """The system of that name of `SYSTEMS`, formatted, with nothing started."""
     if name == "kafka":
-        return apache_kafka(directory, node_count)
-    return raftkafka(directory, node_count, broken_rules=broken_rules)
+        return apache_kafka(directory, node_count, default_settings=default_settings)
+    return raftkafka(directory, node_count, broken_rules=broken_rules, default_settings=default_settings)
 
 
 def wait_until(condition: Callable[[], bool], *, timeout_s: float) -> bool:

@@ -49,6 +49,7 @@ class TransactionalWorker(Worker):
                 topic=self._place.topic,
                 protocol=self._place.settings.consumers.protocol,
                 recording=self._place.recording,
+                tuning=self._place.settings.tuning,
             )
             if session.open() or self._place.stop.wait(_RETRY_S):
                 return session

@@ -23,13 +23,11 @@ from typing import Any
 from confluent_kafka import Consumer, KafkaException, Message, Producer, TopicPartition
 
 from jepsen_like.chaos.recording import Recording
-from jepsen_like.chaos.session import FAST_RETRIES, GROUP_PROTOCOLS, SILENT, key_of, partition_of, record_of, topic_of
+from jepsen_like.chaos.session import SILENT, key_of, partition_of, record_of, topic_of
+from jepsen_like.chaos.tuning import SHORT_TIMEOUTS, Tuning
 from jepsen_like.history import OpType
 
 GROUP = "copiers"
-TRANSACTION_TIMEOUT_S = 10
-END_TIMEOUT_S = 15.0
-_STEP_S = 5.0
 _MAX_CONSUMED = 100
 
 Send = tuple[str, int]
@@ -39,7 +37,15 @@ class TransactionalSession:
     """The clients of one process number under a transactional id."""
 
     def __init__(
-        self, *, process: int, transactional_id: str, client: Mapping[str, str], topic: str, recording: Recording, protocol: str = "classic"
+        self,
+        *,
+        process: int,
+        transactional_id: str,
+        client: Mapping[str, str],
+        topic: str,
+        recording: Recording,
+        protocol: str = "classic",
+        tuning: Tuning = SHORT_TIMEOUTS,
     ) -> None:
         self.process = process
         self.broken = False
@@ -50,16 +56,15 @@ class TransactionalSession:
         self._topic = topic
         self._protocol = protocol
         self._recording = recording
+        self._tuning = tuning
         self._rebalanced: set[str] = set()
-        own = {**client, "client.id": f"chaos-{process}", **FAST_RETRIES}
+        own = {**client, "client.id": f"chaos-{process}", **tuning.common}
         self._producer = Producer(
             {
                 **own,
                 "transactional.id": transactional_id,
-                "transaction.timeout.ms": TRANSACTION_TIMEOUT_S * 1000,
-                "linger.ms": 0,
-                "request.timeout.ms": 1500,
-                "retry.backoff.ms": 50,
+                "transaction.timeout.ms": tuning.transaction_timeout_s * 1000,
+                **tuning.producer,
             },
             logger=SILENT,
         )
@@ -71,9 +76,7 @@ class TransactionalSession:
                 "enable.auto.offset.store": False,
                 "auto.offset.reset": "earliest",
                 "isolation.level": "read_committed",
-                **GROUP_PROTOCOLS[protocol],
-                "fetch.wait.max.ms": 50,
-                "fetch.error.backoff.ms": 50,
+                **tuning.member(protocol),
             },
             logger=SILENT,
         )
@@ -82,7 +85,7 @@ class TransactionalSession:
     def open(self) -> bool:
         """Takes over the transactional id, which ends what its user before has left open; whether that succeeded."""
         try:
-            self._producer.init_transactions(END_TIMEOUT_S)
+            self._producer.init_transactions(self._tuning.call_timeout_s)
         except KafkaException:
             self.broken = True
         return not self.broken
@@ -117,7 +120,7 @@ class TransactionalSession:
             self._producer.begin_transaction()
             done = self._send(sends)
             positions = [TopicPartition(topic_of(key, self._topic), partition_of(key), offset) for key, offset in offsets.items()]
-            self._producer.send_offsets_to_transaction(positions, self._consumer.consumer_group_metadata(), _STEP_S)
+            self._producer.send_offsets_to_transaction(positions, self._consumer.consumer_group_metadata(), self._tuning.attempt_timeout_s)
             kind, error = self._end(aborts=aborts)
         except KafkaException as failed:
             kind, error = self._give_up(failed)
@@ -150,17 +153,17 @@ class TransactionalSession:
         for place, (key, value) in enumerate(sends):
             answer = functools.partial(delivered, place)
             self._producer.produce(topic_of(key, self._topic), value=str(value), partition=partition_of(key), on_delivery=answer)
-        self._producer.flush(END_TIMEOUT_S)
+        self._producer.flush(self._tuning.call_timeout_s)
         return [["send", key, [offsets.get(place), value]] for place, (key, value) in enumerate(sends)]
 
     def _end(self, *, aborts: bool) -> tuple[OpType, str | None]:
         if aborts:
             self.broken |= not self._abort()
             return OpType.FAIL, "aborted on purpose"
-        deadline = time.monotonic() + END_TIMEOUT_S
+        deadline = time.monotonic() + self._tuning.call_timeout_s
         while True:
             try:
-                self._producer.commit_transaction(_STEP_S)
+                self._producer.commit_transaction(self._tuning.attempt_timeout_s)
             except KafkaException as failed:
                 error = failed.args[0]
                 if error.txn_requires_abort() and self._abort():
@@ -178,7 +181,7 @@ class TransactionalSession:
 
     def _abort(self) -> bool:
         try:
-            self._producer.abort_transaction(END_TIMEOUT_S)
+            self._producer.abort_transaction(self._tuning.call_timeout_s)
         except KafkaException:
             return False
         return True

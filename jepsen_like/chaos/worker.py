@@ -13,6 +13,7 @@ import attrs
 
 from jepsen_like.chaos.recording import Recording
 from jepsen_like.chaos.session import key_of
+from jepsen_like.chaos.tuning import DEFAULT_TIMEOUTS, SHORT_TIMEOUTS, Tuning
 
 
 class Consumers(enum.Enum):
@@ -57,6 +58,16 @@ class WorkloadSettings:
     consumers: Consumers = Consumers.ASSIGN
     operations_per_s: float = 60.0
     """The most that one worker does."""
+    steady_records_per_s: float = 0.0
+    """If positive, the workers are pipelined producers that send at this rate together (see `steady`)."""
+
+    @property
+    def is_steady(self) -> bool:
+        return self.steady_records_per_s > 0
+
+    @property
+    def tuning(self) -> Tuning:
+        return DEFAULT_TIMEOUTS if self.is_steady else SHORT_TIMEOUTS
 
     @property
     def has_clients(self) -> bool:

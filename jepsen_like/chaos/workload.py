@@ -23,6 +23,7 @@ from jepsen_like.chaos.worker import Known, Worker
 ASSIGN_ONE_IN = 64
 CRASH_EVERY_S = 30.0
 GROUP = "chaos"
+FINAL_GROUP = "chaos-final"
 _SHARES = (("send", 55), ("poll", 40), ("commit", 3), ("committed", 2))
 FINAL_READ_S = 200.0
 _SILENCE_S = 1.5
@@ -106,13 +107,23 @@ def new_session(
 
 
 def final_reads(
-    *, known: Known, client: Mapping[str, str], topic: str, keys: Sequence[str], recording: Recording, stop: threading.Event
+    *,
+    known: Known,
+    client: Mapping[str, str],
+    topic: str,
+    keys: Sequence[str],
+    recording: Recording,
+    stop: threading.Event,
+    must_read_all: bool = False,
 ) -> bool:
     """Reads every key from its beginning until past the last offset that anybody knows of; whether that was reached in time.
 
-    Goes on until nothing more comes: what was sent with an unknown result may stand behind the last known offset.
+    Goes on until nothing more comes: what was sent with an unknown result may stand behind the last known offset. With
+    `must_read_all`, the checker reports a value that this consumer misses even if another consumer has read it before.
     """
-    session = new_session(known=known, client=client, topic=topic, group="chaos-final", recording=recording)
+    session = new_session(known=known, client=client, topic=topic, group=FINAL_GROUP, recording=recording)
+    if must_read_all:
+        recording.join(session.process, FINAL_GROUP, keys)
     session.assign(dict.fromkeys(keys, 0))
     deadline = time.monotonic() + FINAL_READ_S
     silent_since = time.monotonic()

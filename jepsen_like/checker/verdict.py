@@ -18,6 +18,7 @@ from jepsen_like.checker.consumption import consume_counts
 from jepsen_like.checker.cycles import cycles
 from jepsen_like.checker.external_order import external_polls, external_sends
 from jepsen_like.checker.group_offsets import group_offset_anomalies
+from jepsen_like.checker.group_reads import not_consumed
 from jepsen_like.checker.internal_order import internal_polls, internal_sends
 from jepsen_like.checker.lost_writes import lost_writes
 from jepsen_like.checker.operations import Observed, observe
@@ -112,6 +113,7 @@ def _anomalies(observed: Observed, orders: dict[str, VersionOrder]) -> Iterable[
         cycles(observed, orders),
         processing_anomalies(observed, orders),
         sharing_anomalies(observed),
+        not_consumed(observed),
         group_offset_anomalies(observed),
     )
 

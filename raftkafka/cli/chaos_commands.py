@@ -21,11 +21,19 @@ if TYPE_CHECKING:
 
 BAD_INPUT = 2
 UNKNOWN = 3
+STEADY_PRODUCERS = 2
 
 
 @click.command("chaos")
 @click.option("--time", "time_s", type=click.FloatRange(min=1), help="Seconds of faults and work (120; with --plan until it is done).")
-@click.option("--faults", help="Which faults, separated by commas (all but the special partitions by default); --list shows them.")
+@click.option("--faults", help="Which faults, separated by commas (all but the special partitions by default), or none; --list shows them.")
+@click.option("--fault-interval", "fault_interval_s", type=click.FloatRange(min=1), help="Begin one fault every so many seconds.")
+@click.option("--busy-loops", type=click.IntRange(0, 200), default=0, help="Run this many processes that compete for CPU time.")
+@click.option(
+    "--steady-rate",
+    type=click.FloatRange(1, 10_000),
+    help="Send this many records a second from pipelined producers to all three kinds of group, on default settings.",
+)
 @click.option("--system", default="raftkafka", show_default=True, help="raftkafka, or kafka for Apache Kafka.")
 @click.option("--break", "broken_rules", default="", help="Rules that the nodes do without, separated by commas.")
 @click.option("--seed", type=int, default=1, show_default=True, help="Draws the faults and what the clients do.")
@@ -55,6 +63,9 @@ UNKNOWN = 3
 def chaos(
     time_s: float | None,
     faults: str | None,
+    fault_interval_s: float | None,
+    busy_loops: int,
+    steady_rate: float | None,
     system: str,
     broken_rules: str,
     seed: int,
@@ -87,6 +98,11 @@ def chaos(
             click.echo(f"{name:<16}{fault.sentence}")
         return
     script = _script(plan_file)
+    if script and fault_interval_s:
+        raise click.UsageError("--fault-interval cannot be combined with --plan, which gives the time of each fault.")
+    if steady_rate:
+        _reject_with_steady_rate(click.get_current_context())
+        workers = STEADY_PRODUCERS if workers is None else workers
     workers = (0 if cluster else 5) if workers is None else workers
     transactional_workers = (0 if cluster else 2) if transactional_workers is None else transactional_workers
     wishes = Wishes(
@@ -95,6 +111,8 @@ def chaos(
         script=script,
         command=_typed(click.get_current_context()),
         faults=faults if faults is not None else DEFAULT_FAULTS,
+        fault_interval_s=fault_interval_s,
+        busy_loops=busy_loops,
         system=system,
         broken_rules=broken_rules,
         seed=seed,
@@ -103,6 +121,7 @@ def chaos(
             workers=workers,
             transactional_workers=transactional_workers,
             operations_per_s=rate,
+            steady_records_per_s=steady_rate or 0.0,
             consumers=Consumers.CLASSIC if subscribe else Consumers(consumers),
         ),
         directory=output,
@@ -122,6 +141,15 @@ def chaos(
     click.echo((done.directory / "report.txt").read_text(), nl=False)
     click.echo(f"\n{done.directory / 'report.html'}")
     sys.exit(done.exit_code)
+
+
+def _reject_with_steady_rate(context: click.Context) -> None:
+    """Raises a usage error for options that a steady load would ignore."""
+    for name in ("rate", "consumers", "subscribe"):
+        if context.get_parameter_source(name) is not ParameterSource.DEFAULT:
+            raise click.UsageError(f"--{name} cannot be combined with --steady-rate, which sets the rate and runs all kinds of group.")
+    if context.params["workers"] == 0:
+        raise click.UsageError("--steady-rate needs at least one producer, but --workers is 0.")
 
 
 def _script(path: str | None) -> tuple[Step, ...]:

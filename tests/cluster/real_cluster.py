@@ -114,10 +114,12 @@ class RealCluster:
         for node_id in node_ids:
             assert wait_until_gone(self.node(node_id), timeout_s=5)
 
-    def stop(self, node_id: int) -> None:
-        """SIGTERM, and the exit."""
-        send_signal(self.node(node_id), signal.SIGTERM)
-        assert wait_until_gone(self.node(node_id), timeout_s=20), f"node {node_id} did not stop:\n{self.log_of(node_id)[-2000:]}"
+    def stop(self, *node_ids: int) -> None:
+        """Sends SIGTERM to all of these nodes, then waits for them to exit."""
+        for node_id in node_ids:
+            send_signal(self.node(node_id), signal.SIGTERM)
+        for node_id in node_ids:
+            assert wait_until_gone(self.node(node_id), timeout_s=20), f"node {node_id} did not stop:\n{self.log_of(node_id)[-2000:]}"
 
     def pause(self, node_id: int) -> None:
         send_signal(self.node(node_id), signal.SIGSTOP)

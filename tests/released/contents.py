@@ -10,7 +10,7 @@ import hashlib
 import json
 import sys
 import time
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Collection, Mapping
 from concurrent.futures import Future
 from pathlib import Path
 from typing import Any
@@ -39,6 +39,13 @@ GROUPS = {"billing": 0.5, "reports": 1.0}
 PLAIN_TOPICS = ("orders", "hello.kafka", "table", "stamped", "safe", "rolled")
 PRODUCERS = (("none", False), ("none", True), ("lz4", True), ("snappy", True), ("zstd", True), ("gzip", True))
 CLEANING_S = 20
+READ_TO_THE_END: Mapping[str, object] = {
+    "group.id": "describe",
+    "enable.auto.commit": False,
+    "auto.offset.reset": "earliest",
+    "enable.partition.eof": True,
+    "fetch.wait.max.ms": 10,  # the end of a partition is reported only after an empty fetch
+}
 
 
 def fill(bootstrap: str) -> None:
@@ -59,22 +66,14 @@ def fill(bootstrap: str) -> None:
     time.sleep(CLEANING_S)
 
 
-def describe(bootstrap: str) -> dict[str, dict[str, Any]]:
+def describe(bootstrap: str, *, skipped_topics: Collection[str] = ()) -> dict[str, dict[str, Any]]:
     """What the cluster has: each partition's records, the groups' offsets, the settings of topics and of broker 1."""
     admin = AdminClient({"bootstrap.servers": bootstrap})
-    consumer = Consumer(
-        {
-            "bootstrap.servers": bootstrap,
-            "group.id": "describe",
-            "enable.auto.commit": False,
-            "auto.offset.reset": "earliest",
-            "enable.partition.eof": True,
-        }
-    )
+    consumer = Consumer({"bootstrap.servers": bootstrap, **READ_TO_THE_END})
     topics = {
         f"{name}-{number}": _partition(consumer, name, number, sorted(partition.replicas))
         for name, topic in admin.list_topics(timeout=20).topics.items()
-        if not name.startswith("__")
+        if not name.startswith("__") and name not in skipped_topics
         for number, partition in topic.partitions.items()
     }
     consumer.close()
@@ -150,7 +149,7 @@ def _partition(consumer: Consumer, topic: str, number: int, replicas: list[int])
         count += 1
         table[message.key()] = message.value()
         digest.update(repr((message.offset(), message.key(), message.value(), message.timestamp(), message.headers())).encode())
-    if TOPICS[topic][1].get("cleanup.policy") == "compact":
+    if topic in TOPICS and TOPICS[topic][1].get("cleanup.policy") == "compact":
         live = sorted((key, value) for key, value in table.items() if value is not None)
         return {"end": high, "table": hashlib.sha256(repr(live).encode()).hexdigest()}
     return {"start": low, "end": high, "replicas": replicas, "count": count, "sha256": digest.hexdigest()}

@@ -1,7 +1,7 @@
 """What released versions have stored opens, whole. A folder for each version of the formats has a cluster's data and what must be in it.
 
 `stopped.tar.xz` is the folder of a cluster of three nodes after a clean stop, `killed.tar.xz` after `kill -9` of all of them at once;
-`contents.py` has filled it. Version 1 is that of commit dea369a.
+commit dea369a wrote version 1, with what `contents.py` fills in. Commit 9f1aef9 wrote version 2, which adds what `version2.py` describes.
 """
 
 from __future__ import annotations
@@ -13,12 +13,14 @@ from pathlib import Path
 import pytest
 
 from tests.cluster.real_cluster import RealCluster
-from tests.released.contents import describe, differences
+from tests.released import contents, unfinished, version2
+from tests.released.contents import differences
 
 pytestmark = [pytest.mark.cluster, pytest.mark.slow]
 
 HERE = Path(__file__).parent
 ARCHIVES = sorted(HERE.glob("*/*.tar.xz"))
+DESCRIBE = {"1": contents.describe, "2": version2.describe}
 
 
 def unpacked(archive: Path, home: Path) -> RealCluster:
@@ -33,17 +35,24 @@ def unpacked(archive: Path, home: Path) -> RealCluster:
 @pytest.mark.parametrize("archive", ARCHIVES, ids=lambda archive: f"{archive.parent.name}-{archive.name.partition('.')[0]}")
 def test_what_a_released_version_has_stored_is_all_there(archive: Path, tmp_path: Path) -> None:
     expected = json.loads((archive.parent / "expected.json").read_text())
+    open_transactions = expected.pop("open", None)
+    describe = DESCRIBE[archive.parent.name]
     cluster = unpacked(archive, tmp_path)
     try:
         cluster.up()
         assert differences(expected, describe(cluster.bootstrap)) == []
-        for node_id in cluster.node_ids:
-            cluster.stop(node_id)
+        cluster.stop(*cluster.node_ids)
         cluster.start(*cluster.node_ids)
         assert differences(expected, describe(cluster.bootstrap)) == [], "after a restart by this version"
+        if open_transactions is not None:
+            unfinished.finish_transactions(cluster.bootstrap, open_transactions)
+            unfinished.resume_consumer_group(cluster.bootstrap)
+            unfinished.resume_share_group(cluster.bootstrap)
     finally:
         cluster.close()
 
 
 def test_there_is_data_of_each_way_to_end() -> None:
-    assert [path.relative_to(HERE).as_posix() for path in ARCHIVES] == ["1/killed.tar.xz", "1/stopped.tar.xz"]
+    assert [path.relative_to(HERE).as_posix() for path in ARCHIVES] == [
+        f"{version}/{end}.tar.xz" for version in DESCRIBE for end in ("killed", "stopped")
+    ]

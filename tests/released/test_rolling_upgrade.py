@@ -2,25 +2,35 @@
 
 from __future__ import annotations
 
+import contextlib
 import io
 import subprocess
 import sys
 import tarfile
+import threading
 from collections.abc import Callable
 from pathlib import Path
 
 import pytest
 
+from jepsen_like.chaos.recording import Recording
+from jepsen_like.chaos.session import TOPIC, copies_of
+from jepsen_like.chaos.share_worker import begin_at_the_first_record
+from jepsen_like.chaos.steady import SteadyLoad, history_options
+from jepsen_like.chaos.transactional_worker import COPY_KEYS
+from jepsen_like.chaos.worker import Known, WorkloadSettings, Workplace
+from jepsen_like.checker import Outcome, check
+from jepsen_like.history import read_history
 from raftkafka.cluster.layout import NodeLayout
 from raftkafka.cluster.processes import fault_signal_ignored
-from tests.cluster.real_cluster import RealCluster
+from tests.cluster.real_cluster import RealCluster, eventually
 from tests.cluster.workload import Load
 
 pytestmark = [pytest.mark.cluster, pytest.mark.slow]
 
 REPOSITORY = Path(__file__).parents[2]
-RELEASES = {"1": "dea369a"}
-"""The first commit that stored data in each version of the formats."""
+RELEASES = {"1": "dea369a", "2": "9f1aef9"}
+"""The released commit of each version of the formats."""
 
 
 def checkout(commit: str, target: Path) -> Path:
@@ -47,23 +57,69 @@ def starter(source: Path) -> Callable[[NodeLayout], None]:
     return start
 
 
-@pytest.mark.parametrize("version", RELEASES)
-def test_nodes_are_upgraded_one_by_one_under_load(version: str, tmp_path: Path) -> None:
-    start_old = starter(checkout(RELEASES[version], tmp_path / "old"))
+def upgrade(cluster: RealCluster, wait_for_progress: Callable[[], None]) -> None:
+    """Restarts each node with this version, and requires progress before, during and after every restart."""
+    wait_for_progress()
+    for node_id in cluster.node_ids:
+        cluster.stop(node_id)
+        wait_for_progress()
+        cluster.start(node_id)
+        cluster.wait_healed()
+        wait_for_progress()
+
+
+def steady_workplace(cluster: RealCluster, history_path: Path) -> Workplace:
+    """Creates the topics of a steady load and opens its history."""
+    settings = WorkloadSettings(workers=2, steady_records_per_s=300)
+    client = {"bootstrap.servers": cluster.bootstrap}
+    for topic, partitions in ((TOPIC, settings.partitions), (copies_of(TOPIC), len(COPY_KEYS))):
+        cluster.create_topic(topic, partitions=partitions, replicas=3, config={"min.insync.replicas": "2"})
+    begin_at_the_first_record(client, TOPIC)
+    recording = Recording(history_path, history_options(settings))
+    return Workplace(seed=1, client=client, topic=TOPIC, settings=settings, known=Known(), recording=recording, stop=threading.Event())
+
+
+def wait_for_every_client(place: Workplace) -> None:
+    """Waits until a transaction has been committed and each of the three groups has read new records."""
+    recording = place.recording
+
+    def counts() -> dict[str, int]:
+        read = {group: sum(len(recording.values_read(group, key)) for key in place.settings.keys) for group in recording.groups()}
+        return {"transactions": recording.progress.transactions, **read}
+
+    eventually(lambda: len(recording.groups()) == 3, what="three groups")
+    for name, before in counts().items():
+        eventually(lambda name=name, before=before: counts()[name] > before, timeout_s=90, what=f"progress of {name}")
+
+
+def test_an_upgrade_from_version_1_under_a_producer_and_a_group_loses_nothing(tmp_path: Path) -> None:
+    start_old = starter(checkout(RELEASES["1"], tmp_path / "old"))
     cluster = RealCluster(tmp_path / "home")
     load = None
     try:
         cluster.up(start_old)
         load = Load(cluster, topic="load", config={"min.insync.replicas": "2"})
-        load.writer.wait_for_acks()
-        for node_id in cluster.node_ids:
-            cluster.stop(node_id)
-            load.writer.wait_for_acks()
-            cluster.start(node_id)
-            cluster.wait_healed()
-            load.writer.wait_for_acks()
+        upgrade(cluster, load.writer.wait_for_acks)
         load.finish_and_verify()
     finally:
         if load is not None:
             load.stop()
         cluster.close()
+
+
+def test_an_upgrade_from_version_2_under_transactions_and_all_kinds_of_group_loses_nothing(tmp_path: Path) -> None:
+    start_old = starter(checkout(RELEASES["2"], tmp_path / "old"))
+    cluster = RealCluster(tmp_path / "home")
+    with contextlib.ExitStack() as cleanup:
+        cleanup.callback(cluster.close)
+        cluster.up(start_old)
+        place = steady_workplace(cluster, tmp_path / "history.jsonl")
+        cleanup.callback(place.recording.close)
+        load = SteadyLoad(place)
+        cleanup.callback(load.stop)
+        for worker in load.workers:
+            worker.start()
+        upgrade(cluster, lambda: wait_for_every_client(place))
+        assert load.finish() == []
+    verdict = check(read_history(tmp_path / "history.jsonl"))
+    assert verdict.outcome is Outcome.VALID, [anomaly.text for anomaly in verdict.anomalies[:5]]

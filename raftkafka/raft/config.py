@@ -32,7 +32,8 @@ class RaftConfig:
     """Patience after the leader's process is known to be gone, or has said that it resigns."""
     retry_min_ms: int = 150
     retry_max_ms: int = 400
-    """How long a round of votes may stay without a decision; doubled with every failed round, up to the election timeout."""
+    """How long a round of votes may stay without a decision; doubled with every failed round, up to the election timeout. Failed
+    elections double it beyond that (`RaftState.votes_without_leader`)."""
 
     observe_interval_ms: int = 100
     """How often an observer without a leader announces itself to the voters."""

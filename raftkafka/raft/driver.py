@@ -114,6 +114,14 @@ class RaftDriver:
         self._node.peer_lost(node_id, now_ms)
         self._write()
 
+    def stalled(self, duration_ms: int, now_ms: int) -> None:
+        """This process did not run for `duration_ms`, until now."""
+        self._node.stalled(duration_ms, now_ms)
+
+    def set_slack(self, slack_ms: int) -> None:
+        """Lengthens the election and check-quorum timeouts by this much, from their next start on."""
+        self._node.state.slack_ms = slack_ms
+
     def tick(self, now_ms: int) -> None:
         """Time has passed; needed at `next_deadline_ms`, harmless at any other time."""
         self._node.tick(now_ms)

@@ -74,8 +74,8 @@ def ask_for_pre_votes(state: RaftState, now_ms: int) -> None:
 
 def ask_for_votes(state: RaftState, now_ms: int, *, transfer: bool = False) -> None:
     """Becomes Candidate: opens the next epoch, votes for itself, and asks the others once that is stable. (Paper, 5.2)"""
-    state.role = Candidate(deadline_ms=now_ms + state.round_timeout_ms(), votes=state.own_vote())
     state.write_vote(state.epoch + 1, state.node_id)
+    state.role = Candidate(deadline_ms=now_ms + state.round_timeout_ms(), votes=state.own_vote(), started_ms=now_ms)
     state.set_leader(None)
     state.observe("candidate", epoch=state.epoch)
     _ask(state, pre_vote=False, transfer=transfer)
@@ -135,8 +135,9 @@ def become_leader(state: RaftState, now_ms: int) -> None:
     before.
     """
     gained = LeadershipGained(state.epoch, state.log.end_offset, predecessor(state))
-    state.failed_rounds = 0
-    state.role = new_leader(state, now_ms)
+    assert isinstance(state.role, Candidate)
+    state.failed_rounds = state.votes_without_leader = 0
+    state.role = new_leader(state, now_ms, election_ms=now_ms - state.role.started_ms)
     state.last_leader = None
     state.observe("became-leader", epoch=state.epoch, start_offset=state.log.end_offset)
     state.set_leader(state.node_id)

@@ -135,11 +135,23 @@ class RaftNode:
         role = state.role
         if isinstance(role, Leader) and (replica := role.replicas.get(node_id)) is not None:
             if replica.is_voter:
-                replica.contact_ms = now_ms - state.config.check_quorum_timeout_ms
+                replica.contact_ms = now_ms - state.check_quorum_timeout_ms
                 replica.probing, replica.probe_sent = True, False
                 replica.in_flight.clear()
             else:
                 replication.forget_observer(state, role, node_id, now_ms)
+
+    def stalled(self, duration_ms: int, now_ms: int) -> None:
+        """This process did not run for `duration_ms`, until now. It could hear nobody, so that time does not count as their silence."""
+        state = self.state
+        role = state.role
+        if isinstance(role, Leader):
+            for replica in role.replicas.values():
+                if replica.node_id not in state.lost_peers:
+                    replica.contact_ms = _postponed(replica.contact_ms, by_ms=duration_ms, limit_ms=now_ms)
+        elif not (isinstance(role, Follower) and role.leader_lost):
+            limit_ms = now_ms + state.election_timeout_ms()
+            role.deadline_ms = _postponed(role.deadline_ms, by_ms=duration_ms, limit_ms=limit_ms)
 
     def tick(self, now_ms: int) -> None:
         """Time has passed."""
@@ -250,3 +262,8 @@ class RaftNode:
 
     def take_effects(self) -> list[NodeEffect]:
         return self.state.take_effects()
+
+
+def _postponed(time_ms: int, *, by_ms: int, limit_ms: int) -> int:
+    """The limit matters when a message that was read after the stall has already moved the time."""
+    return max(time_ms, min(time_ms + by_ms, limit_ms))

@@ -27,9 +27,12 @@ from raftkafka.raft.state import RaftState
 from raftkafka.raft.transfer import tell_transfer_target
 
 
-def new_leader(state: RaftState, now_ms: int) -> Leader:
-    """The role of a leader that has just been elected and knows nothing of the others' logs."""
-    replicas = {voter: new_replica(state, voter, now_ms=now_ms) for voter in state.other_voters}
+def new_leader(state: RaftState, now_ms: int, *, election_ms: int) -> Leader:
+    """The role of a leader that has just been elected and knows nothing of the others' logs.
+
+    The first responses may take as long as the votes did (`election_ms`), so check quorum counts from then.
+    """
+    replicas = {voter: new_replica(state, voter, now_ms=now_ms + election_ms) for voter in state.other_voters}
     return Leader(
         start_offset=state.log.end_offset, heartbeat_ms=now_ms + state.config.heartbeat_interval_ms, replicas=replicas, round_ms=now_ms
     )
@@ -260,7 +263,7 @@ def check_quorum(state: RaftState, role: Leader, now_ms: int) -> None:
     """A leader that no majority has answered lately cannot commit anything, and may be a leader of the past: it resigns. (Thesis 6.2)"""
     if not state.config.applies(Rule.CHECK_QUORUM):
         return
-    oldest_ms = now_ms - state.config.check_quorum_timeout_ms
+    oldest_ms = now_ms - state.check_quorum_timeout_ms
     answering = int(state.is_voter) + sum(1 for replica in role.replicas.values() if replica.is_voter and replica.contact_ms > oldest_ms)
     if answering < state.majority:
         state.become_unattached(state.epoch, deadline_ms=now_ms + state.election_timeout_ms(), reason="no majority answers")
@@ -270,5 +273,5 @@ def forget_observer(state: RaftState, role: Leader, node_id: NodeId, now_ms: int
     """The observer is gone. Where a voter of that id is looked for, it is looked for again."""
     del role.replicas[node_id]
     if node_id in state.voters:
-        role.replicas[node_id] = new_replica(state, node_id, now_ms=now_ms - state.config.check_quorum_timeout_ms)
+        role.replicas[node_id] = new_replica(state, node_id, now_ms=now_ms - state.check_quorum_timeout_ms)
     state.observe("observer-forgotten", node=node_id)

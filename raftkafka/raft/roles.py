@@ -64,6 +64,7 @@ class Candidate:
 
     deadline_ms: int
     votes: dict[NodeId, bool]
+    started_ms: int = 0
     leader_heard_ms: int = 0
     """None of the others that voted for it has heard a leader after this."""
 

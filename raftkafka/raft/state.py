@@ -40,6 +40,9 @@ from raftkafka.raft.voters import VoterHistory, VoterSet, decode_voters
 
 NEVER_MS = 1 << 62
 
+MAX_BACKOFF_DOUBLINGS = 6
+"""An election may take up to 64 election timeouts: enough for a disk that needs several seconds per fsync."""
+
 
 @attrs.define(eq=False, kw_only=True)
 class RaftState:
@@ -61,6 +64,10 @@ class RaftState:
     last_leader: HeardLeader | None = None
     """None: it has followed nobody since it started, or since it led."""
     failed_rounds: int = 0
+    votes_without_leader: int = 0
+    """In how many epochs this node has voted since it last knew a leader."""
+    slack_ms: int = 0
+    """The owner adds this to the timeouts while the machine or the network is slow."""
     lost_peers: dict[NodeId, None] = attrs.Factory(dict)
     contacts: dict[NodeId, None] = attrs.Factory(dict)
     """Nodes that an observer may ask who leads, beside the voters that it knows."""
@@ -140,6 +147,8 @@ class RaftState:
     def write_vote(self, epoch: int, voted_for: NodeId | None) -> None:
         """Enters an epoch (or stays in it) with this vote; what is sent from here on is sent after the vote is stable."""
         assert epoch >= self.epoch
+        if voted_for is not None and (epoch, voted_for) != (self.epoch, self.voted_for):
+            self.votes_without_leader += 1
         self.epoch = epoch
         self.voted_for = voted_for
         self.emit(WriteVote(epoch, voted_for))
@@ -172,9 +181,9 @@ class RaftState:
         self.leave_leadership("another leads a higher epoch")
         if epoch > self.epoch:
             self.write_vote(epoch, None)
+        self.failed_rounds = self.votes_without_leader = 0
         role = Follower(leader_id=leader_id, contact_ms=now_ms, deadline_ms=now_ms + self.election_timeout_ms())
         self.role = role
-        self.failed_rounds = 0
         self.set_leader(leader_id)
         self.observe("following", leader=leader_id, epoch=epoch)
         return role
@@ -213,17 +222,33 @@ class RaftState:
     # -- patience
 
     def election_timeout_ms(self) -> int:
-        return self.rng.randint(self.config.election_timeout_min_ms, self.config.election_timeout_max_ms)
+        """How long to wait for a leader, or for the candidate that has this node's vote."""
+        return self._backed_off(self._random_election_timeout_ms() + self.slack_ms)
+
+    @property
+    def check_quorum_timeout_ms(self) -> int:
+        """How long a leader goes on without responses from a majority."""
+        return self.config.check_quorum_timeout_ms + self.slack_ms
 
     def short_timeout_ms(self) -> int:
         """The wait before a first or a repeated attempt; longer after each round that failed."""
         base = self.rng.randint(self.config.first_election_min_ms, self.config.first_election_max_ms)
-        return min(base << self.failed_rounds, self.election_timeout_ms())
+        return self._backed_off(min(base << self.failed_rounds, self._random_election_timeout_ms()))
 
     def round_timeout_ms(self) -> int:
         """How long a round of votes may stay undecided; longer after each round that failed."""
         base = self.rng.randint(self.config.retry_min_ms, self.config.retry_max_ms)
-        return min(base << self.failed_rounds, self.election_timeout_ms())
+        return self._backed_off(min(base << self.failed_rounds, self._random_election_timeout_ms()) + self.slack_ms)
+
+    def _random_election_timeout_ms(self) -> int:
+        return self.rng.randint(self.config.election_timeout_min_ms, self.config.election_timeout_max_ms)
+
+    def _backed_off(self, timeout_ms: int) -> int:
+        """Doubles a timeout for each election that has failed, because a slow disk or link may need longer than any fixed timeout.
+
+        Failed pre-votes do not count. An isolated node fails them all the time, and must be quick again when the network heals.
+        """
+        return timeout_ms << min(max(self.votes_without_leader - 1, 0), MAX_BACKOFF_DOUBLINGS)
 
     def follows_live_leader(self, now_ms: int) -> bool:
         """Leader stickiness (thesis, 4.2.3; KIP-996): whether this node leads, or has heard its leader so lately that it refuses every
@@ -233,6 +258,6 @@ class RaftState:
             case Leader():
                 return True
             case Follower(leader_lost=False, contact_ms=contact_ms) if self.config.applies(Rule.LEADER_STICKINESS):
-                return now_ms - contact_ms < self.config.election_timeout_min_ms
+                return now_ms - contact_ms < self.config.election_timeout_min_ms + self.slack_ms
             case _:
                 return False

@@ -36,6 +36,7 @@ class RaftEye:
         self._image_offset = -1
         self._steps = -1
         self._awake_since_ms = self._seen_ms = 0
+        self._check_quorum_ms = 0
 
     def look(self, now_ms: int) -> None:
         """The node has settled."""
@@ -190,10 +191,11 @@ class RaftEye:
         raft.majority_holds_committed(view, memory)
 
     def _leads(self, role: Leader, view: RaftView, now_ms: int) -> None:
-        config = self._state.config
         self._note_transfer(role, view.epoch)
+        # The timeout adapts, and the leader applies a shorter one only at its next heartbeat.
+        self._check_quorum_ms = max(self._check_quorum_ms, self._state.check_quorum_timeout_ms)
         if now_ms - self._awake_since_ms > AWAKE_MS:
-            timeout_ms = config.check_quorum_timeout_ms + AWAKE_MS
+            timeout_ms = self._check_quorum_ms + AWAKE_MS
             heard_ms = [replica.contact_ms for replica in role.replicas.values() if replica.is_voter]
             raft.check_quorum(view, heard_ms, now_ms, timeout_ms)
         controller = self._parts.controller

@@ -20,6 +20,8 @@ from raftkafka.broker.control import ControlReply, ControlRequest
 
 FAR_FUTURE_MS = 1 << 62
 RETRY_BACKOFF_MS = 20
+MAX_TIMED_REQUESTS = 128
+"""The send times of this many unanswered requests are kept: those of more than ten seconds."""
 
 Done = Callable[[ControlReply | None], None]
 
@@ -31,6 +33,7 @@ class _Pending:
     deadline_ms: int
     repeatable: bool
     for_client: bool
+    is_timed: bool
     sent_to: NodeId = NO_NODE
     retry_at_ms: int = FAR_FUTURE_MS
 
@@ -40,27 +43,47 @@ class ControllerChannel:
     it answers False when there is no way to it now.
     """
 
-    def __init__(self, *, send: Callable[[NodeId, int, ControlRequest], bool], first_correlation_id: int = 1) -> None:
+    def __init__(
+        self,
+        *,
+        send: Callable[[NodeId, int, ControlRequest], bool],
+        first_correlation_id: int = 1,
+        clock: Callable[[], int] = lambda: 0,
+        on_round_trip: Callable[[int, int], None] = lambda duration_ms, now_ms: None,
+    ) -> None:
+        """`on_round_trip` is told how long each timed request took, also when its response comes after the deadline."""
+        self._clock = clock
+        self._on_round_trip = on_round_trip
+        self._sent_ms: dict[int, int] = {}
         self._send = send
         self._pending: dict[int, _Pending] = {}
         self._next_correlation_id = first_correlation_id
         self._controller: NodeId = NO_NODE
         self.is_cut_off = False
-        """Whether this broker's session with the controller is over."""
+        """Whether this broker's session with the controller has expired."""
 
     @property
     def controller(self) -> NodeId:
         """The active controller as far as is known here; -1 when there is none."""
         return self._controller
 
-    def request(self, request: ControlRequest, done: Done, *, deadline_ms: int, repeatable: bool = True, for_client: bool = False) -> None:
+    def request(
+        self,
+        request: ControlRequest,
+        done: Done,
+        *,
+        deadline_ms: int,
+        repeatable: bool = True,
+        for_client: bool = False,
+        is_timed: bool = False,
+    ) -> None:
         """Sends a request as soon as there is a controller. `for_client`: what waits for it is a client that other brokers can serve."""
         if for_client and self.is_cut_off:
             done(None)
             return
         correlation_id = self._next_correlation_id
         self._next_correlation_id += 1
-        pending = _Pending(request, done, deadline_ms, repeatable, for_client)
+        pending = _Pending(request, done, deadline_ms, repeatable, for_client, is_timed)
         self._pending[correlation_id] = pending
         self._dispatch(correlation_id, pending)
 
@@ -103,6 +126,9 @@ class ControllerChannel:
 
     def reply(self, correlation_id: int, reply: ControlReply, now_ms: int) -> None:
         """The controller has answered; an unknown correlation id (answered already, or given up) is ignored."""
+        sent_ms = self._sent_ms.pop(correlation_id, None)
+        if sent_ms is not None and reply.error != ErrorCode.NOT_CONTROLLER:
+            self._on_round_trip(now_ms - sent_ms, now_ms)
         pending = self._pending.get(correlation_id)
         if pending is None:
             return
@@ -129,6 +155,10 @@ class ControllerChannel:
         pending.retry_at_ms = FAR_FUTURE_MS
         sent = self._controller != NO_NODE and self._send(self._controller, correlation_id, pending.request)
         pending.sent_to = self._controller if sent else NO_NODE
+        if sent and pending.is_timed:
+            self._sent_ms[correlation_id] = self._clock()
+            if len(self._sent_ms) > MAX_TIMED_REQUESTS:
+                del self._sent_ms[next(iter(self._sent_ms))]
 
     def _finish(self, correlation_id: int, reply: ControlReply | None) -> None:
         pending = self._pending.pop(correlation_id)

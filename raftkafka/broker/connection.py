@@ -57,6 +57,7 @@ class Connection:
         "closed",
         "handle",
         "is_follower",
+        "is_held",
         "is_peer",
         "let_in",
         "listener",
@@ -103,6 +104,8 @@ class Connection:
         self.touched = False
         self.muted = False
         """Whether the shell is to read nothing more from it, for now (`broker.muted`)."""
+        self.is_held = False
+        """Whether its requests wait for the broker's session (`broker.held_requests`); the shell reads no more from it meanwhile."""
         self.is_follower = False
         """Whether another broker fetches on it: no quota holds for that."""
         self.is_peer = False

@@ -7,8 +7,8 @@ addresses may have opened two. Both sides begin with `Hello`.
 
 Invariants
 - A message is acted on only after its sender said `Hello` with this cluster's id.
-- A refused connection is certain news: nobody listens there, the process is gone (`gone`). A connection that ends otherwise is a hint,
-  followed by a dial at once to find out; silence is nobody's proof and is left to time-outs.
+- A refused connection is a hint that the process has crashed (`unreachable`). It is ignored while the node has a connection of its own to
+  this one: then the node is alive, and only its port is blocked. When a connection closes, the node is dialed at once to find out.
 - Nobody is dialed again without a pause who has just been dialed: a peer that takes connections only to close them costs nothing.
 """
 
@@ -50,6 +50,8 @@ class _Link:
     dialing: bool = False
     opened_ms: int = 0
     redial_at_ms: int = FAR_FUTURE_MS
+    refused: bool = False
+    """Whether the last dial was refused."""
     wanted: bool = True
     """Whether to dial again when it ends: not a node that has lost its vote."""
 
@@ -69,7 +71,7 @@ class Received:
 
 
 class ControlLinks:
-    """The node's connections to its peers. `gone` is told whose process has certainly ended, and which one if it is known."""
+    """The node's connections to its peers. `restarted` is told the incarnation of a process that has a successor."""
 
     def __init__(
         self,
@@ -80,7 +82,9 @@ class ControlLinks:
         learned: Callable[[NodeId], None] = lambda node_id: None,
         emit: Callable[[NodeEffect], None],
         touch: Callable[[Connection], None],
-        gone: Callable[[NodeId, bytes | None], None],
+        restarted: Callable[[NodeId, bytes], None],
+        unreachable: Callable[[NodeId], None],
+        connected: Callable[[NodeId], None] = lambda node_id: None,
         redial_backoff_ms: int = REDIAL_BACKOFF_MS,
         admits: Callable[[Connection], bool] = lambda connection: True,
     ) -> None:
@@ -89,7 +93,9 @@ class ControlLinks:
         self._admits = admits
         self._emit = emit
         self._touch = touch
-        self._gone = gone
+        self._restarted = restarted
+        self._unreachable = unreachable
+        self._connected = connected
         self._learned = learned
         self._links: dict[NodeId, _Link] = {}
         self._by_link_id: dict[LinkId, NodeId] = {}
@@ -173,12 +179,15 @@ class ControlLinks:
 
     def link_opened(self, link_id: LinkId, now_ms: int) -> None:
         """A dialed voter answers: introduce this node. A probe that succeeds shows that the process lives."""
+        node_id = self.node_of(link_id)
+        if node_id is not None:
+            self._connected(node_id)
         if link_id.startswith(PROBE_PREFIX):
             self._probing.pop(_node_named_by(link_id), None)
             self._emit(CloseLink(link_id))
             return
         link = self._link(link_id)
-        link.open, link.dialing, link.opened_ms = True, False, now_ms
+        link.open, link.dialing, link.refused, link.opened_ms = True, False, False, now_ms
         self._emit(SendOnLink(link_id, (encode_control(self._hello),)))
 
     def link_closed(self, link_id: LinkId, *, refused: bool, now_ms: int) -> NodeId | None:
@@ -186,19 +195,23 @@ class ControlLinks:
         if link_id.startswith(PROBE_PREFIX):
             self._probing.pop(_node_named_by(link_id), None)
             if refused:
-                self._gone(_node_named_by(link_id), None)
+                self._refused(_node_named_by(link_id))
             return None
         node_id = self._by_link_id.get(link_id)
         link = self._link(link_id)
-        was_open, link.open, link.dialing = link.open, False, False
+        was_open, link.open, link.dialing, link.refused = link.open, False, False, refused
         if refused and node_id is not None:
-            self._gone(node_id, None)
+            self._refused(node_id)
         if link.wanted and was_open and now_ms >= link.opened_ms + self._redial_backoff_ms:
             self._dial(link)
         elif link.wanted:
             link.redial_at_ms = now_ms + self._redial_backoff_ms
             self._redial_ms = min(self._redial_ms, link.redial_at_ms)
         return node_id if was_open else None
+
+    def _refused(self, node_id: NodeId) -> None:
+        if node_id not in self._connection_of:
+            self._unreachable(node_id)
 
     def link_frame(self, link_id: LinkId, frame: memoryview) -> Received | None:
         """What a voter sends on the link to it."""
@@ -233,10 +246,20 @@ class ControlLinks:
         for other, said in self._inbound.items():
             if said == hello and not other.closed:
                 self._connection_of[hello.node_id] = other
-        return None if hello.node_id in self._connection_of else hello.node_id
+        if hello.node_id in self._connection_of:
+            return None
+        link = self._links.get(hello.node_id)
+        if link is not None and link.refused and link.wanted and not link.dialing:
+            self._dial(link)  # the refusal was ignored because of this connection
+        return hello.node_id
+
+    def is_connected(self, node_id: NodeId) -> bool:
+        """Whether the connections to and from a voter are both open."""
+        link = self._links.get(node_id)
+        return link is not None and link.open and node_id in self._connection_of
 
     def probe(self, node_id: NodeId, host: str, port: int) -> None:
-        """Finds out whether a node that is no voter still listens; `gone` is told when it does not. One attempt at a time."""
+        """Finds out whether a node that is no voter still listens; `unreachable` is told when it does not. One attempt at a time."""
         if node_id in self._probing:
             return
         self._probing[node_id] = None
@@ -294,7 +317,8 @@ class ControlLinks:
         self._incarnations[node_id] = hello.incarnation_id
         if before is not None and before != hello.incarnation_id:
             self._emit(observed("peer-restarted", node=node_id))
-            self._gone(node_id, before)
+            self._restarted(node_id, before)
+        self._connected(node_id)
         self._write(connection, self._hello, 0)
 
     def _check(self, hello: Hello, expected: NodeId | None) -> None:

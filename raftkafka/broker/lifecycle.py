@@ -9,7 +9,8 @@ Invariants
 - It registers before its logs are open. When they turn out to have lost something it takes back, before it is unfenced, that it has all of
   what the process before it had.
 - A process that nobody registers within `initial.broker.registration.timeout.ms` ends: whoever started it should know.
-- `session` says whether a controller may have given to others what this broker leads; the node is woken when that becomes true.
+- `session` says whether a controller may have moved this broker's leaderships; the node is woken whenever its state changes.
+- Each heartbeat asks for the session timeout that recent delays call for (`broker.adaptive_timeout`).
 
 Sources: KIP-631 (registration, heartbeats), KIP-966 (previous broker epoch), KIP-841 (shutting down brokers stay out of the ISR).
 """
@@ -25,9 +26,10 @@ import attrs
 from raftkafka.base.errors import ErrorCode
 from raftkafka.base.ids import DirectoryId, NodeId
 from raftkafka.base.observed import Observed, observed
+from raftkafka.broker.adaptive_timeout import AdaptiveTimeout
 from raftkafka.broker.channel import FAR_FUTURE_MS, ControllerChannel
 from raftkafka.broker.control import ControlReply
-from raftkafka.broker.session import ControllerSession
+from raftkafka.broker.session import ControllerSession, SessionState
 from raftkafka.metadata.control_messages import (
     BrokerHeartbeat,
     BrokerHeartbeatReply,
@@ -35,15 +37,22 @@ from raftkafka.metadata.control_messages import (
     RegisterBroker,
     RegisterBrokerReply,
 )
+from raftkafka.raft.config import RaftConfig
 from raftkafka.replication.traffic import CountedTraffic, TrafficMeter
 
 REGISTRATION_RETRY_MS = 50
 SHUTDOWN_HEARTBEAT_MS = 20
+LAPSED_HEARTBEAT_MS = 10
+"""How soon the next heartbeat follows a response that has not ended a lapse: client requests are waiting."""
 LATE_SESSIONS = 3
-"""For so many sessions answers may be too late to renew one, before the broker gives up what it leads. Mostly they are late because the
-nodes are busy with leaders that have moved: moving more of them at once would keep it so for ever."""
+"""Responses may fail to renew the session for this many session timeouts before the broker asks to be fenced. They are usually late
+because the nodes are busy with leader changes, and more leader changes would keep them busy."""
 MAX_RENEWALS = 8
 """So many heartbeats may be under way beside the first one."""
+
+_QUORUM_HEARTBEAT_MS = RaftConfig().heartbeat_interval_ms
+
+_SESSION_EVENTS = {SessionState.VALID: "session-regained", SessionState.LAPSED: "session-lost", SessionState.EXPIRED: "session-expired"}
 
 
 class BrokerState(enum.Enum):
@@ -68,7 +77,6 @@ class LifecycleSettings:
     directories: tuple[DirectoryId, ...]
     previous_broker_epoch: int
     heartbeat_interval_ms: int
-    session_timeout_ms: int
     registration_timeout_ms: int = 60_000
     controlled_shutdown: bool = True
     shutdown_timeout_ms: int = 10_000
@@ -93,6 +101,7 @@ class BrokerLifecycle:
         applied_offset: Callable[[], int],
         ready: Callable[[], bool],
         session: ControllerSession,
+        timeout: AdaptiveTimeout,
         lost: Callable[[], bool] = lambda: False,
         untold_failures: Callable[[], tuple[DirectoryId, ...]] = tuple,
         followed_epoch: Callable[[], int] = lambda: -1,
@@ -105,9 +114,11 @@ class BrokerLifecycle:
         self.failure: str | None = None
         """Why the process must end: no controller took its registration in time."""
         self.session = session
-        self._was_lost = False
+        self._timeout = timeout
         self._sent_ms = 0
         """When the request under way was sent."""
+        self._wanted_ms = 0
+        """The session timeout that it asked for."""
         self._registration_deadline_ms = FAR_FUTURE_MS
         self._settings_at_start = settings
         self._ready = ready
@@ -122,7 +133,8 @@ class BrokerLifecycle:
         self._registering = False
         self._heartbeat_in_flight = False
         self._renewals_in_flight = 0
-        self._lost_ms = 0
+        self._useless_replies_ms: tuple[int, int] | None = None
+        """When the first and the last response arrived that did not end the current lapse."""
         self._next_renewal_ms = FAR_FUTURE_MS
         self._next_action_ms = FAR_FUTURE_MS
         self._shutdown_deadline_ms = FAR_FUTURE_MS
@@ -154,6 +166,19 @@ class BrokerLifecycle:
         if self.broker_epoch >= 0 and not self._heartbeat_in_flight:
             self._next_action_ms = min(self._next_action_ms, now_ms)
 
+    def revoke_session(self, now_ms: int) -> None:
+        """A controller may be about to fence this broker without waiting for its session to time out."""
+        self.session.revoke(now_ms)
+        self.hurry(now_ms)
+
+    def stalled(self, duration_ms: int) -> None:
+        """This process did not run for `duration_ms`. The controller is not blamed for that time."""
+        self.session.stalled(duration_ms)
+        self._registration_deadline_ms += duration_ms
+        if self._useless_replies_ms is not None:
+            first_ms, last_ms = self._useless_replies_ms
+            self._useless_replies_ms = (first_ms + duration_ms, last_ms)
+
     def begin_shutdown(self, now_ms: int) -> None:
         """Asks the controller to move leaders away; `state` becomes STOPPED when the process may end."""
         if self.shutting_down:
@@ -169,14 +194,13 @@ class BrokerLifecycle:
     def next_deadline_ms(self) -> int:
         if self.state is BrokerState.STOPPED:
             return FAR_FUTURE_MS
-        session_ms = FAR_FUTURE_MS if self._was_lost else self.session.deadline_ms
-        return min(self._next_action_ms, self._next_renewal_ms, self._shutdown_deadline_ms, session_ms)
+        return min(self._next_action_ms, self._next_renewal_ms, self._shutdown_deadline_ms, self.session.next_deadline_ms())
 
     def tick(self, now_ms: int) -> None:
         self._now_ms = now_ms
         if self.state is BrokerState.STOPPED:
             return
-        self._look_at_session(now_ms)
+        self.check_session(now_ms)
         if now_ms >= self._shutdown_deadline_ms:
             self._stop("the controller did not let go in time")
             return
@@ -197,19 +221,26 @@ class BrokerLifecycle:
         """Whether the controller says that all brokers know of a change only when this one does, as far as is known here."""
         return not self._is_told_fenced and not self.session.has_unheard_fencing and self.state is not BrokerState.STOPPED
 
-    def _is_deaf(self, now_ms: int) -> bool:
-        """Whether this broker has refused its clients for a while, since no answer comes in time. The controller may hear it all the
-        same: it is to give the leaderships to others. (Who hears nothing at all soon knows no controller, and falls silent.)
+    def _wants_fence(self, timeout_ms: int) -> bool:
+        """Whether the logs are not open yet, or the controller's responses keep coming without renewing the session. The controller then
+        takes this broker for alive although it serves nobody. A broker that gets no responses at all stops sending heartbeats by itself,
+        because it soon knows no controller.
         """
-        return self._was_lost and now_ms - self._lost_ms >= LATE_SESSIONS * self._settings.session_timeout_ms
+        first_ms, last_ms = self._useless_replies_ms or (0, 0)
+        return not self._ready() or last_ms - first_ms >= LATE_SESSIONS * timeout_ms
 
-    def _look_at_session(self, now_ms: int) -> None:
-        is_lost = self.session.is_lost(now_ms)
-        if is_lost != self._was_lost:
-            self._was_lost = is_lost
-            self._lost_ms = now_ms
-            self._channel.session_changed(is_lost=is_lost)
-            self.outputs.append(observed("session-lost" if is_lost else "session-regained", broker_epoch=self.broker_epoch))
+    def check_session(self, now_ms: int) -> None:
+        """Brings the state of the session up to date, and reports a change."""
+        self._now_ms = now_ms
+        before = self.session.state
+        self.session.advance(now_ms)
+        state = self.session.state
+        if state is before:
+            return
+        if state is SessionState.VALID:
+            self._useless_replies_ms = None
+        self._channel.session_changed(is_lost=state is SessionState.EXPIRED)
+        self.outputs.append(observed(_SESSION_EVENTS[state], broker_epoch=self.broker_epoch))
 
     def _register(self, now_ms: int) -> None:
         if self._registering:
@@ -228,8 +259,8 @@ class BrokerLifecycle:
             directories=settings.directories,
             previous_broker_epoch=settings.previous_broker_epoch if nothing_lost else -1,
         )
-        deadline_ms = min(now_ms + settings.session_timeout_ms, self._registration_deadline_ms)
-        self._channel.request(request, lambda reply: self._registered(reply, nothing_lost), deadline_ms=deadline_ms)
+        deadline_ms = min(now_ms + self._timeout.timeout_ms(now_ms), self._registration_deadline_ms)
+        self._channel.request(request, lambda reply: self._registered(reply, nothing_lost), deadline_ms=deadline_ms, is_timed=True)
 
     def _registered(self, reply: ControlReply | None, nothing_lost: bool) -> None:
         self._registering = False
@@ -252,26 +283,29 @@ class BrokerLifecycle:
         self._sent_ms = now_ms
         self._next_renewal_ms = now_ms + self._settings.heartbeat_interval_ms
         counted = self._traffic.take(now_ms)
+        timeout_ms = self._wanted_ms = self._timeout.timeout_ms(now_ms)
         request = BrokerHeartbeat(
             node_id=self._settings.node_id,
             broker_epoch=self.broker_epoch,
             applied_offset=self._applied_offset(),
-            want_fence=not self._ready() or self._is_deaf(now_ms),
+            want_fence=self._wants_fence(timeout_ms),
             followed_epoch=self._followed_epoch(),
             want_shutdown=self.state is BrokerState.PENDING_CONTROLLED_SHUTDOWN,
             offline_directories=self._untold_failures(),
             interval_ms=counted.interval_ms,
             traffic=counted.traffic,
             rest=counted.rest,
+            wanted_timeout_ms=timeout_ms if timeout_ms > self._timeout.minimum_ms else 0,
         )
-        self._channel.request(request, self._heartbeat_answered, deadline_ms=now_ms + self._settings.session_timeout_ms)
+        self._channel.request(request, self._heartbeat_answered, deadline_ms=now_ms + timeout_ms, is_timed=not request.want_shutdown)
 
     def _renew(self, now_ms: int) -> None:
         """Another heartbeat while one is under way, which only renews the session: on a slow network that would end before each answer."""
         self._next_renewal_ms = FAR_FUTURE_MS
         if not self._heartbeat_in_flight or self.state is not BrokerState.RUNNING:
             return
-        self._next_renewal_ms = now_ms + self._settings.heartbeat_interval_ms
+        timeout_ms = self._timeout.timeout_ms(now_ms)
+        self._next_renewal_ms = now_ms + max(self._settings.heartbeat_interval_ms, timeout_ms // (MAX_RENEWALS + 2))
         if self._renewals_in_flight >= MAX_RENEWALS:
             return
         self._renewals_in_flight += 1
@@ -279,20 +313,28 @@ class BrokerLifecycle:
             node_id=self._settings.node_id,
             broker_epoch=self.broker_epoch,
             applied_offset=self._applied_offset(),
-            want_fence=not self._ready() or self._is_deaf(now_ms),
+            want_fence=self._wants_fence(timeout_ms),
             followed_epoch=self._followed_epoch(),
+            wanted_timeout_ms=timeout_ms if timeout_ms > self._timeout.minimum_ms else 0,
         )
 
         def renewed(reply: ControlReply | None) -> None:
             self._renewals_in_flight -= 1
             if isinstance(reply, BrokerHeartbeatReply) and reply.error == ErrorCode.NONE and self.state is not BrokerState.STOPPED:
-                self._renewed(reply, now_ms)
+                self._renewed(reply, sent_ms=now_ms, wanted_ms=timeout_ms)
 
-        self._channel.request(request, renewed, deadline_ms=now_ms + self._settings.session_timeout_ms)
+        self._channel.request(request, renewed, deadline_ms=now_ms + timeout_ms, is_timed=True)
 
-    def _renewed(self, reply: BrokerHeartbeatReply, sent_ms: int) -> None:
+    def _renewed(self, reply: BrokerHeartbeatReply, *, sent_ms: int, wanted_ms: int) -> None:
+        """The lease is no longer than this broker asked for: the next controller may be configured with a shorter timeout than this one."""
         self._is_told_fenced = reply.is_fenced
-        self.session.answered(sent_ms - reply.quorum_silence_ms, timeout_ms=reply.session_timeout_ms, fencing_offset=reply.fencing_offset)
+        # A quorum that is slow to confirm the controller uses up the lease just as a slow response does.
+        self._timeout.observe(reply.quorum_silence_ms - _QUORUM_HEARTBEAT_MS, self._now_ms)
+        timeout_ms = min(reply.session_timeout_ms or self._timeout.minimum_ms, wanted_ms)
+        self.session.answered(sent_ms - reply.quorum_silence_ms, timeout_ms=timeout_ms, fencing_offset=reply.fencing_offset)
+        if self.session.is_lost(self._now_ms):
+            first_ms, _ = self._useless_replies_ms or (self._now_ms, 0)
+            self._useless_replies_ms = (first_ms, self._now_ms)
 
     def _heartbeat_answered(self, reply: ControlReply | None) -> None:
         self._heartbeat_in_flight = False
@@ -311,11 +353,13 @@ class BrokerLifecycle:
         if reply.error != ErrorCode.NONE:
             self.outputs.append(observed("heartbeat-refused", error=reply.error.name))
             return
-        self._renewed(reply, self._sent_ms)
+        self._renewed(reply, sent_ms=self._sent_ms, wanted_ms=self._wanted_ms)
         self._traffic.told()
         if self._untold_failures():
             self._next_action_ms = self._now_ms + REGISTRATION_RETRY_MS
         self._take_fenced(reply.is_fenced)
+        if self.session.state is SessionState.LAPSED and self.session.is_lost(self._now_ms):
+            self._next_action_ms = min(self._next_action_ms, self._now_ms + LAPSED_HEARTBEAT_MS)
         if self.state is BrokerState.PENDING_CONTROLLED_SHUTDOWN:
             if reply.should_shutdown:
                 self._stop("the controller let go")
@@ -334,4 +378,5 @@ class BrokerLifecycle:
 
     def _stop(self, why: str) -> None:
         self.state = BrokerState.STOPPED
+        self.session.stop_waiting()
         self.outputs.append(observed("broker-stopped", why=why))

@@ -17,7 +17,7 @@ from itertools import islice
 
 import attrs
 
-from raftkafka.base.ids import PartitionKey
+from raftkafka.base.ids import NodeId, PartitionKey
 from raftkafka.base.observed import observed
 from raftkafka.base.rules import Rule
 from raftkafka.base.slices import Work
@@ -105,7 +105,7 @@ class MetadataFlow:
         if gained is not None and not self._active and self._may_control(gained.start_offset):
             self._active = True
             assert self._parts.controller is not None
-            self._parts.controller.gained_leadership(gained.epoch, self._parts.services.image, now_ms, gained.predecessor)
+            self._parts.controller.gained_leadership(gained.epoch, self._parts.services.image, now_ms, self._predecessor(gained, now_ms))
             moved = True
         if not self._publishing and self._holds_own_registration() and self._parts.logs.ready:
             self._publishing = True
@@ -126,6 +126,13 @@ class MetadataFlow:
             self._applied_late = {}
             moved = True
         return moved
+
+    def _predecessor(self, gained: effects.LeadershipGained, now_ms: int) -> tuple[NodeId, int] | None:
+        """The previous controller and when it fell silent, not counting the time for which this node was stalled itself."""
+        if gained.predecessor is None:
+            return None
+        node_id, heard_ms = gained.predecessor
+        return node_id, min(now_ms, heard_ms + self._parts.stalls.total_ms(heard_ms))
 
     def _replay(self) -> None:
         """Makes an image of what was gathered: now when that is short, or else in slices, while more is gathered."""

@@ -19,7 +19,7 @@ from __future__ import annotations
 
 import random
 from collections import deque
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 
 from raftkafka.base.disk import Disk, Persist
 from raftkafka.base.errors import DecodeError, DiskError, PeerError
@@ -34,6 +34,7 @@ from raftkafka.broker.control_links import Received
 from raftkafka.broker.early_requests import EarlyRequests
 from raftkafka.broker.effects import CloseConnection, Flush, Halt, LinkId, NodeEffect
 from raftkafka.broker.fetch_links import LINK_PREFIX as FETCH_LINK_PREFIX
+from raftkafka.broker.held_requests import HeldRequests
 from raftkafka.broker.logins import Login
 from raftkafka.broker.metadata_flow import MetadataEffect, MetadataFlow
 from raftkafka.broker.metrics.request_counts import rounded
@@ -41,6 +42,7 @@ from raftkafka.broker.muted import MutedConnections
 from raftkafka.broker.parts import Parts, Ports, assemble
 from raftkafka.broker.replica_flow import ReplicaFlow
 from raftkafka.broker.router import concerns_replicas_only
+from raftkafka.broker.session import SessionState
 from raftkafka.broker.share_groups import ShareGroups
 from raftkafka.broker.shutdown import Shutdown, Step
 from raftkafka.broker.transaction_flow import TransactionFlow
@@ -110,7 +112,9 @@ class BrokerNode:
                 emit=self._effects.append,
                 touch=self._touch,
                 send_control=self._send_request,
-                gone=self._peer_gone,
+                peer_restarted=self._peer_restarted,
+                peer_unreachable=self._peer_unreachable,
+                peer_connected=self._peer_connected,
                 muted=self._muted,
                 clock=lambda: self._now_ms,
             ),
@@ -121,6 +125,11 @@ class BrokerNode:
         self._transactions = TransactionFlow(self._parts)
         self._metadata = MetadataFlow(self._parts, self._transactions)
         self._early = EarlyRequests()
+        self._held = HeldRequests()
+        self._session = self._parts.lifecycle.session if self._parts.lifecycle is not None else None
+        self._session_state = SessionState.VALID
+        """The state that the other parts have been told."""
+        self._stalls = self._parts.stalls
         self._replication = ReplicaFlow(self._parts, emit=self._effects.append)
         self._shutdown = Shutdown(self._parts, self._effects.append)
         self._log_lane: Lane[Observed] = Lane()
@@ -172,9 +181,16 @@ class BrokerNode:
             return
         if conn.listener == self.config.controller_listener_name:
             self._received(self._parts.links.connection_frame(conn, frame), now_ms)
+        elif conn.is_held:
+            self._held.hold(conn, frame)
         elif conn.muted:
             self._muted.hold(conn, frame)
         elif self._metadata.serving:
+            session = self._session
+            if session is not None and session.is_lost(now_ms) and not (conn.is_follower or session.is_expired(now_ms)):
+                self._touch_others()
+                self._held.hold(conn, frame)
+                return
             if not concerns_replicas_only(frame):
                 self._touch_others()
             self._parts.router.handle(conn, frame, now_ms, now_ms + self.wall_offset_ms)
@@ -187,7 +203,7 @@ class BrokerNode:
         """Whether a frame is no request for the node. A broker that does not know its users yet keeps nothing but logins."""
         logins = self._parts.logins
         assert logins is not None
-        if conn.muted or not (login.of_nodes or self._metadata.serving):
+        if conn.muted or conn.is_held or not (login.of_nodes or self._metadata.serving):
             logins.check(login, frame)
             return False
         if not login.principal:
@@ -201,6 +217,7 @@ class BrokerNode:
             raise PeerError("its login failed for a reason of this node's own") from None
 
     def connection_closed(self, conn: Connection, now_ms: int) -> None:
+        self._now_ms = now_ms
         self._touch_others()
         self._parts.counts.open_connections[conn.listener] -= 1
         conn.closed = True
@@ -213,16 +230,11 @@ class BrokerNode:
                 self._probe(node_id)
 
     def link_opened(self, link_id: LinkId, now_ms: int) -> None:
+        self._now_ms = now_ms
         self._touch_others()
         if self._parts.links.owns(link_id):
             self._parts.links.link_opened(link_id, now_ms)
             self._parts.channel.connection_opened()
-            node_id = self._parts.links.node_of(link_id)
-            if node_id is not None:
-                self._parts.services.suspects.cleared(node_id)
-                self._parts.replicas.broker_seen(node_id)
-                if self._parts.lifecycle is not None:
-                    self._parts.lifecycle.session.voter_seen(node_id)
         elif self._parts.peers.owns(link_id):
             self._parts.peers.link_opened(link_id)
         else:
@@ -276,11 +288,15 @@ class BrokerNode:
     def tick(self, now_ms: int) -> None:
         self._now_ms = now_ms
         parts, wall_ms = self._parts, now_ms + self.wall_offset_ms
+        if now_ms > self._stalls.watch_ms:
+            self._stalled(now_ms)
+        self._stalls.ticked()
         self._tell_wall_time()
         if now_ms < self._next_deadline_of_others_ms():
             parts.replicas.tick(now_ms, wall_ms)
             return
         self._touch_others()
+        parts.raft.set_slack(parts.timeout.extra_ms(now_ms) // 2)
         parts.raft.tick(now_ms)
         parts.links.tick(now_ms)
         parts.channel.tick(now_ms)
@@ -295,6 +311,7 @@ class BrokerNode:
             parts.lifecycle.tick(now_ms)
         if parts.directories is not None:
             parts.directories.tick(now_ms)
+        self._follow_session(now_ms)
         parts.logs.tick(now_ms, wall_ms)
         parts.replicas.tick(now_ms, wall_ms)
         parts.groups.tick(now_ms=now_ms, wall_ms=wall_ms)
@@ -307,13 +324,50 @@ class BrokerNode:
             parts.logins.tick(now_ms)
         parts.slices.run(now_ms)
 
+    def _stalled(self, now_ms: int) -> None:
+        """The node was called late. Every part that measures the silence of other nodes leaves that time out."""
+        parts = self._parts
+        self._touch_others()
+        parts.timeout.observe(self._stalls.overdue_ms(now_ms), now_ms)
+        duration_ms = self._stalls.notice(now_ms)
+        parts.raft.stalled(duration_ms, now_ms)
+        if parts.controller is not None:
+            parts.controller.stalled(duration_ms, now_ms)
+        if parts.lifecycle is not None:
+            parts.lifecycle.stalled(duration_ms)
+
+    def _follow_session(self, now_ms: int) -> bool:
+        """Serves the held requests when a lapse is over, and tells the parts of a new session state. Returns whether anything moved.
+
+        The coordinators' timers run last, so that a member whose heartbeat was held is not removed first.
+        """
+        parts, session = self._parts, self._session
+        if session is None or parts.lifecycle is None:
+            return False
+        parts.lifecycle.check_session(now_ms)
+        releases = bool(self._held) and (session.is_expired(now_ms) or not session.is_lost(now_ms))
+        if session.state is self._session_state and not releases:
+            return False
+        self._session_state = session.state
+        wall_ms = now_ms + self.wall_offset_ms
+        parts.replicas.check_session(now_ms)
+        for connection, frames in self._held.release() if releases else ():
+            self._touch(connection)
+            self._serve_frames(connection, frames, now_ms)
+        parts.groups.tick(now_ms=now_ms, wall_ms=wall_ms)
+        parts.transactions.tick(now_ms=now_ms, wall_ms=wall_ms)
+        self._share.tick(now_ms, wall_ms)
+        return True
+
     def _tell_wall_time(self) -> None:
         for log in (self._parts.group_log, self._parts.transaction_log, self._share.log):
             log.wall_offset_ms = self.wall_offset_ms
 
     def next_deadline_ms(self) -> int:
         others_ms, replicas_ms = self._others_deadline_ms or self._next_deadline_of_others_ms(), self._parts.replicas.next_deadline_ms()
-        return others_ms if others_ms < replicas_ms else replicas_ms
+        deadline_ms = others_ms if others_ms < replicas_ms else replicas_ms
+        self._stalls.expect(deadline_ms, self._now_ms)
+        return deadline_ms
 
     def _next_deadline_of_others_ms(self) -> int:
         if self._others_deadline_ms is None:
@@ -352,6 +406,8 @@ class BrokerNode:
     def settle(self, now_ms: int) -> list[NodeEffect]:
         """Moves outputs between the parts until nothing moves any more, and returns what the shell must do."""
         self._now_ms = now_ms
+        if now_ms > self._stalls.watch_ms:
+            self._stalled(now_ms)
         if self._shutdown.step is SERVING:
             self._settle_parts(now_ms)
         else:
@@ -412,6 +468,9 @@ class BrokerNode:
         if self._metadata.settle(now_ms):
             self._announce_applied(now_ms)
             moved = True
+        # The replicas pass new leaderships on to the coordinators in their own settle, which must come before any held request is served.
+        if not moved and self._follow_session(now_ms):
+            moved = True
         if parts.router.order.can_go_on(self._touched):
             parts.router.order.go_on(now_ms, now_ms + self.wall_offset_ms)
             moved = True
@@ -454,10 +513,15 @@ class BrokerNode:
 
     def _serve_early(self, now_ms: int) -> None:
         for connection, frame in self._early.take():
-            try:
+            self._serve_frames(connection, (frame,), now_ms)
+
+    def _serve_frames(self, connection: Connection, frames: Iterable[bytes | bytearray], now_ms: int) -> None:
+        """Serves requests that have waited. A malformed one closes the connection."""
+        try:
+            for frame in frames:
                 self.frame_received(connection, memoryview(frame), now_ms)
-            except (DecodeError, PeerError) as error:
-                self._close(connection, str(error))
+        except (DecodeError, PeerError) as error:
+            self._close(connection, str(error))
 
     def _settle_raft(self, now_ms: int) -> bool:
         """Carries out what Raft has to say; whether that is more than messages, which leave the node and concern no other part."""
@@ -574,22 +638,43 @@ class BrokerNode:
         return self._parts.links.send(to, message, correlation_id)
 
     def _connection_lost(self, node_id: NodeId, now_ms: int) -> None:
-        self._parts.services.suspects.suspect(node_id, now_ms)
-        self._parts.channel.connection_lost(node_id, now_ms)
-        if self._parts.controller is not None:
-            self._parts.controller.broker_disconnected(node_id, now_ms)
+        parts = self._parts
+        parts.services.suspects.suspect(node_id, now_ms)
+        parts.channel.connection_lost(node_id, now_ms)
+        if parts.controller is not None:
+            parts.controller.broker_disconnected(node_id, now_ms)
+        if parts.lifecycle is not None and self._may_be_fenced_early(node_id):
+            parts.lifecycle.revoke_session(now_ms)
 
-    def _peer_gone(self, node_id: NodeId, incarnation_id: bytes | None) -> None:
-        """A process of that node has certainly ended: do not wait for time-outs. None stands for the process that is registered."""
+    def _may_be_fenced_early(self, disconnected: NodeId) -> bool:
+        """Whether a controller may take this node for crashed: the active one, or the one that the disconnected voters can elect."""
+        controller, state = self._parts.channel.controller, self._parts.raft.state
+        if controller not in (self.config.node_id, NO_NODE):
+            return disconnected == controller
+        unconnected = [voter for voter in state.other_voters if not self._parts.links.is_connected(voter)]
+        return disconnected in unconnected and (controller == NO_NODE or len(unconnected) >= state.majority)
+
+    def _peer_restarted(self, node_id: NodeId, incarnation_id: bytes) -> None:
+        """Another process has introduced itself as that node, so the one with this incarnation id has ended."""
         self._parts.raft.peer_lost(node_id, self._now_ms)
-        broker = self._parts.services.image.brokers.get(node_id)
-        if incarnation_id is None:
-            self._parts.replicas.broker_gone(node_id)
-            if self._parts.lifecycle is not None:
-                self._parts.lifecycle.session.voter_refused(node_id, self._now_ms)
-            incarnation_id = broker.incarnation_id if broker is not None else None
-        if incarnation_id is not None and self._parts.controller is not None:
+        if self._parts.controller is not None:
             self._parts.controller.broker_lost(node_id, incarnation_id, self._now_ms)
+
+    def _peer_unreachable(self, node_id: NodeId) -> None:
+        """That node has probably crashed, so failover begins without waiting for timeouts. A wrong guess costs an election."""
+        parts = self._parts
+        parts.raft.peer_lost(node_id, self._now_ms)
+        parts.replicas.unreachable.refused(node_id, self._now_ms)
+        broker = parts.services.image.brokers.get(node_id)
+        if broker is not None and parts.controller is not None:
+            parts.controller.broker_unreachable(node_id, broker.incarnation_id, self._now_ms)
+
+    def _peer_connected(self, node_id: NodeId) -> None:
+        parts = self._parts
+        parts.services.suspects.cleared(node_id)
+        parts.replicas.unreachable.forget(node_id)
+        if parts.controller is not None:
+            parts.controller.broker_connected(node_id)
 
     def _probe(self, node_id: NodeId) -> None:
         broker = self._parts.services.image.brokers.get(node_id)

@@ -45,7 +45,7 @@ class NodePort(Protocol):
     def link_frame(self, link_id: LinkId, frame: memoryview, now_ms: int) -> None: ...
 
     def link_closed(self, link_id: LinkId, *, refused: bool, now_ms: int) -> None:
-        """`refused`: nobody listens there, so the process is certainly gone."""
+        """`refused`: the connection was refused, which is a hint that the process has crashed."""
 
     def persisted(self, token: int, now_ms: int) -> None: ...
 

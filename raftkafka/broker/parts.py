@@ -12,6 +12,7 @@ from raftkafka.base.errors import ApiError, ErrorCode
 from raftkafka.base.failures import Failures
 from raftkafka.base.ids import NodeId, TopicId, TopicPartition, random_id
 from raftkafka.base.slices import Slices
+from raftkafka.broker.adaptive_timeout import AdaptiveTimeout
 from raftkafka.broker.channel import ControllerChannel
 from raftkafka.broker.client_quotas import ClientQuotas
 from raftkafka.broker.config import BrokerConfig
@@ -38,7 +39,8 @@ from raftkafka.broker.peer_requests import PeerRequests
 from raftkafka.broker.producer_ids import ProducerIds
 from raftkafka.broker.router import Router
 from raftkafka.broker.services import Services
-from raftkafka.broker.session import AbsentVoters, ControllerSession
+from raftkafka.broker.session import ControllerSession
+from raftkafka.broker.stalls import Stalls
 from raftkafka.broker.suspects import Suspects
 from raftkafka.controller.controller import QuorumController
 from raftkafka.controller.settings import BalanceSettings, BalanceStrategy, ControllerSettings
@@ -53,7 +55,6 @@ from raftkafka.raft.config import RaftConfig
 from raftkafka.raft.driver import RaftDriver
 from raftkafka.raft.lease import followed_epoch
 from raftkafka.raft.node import NotLeader
-from raftkafka.raft.roles import Follower
 from raftkafka.raft.voters import Voter
 from raftkafka.replication.replica_manager import ReplicaManager
 from raftkafka.replication.values import ReplicaSettings, TopicReplicationConfig
@@ -105,6 +106,8 @@ class Parts:
     own_vote: OwnVote | None
     logins: Logins | None
     slices: Slices
+    stalls: Stalls
+    timeout: AdaptiveTimeout
     emit: Callable[[NodeEffect], None]
 
 
@@ -167,7 +170,9 @@ class Ports:
     emit: Callable[[NodeEffect], None]
     touch: Callable[[Connection], None]
     send_control: Callable[[NodeId, int, ControlRequest], bool]
-    gone: Callable[[NodeId, bytes | None], None]
+    peer_restarted: Callable[[NodeId, bytes], None]
+    peer_unreachable: Callable[[NodeId], None]
+    peer_connected: Callable[[NodeId], None]
     muted: MutedConnections
     clock: Callable[[], int]
 
@@ -192,7 +197,13 @@ def assemble(
     topic_configs = TopicConfigResolver(node_id=config.node_id, static=config.static)
     logs = _logs(config, disk, topic_configs, rng)
     logs.failures = failures
-    channel = ControllerChannel(send=ports.send_control, first_correlation_id=int.from_bytes(incarnation_id[:CORRELATION_ID_BYTES]))
+    stalls, timeout = Stalls(), AdaptiveTimeout(config.broker_session_timeout_ms)
+    channel = ControllerChannel(
+        send=ports.send_control,
+        first_correlation_id=int.from_bytes(incarnation_id[:CORRELATION_ID_BYTES]),
+        clock=ports.clock,
+        on_round_trip=timeout.observe,
+    )
     lifecycle: BrokerLifecycle | None = None
     directories: DirectoryReports | None = None
 
@@ -209,7 +220,9 @@ def assemble(
         return not session_lost(now_ms) and (lifecycle is None or lifecycle.is_waited_for)
 
     replicas = _replicas(config, logs, topic_configs, rng, slices, failures)
-    replicas.session_lost = session_lost
+    replicas.session_expired = lambda now_ms: lifecycle is not None and lifecycle.session.is_expired(now_ms)
+    replicas.use_voters(lambda: raft.state.voters)
+    replicas.grace_ms = lambda since_ms, now_ms: stalls.total_ms(since_ms) + timeout.extra_ms(now_ms)
     replica_counts = ReplicaCounts(config.node_id, replicas)
     logs.high_watermark_of = replicas.hosted_high_watermark
     logs.retention.on_log_start_moved = replicas.log_start_moved
@@ -273,6 +286,7 @@ def assemble(
             ready=lambda: services.has_roles,
             lost=lambda: logs.lost,
             session=_session(config, raft, lambda: services.applied_offset),
+            timeout=timeout,
             untold_failures=lambda: directories.untold_failures() if directories is not None else (),
             followed_epoch=lambda: followed_epoch(raft.state),
             traffic=replica_counts,
@@ -313,7 +327,9 @@ def assemble(
             contacts=_contacts(config),
             emit=ports.emit,
             touch=ports.touch,
-            gone=ports.gone,
+            restarted=ports.peer_restarted,
+            unreachable=ports.peer_unreachable,
+            connected=ports.peer_connected,
             learned=raft.met,
             admits=lambda connection: may_act_for_cluster(services.authorizer, connection.principal, connection.client_host),
         ),
@@ -325,6 +341,8 @@ def assemble(
         own_vote=OwnVote(_own_vote_settings(config, meta), raft, channel, ports.emit) if config.is_controller else None,
         logins=_logins(config, services, rng, ports),
         slices=slices,
+        stalls=stalls,
+        timeout=timeout,
         emit=ports.emit,
     )
 
@@ -356,17 +374,10 @@ def _raft(config: BrokerConfig, disk: Disk, rng: random.Random, meta: MetaProper
 
 
 def _session(config: BrokerConfig, raft: RaftDriver, applied_offset: Callable[[], int]) -> ControllerSession:
-    absent = AbsentVoters(
-        node_id=config.node_id,
-        voters=lambda: raft.state.voters,
-        redial_backoff_ms=config.controller_quorum_retry_backoff_ms,
-        resigns_after_ms=raft.state.config.check_quorum_timeout_ms,
-        leader_heard_ms=lambda: raft.state.role.contact_ms if isinstance(raft.state.role, Follower) else 0,
-    )
     return ControllerSession(
         timeout_ms=config.broker_session_timeout_ms,
         applied_offset=applied_offset,
-        absent=absent,
+        is_irreplaceable=lambda: len(raft.state.voters) <= 2 and config.node_id in raft.state.voters,
         disabled_rules=config.disabled_rules,
     )
 
@@ -506,7 +517,6 @@ def _lifecycle_settings(
             directories=logs.placement.online_ids() or (meta.directory_id,),
             previous_broker_epoch=logs.previous_broker_epoch,
             heartbeat_interval_ms=config.broker_heartbeat_interval_ms,
-            session_timeout_ms=config.broker_session_timeout_ms,
             registration_timeout_ms=config.initial_broker_registration_timeout_ms,
             controlled_shutdown=config.controlled_shutdown_enable,
         )

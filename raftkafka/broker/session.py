@@ -1,146 +1,120 @@
-"""How long this broker may take itself for what the metadata last said it is: its session with the controller, counted here.
+"""The broker's side of its session with the controller: a lease during which no other broker takes over its partitions.
 
-A controller that does not hear a broker for a whole `broker.session.timeout.ms` fences it and gives what it leads to others. The broker
-cannot be told: it is cut off. So it counts for itself, and when its session may be over it answers nothing any more that a successor may
-answer otherwise.
+The controller fences a broker that it has not heard for a whole session, and moves its leaderships. An isolated broker never learns that,
+so it keeps its own clock. The session is in one of three states:
+
+- *valid*: the broker serves requests.
+- *lapsed*: the broker may have been replaced. It keeps all its state, and requests wait (`broker.held_requests`).
+- *expired*: the lapse has outlasted that wait. The broker still keeps its state, but rejects requests so that clients try other brokers.
 
 Invariants
-- The session ends here before it can end at a controller. It counts from when a heartbeat was *sent* that was answered, less the time for
-  which no majority had confirmed the controller (it may be one of the past, and its successor counts too: `raft.lease`), and lasts four
-  fifths of the shorter of the two time-outs: clocks may run up to a tenth fast or slow.
-- An answer renews the session only when the broker has applied the metadata in which the controller last fenced or unfenced it: who was
-  fenced, and is heard again, still takes itself for a leader until then.
-- Where no controller can be, nobody is replaced. That is certain when so many other voters' processes are known to have ended that the rest
-  has no majority (`AbsentVoters`): a lone survivor goes on serving what it can. Who learns it only after its session was over has it back
-  if they ended before that: nobody can have decided anything since. A node that merely hears nobody is never certain of it.
+- The session lapses here before it can time out at a controller. It counts from when the heartbeat was *sent*, less the time for which no
+  majority had confirmed the controller (which may have been deposed, see `raft.lease`). It lasts four fifths of the granted timeout,
+  because clocks may run up to a tenth fast or slow.
+- A response renews the session only after the broker has applied the metadata that last fenced or unfenced it. Until then a broker that
+  was fenced still takes itself for a leader.
+- Only a controller's response extends a session. Refused connections do not show that there is no controller: a firewall refuses them too.
+- A controller may fence a broker early when their connections close. The broker sees them close too, and gives up its lease (`revoke`).
 
 Sources: the Raft paper, 8 (a leader makes sure that it was not deposed before it answers a read); Gray and Cheriton, Leases (SOSP 1989).
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection
+import enum
+from collections.abc import Callable
 
-import attrs
-
-from raftkafka.base.ids import NodeId
 from raftkafka.base.rules import NO_RULES, Rule, Rules
 from raftkafka.broker.channel import FAR_FUTURE_MS
 
-MISSED_DIALS = 4
-"""So many pauses between two dials may pass without a refusal before an absence counts from anew."""
+MAX_WAIT_MS = 5_000
+"""Requests wait through a lapse for one session timeout, but no longer than this: clients' own timeouts begin at about 10 s."""
 
 
-@attrs.define(eq=False)
-class _Absence:
-    """A process that is not there. `proven_ms`: the last time at which that is certain; dialing began after it, and was refused."""
+class SessionState(enum.Enum):
+    """See the module."""
 
-    since_ms: int
-    refused_ms: int
-    proven_ms: int
+    VALID = "valid"
+    LAPSED = "lapsed"
+    EXPIRED = "expired"
 
 
-class AbsentVoters:
-    """Which voters' processes have ended: nobody listens where they did, each time they are dialed."""
+class ControllerSession:
+    """`is_lost` is exact at any time. `state` is what `advance` found last."""
 
     def __init__(
         self,
         *,
-        node_id: NodeId,
-        voters: Callable[[], Collection[NodeId]],
-        redial_backoff_ms: int,
-        resigns_after_ms: int,
-        leader_heard_ms: Callable[[], int] = lambda: 0,
+        timeout_ms: int,
+        applied_offset: Callable[[], int],
+        is_irreplaceable: Callable[[], bool] = lambda: False,
+        disabled_rules: Rules = NO_RULES,
     ) -> None:
-        """`resigns_after_ms`: how long a leader without a majority may take itself for the controller. `leader_heard_ms`: when this node
-        last heard one, and so was of its majority; 0 while it follows none."""
-        self._node_id = node_id
-        self._voters = voters
-        self._patience_ms = MISSED_DIALS * redial_backoff_ms
-        self._resigns_after_ms = resigns_after_ms
-        self._leader_heard_ms = leader_heard_ms
-        self._followed_ms = 0
-        self._absences: dict[NodeId, _Absence] = {}
-
-    def refused(self, node_id: NodeId, now_ms: int) -> None:
-        """Nobody listens at the address of that node."""
-        self._followed_ms = max(self._followed_ms, self._leader_heard_ms())
-        absence = self._absences.get(node_id)
-        if absence is None or now_ms > absence.refused_ms + self._patience_ms:
-            self._absences[node_id] = _Absence(since_ms=now_ms, refused_ms=now_ms, proven_ms=now_ms)
-        else:
-            absence.proven_ms, absence.refused_ms = absence.refused_ms, now_ms
-
-    def seen(self, node_id: NodeId) -> None:
-        """A process of that node runs."""
-        self._absences.pop(node_id, None)
-
-    @property
-    def needs_this_node(self) -> bool:
-        """Whether no majority of the voters is possible without this node: it is the only one, or one of two."""
-        voters = self._voters()
-        return len(voters) <= 2 and self._node_id in voters
-
-    def no_controller(self) -> tuple[int, int] | None:
-        """Since when nothing can have been decided without this node, and the last time at which there certainly was no controller; None
-        when there may have been one all the time."""
-        voters = self._voters()
-        others = [node_id for node_id in voters if node_id != self._node_id]
-        absences = [self._absences[node_id] for node_id in others if node_id in self._absences]
-        long_ones = [each for each in absences if each.proven_ms >= max(each.since_ms, self._followed_ms) + self._resigns_after_ms]
-        if not long_ones or len(others) - len(long_ones) >= _majority(voters):
-            return None
-        return max(each.since_ms for each in long_ones), min(each.proven_ms for each in long_ones)
-
-
-class ControllerSession:
-    """`is_lost` tells, and `deadline_ms` when it will be true unless the controller is heard."""
-
-    def __init__(
-        self, *, timeout_ms: int, applied_offset: Callable[[], int], absent: AbsentVoters, disabled_rules: Rules = NO_RULES
-    ) -> None:
+        """`is_irreplaceable`: whether every majority of the voters includes this node, so that nothing is decided without it."""
+        self.state = SessionState.VALID
         self._timeout_ms = timeout_ms
-        self._is_for_ever = Rule.ANSWER_WITHIN_SESSION in disabled_rules
+        self._never_lapses = Rule.ANSWER_WITHIN_SESSION in disabled_rules
         self._applied_offset = applied_offset
-        self._absent = absent
+        self._is_irreplaceable = is_irreplaceable
         self._deadline_ms = FAR_FUTURE_MS
+        self._revoked_ms = -FAR_FUTURE_MS
+        self._expiry_ms = FAR_FUTURE_MS
+        self._waits = True
         self._unapplied: tuple[int, int] | None = None
-        """The deadline that an answer gave, and the metadata that has to be applied first."""
+        """The deadline that a response granted, and the metadata offset that has to be applied first."""
 
     @property
     def deadline_ms(self) -> int:
-        """When the session is over; never before this broker has registered, or when nothing can be decided without this node."""
-        return FAR_FUTURE_MS if self._is_for_ever or self._absent.needs_this_node else self._deadline_ms
+        """When the session lapses; never before this broker has registered, or when nothing can be decided without this node."""
+        return FAR_FUTURE_MS if self._never_lapses or self._is_irreplaceable() else self._deadline_ms
 
     def is_lost(self, now_ms: int) -> bool:
-        """Whether a controller may have given to others what this broker leads."""
-        return now_ms >= self._deadline_ms and not self._is_for_ever and not self._absent.needs_this_node
-
-    @property
-    def expiry_ms(self) -> int:
-        """When the lapse has lasted so long that clients should stop waiting here and look for another broker."""
-        return min(self.deadline_ms + self._timeout_ms, FAR_FUTURE_MS)
+        """Whether the session is lapsed or expired: a controller may have moved this broker's leaderships."""
+        return now_ms >= self._deadline_ms and not self._never_lapses and not self._is_irreplaceable()
 
     def is_expired(self, now_ms: int) -> bool:
         """Whether the session has lapsed for longer than requests wait for it. This implies `is_lost`."""
-        return now_ms >= self.expiry_ms
+        return self.is_lost(now_ms) and (self.state is SessionState.EXPIRED or not self._waits)
 
     @property
     def has_unheard_fencing(self) -> bool:
         """Whether a controller has fenced or unfenced this broker in metadata that has not come here yet."""
         return self._unapplied is not None
 
+    def advance(self, now_ms: int) -> None:
+        """Updates `state`. The wait counts from when the broker noticed the lapse, so a broker that was stalled has time to renew."""
+        if not self.is_lost(now_ms):
+            self.state = SessionState.VALID
+        elif self.state is SessionState.VALID:
+            self.state = SessionState.LAPSED
+            self._expiry_ms = now_ms + min(self._timeout_ms, MAX_WAIT_MS)
+        elif now_ms >= self._expiry_ms:
+            self.state = SessionState.EXPIRED
+
+    def next_deadline_ms(self) -> int:
+        """When `advance` will find another state, unless a controller responds."""
+        if self.state is SessionState.VALID:
+            return self.deadline_ms
+        return self._expiry_ms if self.state is SessionState.LAPSED else FAR_FUTURE_MS
+
+    def stalled(self, duration_ms: int) -> None:
+        """The process did not run for this long. That does not extend the lease, but it does not count as waiting either."""
+        if self.state is SessionState.LAPSED:
+            self._expiry_ms += duration_ms
+
     def registered(self, sent_ms: int) -> None:
         """The broker has an epoch; before that it led nothing."""
-        self._deadline_ms = sent_ms + self._share_of(self._timeout_ms)
+        self._deadline_ms = sent_ms + _lease_ms(self._timeout_ms)
         self._unapplied = None
 
     def answered(self, sent_ms: int, *, timeout_ms: int, fencing_offset: int) -> None:
-        """A heartbeat was answered, by somebody who certainly was the controller at `sent_ms`. `timeout_ms` is the controller's, 0 when it
-        does not say; `fencing_offset` is where the metadata last fenced or unfenced this broker.
+        """A node that certainly was the controller at `sent_ms` has granted a session of `timeout_ms`. `fencing_offset` is where the
+        metadata last fenced or unfenced this broker.
         """
-        timeout_ms = min(timeout_ms or self._timeout_ms, self._timeout_ms)
-        self._unapplied = (sent_ms + self._share_of(timeout_ms), fencing_offset)
+        if sent_ms < self._revoked_ms:
+            return
+        self._timeout_ms = timeout_ms
+        self._unapplied = (sent_ms + _lease_ms(timeout_ms), fencing_offset)
         self.metadata_applied()
 
     def metadata_applied(self) -> None:
@@ -149,22 +123,19 @@ class ControllerSession:
             self._deadline_ms = max(self._deadline_ms, self._unapplied[0])
             self._unapplied = None
 
-    def voter_refused(self, node_id: NodeId, now_ms: int) -> None:
-        """Nobody listens at the address of that node."""
-        self._absent.refused(node_id, now_ms)
-        nobody = self._absent.no_controller()
-        if nobody is not None and nobody[0] < self._deadline_ms:
-            # Whoever is elected later needs the vote of a process that starts after that, and counts a whole session from then at least.
-            self._deadline_ms = max(self._deadline_ms, nobody[1] + self._share_of(self._timeout_ms))
+    def revoke(self, now_ms: int) -> None:
+        """A controller may take this broker for dead. The session lapses until a heartbeat that is sent from now on gets a response."""
+        if self._deadline_ms == FAR_FUTURE_MS:
+            return
+        self._deadline_ms = min(self._deadline_ms, now_ms)
+        self._revoked_ms = now_ms
+        if self._unapplied is not None:
+            self._unapplied = (now_ms, self._unapplied[1])
 
-    def voter_seen(self, node_id: NodeId) -> None:
-        """A process of that node runs."""
-        self._absent.seen(node_id)
-
-    @staticmethod
-    def _share_of(timeout_ms: int) -> int:
-        return timeout_ms * 4 // 5
+    def stop_waiting(self) -> None:
+        """The broker sends no more heartbeats, so no request should wait for a renewal."""
+        self._waits = False
 
 
-def _majority(voters: Collection[NodeId]) -> int:
-    return len(voters) // 2 + 1
+def _lease_ms(timeout_ms: int) -> int:
+    return timeout_ms * 4 // 5

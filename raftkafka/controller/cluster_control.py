@@ -31,6 +31,7 @@ from raftkafka.metadata.brokers import BrokerRegistration
 from raftkafka.metadata.control_messages import BrokerHeartbeat, BrokerHeartbeatReply, RegisterBroker, RegisterBrokerReply
 from raftkafka.metadata.image import MetadataImage
 from raftkafka.metadata.records import BrokerRegistrationChangeRecord, Record, RegisterBrokerRecord, UnregisterBrokerRecord
+from raftkafka.metadata.session_timeouts import granted_timeout_ms, timeout_record
 
 
 def current_registration(image: MetadataImage, node_id: NodeId, broker_epoch: int) -> BrokerRegistration:
@@ -202,4 +203,5 @@ def unregister_records(image: MetadataImage, node_id: NodeId, settings: Controll
     if broker is None:
         raise ApiError(ErrorCode.BROKER_ID_NOT_REGISTERED, f"Broker ID {node_id} is not currently registered")
     changes = changes_without(image, settings, node_id, unclean=True)
-    return [*changes, UnregisterBrokerRecord(node_id=node_id, broker_epoch=broker.broker_epoch)]
+    timeout = [timeout_record(node_id, 0)] if granted_timeout_ms(image.configs, node_id) else []
+    return [*changes, *timeout, UnregisterBrokerRecord(node_id=node_id, broker_epoch=broker.broker_epoch)]

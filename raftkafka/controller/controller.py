@@ -68,6 +68,7 @@ from raftkafka.metadata.control_messages import (
 )
 from raftkafka.metadata.image import MetadataImage
 from raftkafka.metadata.records import ConfigRecord, FeatureLevelRecord, Record, encode_batch
+from raftkafka.metadata.session_timeouts import timeout_record
 from raftkafka.protocol.messages.alter_client_quotas import AlterClientQuotasRequest
 from raftkafka.protocol.messages.alter_configs import AlterConfigsRequest
 from raftkafka.protocol.messages.alter_partition_reassignments import AlterPartitionReassignmentsRequest
@@ -138,6 +139,9 @@ class QuorumController:
         self._balancer = Balancer(settings, self._load_reports)
         self._waiting = WaitingAnswers()
         self._lost: dict[NodeId, tuple[bytes, int]] = {}
+        """The processes that ended before this controller became active, and when that was noticed."""
+        self._unreachable: dict[NodeId, tuple[bytes, int]] = {}
+        """The processes that refuse connections and have none to this node, and since when."""
         self._observed: list[Observed] = []
         self._answers_early = not settings.applies(Rule.ANSWER_AFTER_COMMIT)
         self._bumps_leader_epochs = settings.applies(Rule.BUMP_LEADER_EPOCH)
@@ -172,6 +176,18 @@ class QuorumController:
         for node_id, (incarnation_id, lost_ms) in lost.items():
             if now_ms < lost_ms + self._settings.broker_session_timeout_ms:
                 self.broker_lost(node_id, incarnation_id, now_ms)
+        self._fence_with_predecessor(predecessor, now_ms)
+
+    def _fence_with_predecessor(self, predecessor: tuple[NodeId, int] | None, now_ms: int) -> None:
+        """Fences the unreachable brokers at once if the previous controller has just become unreachable too.
+
+        A live broker among them has then lost its connection to that controller, and given up its lease. After an election for any other
+        reason it may still hold a lease, and only its session timeout may fence it.
+        """
+        previous = self._unreachable.get(predecessor[0]) if predecessor is not None else None
+        if previous is not None and now_ms < previous[1] + self._sessions.longest_timeout_ms:
+            for node_id, (incarnation_id, _) in list(self._unreachable.items()):
+                self.broker_lost(node_id, incarnation_id, now_ms)
 
     def lost_leadership(self, now_ms: int) -> None:
         """Another node leads, or none: what is pending is dropped, whoever waits is told NOT_CONTROLLER."""
@@ -190,6 +206,7 @@ class QuorumController:
         if offset >= self._appended_offset:
             self._pending = image
             self._appended_offset = offset
+        self._sessions.committed(offset, now_ms)
         self._waiting.release_committed(offset)
         self._release_applied(now_ms)
 
@@ -204,8 +221,22 @@ class QuorumController:
         """Its connection closed: it may be gone, so a new process with its id need not wait for the session to end."""
         self._sessions.suspect(node_id)
 
+    def broker_unreachable(self, node_id: NodeId, incarnation_id: bytes, now_ms: int) -> None:
+        """The broker has no connection to this node, so no heartbeat can arrive, and it refuses new connections. It has probably crashed.
+
+        If it has its lease from this controller, it is fenced at once. A live broker gives up the lease when the connection closes.
+        """
+        if node_id not in self._unreachable or self._unreachable[node_id][0] != incarnation_id:
+            self._unreachable[node_id] = (incarnation_id, now_ms)
+        if self._active and self._sessions.was_heard(node_id):
+            self.broker_lost(node_id, incarnation_id, now_ms)
+
+    def broker_connected(self, node_id: NodeId) -> None:
+        """There is a connection between the broker and this node again."""
+        self._unreachable.pop(node_id, None)
+
     def broker_lost(self, node_id: NodeId, incarnation_id: bytes, now_ms: int) -> None:
-        """This process of the broker is certainly gone: everything it leads moves at once. A later process is not touched by that.
+        """This process of the broker has ended: everything it leads moves at once. A later process is not touched by that.
 
         What this node learns just before it becomes the active controller counts too: the lost node may have been the controller.
         """
@@ -227,7 +258,7 @@ class QuorumController:
                 raise ApiError(ErrorCode.NOT_CONTROLLER, "this node is not the active controller")
             decision = self._decide(request, now_ms)
             if isinstance(request, _WITHOUT_TIMEOUT) and not getattr(request, "validate_only", False):
-                decision = attrs.evolve(decision, applied_by_ms=now_ms + self._settings.broker_session_timeout_ms)
+                decision = attrs.evolve(decision, applied_by_ms=now_ms + self._sessions.longest_timeout_ms)
             offset = self._append(decision.records, now_ms)
         except Exception as error:  # a decision changes nothing before it is appended
             refusal = (
@@ -250,6 +281,7 @@ class QuorumController:
             case BrokerHeartbeat():
                 current_registration(image, request.node_id, request.broker_epoch)
                 self._sessions.heard(request.node_id, now_ms, request.applied_offset)
+                self._adapt_session(request, now_ms)
                 self._load_reports.heard(
                     request.node_id, interval_ms=request.interval_ms, traffic=request.traffic, rest=request.rest, now_ms=now_ms
                 )
@@ -299,16 +331,31 @@ class QuorumController:
             case _:
                 assert_never(request)
 
+    def _adapt_session(self, request: BrokerHeartbeat, now_ms: int) -> None:
+        """Records a new session timeout. The response that grants it waits until the record is committed, like every response."""
+        timeout_ms = self._sessions.adapt(request.node_id, request.wanted_timeout_ms, now_ms)
+        if timeout_ms is None:
+            return
+        is_lengthened = timeout_ms > self._settings.broker_session_timeout_ms
+        try:
+            self._append([timeout_record(request.node_id, timeout_ms if is_lengthened else 0)], now_ms)
+        except ApiError:  # the leadership is being handed over, and may come back
+            self._sessions.restore_timeout(request.node_id, self._pending)
+            raise
+        self._observed.append(observed("session-timeout-changed", node=request.node_id, timeout_ms=timeout_ms))
+
     def _after_append(self, request: ControllerRequest, decision: Decision, offset: int, now_ms: int) -> Decision:
         """Sessions follow registrations, and a reply that names its own offset gets it."""
         match request:
             case BrokerHeartbeat():
                 if decision.records:
                     self._sessions.fencing_changed(request.node_id, offset)
+                if offset > self._committed.offset:
+                    self._sessions.awaits(request.node_id, offset)
                 heartbeat_reply: BrokerHeartbeatReply = attrs.evolve(
                     decision.reply,
                     fencing_offset=self._sessions.fencing_offset(request.node_id),
-                    session_timeout_ms=self._settings.broker_session_timeout_ms,
+                    session_timeout_ms=self._sessions.grantable_ms(request.wanted_timeout_ms),
                 )
                 decision = attrs.evolve(decision, reply=heartbeat_reply)
             case RegisterBroker():
@@ -316,7 +363,7 @@ class QuorumController:
                 if reply.broker_epoch < 0:
                     decision = attrs.evolve(decision, reply=attrs.evolve(reply, broker_epoch=offset))
                     self._load_reports.forget(request.node_id)
-                self._sessions.registered(request.node_id, decision.reply.broker_epoch, now_ms)
+                self._sessions.registered(request.node_id, decision.reply.broker_epoch, self._pending, now_ms)
             case UnregisterBrokerRequest():
                 self._sessions.forget(NodeId(request.broker_id))
                 self._load_reports.forget(NodeId(request.broker_id))
@@ -395,13 +442,14 @@ class QuorumController:
 
     # --- time
 
+    def stalled(self, duration_ms: int, now_ms: int) -> None:
+        """This process did not run for `duration_ms`, until now. No broker is blamed for that time."""
+        self._sessions.stalled(duration_ms, now_ms)
+
     def tick(self, now_ms: int) -> None:
         """Fences brokers whose session is over, each in a decision of its own, and sends leaders home."""
         if not self._active:
             return
-        late_ms = now_ms - self._sessions.next_deadline_ms(self._unfenced())
-        if late_ms > self._settings.broker_session_timeout_ms // 4:
-            self._sessions.refresh_all(now_ms)
         for node_id in self._sessions.expired(self._unfenced(), now_ms):
             self._fence(node_id, "its session timed out", now_ms)
         self._release_applied(now_ms)

@@ -78,6 +78,8 @@ class BrokerHeartbeat:
     rest: tuple[int, ...] = ()
     followed_epoch: int = -1
     """Of the quorum, when the broker's node is a voter that follows."""
+    wanted_timeout_ms: int = 0
+    """The longer session timeout that the broker needs on a slow machine or link; 0 when the configured one is enough."""
 
 
 @attrs.frozen(kw_only=True)

@@ -11,8 +11,8 @@ Invariants
   place, or when every in-sync replica has followed the new leader (`Leader.agreed`). One that has not yet may be the next leader, and have
   the records: then they are in this log again, known by their leader epoch and offset.
 - What was never cut is answered in the order of the offsets.
-- A broker that may have been replaced without hearing of it (`session_lost`) refuses at once what can be sent again without harm: batches
-  with sequence numbers. Others may well be committed by a successor; they wait until this broker is heard again, or their time is up.
+- A lapse of the broker's session changes nothing here. When the session expires, idempotent batches get REQUEST_TIMED_OUT: their outcome is
+  unknown, and their producers can safely retry them at the new leader. Other batches wait on, because a retry could duplicate them.
 - The appends of coordinators do not wait here: an offset that is committed again, or a group that forms again, doubles nothing, so they are
   refused when the leadership goes and ask the next coordinator.
 """
@@ -74,6 +74,8 @@ class Acknowledgements:
         gone: list[AckWaiter] = []
         for waiter in partition.cut_acks:
             offset = waiter.required_offset
+            if waiter.header:  # this broker may be the leader again before the producer has heard of the truncation
+                self._replicas.gaps.rejected(partition.key.partition, waiter.header, ErrorCode.NOT_LEADER_OR_FOLLOWER)
             is_back = offset <= log.log_end_offset and log.epochs.epoch_at(offset - 1) == waiter.leader_epoch
             if is_back and offset <= high_watermark:
                 self._complete(waiter)
@@ -84,12 +86,12 @@ class Acknowledgements:
         partition.cut_acks = undecided
         self._refuse(partition, gone)
 
-    def session_lost(self) -> None:
-        """Another broker may lead without this one hearing of it: whose producers can send again look for it now."""
+    def session_expired(self) -> None:
+        """Another broker may be the leader without this one knowing. Producers that can retry safely stop waiting here."""
         for partition in self._replicas.by_key.values():
             if partition.owes_answers and self._replicas.may_be_replaced(partition):
                 waiting = (*partition.cut_acks, *partition.acks, *partition.disk_acks)
-                self._refuse(partition, [waiter for waiter in waiting if waiter.is_numbered])
+                self._time_out(waiter for waiter in waiting if waiter.is_numbered)
                 self._replicas.touched[partition] = None
 
     def leadership_lost(self, partition: Partition) -> None:
@@ -104,9 +106,13 @@ class Acknowledgements:
     def _give_up(self, partition: Partition) -> None:
         """This broker will not learn what becomes of the records. They may still be committed, so the answer is that of a time-out: clients
         take any other for a promise that nothing was stored."""
-        for waiter in self._take(partition):
-            waiter.result.error_code = int(ErrorCode.REQUEST_TIMED_OUT)
-            self._complete(waiter)
+        self._time_out(self._take(partition))
+
+    def _time_out(self, waiters: Iterable[AckWaiter]) -> None:
+        for waiter in waiters:
+            if waiter.request is not None:
+                waiter.result.error_code = int(ErrorCode.REQUEST_TIMED_OUT)
+                self._complete(waiter)
 
     @staticmethod
     def _take(partition: Partition) -> list[AckWaiter]:

@@ -127,7 +127,7 @@ def _read(
         end_offset = result.last_stable_offset if is_held else high_watermark
         if replicas.serves_uncommitted:
             end_offset = log.log_end_offset
-    if is_cut_off and offset >= end_offset:
+    if is_cut_off and offset >= end_offset and _redirects_idle_consumer(replicas):
         raise ApiError(ErrorCode.NOT_LEADER_OR_FOLLOWER, CUT_OFF)
     if offset >= end_offset or (max_bytes <= 0 and not at_least_one_batch):
         if context.isolation_level == READ_COMMITTED:
@@ -142,6 +142,15 @@ def _read(
         result.aborted_transactions = [
             (aborted.producer_id, aborted.first_offset) for aborted in log.aborted_transactions(offset, batches.next_offset)
         ]
+
+
+def _redirects_idle_consumer(replicas: Replicas) -> bool:
+    """Whether a leader without a session makes a consumer at the end of the log refresh its metadata.
+
+    A broker that seems to be the last survivor mostly responds as usual, so that consumers can tell that they have read everything. But it
+    may only be behind a firewall, so for one second in four it sends them to look for another leader all the same.
+    """
+    return not replicas.quorum_seems_down or replicas.throttle.now_ms // 1_000 % 4 == 0
 
 
 def is_throttled(replicas: Replicas, partition: Partition, replica_id: int) -> bool:

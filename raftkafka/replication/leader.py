@@ -165,14 +165,14 @@ class Leader:
 
     @property
     def short_of_replicas(self) -> bool:
-        """Whether acks=all cannot be had now: the ISR is below the minimum, or its members that are not certainly gone are.
+        """Whether acks=all cannot be had now: the ISR is below the minimum, or too many of its members seem to be down.
 
-        The controllers may be gone with them, and then nobody shrinks the ISR; a refusal before the append is always safe.
+        The controllers may be down too, and then the ISR cannot shrink. Rejecting a request before the append is always safe.
         """
-        gone = self._replicas.gone
-        if not gone:
+        down = self._replicas.unreachable.down
+        if not down:
             return self.under_min_isr
-        return sum(node_id not in gone for node_id in self.isr) < self.min_isr
+        return sum(node_id not in down for node_id in self.isr) < self.min_isr
 
     def appended(self, previous_end_offset: int, now_ms: int) -> None:
         """The leader appended: members that had all before it were caught up until now, though an idle session did not say so."""

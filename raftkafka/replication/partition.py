@@ -180,13 +180,15 @@ class AckWaiter:
     `request` is None when it is over. `is_numbered`: whether the batch has sequence numbers, by which a second one is recognised.
     """
 
-    __slots__ = ("is_numbered", "leader_epoch", "partition", "request", "required_offset", "result")
+    __slots__ = ("header", "is_numbered", "leader_epoch", "partition", "request", "required_offset", "result")
 
     def __init__(
         self, partition: Partition, required_offset: int, result: ProducePartitionResult, request: PendingProduce, *, is_numbered: bool
     ) -> None:
         self.partition = partition
         self.is_numbered = is_numbered
+        self.header = b""
+        """The header of an idempotent producer's batch. If the batch is truncated, it leaves a gap in the producer's sequence."""
         self.leader_epoch = partition.leader_epoch
         self.required_offset = required_offset
         self.result = result

@@ -24,6 +24,7 @@ from raftkafka.replication.replicas import LEADER_HINT_ERRORS, Replicas
 from raftkafka.replication.values import ProduceDone, ProduceEntry
 from raftkafka.storage.partition_log import AppendResult
 from raftkafka.storage.producers import AppendOrigin
+from raftkafka.storage.record_batch import HEADER_SIZE
 
 ACKS_ALL = -1
 ERRORS_WITH_LOG_START = frozenset(
@@ -48,6 +49,7 @@ class ProduceService:
     def __init__(self, replicas: Replicas, acknowledgements: Acknowledgements) -> None:
         self._replicas = replicas
         self._acknowledgements = acknowledgements
+        self._gaps = replicas.gaps
         self._waits = replicas.applies(Rule.ACKS_ALL_WAITS)
 
     def produce(self, entries: Sequence[ProduceEntry], *, acks: int, timeout_ms: int, wall_ms: int, now_ms: int, done: ProduceDone) -> None:
@@ -62,8 +64,10 @@ class ProduceService:
                 if acks not in (ACKS_ALL, 0, 1):
                     raise ApiError(ErrorCode.INVALID_REQUIRED_ACKS, f"acks is {acks}; it must be -1, 0 or 1")
                 leader = self._replicas.find(key).require_leader()
-                if self._replicas.has_lost_session and self._replicas.may_be_replaced(leader.partition):
-                    raise ApiError(ErrorCode.NOT_LEADER_OR_FOLLOWER, "this broker is cut off from the controller, and may lead no more")
+                if self._replicas.has_lost_session:
+                    self._reject_if_replaceable(leader, acks)
+                if self._gaps.errors and (gap := self._gaps.error_for(key.partition, entry.records, leader.partition.log.producers)):
+                    raise gap
                 appended = self.append(leader, entry.records, needs_min_isr=acks == ACKS_ALL, wall_ms=wall_ms, now_ms=now_ms)
             except ApiError as error:
                 self.refuse(result, entry, error)
@@ -83,11 +87,21 @@ class ProduceService:
             held_end_offset = partition.high_watermark if acks == ACKS_ALL and self._waits else partition.held_end_offset
             if acks and held_end_offset <= appended.last_offset:
                 is_numbered = entry.records[PRODUCER_ID_START] < NEGATIVE
-                pending.waiters.append(AckWaiter(partition, appended.last_offset + 1, result, pending, is_numbered=is_numbered))
+                waiter = AckWaiter(partition, appended.last_offset + 1, result, pending, is_numbered=is_numbered)
+                if is_numbered:
+                    waiter.header = bytes(entry.records[:HEADER_SIZE])
+                pending.waiters.append(waiter)
         if not pending.waiters:
             done(results)
             return
         self._acknowledgements.wait(pending, now_ms + timeout_ms, for_all=acks == ACKS_ALL and self._waits)
+
+    def _reject_if_replaceable(self, leader: Leader, acks: int) -> None:
+        """A leader without a session appends nothing. If it seems to be the last survivor, `append` names the missing replicas instead."""
+        replicas = self._replicas
+        lacks_replicas = acks == ACKS_ALL and leader.short_of_replicas and replicas.quorum_seems_down
+        if replicas.may_be_replaced(leader.partition) and not lacks_replicas:
+            raise ApiError(ErrorCode.NOT_LEADER_OR_FOLLOWER, "this broker cannot reach a controller, so another broker may be the leader")
 
     def append(
         self,
@@ -103,7 +117,7 @@ class ProduceService:
         """Appends as leader and advances the high watermark if no follower has to be waited for."""
         partition = leader.partition
         if needs_min_isr and leader.short_of_replicas:
-            live = sum(node_id not in self._replicas.gone for node_id in leader.isr)
+            live = sum(node_id not in self._replicas.unreachable.down for node_id in leader.isr)
             raise ApiError(
                 ErrorCode.NOT_ENOUGH_REPLICAS, f"the ISR of {partition} has {live} live members, the minimum is {leader.min_isr}"
             )
@@ -124,6 +138,7 @@ class ProduceService:
     def refuse(self, result: ProducePartitionResult, entry: ProduceEntry, error: ApiError) -> None:
         """Writes a refusal into the result of its entry."""
         self._replicas.traffic.refused(error, len(entry.records))
+        self._gaps.rejected(entry.key.partition, entry.records, error.code)
         result.error_code = int(error.code)
         result.error_message = error.message or None
         result.record_errors = list(error.record_errors)

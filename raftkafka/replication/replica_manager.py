@@ -13,7 +13,7 @@ KIP-107 (DeleteRecords), KIP-392 (fetch from follower), KIP-951 (leader hints), 
 from __future__ import annotations
 
 import random
-from collections.abc import Callable, Generator, Iterable, Mapping, Sequence
+from collections.abc import Callable, Collection, Generator, Iterable, Mapping, Sequence
 
 from raftkafka.base.failures import Failures
 from raftkafka.base.ids import NO_NODE, NodeId, PartitionKey
@@ -79,7 +79,11 @@ class ReplicaManager:
         self._slices = slices
         self._settings = settings
         self._replicas = Replicas(
-            node_id, rack_aware=settings.rack_aware_selector, disabled_rules=settings.disabled_rules, failures=failures
+            node_id,
+            follower_silence_ms=settings.follower_silence_ms,
+            rack_aware=settings.rack_aware_selector,
+            disabled_rules=settings.disabled_rules,
+            failures=failures,
         )
         self._acknowledgements = Acknowledgements(self._replicas)
         self._produce = ProduceService(self._replicas, self._acknowledgements)
@@ -104,8 +108,12 @@ class ReplicaManager:
         self._next_isr_check_ms = FAR_FUTURE_MS
         self._next_checkpoint_ms = FAR_FUTURE_MS
         self._moved_since_checkpoint = False
-        self.session_lost: Callable[[int], bool] = lambda now_ms: False
-        """Tells at any time whether the controller may have given to others what this broker leads; it is woken when that becomes true."""
+        self.unreachable = self._replicas.unreachable
+        self.sequence_gaps = self._replicas.gaps
+        self.session_expired: Callable[[int], bool] = lambda now_ms: False
+        """Whether the broker's session has expired. The replicas never see a shorter lapse: the node holds requests back meanwhile."""
+        self.grace_ms: Callable[[int, int], int] = lambda since_ms, now_ms: 0
+        """How much of a follower's silence since a given time is excused, because this broker was stalled or its machine is slow."""
         self.on_settled: Callable[[Iterable[Partition]], None] | None = None
         """Called with the replicas that something has happened to, for who checks invariants."""
         logs.on_replaced = self._log_replaced
@@ -116,7 +124,7 @@ class ReplicaManager:
         """Takes over the newest image. The first one must hold this process's own registration: its broker epoch is taken from there."""
         self._transitions.apply(image, delta, now_ms)
         for node_id in delta.changed_brokers:
-            self.broker_seen(node_id)
+            self.unreachable.forget(node_id)
         if delta.changed_brokers:
             self._slices.begin(self._expanding_all())
             self._deletions.brokers_changed()
@@ -160,13 +168,9 @@ class ReplicaManager:
         if len(leader.isr) <= len(leader.followers):
             self._replicas.touched[leader.partition] = None
 
-    def broker_gone(self, node_id: NodeId) -> None:
-        """That broker's process has certainly ended: until it is seen again it is not counted on for acks=all."""
-        self._replicas.gone[node_id] = None
-
-    def broker_seen(self, node_id: NodeId) -> None:
-        """That broker lives: it fetches, it answers, or the metadata has news of it (which tell by themselves whether it is in the ISR)."""
-        self._replicas.gone.pop(node_id, None)
+    def use_voters(self, voters: Callable[[], Collection[NodeId]]) -> None:
+        """`voters` returns the voters of the metadata quorum."""
+        self._replicas.voters = voters
 
     # Producers.
 
@@ -183,7 +187,7 @@ class ReplicaManager:
     ) -> None:
         """Appends each entry as leader; `done` gets one result an entry, now or in a later `settle` or `tick`."""
         if self._replicas.has_lost_session:
-            self._look_at_session(now_ms)
+            self.check_session(now_ms)
         if transaction is None:
             self._produce.produce(entries, acks=acks, timeout_ms=timeout_ms, wall_ms=wall_ms, now_ms=now_ms, done=done)
         else:
@@ -240,8 +244,8 @@ class ReplicaManager:
         to a topic, of those in its session too (None: to all).
         """
         if request.replica_id >= 0:
-            if self._replicas.gone:
-                self.broker_seen(NodeId(request.replica_id))
+            if self.unreachable.refusing:
+                self.unreachable.heard(NodeId(request.replica_id), now_ms)
             self._replicas.throttle.now_ms = now_ms
         self._fetches.fetch(request, version=version, now_ms=now_ms, done=done, room=room, may_read=may_read)
 
@@ -366,6 +370,8 @@ class ReplicaManager:
 
     def fetch_response(self, leader_id: NodeId, response: FetchResponseData, now_ms: int) -> None:
         """The answer to the oldest outstanding `SendFetch`; its records may be reused after the call."""
+        if self.unreachable.refusing:
+            self.unreachable.heard(leader_id, now_ms)
         self._fetchers.response(leader_id, response, now_ms)
 
     # Settling, time, outputs.
@@ -425,7 +431,7 @@ class ReplicaManager:
     def tick(self, now_ms: int, wall_ms: int) -> None:
         """Does what is due: time-outs, lingering fetches, ISR shrinking, checkpoints, retries. `settle` follows it."""
         self._replicas.throttle.now_ms = now_ms
-        self._look_at_session(now_ms)
+        self.check_session(now_ms)
         self._acknowledgements.tick(now_ms)
         self._deletions.tick(now_ms)
         self._fetches.tick(now_ms)
@@ -442,12 +448,13 @@ class ReplicaManager:
             self.checkpoint_high_watermarks()
             self._fetches.sessions.expire(now_ms)
 
-    def _look_at_session(self, now_ms: int) -> None:
-        is_lost = self.session_lost(now_ms)
+    def check_session(self, now_ms: int) -> None:
+        """Notices that the broker's session has expired or is valid again."""
+        is_lost = self.session_expired(now_ms)
         if is_lost != self._replicas.has_lost_session:
             self._replicas.has_lost_session = is_lost
             if is_lost:
-                self._acknowledgements.session_lost()
+                self._acknowledgements.session_expired()
 
     @property
     def has_lost_session(self) -> bool:
@@ -455,14 +462,23 @@ class ReplicaManager:
         return self._replicas.has_lost_session
 
     def may_be_replaced(self, key: PartitionKey) -> bool:
-        """Whether this broker, which leads the partition as far as it knows, is cut off, and another one may lead it."""
+        """Whether this broker leads the partition as far as it knows, but its session has expired and another replica could take over."""
         partition = self._replicas.by_key.get(key)
         return partition is not None and self._replicas.may_be_replaced(partition)
 
+    def is_probably_replaced(self, key: PartitionKey) -> bool:
+        """Whether this broker, which leads the partition as far as it knows, should send clients to look for another leader."""
+        partition = self._replicas.by_key.get(key)
+        return partition is not None and self._replicas.is_probably_replaced(partition)
+
     def _shrinking_all(self, now_ms: int) -> Generator[int, None, None]:
+        excused_at_ms = excused_ms = 0
         for partition in list(self._replicas.by_key.values()):
             if partition.leader is not None:
-                proposal = partition.leader.propose_shrink(max(now_ms, self._slices.now_ms))
+                now_ms = max(now_ms, self._slices.now_ms)
+                if now_ms != excused_at_ms:
+                    excused_at_ms, excused_ms = now_ms, self.grace_ms(now_ms - self._settings.replica_lag_time_max_ms, now_ms)
+                proposal = partition.leader.propose_shrink(now_ms - excused_ms)
                 if proposal is not None:
                     self._submit(partition.leader, proposal)
                 self._reconsider(partition.leader)
@@ -476,7 +492,7 @@ class ReplicaManager:
             *(partition for partition in own if partition.high_watermark < partition.log.log_end_offset),
         ]
         leaders = [partition.leader for partition in waiting if partition.leader is not None]
-        silent = self._silent.look(leaders, now_ms)
+        silent = self._silent.look(leaders, now_ms, self.grace_ms)
         for leader in leaders if silent else ():
             proposal = leader.propose_without(silent)
             if proposal is not None:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Callable, Collection, Mapping
 
 from raftkafka.base.errors import ApiError, ErrorCode
 from raftkafka.base.failures import Failures
@@ -10,8 +10,10 @@ from raftkafka.base.ids import NO_TOPIC_ID, NodeId, PartitionKey, TopicId
 from raftkafka.base.rules import NO_RULES, Rule, Rules
 from raftkafka.metadata.image import BrokerRegistration, MetadataImage
 from raftkafka.replication.partition import Partition
+from raftkafka.replication.sequence_gaps import SequenceGaps
 from raftkafka.replication.throttle import ReplicationThrottle
 from raftkafka.replication.traffic import TrafficMeter
+from raftkafka.replication.unreachable_brokers import UnreachableBrokers
 from raftkafka.replication.values import ReplicaOutput
 from raftkafka.storage.config import LONG_MAX
 from raftkafka.storage.partition_log import PartitionLog
@@ -29,7 +31,7 @@ class Replicas:
         "disabled_rules",
         "failures",
         "flushed",
-        "gone",
+        "gaps",
         "has_lost_session",
         "holds_at_stable_offset",
         "image",
@@ -41,11 +43,19 @@ class Replicas:
         "throttle",
         "touched",
         "traffic",
+        "unreachable",
+        "voters",
         "watched",
     )
 
     def __init__(
-        self, node_id: NodeId, *, rack_aware: bool = False, disabled_rules: Rules = NO_RULES, failures: Failures | None = None
+        self,
+        node_id: NodeId,
+        *,
+        follower_silence_ms: int,
+        rack_aware: bool = False,
+        disabled_rules: Rules = NO_RULES,
+        failures: Failures | None = None,
     ) -> None:
         self.node_id = node_id
         self.disabled_rules = disabled_rules
@@ -60,12 +70,14 @@ class Replicas:
         self.throttle = ReplicationThrottle(node_id)
         self.image = MetadataImage(cluster_id="")
         self.by_key: dict[PartitionKey, Partition] = {}
-        self.gone: dict[NodeId, None] = {}
-        """Brokers whose process has certainly ended and has not been seen again, whatever the metadata still says."""
+        self.unreachable = UnreachableBrokers(silence_ms=follower_silence_ms)
+        self.voters: Callable[[], Collection[NodeId]] = tuple
+        """The voters of the metadata quorum."""
+        self.gaps = SequenceGaps()
         self.traffic = TrafficMeter()
         self.touched: dict[Partition, None] = {}
         self.has_lost_session = False
-        """Whether the controller may have given to others what this broker leads, and could not tell it."""
+        """Whether the session with the controller has expired: the controller may have moved this broker's leaderships."""
         self.flushed: dict[PartitionKey, None] = {}
         """Partitions whose topics ask for the disk (`flush.messages`), and whose logs were made stable since the last `settle`."""
         self.watched: dict[PartitionKey, None] = {}
@@ -108,6 +120,19 @@ class Replicas:
         """Whether another broker may lead in place of this one, which has lost its session. Where it is the only one in sync, none can."""
         leader = partition.leader
         return self.has_lost_session and (leader is None or len(leader.maximal_isr) > 1)
+
+    @property
+    def quorum_seems_down(self) -> bool:
+        """Whether so many voters seem to be down that the others could not have elected a controller. This is only a hint."""
+        down = self.unreachable.down
+        if not down:
+            return False
+        voters = self.voters()
+        return sum(voter != self.node_id and voter not in down for voter in voters) <= len(voters) // 2 and len(voters) > 0
+
+    def is_probably_replaced(self, partition: Partition) -> bool:
+        """Whether clients should look for another leader. The last survivor of a cluster still lets them read what is committed."""
+        return self.may_be_replaced(partition) and not self.quorum_seems_down
 
     def topic_id(self, topic: str) -> TopicId:
         """The id of a topic by name; NO_TOPIC_ID when there is no such topic."""

@@ -8,6 +8,8 @@ Invariant: whoever hears none of its followers is cut off itself, and proposes n
 
 from __future__ import annotations
 
+from collections.abc import Callable
+
 from raftkafka.base.ids import NodeId
 from raftkafka.replication.fetch_context import FetchSessions
 from raftkafka.replication.leader import Leader
@@ -31,14 +33,17 @@ class SilentFollowers:
             self._missed_since_ms.clear()
             self.next_look_ms = now_ms + self._silence_ms // LOOKS_PER_SILENCE
 
-    def look(self, leaders: list[Leader], now_ms: int) -> frozenset[NodeId]:
-        """The followers of these leaders, for whom somebody waits, that have been silent for too long."""
+    def look(self, leaders: list[Leader], now_ms: int, grace_ms: Callable[[int, int], int]) -> frozenset[NodeId]:
+        """The followers of these leaders that have been silent for too long. See `ReplicaManager.grace_ms`."""
         if not leaders:
             self.next_look_ms = FAR_FUTURE_MS
             return frozenset()
         self.next_look_ms = now_ms + self._silence_ms // LOOKS_PER_SILENCE
         followers = {node_id: None for leader in leaders for node_id in leader.followers}
-        return frozenset(node_id for node_id in followers if now_ms - self._heard_ms(node_id, now_ms) >= self._silence_ms)
+        heard = {node_id: self._heard_ms(node_id, now_ms) for node_id in followers}
+        return frozenset(
+            node_id for node_id, heard_ms in heard.items() if now_ms - heard_ms >= self._silence_ms + grace_ms(heard_ms, now_ms)
+        )
 
     def _heard_ms(self, node_id: NodeId, now_ms: int) -> int:
         sessions = self._sessions.of_follower(node_id)

@@ -111,6 +111,7 @@ class InboundConnection:
         connection = self.connection
         return (
             connection.muted
+            or connection.is_held
             or self.stream.unsent_bytes > self._pause_above_bytes
             or len(connection.slots) >= self._max_unanswered
             or connection.owed_bytes > self._max_unanswered_bytes

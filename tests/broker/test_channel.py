@@ -134,7 +134,9 @@ def test_two_processes_of_a_node_do_not_use_the_same_correlation_ids() -> None:
             emit=lambda effect: None,
             touch=lambda connection: None,
             send_control=lambda to, correlation_id, request, sent=sent: sent.add(correlation_id) is None,  # type: ignore[misc]
-            gone=lambda node_id, incarnation_id: None,
+            peer_restarted=Mock(),
+            peer_unreachable=Mock(),
+            peer_connected=Mock(),
             muted=Mock(),
             clock=lambda: 0,
         )

@@ -29,7 +29,8 @@ class Net:
             learned=self.learned.append,
             emit=self.effects.append,
             touch=lambda connection: None,
-            gone=lambda node_id, incarnation_id: self.gone.append((node_id, incarnation_id)),
+            restarted=lambda node_id, incarnation_id: self.gone.append((node_id, incarnation_id)),
+            unreachable=lambda node_id: self.gone.append((node_id, None)),
         )
 
     def start(self, voters: Sequence[int] = ()) -> None:

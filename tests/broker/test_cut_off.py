@@ -32,7 +32,8 @@ def lose_session(node: OneNode) -> None:
     assert lifecycle is not None
     lifecycle.session.is_lost = lambda now_ms: True  # type: ignore[method-assign]
     lifecycle.hurry(node.now_ms)
-    node.tick()
+    node.run(1_100)
+    assert lifecycle.session.is_expired(node.now_ms)
 
 
 def is_sent_away(node: OneNode, request: object, *, api_key: int, version: int) -> bool:

@@ -8,6 +8,7 @@ import attrs
 
 from raftkafka.base.errors import ErrorCode
 from raftkafka.base.ids import DirectoryId, NodeId, PartitionKey, TopicId
+from raftkafka.broker.adaptive_timeout import AdaptiveTimeout
 from raftkafka.broker.channel import ControllerChannel
 from raftkafka.broker.control import ControlRequest
 from raftkafka.broker.directory_reports import DirectoryReports
@@ -52,6 +53,7 @@ class Told:
             applied_offset=lambda: 0,
             ready=lambda: True,
             session=session_of_one_of_three(),
+            timeout=AdaptiveTimeout(3_000),
         )
         lifecycle.broker_epoch = 5
         records = [

@@ -33,8 +33,8 @@ QUIET = {
 }
 
 
-def calls(workload: Mapping[str, Any]) -> tuple[int, int]:
-    """What all nodes call in a quarter of a virtual second without faults, and how many batches were acknowledged in it."""
+def calls(workload: Mapping[str, Any], *, duration_ms: int = 250) -> tuple[int, int]:
+    """What all nodes call in this much virtual time without faults, and how many batches were acknowledged in it."""
     profile = Profile(duration_ms=5_000, workload=attrs.evolve(Profile().workload, **QUIET | dict(workload)))
     run = Run(1, profile=profile, plan=FaultPlan(), broken_rules=(), sink=None, detailed=False)
     run.world.checks.clear()
@@ -52,15 +52,16 @@ def calls(workload: Mapping[str, Any]) -> tuple[int, int]:
     before = run.clients.recording.acknowledged_count
     sys.setprofile(called)
     try:
-        run.world.run_for(250)
+        run.world.run_for(duration_ms)
     finally:
         sys.setprofile(None)
     return count, run.clients.recording.acknowledged_count - before
 
 
 def test_three_nodes_at_rest() -> None:
-    count, _ = calls({})
-    assert count < 1_850
+    """Whole heartbeat intervals are counted, so that the result does not depend on where the heartbeats fall."""
+    count, _ = calls({}, duration_ms=2_000)
+    assert count < 17_300
 
 
 def test_a_lone_record_that_three_replicas_have() -> None:

@@ -6,6 +6,7 @@ import attrs
 
 from raftkafka.base.errors import ErrorCode
 from raftkafka.base.ids import DirectoryId, NodeId
+from raftkafka.broker.adaptive_timeout import AdaptiveTimeout
 from raftkafka.broker.channel import ControllerChannel
 from raftkafka.broker.control import ControlRequest
 from raftkafka.broker.lifecycle import BrokerLifecycle, BrokerState, LifecycleSettings
@@ -34,7 +35,6 @@ class Life:
             directories=(DirectoryId(b"a" * 16),),
             previous_broker_epoch=self.previous_broker_epoch,
             heartbeat_interval_ms=500,
-            session_timeout_ms=3_000,
         )
         self.channel = ControllerChannel(send=self._send)
         self.channel.controller_changed(NodeId(2))
@@ -45,6 +45,7 @@ class Life:
             ready=lambda: self.ready,
             lost=lambda: self.lost,
             session=session_of_one_of_three(),
+            timeout=AdaptiveTimeout(3_000),
         )
         self.lifecycle.start(0)
         self.lifecycle.tick(0)
@@ -150,15 +151,28 @@ def test_the_session_goes_on_while_answers_are_slower_than_half_of_it() -> None:
     assert len(due) <= 4, "one every 500 ms, and no more"
 
 
-def test_a_broker_that_hears_no_controller_asks_to_be_fenced_as_one_may_hear_it() -> None:
-    life = Life()
+def fence_requests(life: Life, reply: BrokerHeartbeatReply | None) -> dict[int, bool]:
+    """Whether each heartbeat of the first 14 s asks for fencing, when every heartbeat gets this response."""
     wishes = {}
     for now_ms in range(100, 14_000, 100):
         life.sent.clear()
         life.channel.tick(now_ms)
         life.lifecycle.tick(now_ms)
-        for _, request in life.sent:
+        for correlation_id, request in life.sent:
             assert isinstance(request, BrokerHeartbeat)
             wishes[now_ms] = request.want_fence
-    assert {now_ms for now_ms, wish in wishes.items() if not wish} == {now_ms for now_ms in wishes if now_ms < 11_500}
-    assert max(wishes) >= 11_500, "the session was lost at 2,401, and three sessions went by"
+            if reply is not None:
+                life.channel.reply(correlation_id, reply, now_ms)
+    return wishes
+
+
+def test_broker_asks_to_be_fenced_when_responses_keep_failing_to_renew_its_session() -> None:
+    wishes = fence_requests(Life(), BrokerHeartbeatReply(is_caught_up=True, is_fenced=False, quorum_silence_ms=60_000))
+    first_ms = min(now_ms for now_ms, wish in wishes.items() if wish)
+    assert 2_401 + 9_000 <= first_ms <= 2_401 + 10_200, "the session lapsed at 2,401 ms, and three sessions went by"
+
+
+def test_broker_does_not_ask_to_be_fenced_because_the_controller_was_silent() -> None:
+    """The request would reach the controller when it resumes, and fence a healthy broker."""
+    wishes = fence_requests(Life(), None)
+    assert max(wishes) > 12_000 and not any(wishes.values())

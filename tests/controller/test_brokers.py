@@ -113,6 +113,7 @@ def test_silent_broker_is_fenced_when_its_session_ends(world: World) -> None:
 
 def test_controller_that_was_stopped_itself_blames_nobody(world: World) -> None:
     world.now_ms += 60_000
+    world.controller.stalled(60_000, world.now_ms)
     world.controller.tick(world.now_ms)
     world.commit()
     assert not any(broker.fenced for broker in world.image.brokers.values())

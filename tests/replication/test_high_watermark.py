@@ -47,14 +47,14 @@ def test_acks_all_is_refused_before_the_append_when_the_isr_is_under_its_minimum
     assert world.produce(1, "c", acks=1).produced.error_code == 0
 
 
-def test_acks_all_is_refused_when_the_members_that_are_missing_are_certainly_gone() -> None:
+def test_acks_all_is_refused_when_the_members_that_are_missing_seem_to_be_down() -> None:
     """The controllers may be gone with them: then nobody shrinks the ISR, and waiting for a time-out would tell the producer nothing."""
     world = alone(min_insync_replicas=2)
-    world[1].manager.broker_gone(NodeId(2))
+    world[1].manager.unreachable.refused(NodeId(2), world.now_ms)
     waiting = world.produce(1, "b", timeout_ms=300)
     world.advance(10)
     assert waiting.times == 0, "one member of the minimum may still be there"
-    world[1].manager.broker_gone(NodeId(3))
+    world[1].manager.unreachable.refused(NodeId(3), world.now_ms)
     refused = world.produce(1, "c").produced
     assert (refused.error_code, refused.base_offset) == (ErrorCode.NOT_ENOUGH_REPLICAS, -1)
     world.advance(400)
@@ -65,7 +65,7 @@ def test_acks_all_is_refused_when_the_members_that_are_missing_are_certainly_gon
 def test_a_member_that_fetches_again_counts_again() -> None:
     world = alone(min_insync_replicas=2)
     for node_id in (2, 3):
-        world[1].manager.broker_gone(NodeId(node_id))
+        world[1].manager.unreachable.refused(NodeId(node_id), world.now_ms)
     world.heal()
     world.advance(600)
     assert world.produce(1, "b").times == 0

@@ -18,7 +18,7 @@ def cut_off_world() -> World:
 
 def lose_session(world: World, *, is_lost: bool = True) -> None:
     manager = world[1].manager
-    manager.session_lost = lambda now_ms: is_lost
+    manager.session_expired = lambda now_ms: is_lost
     manager.tick(world.now_ms, world.now_ms)
     world.settle(world[1])
 
@@ -34,12 +34,12 @@ def test_what_comes_is_refused_before_it_is_appended() -> None:
     assert world[1].manager.may_be_replaced(KEY)
 
 
-def test_what_waits_with_sequence_numbers_is_refused_at_once_and_is_there_once() -> None:
+def test_what_waits_with_sequence_numbers_times_out_at_once_and_is_there_once() -> None:
     world = cut_off_world()
     records = batch("b", producer_id=7, producer_epoch=0, base_sequence=0)
     waiting = world.produce(1, records=bytearray(records))
     lose_session(world)
-    assert waiting.produced.error_code == ErrorCode.NOT_LEADER_OR_FOLLOWER
+    assert waiting.produced.error_code == ErrorCode.REQUEST_TIMED_OUT
     lose_session(world, is_lost=False)
     again = world.produce(1, records=bytearray(records))
     world.heal()
@@ -68,7 +68,7 @@ def test_session_that_is_regained_takes_records_again_at_once() -> None:
     world = cut_off_world()
     lose_session(world)
     world.heal()
-    world[1].manager.session_lost = lambda now_ms: False
+    world[1].manager.session_expired = lambda now_ms: False
     answer = world.produce(1, "b")
     world.run()
     assert answer.produced.error_code == 0

@@ -88,7 +88,7 @@ def _should_ask_others(services: Services, request: MetadataRequest) -> bool:
     if not services.replicas.has_lost_session:
         return False
     return any(
-        partition.leader == services.node_id and services.replicas.may_be_replaced(PartitionKey(topic.topic_id, index))
+        partition.leader == services.node_id and services.replicas.is_probably_replaced(PartitionKey(topic.topic_id, index))
         for topic in _known(services, request)
         for index, partition in topic.partitions.items()
     )
@@ -190,7 +190,7 @@ def _partition(
     if leader not in reachable:
         code = ErrorCode.LEADER_NOT_AVAILABLE if leader == NO_NODE or version < 6 else ErrorCode.LISTENER_NOT_FOUND
         leader = NO_NODE
-    elif leader == services.node_id and services.replicas.may_be_replaced(key):
+    elif leader == services.node_id and services.replicas.is_probably_replaced(key):
         code, leader = ErrorCode.LEADER_NOT_AVAILABLE, NO_NODE
     return MetadataResponsePartition(
         error_code=code,

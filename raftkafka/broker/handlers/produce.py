@@ -63,6 +63,8 @@ def handle_frame(services: Services, context: RequestContext, frame: memoryview,
         entries, refused = _resolve(services.image.topics, request, context.api_version)
     else:
         entries, refused = [], [_refusal(partition, problem) for partition in request.partitions]
+    if refused:
+        _note_unknown_topics(services, request, refused)
     if unwritable:
         refused += [_refusal(partition, error) for partition, error in unwritable]
     throttle_ms = context.throttle_ms
@@ -127,6 +129,15 @@ def _produce(
         done=done,
         transaction=transaction,
     )
+
+
+def _note_unknown_topics(services: Services, request: ProduceRequestData, refused: list[ProducePartitionResult]) -> None:
+    """This broker may learn of a new topic before the producer's next batch arrives, and must not append that one first."""
+    codes = {(result.topic, result.topic_id, result.partition): result.error_code for result in refused}
+    for partition in request.partitions:
+        code = codes.get((partition.topic, partition.topic_id, partition.partition))
+        if code is not None and partition.records is not None:
+            services.replicas.sequence_gaps.rejected(partition.partition, partition.records, ErrorCode(code))
 
 
 def _problem(request: ProduceRequestData) -> ApiError | None:

@@ -1,0 +1,28 @@
+"""The session timeouts that the controller has granted beyond `broker.session.timeout.ms`.
+
+A session is a lease, so the next controller must know how long it is before it may fence the broker. The timeouts are stored as config
+records, because nodes of earlier releases replay and keep those during a rolling upgrade. Their resource type does not fit into the byte
+that Kafka's protocol has for it, so no client can read or change them.
+"""
+
+from __future__ import annotations
+
+from raftkafka.base.ids import NodeId
+from raftkafka.metadata.configs import ConfigsImage
+from raftkafka.metadata.records import ConfigRecord
+
+MAX_SESSION_TIMEOUT_MS = 10_000
+"""No session grows beyond this by itself."""
+
+_RESOURCE_TYPE = 1_000
+_KEY = "broker.session.timeout.ms"
+
+
+def granted_timeout_ms(configs: ConfigsImage, node_id: NodeId) -> int:
+    """The broker's lengthened session timeout; 0 when it has the configured one."""
+    return int(configs.get(_RESOURCE_TYPE, str(node_id)).get(_KEY, 0))
+
+
+def timeout_record(node_id: NodeId, timeout_ms: int) -> ConfigRecord:
+    """Sets the broker's lengthened session timeout; 0 removes it."""
+    return ConfigRecord(resource_type=_RESOURCE_TYPE, resource_name=str(node_id), name=_KEY, value=str(timeout_ms) if timeout_ms else None)

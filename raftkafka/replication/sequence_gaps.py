@@ -1,0 +1,75 @@
+"""Gaps that this broker has made in the sequence numbers of idempotent producers, by rejecting a batch with a retriable error.
+
+A producer has up to five batches in flight. Suppose the broker rejects one because it is not the leader yet, and is the leader when the
+next one arrives. OUT_OF_ORDER_SEQUENCE_NUMBER would make librdkafka bump its epoch and resend every unacknowledged batch of all its
+partitions under new sequence numbers, so the batches that were already appended would be stored twice. If the log does not know the
+producer yet, the later batch would even be appended first. So the later batch gets the error of its predecessor, and both are retried.
+
+Invariants
+- A batch gets that error only if the log lacks its predecessor, so a batch that is in sequence or a duplicate is never affected.
+- Each rejection covers one attempt of the next batch. A producer that has given up on the rejected batch still learns of the gap.
+"""
+
+from __future__ import annotations
+
+from raftkafka.base.disk import Buffer
+from raftkafka.base.errors import ApiError, ErrorCode
+from raftkafka.storage.producers import ProducerStates
+from raftkafka.storage.record_batch import HEADER_SIZE, MAX_SEQUENCE, BatchHeader, read_header
+
+RETRIABLE_ERRORS = frozenset(
+    {
+        ErrorCode.NOT_LEADER_OR_FOLLOWER,
+        ErrorCode.NOT_ENOUGH_REPLICAS,
+        ErrorCode.UNKNOWN_TOPIC_OR_PARTITION,
+        ErrorCode.UNKNOWN_TOPIC_ID,
+        ErrorCode.KAFKA_STORAGE_ERROR,
+        ErrorCode.CONCURRENT_TRANSACTIONS,
+    }
+)
+
+MAX_GAPS = 10_000
+"""The oldest gap is forgotten beyond this many."""
+
+
+class SequenceGaps:
+    """The error for the successor of each rejected batch.
+
+    The key is (partition index, producer id, producer epoch, sequence). It leaves out the topic, which a broker may not know yet when it
+    rejects the batch. A match in another topic is harmless because of the module's first invariant.
+    """
+
+    def __init__(self) -> None:
+        self.errors: dict[tuple[int, int, int, int], ErrorCode] = {}
+
+    def rejected(self, partition: int, records: Buffer, code: ErrorCode) -> None:
+        """The producer gets this error for a batch that is not in the log. `records` may be the header alone."""
+        if code in RETRIABLE_ERRORS and len(records) >= HEADER_SIZE:
+            self._remember(partition, read_header(records), code)
+
+    def _remember(self, partition: int, header: BatchHeader, code: ErrorCode) -> None:
+        if header.producer_id < 0:
+            return
+        self.errors[partition, header.producer_id, header.producer_epoch, (header.last_sequence + 1) & MAX_SEQUENCE] = code
+        if len(self.errors) > MAX_GAPS:
+            del self.errors[next(iter(self.errors))]
+
+    def error_for(self, partition: int, records: Buffer, producers: ProducerStates) -> ApiError | None:
+        """The retriable error of the batch before this one, if the broker rejected that batch and the log still lacks it."""
+        if len(records) < HEADER_SIZE:
+            return None
+        header = read_header(records)
+        code = self.errors.pop((partition, header.producer_id, header.producer_epoch, header.base_sequence), None)
+        if code is None or not _lacks_predecessor(producers, header):
+            return None
+        return ApiError(code, f"the batch before sequence {header.base_sequence} was rejected; retry both in order")
+
+
+def _lacks_predecessor(producers: ProducerStates, header: BatchHeader) -> bool:
+    entry = producers.get(header.producer_id)
+    if entry is None or entry.producer_epoch < header.producer_epoch:
+        return True
+    if entry.producer_epoch > header.producer_epoch:
+        return False  # the producer is fenced, and must be told so
+    skipped = (header.base_sequence - entry.last_sequence - 1) & MAX_SEQUENCE
+    return 0 < skipped <= MAX_SEQUENCE // 2

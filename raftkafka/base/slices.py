@@ -17,6 +17,8 @@ Invariants
 - Works take turns, bit by bit, in the order in which they were added, so that a long one holds up no short one. What must come one after
   the other is one work.
 - A work says by itself what it has done, and handles its own errors: one that leaves it is a bug, and ends the process.
+- A task may be paused or cancelled at any `yield`, and must lose nothing then: input that it has not processed stays with its owner, not in
+  a local variable, and it reads the time again in each step. tests/coordinator/test_interrupted_tasks.py checks this at every step.
 """
 
 from __future__ import annotations
@@ -97,7 +99,10 @@ class Slices:
         return False
 
     def cancel(self, work: Work) -> None:
-        """Goes no further with a work; nothing when it has ended. A work that cancels itself still finishes its bit."""
+        """Goes no further with a work; nothing when it has ended. A work that cancels itself still finishes its bit.
+
+        Passing it to `add` again resumes it.
+        """
         self._works.pop(work, None)
 
     def next_deadline_ms(self) -> int:

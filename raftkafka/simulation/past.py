@@ -7,16 +7,23 @@ nodes start again, which is when large state is dangerous. The batches are made 
 from __future__ import annotations
 
 import functools
+from collections.abc import Iterable
 
 import attrs
 
 from raftkafka.base.disk import Persist
-from raftkafka.coordinator.records import encode_batches
+from raftkafka.base.ids import PartitionKey, TopicId
+from raftkafka.coordinator.records import CoordinatorRecord, encode_batches
+from raftkafka.coordinator.share_states import SHARE_STATE_TOPIC, ShareKey
 from raftkafka.group.records import CommittedOffset, offset_record
+from raftkafka.share.state_records import ShareState, state_record
 from raftkafka.simulation.clock import EPOCH_MS
 from raftkafka.simulation.cluster import LOG_DIR
 from raftkafka.simulation.world import World
 from raftkafka.storage.record_batch import Record, build_batch, patch_offset_and_epoch
+from raftkafka.transaction.coordinator import TRANSACTIONS_TOPIC
+from raftkafka.transaction.records import transaction_record
+from raftkafka.transaction.values import Transaction
 
 ARCHIVE = "archive"
 """A topic that nobody reads or writes."""
@@ -25,6 +32,9 @@ FIRST_SEGMENT = f"{0:020d}.log"
 BYTES_PER_KB = 1024
 OFFSETS_PER_GROUP = 100
 RECORDS_PER_BATCH = 1
+FIRST_IDLE_PRODUCER_ID = 1 << 40
+"""Far above the producer ids that a run allocates."""
+UNUSED_TOPIC_ID = TopicId(b"an-unused-topic.")
 
 
 @attrs.frozen(kw_only=True)
@@ -35,10 +45,14 @@ class PastSettings:
     archive_kb: int = 0
     offsets_kb: int = 0
     """Of offsets that groups have committed which are gone since."""
+    transactional_ids: int = 0
+    """How many idle transactional ids there are."""
+    share_partitions: int = 0
+    """How many share-partitions of unused share groups have a state."""
 
     @property
     def is_empty(self) -> bool:
-        return not (self.archive_partitions or self.offsets_kb)
+        return not (self.archive_partitions or self.offsets_kb or self.transactional_ids or self.share_partitions)
 
 
 def write_past(world: World, settings: PastSettings) -> None:
@@ -50,6 +64,10 @@ def write_past(world: World, settings: PastSettings) -> None:
             topic = name.rpartition("-")[0]
             if topic == OFFSETS_TOPIC and settings.offsets_kb:
                 log = committed_offsets(settings.offsets_kb)
+            elif topic == TRANSACTIONS_TOPIC and settings.transactional_ids:
+                log = idle_transactional_ids(settings.transactional_ids)
+            elif topic == SHARE_STATE_TOPIC and settings.share_partitions:
+                log = unused_share_states(settings.share_partitions)
             elif topic == ARCHIVE and settings.archive_kb:
                 log = old_records(settings.archive_kb)
             else:
@@ -71,6 +89,30 @@ def committed_offsets(size_kb: int) -> bytes:
         for batch, written in encode_batches(records, wall_ms=EPOCH_MS):
             log += _numbered(batch, end_offset)
             end_offset += len(written)
+    return bytes(log)
+
+
+@functools.cache
+def idle_transactional_ids(count: int) -> bytes:
+    """Returns the log of a partition of `__transaction_state`."""
+    idle = (
+        Transaction(producer_id=FIRST_IDLE_PRODUCER_ID + n, producer_epoch=0, timeout_ms=60_000, update_ms=EPOCH_MS) for n in range(count)
+    )
+    return _log_of(transaction_record(f"idle-{each.producer_id}", each, cluster_version=2) for each in idle)
+
+
+@functools.cache
+def unused_share_states(count: int) -> bytes:
+    """Returns the log of a partition of `__share_group_state`."""
+    state = ShareState(state_epoch=1, start_offset=0)
+    return _log_of(state_record(ShareKey("unused", PartitionKey(UNUSED_TOPIC_ID, number)), state) for number in range(count))
+
+
+def _log_of(records: Iterable[CoordinatorRecord]) -> bytes:
+    log, end_offset = bytearray(), 0
+    for batch, written in encode_batches(records, wall_ms=EPOCH_MS):
+        log += _numbered(batch, end_offset)
+        end_offset += len(written)
     return bytes(log)
 
 

@@ -459,6 +459,10 @@ CASES: dict[str, tuple[Call, Call]] = {
         lambda: transactions.live_transactions_are_the_replay(0, 1, transaction_state(4), transaction_state(4)),
         lambda: transactions.live_transactions_are_the_replay(0, 1, transaction_state(4), transaction_state(5)),
     ),
+    "T11e": (
+        lambda: coordinators.loaded_state_matches_log(NAME, 1, {"a": 1, "b": 2}, {"a": 1, "b": 2}),
+        lambda: coordinators.loaded_state_matches_log(NAME, 1, {"a": 1}, {"a": 1, "b": 2}),
+    ),
     "T11": (
         lambda: groups.live_state_is_the_replay(0, 1, group_state(4, 5), group_state(4, 5)),
         lambda: groups.live_state_is_the_replay(0, 1, group_state(4), group_state(4, 5)),

@@ -1,9 +1,14 @@
-"""What every coordinator must do, of groups and of transactions: T10 of docs/invariants.md."""
+"""What every coordinator must do, of groups and of transactions: T10 and T11e of docs/invariants.md."""
 
 from __future__ import annotations
 
+from collections.abc import Mapping
+from typing import TypeVar
+
 from raftkafka.simulation.invariants.memory import PartitionMemory, ReplicaView
 from raftkafka.simulation.invariants.registry import Breach, invariant
+
+Key = TypeVar("Key")
 
 
 def look_at_reading(view: ReplicaView, memory: PartitionMemory, read_end_offset: int | None) -> None:
@@ -24,3 +29,17 @@ def read_before_answering(where: str, node_id: int, read_end_offset: int, commit
         return None
     text = f"n{node_id} coordinates {where}, and has read its log to {read_end_offset} of {committed_end_offset}"
     return Breach(text, f"committed to {committed_end_offset}", f"read to {read_end_offset}")
+
+
+@invariant("T11e", "loaded-state-matches-log")
+def loaded_state_matches_log(where: str, node_id: int, loaded: Mapping[Key, object], replayed: Mapping[Key, object]) -> Breach | None:
+    """A group, transaction or share coordinator that has finished loading holds exactly what its log says.
+
+    Hazard: a coordinator that was interrupted while loading serves a part of its state.
+    Source: redpanda#6018 (a coordinator that forgets an open transaction).
+    """
+    for key in (*replayed, *loaded):
+        if loaded.get(key) != replayed.get(key):
+            text = f"n{node_id} loaded {len(loaded)} entries from {where}, the log has {len(replayed)}, and they differ for {key}"
+            return Breach(text, f"log: {replayed.get(key)}"[:400], f"loaded: {loaded.get(key)}"[:400])
+    return None

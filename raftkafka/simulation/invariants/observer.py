@@ -20,6 +20,7 @@ from raftkafka.metadata.image import MetadataImage
 from raftkafka.simulation.invariants.balance_eye import BalanceEye
 from raftkafka.simulation.invariants.client_eye import ClientEye
 from raftkafka.simulation.invariants.group_eye import GroupEye
+from raftkafka.simulation.invariants.load_checker import LoadChecker
 from raftkafka.simulation.invariants.memory import ClusterMemory, ProcessMemory, RaftMemory
 from raftkafka.simulation.invariants.metadata_eye import MetadataEye
 from raftkafka.simulation.invariants.producer_eye import ProducerEye
@@ -41,6 +42,7 @@ class _Seen:
     services: Services
     raft: RaftEye
     replicas: ReplicaEye
+    loads: LoadChecker
     image: MetadataImage | None = None
     ended: bool = False
 
@@ -99,6 +101,7 @@ class Invariants:
             self._metadata.look(seen.services.node_id, image)
         if seen.replicas.touched:
             seen.replicas.look()
+        seen.loads.look()
 
     def _begin(self, machine: Machine, process: SimProcess, node: BrokerNode) -> _Seen:
         """A process has begun."""
@@ -119,6 +122,7 @@ class Invariants:
             node=node,
             services=parts.services,
             raft=RaftEye(memory.raft, parts.raft, parts),
+            loads=LoadChecker(parts, machine.disk),
             replicas=ReplicaEye(
                 memory,
                 memory.processes[node_id],

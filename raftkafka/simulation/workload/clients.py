@@ -7,6 +7,8 @@ from collections.abc import Mapping, Sequence
 import attrs
 
 from raftkafka.base.errors import ErrorCode
+from raftkafka.base.ids import PartitionKey
+from raftkafka.coordinator.share_states import ShareKey
 from raftkafka.metadata.configs import ResourceType
 from raftkafka.protocol.messages.create_topics import (
     CreatableReplicaAssignment,
@@ -28,13 +30,13 @@ from raftkafka.simulation.client import (
     RequestLost,
     SimClient,
 )
-from raftkafka.simulation.past import ARCHIVE, PastSettings
+from raftkafka.simulation.past import ARCHIVE, UNUSED_TOPIC_ID, PastSettings
 from raftkafka.simulation.workload.admin import Admin
 from raftkafka.simulation.workload.asker import Asker
 from raftkafka.simulation.workload.batch import build_payload
 from raftkafka.simulation.workload.consumer import Consumer, FinalReader
 from raftkafka.simulation.workload.consumer_member import ConsumerMember
-from raftkafka.simulation.workload.coordinator_link import CoordinatorLink
+from raftkafka.simulation.workload.coordinator_link import SHARE, TRANSACTION, CoordinatorLink
 from raftkafka.simulation.workload.dead_clients import DeadClients
 from raftkafka.simulation.workload.deleter import Deleter
 from raftkafka.simulation.workload.directory_mover import DirectoryMover
@@ -133,6 +135,11 @@ class Clients:
         while past.archive_partitions and not await self._create_topic(client, ARCHIVE, partitions=past.archive_partitions):
             await client.retry_pause()
         while past.offsets_kb and not await CoordinatorLink(client, GROUP).exists():
+            await client.retry_pause()
+        while past.transactional_ids and not await CoordinatorLink(client, "idle", key_type=TRANSACTION).exists():
+            await client.retry_pause()
+        share_key = str(ShareKey("unused", PartitionKey(UNUSED_TOPIC_ID, 0)))
+        while past.share_partitions and not await CoordinatorLink(client, share_key, key_type=SHARE).exists():
             await client.retry_pause()
 
     def start(self) -> None:

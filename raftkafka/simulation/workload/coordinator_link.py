@@ -8,7 +8,7 @@ from raftkafka.base.errors import ErrorCode
 from raftkafka.protocol.messages.find_coordinator import FindCoordinatorRequest
 from raftkafka.simulation.client import FIND_COORDINATOR_KEY, Address, RequestLost, SimClient
 
-GROUP, TRANSACTION = 0, 1
+GROUP, TRANSACTION, SHARE = 0, 1, 2
 WRONG_COORDINATOR = frozenset({ErrorCode.NOT_COORDINATOR, ErrorCode.COORDINATOR_NOT_AVAILABLE})
 
 

@@ -25,6 +25,11 @@ class CleanedTransactions:
         self._aborted: dict[int, AbortedTransaction] = {}
         self._with_data: dict[int, None] = {}
 
+    @property
+    def awaits_marker(self) -> bool:
+        """Whether a transaction has data among the batches seen so far, and its marker after them."""
+        return bool(self._with_data)
+
     def is_aborted(self, header: BatchHeader) -> bool:
         """Whether a data batch is of an aborted transaction."""
         if not header.is_transactional:

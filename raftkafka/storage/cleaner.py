@@ -124,6 +124,12 @@ class LogCleaner:
         if token == self._waiting_for:
             self._waiting_for = None
             self._due_ms = self._now_ms
+            assert self._round is not None, "only a round waits for a sync"
+            try:
+                self._round.synced()
+            except DiskError as error:  # a `.replaced` file that stays would make the next cleaned segment look complete
+                self._round.log.failed(error)
+                self._give_up(str(error))
 
     def persist_failed(self, token: int, error: DiskError) -> None:
         """A `Persist` failed. After a swap it is not known what the log's directory holds."""

@@ -8,6 +8,7 @@ Invariants
   as clean when all are. A crash anywhere leaves a log of which every key has its last value, to be cleaned again.
 - A segment of which nothing goes is not replaced.
 - A record of an aborted transaction never replaces another record, whichever segment holds the abort marker.
+- A record replaces another only after the record, and the commit marker of its transaction, are durable.
 
 Sources: Kafka's `Cleaner`; KIP-534. What is left of a batch: `cleaner_retention`. How segments are replaced: `cleaner_swap`.
 """
@@ -25,7 +26,7 @@ from raftkafka.base.rules import Rule, Rules
 from raftkafka.storage.cleaned_transactions import CleanedTransactions
 from raftkafka.storage.cleaner_plan import CleaningPlan, groups
 from raftkafka.storage.cleaner_retention import KeyOffsets, Retention, Worked, gather_keys
-from raftkafka.storage.cleaner_swap import finish_cleaned_segment, new_cleaned_segment
+from raftkafka.storage.cleaner_swap import finish_cleaned_segment, new_cleaned_segment, replaced_paths
 from raftkafka.storage.record_batch import BatchHeader, batches, read_header, validate
 from raftkafka.storage.segment import Extent, LogSegment
 
@@ -73,6 +74,7 @@ class CleaningRound:
         self._disabled_rules = disabled_rules
         self._segments_version = self.log.segments.version
         self._writing: LogSegment | None = None
+        self._replaced: list[str] = []
 
     @property
     def is_valid(self) -> bool:
@@ -83,6 +85,11 @@ class CleaningRound:
     def is_writing(self) -> bool:
         """Whether there is a segment that is not in the log yet."""
         return self._writing is not None
+
+    def synced(self) -> None:
+        """The last `Sync` is done, so the files that a swap replaced are deleted, even if the round cannot continue. Raises `DiskError`."""
+        while self._replaced:
+            self._disk.delete(self._replaced.pop())
 
     def close(self) -> None:
         """Removes the files of a segment that was not finished."""
@@ -98,7 +105,9 @@ class CleaningRound:
         aborted = log.aborted_transactions(log.segments[0].base_offset, self.plan.end_offset)
         keys = KeyOffsets(self.plan.first_dirty_offset, self._map_limit_bytes)
         dirty_aborted = [each for each in aborted if each.last_offset >= keys.end_offset]
-        yield from self._gather(segments, keys, CleanedTransactions(dirty_aborted))
+        gathered = CleanedTransactions(dirty_aborted)
+        yield from self._gather(segments, keys, gathered)
+        yield from self._sync_sources(log.log_end_offset if gathered.awaits_marker else keys.end_offset)
         self.result.end_offset = keys.end_offset
         self.result.memory_percent = keys.used_percent
         retention = Retention(log, keys, wall_ms=self._wall_ms, disabled_rules=self._disabled_rules)
@@ -119,6 +128,14 @@ class CleaningRound:
                     return
                 yield from gather_keys(batch, header, keys, transactions)
             keys.end_offset = segment.next_offset
+
+    def _sync_sources(self, end_offset: int) -> Iterator[Step]:
+        """Makes the log durable below `end_offset`, so that a power failure cannot lose both a replaced value and its replacement.
+
+        At least one file is synced, and with it the directory, where an interrupted round may have deleted `.replaced` files.
+        """
+        unflushed = self.log.segments.from_offset(min(self.log.recovery_point, end_offset - 1))
+        yield Sync(tuple(segment.log_path for segment in unflushed if segment.base_offset < end_offset))
 
     def _clean(self, group: Sequence[LogSegment], retention: Retention, transactions: CleanedTransactions) -> Iterator[Step]:
         transactions.kept = []
@@ -150,10 +167,14 @@ class CleaningRound:
         if atomically:
             yield Sync(paths)
         self._writing = None
-        cleaned = self.log.swap_in(group, atomically=atomically)
+        cleaned = self.log.swap_in(group)
         self._segments_version = self.log.segments.version
+        self._replaced = replaced_paths(self.log.directory, group)
         if atomically:
+            yield Sync((cleaned.log_path,))  # `synced` then deletes the replaced files
             yield Sync((cleaned.log_path,))
+        else:
+            self.synced()
 
     def _count(self, group: Sequence[LogSegment], output: _Output) -> None:
         result = self.result

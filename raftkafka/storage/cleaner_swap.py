@@ -1,26 +1,31 @@
 """The files of a cleaned segment, and how they take the place of the segments that they were made from.
 
-    .cleaned   being written; worth nothing after a crash
-    .swap      complete and stable; the next start finishes what was begun
+    .cleaned    the new segment; incomplete, unless a `.replaced` file with the same base offset exists
+    .replaced   a file of an old segment, with the base offset of the new segment in front of its name
+    .swap       a complete new segment, as Apache Kafka and earlier releases name it; only read
 
 Invariants
-- The `.log.swap` file is the last to get its name and the last to lose it: while it is there the old segments may be gone, and its own
-  index files are complete, each under one of its two names. Without it the old segments are complete.
-- The cleaned files were stable before they are called `.swap`.
+- The cleaned files are durable before the swap begins.
+- A power failure may keep any subset of the renames in a directory. So the swap deletes nothing, and each rename either creates a
+  `.replaced` file or takes the name that such a rename has freed. If any part of the swap survives, the next start sees it and finishes it.
+- The `.replaced` files are deleted after the swap is durable, and their deletion is durable before another cleaned segment is created.
 
 Sources: Kafka's `LocalLog.replaceSegments`; Pillai et al., "All File Systems Are Not Created Equal" (OSDI 2014), for the order of renames.
 """
 
 from __future__ import annotations
 
+import contextlib
 from collections.abc import Sequence
 
 from raftkafka.base.disk import Disk
 from raftkafka.base.errors import CorruptRecord
+from raftkafka.storage.checkpoints import OFFSET_GAPS_FILE
 from raftkafka.storage.record_batch import validate
 from raftkafka.storage.segment import INDEX_SUFFIX, LOG_SUFFIX, TIME_INDEX_SUFFIX, TRANSACTION_INDEX_SUFFIX, LogSegment
 
 CLEANED_SUFFIX = ".cleaned"
+REPLACED_SUFFIX = ".replaced"
 SWAP_SUFFIX = ".swap"
 LOG_LAST = (INDEX_SUFFIX, TIME_INDEX_SUFFIX, TRANSACTION_INDEX_SUFFIX, LOG_SUFFIX)
 
@@ -41,29 +46,43 @@ def finish_cleaned_segment(segment: LogSegment) -> tuple[str, ...]:
     return segment.paths
 
 
-def swap_in(disk: Disk, directory: str, old: Sequence[LogSegment], *, atomically: bool = True) -> LogSegment:
-    """Puts the cleaned segment in the place of the old ones; returns it as it is from now on."""
+def swap_in(disk: Disk, directory: str, old: Sequence[LogSegment]) -> LogSegment:
+    """Puts the cleaned segment in the place of the old ones, and returns it. Delete the `replaced_paths` when the swap is durable."""
     base_offset, next_offset = old[0].base_offset, old[-1].next_offset
     stem = _stem(directory, base_offset)
-    from_suffix = SWAP_SUFFIX if atomically else CLEANED_SUFFIX
-    if atomically:
-        for suffix in LOG_LAST:
-            disk.rename(stem + suffix + CLEANED_SUFFIX, stem + suffix + SWAP_SUFFIX)
-    old[0].close()  # its files are replaced by those of the same names
-    for segment in old[1:]:
-        segment.delete()
-    for suffix in LOG_LAST:
-        disk.rename(stem + suffix + from_suffix, stem + suffix)
+    for path in old[0].paths:
+        disk.open(path, create=True).close()  # a missing index would leave no `.replaced` file
+    for segment in old:
+        segment.close()
+    for path, new_path in zip((path for segment in old for path in segment.paths), replaced_paths(directory, old), strict=True):
+        if disk.exists(path):
+            disk.rename(path, new_path)
+    _rename_to_final(disk, stem, CLEANED_SUFFIX)
     cleaned = LogSegment(disk, directory, base_offset)
     cleaned.load_sealed(next_offset)
     return cleaned
 
 
-def finish_swaps(disk: Disk, directory: str) -> list[int]:
-    """At start: completes swaps that a crash has interrupted, removes what is worth nothing. The base offsets of the segments completed.
+def replaced_paths(directory: str, old: Sequence[LogSegment]) -> list[str]:
+    """Returns the names that `swap_in` gives to the files of the old segments, in the order of the files."""
+    stem = _stem(directory, old[0].base_offset)
+    return [f"{stem}.{path.rpartition('/')[2]}{REPLACED_SUFFIX}" for segment in old for path in segment.paths]
 
-    `CorruptRecord` when a file that was stable is damaged.
+
+def finish_swaps(disk: Disk, directory: str) -> None:
+    """At startup, completes the swaps that a crash interrupted and deletes incomplete cleaned segments.
+
+    Raises `CorruptRecord` if a `.swap` file is damaged.
     """
+    replaced = [name for name in disk.list_dir(directory) if name.endswith(REPLACED_SUFFIX)]
+    for base_offset in sorted({int(name.split(".")[0]) for name in replaced}):
+        _rename_to_final(disk, _stem(directory, base_offset), CLEANED_SUFFIX)
+        _delete_covered(disk, directory, base_offset, _end_of_valid_batches(disk, directory, base_offset))
+    if replaced:
+        # The file may have been lost, and replacing it also syncs the directory: the swap must be durable before its traces are deleted.
+        disk.replace_file(f"{directory}/{OFFSET_GAPS_FILE}", b"")
+    for name in replaced:
+        disk.delete(f"{directory}/{name}")
     names = disk.list_dir(directory)
     swapped = sorted(int(name.split(".")[0]) for name in names if name.endswith(LOG_SUFFIX + SWAP_SUFFIX))
     for name in names:
@@ -71,20 +90,35 @@ def finish_swaps(disk: Disk, directory: str) -> list[int]:
         if name.endswith(CLEANED_SUFFIX) or (is_swap and int(name.split(".")[0]) not in swapped):
             disk.delete(f"{directory}/{name}")
     for base_offset in swapped:
-        _finish_swap(disk, directory, base_offset)
-    return swapped
+        _delete_covered(disk, directory, base_offset, _next_offset(disk, directory, base_offset))
+        _rename_to_final(disk, _stem(directory, base_offset), SWAP_SUFFIX)
 
 
-def _finish_swap(disk: Disk, directory: str, base_offset: int) -> None:
-    next_offset = _next_offset(disk, directory, base_offset)
+def _rename_to_final(disk: Disk, stem: str, from_suffix: str) -> None:
+    for suffix in LOG_LAST:
+        if disk.exists(stem + suffix + from_suffix):
+            disk.rename(stem + suffix + from_suffix, stem + suffix)
+
+
+def _delete_covered(disk: Disk, directory: str, base_offset: int, next_offset: int) -> None:
+    """Deletes the old segments that begin inside the new one."""
     for name in disk.list_dir(directory):
         stem, dot, suffix = name.rpartition(".")
         if dot + suffix == LOG_SUFFIX and stem.isdigit() and base_offset < int(stem) < next_offset:
             LogSegment(disk, directory, int(stem)).delete()
-    stem = _stem(directory, base_offset)
-    for suffix in LOG_LAST:
-        if disk.exists(stem + suffix + SWAP_SUFFIX):
-            disk.rename(stem + suffix + SWAP_SUFFIX, stem + suffix)
+
+
+def _end_of_valid_batches(disk: Disk, directory: str, base_offset: int) -> int:
+    """Returns the end offset of a swapped-in segment, which retention or a truncation may have deleted or changed before the crash."""
+    segment = LogSegment(disk, directory, base_offset)
+    next_offset = base_offset
+    if disk.exists(segment.log_path):
+        segment.size_bytes = segment.file_size_bytes()
+        with contextlib.suppress(CorruptRecord):  # recovery decides whether this is a torn write or damage
+            for _, header in segment.walk():
+                next_offset = header.next_offset
+        segment.close()
+    return next_offset
 
 
 def _next_offset(disk: Disk, directory: str, base_offset: int) -> int:

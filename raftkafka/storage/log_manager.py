@@ -628,7 +628,10 @@ class LogManager:
         """Up to where a log is committed, and free of open transactions."""
         if Rule.CLEAN_BELOW_HIGH_WATERMARK in self._settings.disabled_rules:
             return log.log_end_offset
-        return log.last_stable_offset(min(self.high_watermark_of(log.key), log.log_end_offset))
+        high_watermark = min(self.high_watermark_of(log.key), log.log_end_offset)
+        if high_watermark < log.producers.snapshot_end_offset:
+            return 0  # a transaction that the snapshot shows as ended may have an unreplicated marker, which a truncation can remove
+        return log.last_stable_offset(high_watermark)
 
 
 def _require_identity(directory: LogDirectory) -> None:

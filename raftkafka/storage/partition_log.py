@@ -383,7 +383,7 @@ class PartitionLog:
         with _OfflineOnFailure(self):
             while self._segments.active.base_offset > offset:
                 self._segments.drop_last()
-            end_offset = self._segments.active.truncate_to(offset)
+            end_offset = self._segments.truncate_active(offset)
             if end_offset <= self.log_start_offset:  # a batch that the log start lies in went as a whole
                 self.truncate_fully_and_start_at(self.log_start_offset)
                 return True
@@ -475,14 +475,14 @@ class PartitionLog:
                 write_new_file(self._disk, f"{self.directory}/{OFFSET_GAPS_FILE}", b"")
             self.has_gaps = True
 
-    def swap_in(self, old: Sequence[LogSegment], *, atomically: bool = True) -> LogSegment:
-        """Puts the segment that was made from these neighbours in their place. Its files are complete, and stable (for the atomic way)."""
+    def swap_in(self, old: Sequence[LogSegment]) -> LogSegment:
+        """Puts the segment that was made from these neighbours in their place. Its files must be complete and durable."""
         self._check_online()
         if self._marked_offset <= old[-1].next_offset:
             self._remove_landmark()
         self.note_gaps()
         with _OfflineOnFailure(self):
-            cleaned = cleaner_swap.swap_in(self._disk, self.directory, old, atomically=atomically)
+            cleaned = cleaner_swap.swap_in(self._disk, self.directory, old)
             self._segments.replace(old, cleaned)
             for segment in old[1:]:
                 producer_snapshots.delete(self._disk, self.directory, segment.base_offset)
@@ -513,6 +513,8 @@ class PartitionLog:
             for segment in self._segments.from_offset(changed_from):
                 if segment is self._segments.active and not self._is_closed:  # only a start after a clean stop needs its indexes
                     syncs.append(segment.log_path)
+                    if segment.transaction_index.entries:  # after a roll at the recovery point, recovery does not rebuild this index
+                        syncs.append(segment.transaction_index.path)
                 elif segment.base_offset < end_offset or segment is self._segments.active:
                     segment.write_indexes(closing=False)
                     syncs += [path for path in segment.paths if self._disk.exists(path)]

@@ -92,13 +92,15 @@ class ProducerEntry:
 class ProducerStates:
     """The producers of one log."""
 
-    __slots__ = ("_entries", "_ongoing", "_unreplicated", "last_change_offset")
+    __slots__ = ("_entries", "_ongoing", "_unreplicated", "last_change_offset", "snapshot_end_offset")
 
     def __init__(self) -> None:
         self._entries: dict[int, ProducerEntry] = {}
         self._ongoing: dict[int, int] = {}  # first offset -> producer id
         self._unreplicated: dict[int, int] = {}  # first offset -> offset of the marker
         self.last_change_offset = NO_OFFSET
+        self.snapshot_end_offset = 0
+        """The end of the loaded snapshot. `first_unstable_offset` does not know the transactions whose markers are below it."""
 
     @property
     def entries(self) -> list[ProducerEntry]:
@@ -280,6 +282,7 @@ class ProducerStates:
         self._ongoing.clear()
         self._unreplicated.clear()
         self.last_change_offset = NO_OFFSET
+        self.snapshot_end_offset = 0
 
     def encode(self) -> bytes:
         """The content of a snapshot file. It keeps the last batch of each producer only, as Kafka's does."""
@@ -316,6 +319,7 @@ class ProducerStates:
             entry.coordinator_epoch = coordinator_epoch
             entry.transaction_first_offset = first_offset
             self._entries[producer_id] = entry
+        self.snapshot_end_offset = end_offset if self._entries else 0
         self.last_change_offset = end_offset - 1  # a marker may have been there: the snapshot does not say
         for entry in sorted(self._entries.values(), key=lambda entry: entry.transaction_first_offset):
             if entry.transaction_first_offset != NO_OFFSET:

@@ -27,7 +27,7 @@ from raftkafka.base.rules import NO_RULES, Rule, Rules
 from raftkafka.base.slices import run_through
 from raftkafka.storage import landmarks, producer_snapshots
 from raftkafka.storage.checkpoints import LEADER_EPOCH_FILE, OFFSET_GAPS_FILE, decode_leader_epochs
-from raftkafka.storage.cleaner_swap import CLEANED_SUFFIX, SWAP_SUFFIX, finish_swaps
+from raftkafka.storage.cleaner_swap import CLEANED_SUFFIX, REPLACED_SUFFIX, SWAP_SUFFIX, finish_swaps
 from raftkafka.storage.config import LogConfig
 from raftkafka.storage.index import MAX_RELATIVE_OFFSET
 from raftkafka.storage.landmarks import Landmark
@@ -99,7 +99,7 @@ def opening_log(
     scanned: _Recovery | None = None
     names = disk.list_dir(directory)
     try:
-        if any(name.endswith((CLEANED_SUFFIX, SWAP_SUFFIX)) for name in names):
+        if any(name.endswith((CLEANED_SUFFIX, REPLACED_SUFFIX, SWAP_SUFFIX)) for name in names):
             finish_swaps(disk, directory)
             names = disk.list_dir(directory)
     except (CorruptRecord, DiskError) as error:

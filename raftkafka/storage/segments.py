@@ -28,7 +28,7 @@ class SegmentList:
         self._bases = [segment.base_offset for segment in segments]
         self.active = self._segments[-1]
         self.version = 0
-        """Raised whenever segments are removed or replaced."""
+        """Raised whenever segments are removed, replaced or truncated."""
 
     def __len__(self) -> int:
         return len(self._segments)
@@ -98,6 +98,11 @@ class SegmentList:
         self._segments.pop().delete()
         self._bases.pop()
         self.active = self._segments[-1]
+
+    def truncate_active(self, offset: int) -> int:
+        """Truncates the active segment at the batch that contains `offset`, and returns the new end offset."""
+        self.version += 1
+        return self.active.truncate_to(offset)
 
     def replace(self, old: Sequence[LogSegment], cleaned: LogSegment) -> None:
         """Puts one segment in the place of neighbours, whose files are gone already."""

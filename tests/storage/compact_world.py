@@ -212,7 +212,7 @@ class CompactWorld:
         plan = self.log.plan_flush(self.log.log_end_offset)
         self.disk.persist(Persist(0, writes=self.log.take_writes(), syncs=plan.syncs))
         self.log.flushed(plan.end_offset)
-        self.manager.checkpoint({self.log.key: self.log.log_end_offset})
+        self.manager.checkpoint({self.log.key: self.manager.high_watermark_of(KEY)})
         self.settle()
 
     def restart(self) -> None:

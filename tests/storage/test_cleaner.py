@@ -285,7 +285,7 @@ def test_truncation_retention_and_deletion_end_a_round_and_leave_nothing() -> No
         else:
             world.clean()
             assert len({record.key for record in world.records()}) == 10
-        assert not [name for name in world.files() if name.endswith((".cleaned", ".swap"))]
+        assert not [name for name in world.files() if name.endswith((".cleaned", ".replaced", ".swap"))]
 
 
 def test_a_full_disk_leaves_the_log_as_it_was() -> None:
@@ -342,6 +342,6 @@ def test_power_may_fail_at_any_operation(first_seed: int, step: int) -> None:
             assert world.log.log_end_offset == end_offset
             assert world.log.epochs.entries == epochs
             assert [record for record in world.records() if record not in before] == []
-            assert not [name for name in world.files() if name.endswith((".cleaned", ".swap"))]
+            assert not [name for name in world.files() if name.endswith((".cleaned", ".replaced", ".swap"))]
             world.clean()
     assert cut_at > 20

@@ -90,8 +90,8 @@ class CleanerMachine(RuleBasedStateMachine):
 
     @rule()
     def commit(self) -> None:
-        self.world.flush()
         self.world.high_watermark = self.end
+        self.world.flush()
 
     @rule(milliseconds=st.sampled_from((1, 100, DELETE_RETENTION_MS)))
     def pass_time(self, milliseconds: int) -> None:
@@ -159,7 +159,7 @@ class CleanerMachine(RuleBasedStateMachine):
         headers = self.world.headers()
         assert all(before.next_offset <= after.base_offset for before, after in pairwise(headers))
         if self.world.manager.cleaner.cleaning is None:
-            assert not [name for name in self.world.files() if name.endswith((".cleaned", ".swap"))]
+            assert not [name for name in self.world.files() if name.endswith((".cleaned", ".replaced", ".swap"))]
 
     def is_as_written(self, offset: int, record: Record) -> bool:
         write = self.written[offset]

@@ -5,6 +5,7 @@ from __future__ import annotations
 import attrs
 import pytest
 
+from raftkafka.base.disk import Persist
 from raftkafka.base.ids import TopicPartition
 from raftkafka.coordinator.records import decode_batches
 from raftkafka.group.records import CommittedOffset, offset_record
@@ -112,3 +113,61 @@ def test_an_abort_marker_and_its_index_entry_are_removed_only_after_the_aborted_
         assert world.committed_values() == {b"k": b"committed", b"later": b"%d" % number}
     assert marker_offset not in [record.offset for record in world.records()]
     assert world.log.aborted_transactions(0, world.log.log_end_offset) == []
+
+
+@pytest.mark.parametrize("gracefully", [True, False])
+def test_after_a_restart_a_transaction_whose_marker_is_not_replicated_replaces_nothing(gracefully: bool) -> None:
+    world = with_open_transaction(b"new")
+    world.high_watermark = marker_offset = world.end_transaction(COMMIT, PRODUCER).base_offset
+    world.log.roll()
+    world.append((b"other", b"1"))
+    world.high_watermark = marker_offset + 1
+    world.flush()  # recovery starts from the snapshot after the marker
+    world.high_watermark = marker_offset  # the checkpointed high watermark lags
+    if gracefully:
+        world.stop_cleanly()
+    else:
+        world.restart()
+    world.clean()
+    world.log.truncate_to(marker_offset)
+    assert world.committed_values() == {b"k": b"committed"}
+    world.end_transaction(COMMIT, PRODUCER)
+    world.high_watermark = None
+    world.clean()
+    assert values(world) == [b"new"]
+
+
+def test_a_round_ends_when_a_marker_that_it_relies_on_is_truncated() -> None:
+    """An unclean leader election can truncate below the high watermark."""
+    world = with_open_transaction(b"new")
+    world.append((b"other", b"1"))
+    marker_offset = world.end_transaction(COMMIT, PRODUCER).base_offset
+    while world.manager.cleaner.cleaning is None:
+        world.pass_time(5)
+    world.log.truncate_to(marker_offset)
+    world.clean(roll=False)
+    assert world.committed_values() == {b"k": b"committed"}
+
+
+@pytest.mark.parametrize("seed", range(8))
+def test_a_power_failure_does_not_lose_the_commit_marker_of_a_record_that_replaced_a_durable_value(seed: int) -> None:
+    world = with_open_transaction(b"new")
+    world.flush()
+    world.end_transaction(COMMIT, PRODUCER)
+    world.clean(roll=False)
+    world.lose_power(seed)
+    assert world.committed_values() == {b"k": b"new"}
+
+
+@pytest.mark.parametrize("seed", range(8))
+def test_a_power_failure_right_after_a_roll_does_not_expose_flushed_aborted_records(seed: int) -> None:
+    world = CompactWorld()
+    world.append((b"k", b"committed"))
+    send(world, b"k", b"aborted")
+    world.end_transaction(ABORT, PRODUCER)
+    world.flush()
+    world.log.roll()
+    world.append((b"other", b"1"))
+    world.disk.persist(Persist(0, syncs=(world.log.segments.active.log_path,)))  # the operating system may write any file first
+    world.lose_power(seed)
+    assert world.committed_values()[b"k"] == b"committed"

@@ -50,6 +50,8 @@ class LogDirectory:
     """Why it cannot be used."""
     clean: bool = False
     """Whether the last process stopped cleanly here."""
+    is_marker_revoked: bool = False
+    """Whether a log needed recovery despite the clean shutdown marker."""
     clean_broker_epoch: int | None = None
     """The broker epoch in the marker of a clean stop."""
     recovery_points: dict[TopicPartition, int] = attrs.field(factory=dict)
@@ -82,6 +84,12 @@ class LogDirectory:
         except CorruptRecord:
             return
         self.clean = True
+
+    def revoke_clean_marker(self, disk: Disk) -> None:
+        """Makes the next start recover the logs of this directory. It blocks on the disk, but only when a cleanly closed log is damaged."""
+        if self.clean and not self.is_marker_revoked:
+            disk.replace_file(self.file(CLEAN_SHUTDOWN_FILE), b"")
+            self.is_marker_revoked = True
 
     def loading_checkpoints(self, disk: Disk, observe: Callable[[Observed], None]) -> Generator[int, None, None]:
         """Reads the offset checkpoints, bit by bit."""

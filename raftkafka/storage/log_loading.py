@@ -155,6 +155,7 @@ def opening_found(
         disabled_rules=disabled_rules,
         nothing_lost=nothing_lost,
         before_loss=before_loss,
+        before_scan=lambda: directory.revoke_clean_marker(disk),
     )
     clean_end_offset = directory.clean_end_offsets.get(place, 0)
     log.clean_end_offset = clean_end_offset if clean_end_offset <= log.log_end_offset else 0

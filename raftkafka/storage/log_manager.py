@@ -420,7 +420,7 @@ class LogManager:
         self.moves.stop()
         for directory in list(self.placement.online()):
             if self._loading:
-                if directory.clean:
+                if directory.clean and not directory.is_marker_revoked:
                     self._flushes.begin(Flush(directory=directory), writes=[_marker(directory, broker_epoch)])
             else:
                 yield from closing_logs(

@@ -89,11 +89,13 @@ def opening_log(
     disabled_rules: Rules = NO_RULES,
     nothing_lost: bool = False,
     before_loss: Callable[[], None] = lambda: None,
+    before_scan: Callable[[], None] = lambda: None,
 ) -> Generator[int, None, PartitionLog]:
     """Opens the log in a directory, bit by bit. One that is damaged comes back offline, with the reason.
 
     `nothing_lost`: the last process was killed, and what it wrote is there. `before_loss` is called before anything is cut that was written
-    whole: all but the write that the end of the process interrupted.
+    whole: all but the write that the end of the process interrupted. `before_scan` is called before recovery clears the indexes that it
+    rebuilds: if this process ends before the log is open, the next one must recover it too.
     """
     problem: str | None = None
     scanned: _Recovery | None = None
@@ -113,6 +115,7 @@ def opening_log(
         if clean and segments:
             clean = (yield from _load_clean(segments)) and (epochs is not None or _is_empty(segments))
         if not clean and segments and problem is None:
+            before_scan()
             scanned = _Recovery(disk, directory, segments, recovery_point, observe, config)
             scanned.has_epochs = epochs is not None
             scanned.before_loss = before_loss

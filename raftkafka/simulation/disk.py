@@ -44,6 +44,10 @@ class DiskFull(DiskError):
         self.room_bytes = room_bytes
 
 
+class KilledMidStep(BaseException):
+    """The process is killed inside a call to its disk. It is not an `Exception`, because the node must not be able to handle it."""
+
+
 class _Content:
     """The bytes of a file: `data` as read now; the stable version is `data[:stable_size] + cut_stable_tail`."""
 
@@ -170,6 +174,7 @@ class _OpenFile:
         self._check()
         if size_bytes > len(self._content.data):
             raise DiskError(self._path, f"cannot truncate to {size_bytes} bytes: the file has {len(self._content.data)}")
+        self._disk.count_change(self._path)
         self._content.truncate(size_bytes)
 
     def close(self) -> None:
@@ -196,6 +201,8 @@ class SimDisk:
         """All that was read and written through the port."""
         self.blocking_fsyncs = 0
         """The fsyncs that a node waited for itself, outside of a `Persist`."""
+        self.changes_before_kill: int | None = None
+        """How many more renames, deletions and truncations succeed before the process is killed; None for no limit."""
         self._crashes = 0
         self._root = _Directory()
         self._pending: dict[_Change, None] = {}
@@ -274,6 +281,7 @@ class SimDisk:
         replaced = new_parent.children.get(new_name)
         if isinstance(replaced, _Directory) and replaced.children:
             raise DiskError(new_path, "the directory is not empty")
+        self.count_change(path)
         self._change(_Entry(old_parent, old_name, node, None), _Entry(new_parent, new_name, replaced, node))
 
     def delete(self, path: str) -> None:
@@ -281,6 +289,7 @@ class SimDisk:
         parent, name = self._parent(path)
         node = parent.children.get(name)
         if node is not None:
+            self.count_change(path)
             self._change(_Entry(parent, name, node, None))
 
     def space(self, path: str) -> tuple[int, int]:
@@ -305,6 +314,7 @@ class SimDisk:
     def kill(self) -> None:
         """The process that had this disk is gone: nothing is lost, all open files are closed."""
         self.generation += 1
+        self.changes_before_kill = None
 
     def crash(self, rng: random.Random) -> None:
         """Power failure: loses a random part of what was not stable; what is left is stable."""
@@ -332,6 +342,13 @@ class SimDisk:
         if not isinstance(node, _Content):
             raise DiskError(path, "no such file")
         node.data[position] ^= 1 << bit
+
+    def count_change(self, path: str) -> None:
+        """Raises `KilledMidStep` instead of the change that `changes_before_kill` selects, and of every later one."""
+        if self.changes_before_kill == 0:
+            raise KilledMidStep(path)
+        if self.changes_before_kill is not None:
+            self.changes_before_kill -= 1
 
     def refuse_failing(self, path: str) -> None:
         """Raises `DiskError` for a path in a directory that has failed."""

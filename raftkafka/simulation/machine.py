@@ -29,7 +29,7 @@ from raftkafka.broker.node_port import NodePort
 from raftkafka.protocol.framing import frames_of
 from raftkafka.simulation.client import GUEST
 from raftkafka.simulation.clock import SimClock
-from raftkafka.simulation.disk import FSYNCS_PER_REPLACE, SimDisk
+from raftkafka.simulation.disk import FSYNCS_PER_REPLACE, KilledMidStep, SimDisk
 from raftkafka.simulation.events import Event, EventHeap
 from raftkafka.simulation.network import Network, Side
 from raftkafka.simulation.trace import Trace
@@ -283,6 +283,10 @@ class SimProcess:
         try:
             event(now_ms)
             effects = node.settle(now_ms)
+        except KilledMidStep as interrupted:
+            self._surroundings.trace.line(machine.name, f"is interrupted before it changes {interrupted}")
+            machine.kill()
+            return
         except (DiskError, CorruptRecord) as error:
             machine.process_failed(f"{type(error).__name__}: {error}")
             return

@@ -12,7 +12,7 @@ from collections.abc import Callable, Mapping, Sequence
 from functools import partial
 
 from raftkafka.simulation.events import US_PER_MS, Event
-from raftkafka.simulation.faults import disks, machines, network, stalls
+from raftkafka.simulation.faults import disks, machines, network, recovery, stalls
 from raftkafka.simulation.faults.values import Fault, FaultPlan
 from raftkafka.simulation.faults.values import FaultKind as Kind
 from raftkafka.simulation.world import World
@@ -37,6 +37,8 @@ BEGINNINGS: Mapping[Kind, Begin] = {
     Kind.LOSE_DISK: disks.lose_disk,
     Kind.FLIP_BIT: disks.flip_bit,
     Kind.FAIL_DIRECTORY: disks.fail_directory,
+    Kind.KILL_MID_STEP: recovery.kill_mid_step,
+    Kind.DAMAGE_DERIVED_FILES: recovery.damage_derived_files,
     Kind.CUT: network.cut,
     Kind.CUT_ONE_WAY: network.cut_one_way,
     Kind.DROP_CONNECTIONS: network.drop_connections,

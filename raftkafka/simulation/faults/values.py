@@ -47,6 +47,10 @@ class FaultKind(enum.Enum):
     """The process is killed, and a bit changes in the part of a log that the next start checks."""
     LOSE_DISK = "lose-disk"
     """The process is killed and its disk replaced by an empty one: the node comes back under its id, with another directory id."""
+    KILL_MID_STEP = "kill-mid-step"
+    """The process is killed between two file changes of one step; the amount selects which."""
+    DAMAGE_DERIVED_FILES = "damage-derived-files"
+    """The process ends, and restarts with damaged indexes, snapshots or checkpoints; the amount selects which."""
     FAIL_SYNC = "fail-sync"
     DISK_FULL = "disk-full"
     FAIL_DIRECTORY = "fail-directory"
@@ -136,6 +140,8 @@ KIND_TRAITS: Mapping[FaultKind, KindTraits] = {
     FaultKind.WIPE: KindTraits(lowest_nodes=3),
     FaultKind.FLIP_BIT: KindTraits(amounts=_CHANCE, lowest_nodes=3),
     FaultKind.LOSE_DISK: KindTraits(lowest_nodes=3),
+    FaultKind.KILL_MID_STEP: KindTraits(amounts=_CHANCE),
+    FaultKind.DAMAGE_DERIVED_FILES: KindTraits(amounts=_CHANCE),
     FaultKind.FAIL_SYNC: KindTraits(),
     FaultKind.DISK_FULL: KindTraits(amounts=(0, 1_000, 20_000), unit="bytes"),
     FaultKind.FAIL_DIRECTORY: KindTraits(amounts=_CHANCE),
@@ -170,10 +176,25 @@ LOSSY_ENDS = (FaultKind.POWER_OFF, FaultKind.WIPE, FaultKind.LOSE_DISK, FaultKin
 REFUSALS = (FaultKind.REFUSE, FaultKind.REFUSE_IN, FaultKind.REFUSE_OUT, FaultKind.REFUSE_NODE)
 """These refuse connections to a process that is alive."""
 
-OF_OWN_PROFILES = (FaultKind.FAIL_DIRECTORY, FaultKind.LOSE_DISK, FaultKind.SET, *REFUSALS)
+OF_OWN_PROFILES = (
+    FaultKind.KILL_MID_STEP,
+    FaultKind.DAMAGE_DERIVED_FILES,
+    FaultKind.FAIL_DIRECTORY,
+    FaultKind.LOSE_DISK,
+    FaultKind.SET,
+    *REFUSALS,
+)
 """These need nodes of another kind than most profiles have, or a person: where all kinds are meant, they are not."""
 
-UNCLEAN_ENDS = (FaultKind.KILL, FaultKind.KILL_ALL, FaultKind.DISK_FULL, FaultKind.FAIL_DIRECTORY, *LOSSY_ENDS)
+UNCLEAN_ENDS = (
+    FaultKind.KILL,
+    FaultKind.KILL_MID_STEP,
+    FaultKind.DAMAGE_DERIVED_FILES,
+    FaultKind.KILL_ALL,
+    FaultKind.DISK_FULL,
+    FaultKind.FAIL_DIRECTORY,
+    *LOSSY_ENDS,
+)
 """These end a process without a clean stop."""
 
 

@@ -162,7 +162,7 @@ class TransactionEye:
                     ending = Marker(header.producer_id, header.producer_epoch, marker.control_type is ControlType.COMMIT)
                     self._noted.append(_Noted(where, key, header, ending, producer in self._open))
                     self._open.pop(producer, None)
-            elif header.is_transactional:
+            elif header.is_transactional and header.producer_id not in self._meant.unverified_producers:
                 self._open[producer] = None
                 self._noted.append(_Noted(where, key, header))
 

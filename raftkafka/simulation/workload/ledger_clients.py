@@ -10,6 +10,7 @@ from raftkafka.simulation.workload.committed_reader import CommittedReader
 from raftkafka.simulation.workload.known_cluster import Slot, key_of
 from raftkafka.simulation.workload.ledger import Ledger
 from raftkafka.simulation.workload.ledger_writer import LedgerWriter
+from raftkafka.simulation.workload.orphan_writer import OrphanWriter
 from raftkafka.simulation.workload.recording import Recording
 from raftkafka.simulation.workload.settings import WorkloadSettings
 from raftkafka.simulation.workload.transformer import Transformer
@@ -29,7 +30,7 @@ class LedgerClients:
         self._settings = settings
         self._recording = recording
         self._ledger = Ledger()
-        self._writers: list[LedgerWriter] = []
+        self._writers: list[LedgerWriter | OrphanWriter] = []
         self._transformers: list[Transformer] = []
         self._reading = True
         self._seen: dict[tuple[Slot, int], int] = {}
@@ -49,6 +50,10 @@ class LedgerClients:
             )
             for number in range(settings.transactional_writers)
         ]
+        if settings.hanging_transaction_interval_ms:
+            self._writers.append(
+                OrphanWriter(world=self._world, settings=settings, recording=self._recording, ledger=self._ledger, slots=self.slots)
+            )
         self._transformers = [
             Transformer(
                 world=self._world,

@@ -36,6 +36,8 @@ class MeantTransactions:
         """Called when a group says where it is in a partition, with the transactions that have moved it there."""
         self.read: Callable[[Slot, int], None] | None = None
         """Called when a reader of committed records was given some, with the offset of the last."""
+        self.unverified_producers: set[int] = set()
+        """The producer ids that write without telling their coordinator, on purpose."""
         self._newest: dict[tuple[int, int], MeantTransaction] = {}
 
     def begin(self, producer_id: int, producer_epoch: int) -> MeantTransaction:

@@ -113,6 +113,8 @@ class WorkloadSettings:
     transaction_timeout_ms: int = 4_000
     transaction_patience_ms: int = 12_000
     """How long a client sends a request again before it gives the transaction up."""
+    hanging_transaction_interval_ms: int = 0
+    """Mean pause between transactions that no coordinator owns (`orphan_writer`); 0: there are none."""
     transaction_abort_share: float = 0.2
     transaction_death_share: float = 0.02
     """How many transactions a process goes before another one takes its place; half of them only sleep, and wake up."""

@@ -99,6 +99,8 @@ class TransactionalClient:
         """`patience_ms`: how long a request is sent again before its transaction is given up."""
         self.client = client
         self.has_own_epoch = has_own_epoch
+        self.adds_partitions = not has_own_epoch
+        """Whether it sends AddPartitionsToTxn before its first batch to a partition."""
         self.known = KnownCluster(client, topics)
         self.producer_id, self.producer_epoch = -1, -1
         self.transaction = MeantTransaction(-1, -1)
@@ -146,7 +148,7 @@ class TransactionalClient:
     async def send(self, slot: Slot, values: Sequence[int]) -> None:
         """Appends a batch to the transaction; `TransactionFailed` when that is impossible, or not known in time."""
         self._begin()
-        if not self.has_own_epoch and slot not in self._added:
+        if self.adds_partitions and slot not in self._added:
             topics = [AddPartitionsToTxnTopic(name=slot[0], partitions=[slot[1]])]
             request = AddPartitionsToTxnRequest(
                 v3_and_below_transactional_id=self._id,

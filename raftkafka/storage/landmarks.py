@@ -9,18 +9,20 @@ Invariants
 - The index files have every entry before it, and the segments before its own are complete.
 - It goes before anything is cut or replaced that it speaks of. Neither needs a sync: a power failure also ends the boot that it names.
 
-Format: MessagePack, with a version; a newer one, and one that a kill has torn, counts as none.
+Format: MessagePack, with a version and a CRC-32C. Recovery truncates a log that does not continue where its landmark says, so a landmark
+that is torn, corrupt or of another version is ignored, and the scan starts at the recovery point. Version 1 had no checksum.
 """
 
 from __future__ import annotations
 
 import attrs
 import msgpack
+from crc32c import crc32c
 
 from raftkafka.base.disk import Disk, write_new_file
 
 LANDMARK_FILE = "landmark"
-VERSION = 1
+VERSION = 2
 INDEX_INTERVALS = 4096
 """One comes after so many times `index.interval.bytes`: after 16 MiB."""
 BATCH_COST_BYTES = 8192
@@ -44,7 +46,8 @@ class Landmark:
 def leave(disk: Disk, directory: str, landmark: Landmark) -> None:
     """Takes the place of the one before."""
     fields = (landmark.base_offset, landmark.position, landmark.end_offset, landmark.epochs, landmark.producers)
-    write_new_file(disk, _path(directory), msgpack.packb((VERSION, disk.boot_id, *fields)))
+    body = msgpack.packb((disk.boot_id, *fields))
+    write_new_file(disk, _path(directory), msgpack.packb((VERSION, crc32c(body), body)))
 
 
 def find(disk: Disk, directory: str) -> Landmark | None:
@@ -52,10 +55,12 @@ def find(disk: Disk, directory: str) -> Landmark | None:
     if not disk.boot_id or not disk.exists(_path(directory)):
         return None
     try:
-        version, boot, *fields = msgpack.unpackb(disk.read_file(_path(directory)))
-        if version != VERSION or boot != disk.boot_id:
+        version, checksum, body = msgpack.unpackb(disk.read_file(_path(directory)))
+        if version != VERSION or checksum != crc32c(body):
             return None
-        base_offset, position, end_offset, epochs, producers = fields
+        boot, base_offset, position, end_offset, epochs, producers = msgpack.unpackb(body)
+        if boot != disk.boot_id:
+            return None
         return Landmark(
             base_offset=base_offset,
             position=position,

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import random
 
+import msgpack
 import pytest
 
 from raftkafka.storage import landmarks
@@ -90,6 +91,24 @@ def test_a_torn_landmark_counts_for_nothing(world: LogWorld) -> None:
     for size_bytes in (file.size_bytes - 1, 20, 0):
         file.truncate(size_bytes)
         assert landmarks.find(world.disk, DIRECTORY) is None
+    world.restart()
+    assert state(world) == before
+
+
+def test_a_landmark_with_any_corrupt_byte_is_ignored(world: LogWorld) -> None:
+    fill(world)
+    path = f"{DIRECTORY}/{landmarks.LANDMARK_FILE}"
+    for position in range(len(world.disk.peek(path))):
+        assert landmarks.find(world.disk, DIRECTORY) is not None
+        world.disk.flip_bit(path, position)
+        assert landmarks.find(world.disk, DIRECTORY) is None
+        world.disk.flip_bit(path, position)
+
+
+def test_a_landmark_of_version_1_is_ignored(world: LogWorld) -> None:
+    fill(world)
+    before = state(world)
+    world.disk.replace_file(f"{DIRECTORY}/{landmarks.LANDMARK_FILE}", msgpack.packb((1, world.disk.boot_id, 0, 0, 7, [], b"")))
     world.restart()
     assert state(world) == before
 

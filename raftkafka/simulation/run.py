@@ -276,6 +276,8 @@ class Run:
             self._finish(clients.table.read_back(), liveness_ms, "the table could not be read to its end")
             self._wait(lambda: clients.table is None or clients.table.replicas_are_level, "the table's replicas did not become level")
             clients.table.check_replicas()
+        if clients.changelog is not None:
+            self._finish(clients.changelog.read_back(), liveness_ms, "the changelog could not be read to its end")
         if clients.ledger is not None:
             self._finish(clients.ledger.read_back(), liveness_ms, "what transactions have committed could not be read to its end")
         if clients.reassigner is not None:

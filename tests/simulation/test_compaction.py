@@ -9,13 +9,18 @@ import pytest
 
 from jepsen_like.history import OpType
 from raftkafka.simulation.events import EventHeap
+from raftkafka.simulation.invariants.compaction_checker import CommittedValues
 from raftkafka.simulation.profiles import load_profile
 from raftkafka.simulation.run import run_seed
 from raftkafka.simulation.trace import Trace
+from raftkafka.simulation.workload.changelog import check_table
+from raftkafka.simulation.workload.ledger import Ledger, Outcome
 from raftkafka.simulation.workload.recording import Recording
 from raftkafka.simulation.workload.table import Table, TableWrite
 from raftkafka.simulation.world import Violation
-from raftkafka.storage.record_batch import Record, decode_records
+from raftkafka.storage.cleaned_transactions import CleanedTransactions
+from raftkafka.storage.record_batch import ControlType, Record, decode_records
+from tests.storage.test_cleaner_transactions import PRODUCER, with_open_transaction
 
 SLOT = ("table", 0)
 SEEDS = range(1, 5)
@@ -89,3 +94,40 @@ def test_tables_survive_faults_while_they_are_compacted(seed: int) -> None:
     assert result.violations == ()
     assert told["removed"] > 100
     assert told["read"] > 10
+
+
+@pytest.mark.parametrize(("end", "value"), [(ControlType.COMMIT, b"new"), (ControlType.ABORT, b"committed")])
+def test_the_checker_counts_a_value_only_after_its_commit_marker(end: ControlType, value: bytes) -> None:
+    world, values = with_open_transaction(b"new"), CommittedValues()
+    values.add(b"".join(world.batches()))
+    assert (values.stable_offset, values.latest[b"k"].value) == (2, b"committed")
+    world.end_transaction(end, PRODUCER)
+    values.add(world.batches()[-1])
+    assert (values.stable_offset, values.latest[b"k"].value) == (4, value)
+
+
+def test_a_restored_changelog_has_the_last_committed_value_or_a_later_one_of_unknown_outcome() -> None:
+    ledger = Ledger()
+    for number, outcome in enumerate((Outcome.COMMITTED, Outcome.COMMITTED, Outcome.ABORTED, Outcome.UNKNOWN), 1):
+        transaction = ledger.begin("w")
+        transaction.values[SLOT], transaction.outcome = [number], outcome
+    for value in (b"2", b"4"):
+        check_table(SLOT, {b"w/0": value}, {"w": ledger}, 1)
+    for wrong in (b"1", b"3", None):
+        with pytest.raises(Violation, match="a consumer reads"):
+            check_table(SLOT, {b"w/0": wrong}, {"w": ledger}, 1)
+
+
+@pytest.mark.slow
+def test_changelogs_and_transactional_offsets_survive_faults_while_they_are_compacted() -> None:
+    lines: list[str] = []
+    assert run_seed(1, profile=load_profile("compacted-transactions"), sink=lines.append).violations == ()
+    for expected in ("log-cleaned .*changelog", "log-cleaned .*__consumer_offsets", ": aborted$", ": committed$", "restored changelog-0"):
+        assert any(re.search(expected, line) for line in lines), expected
+
+
+@pytest.mark.slow
+def test_the_simulator_finds_a_cleaner_that_takes_aborted_records_as_committed(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(CleanedTransactions, "_advance", lambda self, offset: None)
+    result = run_seed(1, profile=load_profile("compacted-transactions"))
+    assert "K5" in str(result.violations)

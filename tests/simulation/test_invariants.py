@@ -266,6 +266,10 @@ CASES: dict[str, tuple[Call, Call]] = {
             replica(), [batch(5)._replace(next_offset=8)], with_(partition(), batches={(5, 0): (batch(5), None)})
         ),
     ),
+    "K5": (
+        lambda: compaction.committed_value_of_each_key(NAME, b"a", "value 2", "value 2", is_right=True),
+        lambda: compaction.committed_value_of_each_key(NAME, b"a", "nothing", "value 2", is_right=False),
+    ),
     "D16": (
         lambda: replicas.producers_follow_from_the_log(replica(), {7: Producer(0, 4, 9)}, {7: Producer(0, 4, 9)}),
         lambda: replicas.producers_follow_from_the_log(replica(), {7: Producer(0, 4, 9)}, {}),

@@ -64,3 +64,15 @@ def cleaning_keeps_places(view: ReplicaView, new: Sequence[Batch], memory: Parti
                 f"{view.name}: n{view.node_id} has another batch at {batch.base_offset} than was committed", str(committed), str(batch)
             )
     return None
+
+
+@invariant("K5", "committed-value-of-each-key")
+def committed_value_of_each_key(where: str, key: bytes | None, found: str, expected: str, *, is_right: bool) -> Breach | None:
+    """A `read_committed` consumer of a compacted log ends with the committed value of every key, and reads no aborted record.
+
+    It is checked on every replica after each round of the cleaner and after each restart, and by a client at the end of the run.
+
+    Hazard: an aborted record replaces a committed one, and a state store or a consumer group is restored without it.
+    Source: KIP-98; Kafka's log compaction.
+    """
+    return None if is_right else Breach(f"{where}: for key {key!r} a consumer reads {found} instead of {expected}", expected, found)

@@ -19,6 +19,7 @@ from raftkafka.controller.settings import ControllerSettings
 from raftkafka.metadata.image import MetadataImage
 from raftkafka.simulation.invariants.balance_eye import BalanceEye
 from raftkafka.simulation.invariants.client_eye import ClientEye
+from raftkafka.simulation.invariants.compaction_checker import CompactionChecker
 from raftkafka.simulation.invariants.group_eye import GroupEye
 from raftkafka.simulation.invariants.load_checker import LoadChecker
 from raftkafka.simulation.invariants.memory import ClusterMemory, ProcessMemory, RaftMemory
@@ -61,6 +62,7 @@ class Invariants:
         self._transactions = TransactionEye()
         self._producers = ProducerEye(self._transactions.has_own_epoch)
         self._shares = ShareStateEye()
+        self._compaction = CompactionChecker()
         self.balance = BalanceEye(world)
         world.machine_checks.append(self.look)
 
@@ -132,6 +134,7 @@ class Invariants:
                 transaction_eye=self._transactions,
                 producer_eye=self._producers,
                 share_eye=self._shares,
+                compaction_checker=self._compaction,
                 is_damaged=machine.may_fail,
             ),
         )

@@ -13,6 +13,7 @@ from raftkafka.group.coordinator import OFFSETS_TOPIC
 from raftkafka.replication.partition import Partition
 from raftkafka.simulation.disk import SimDisk
 from raftkafka.simulation.invariants import compaction, directories, metadata, raft, replicas
+from raftkafka.simulation.invariants.compaction_checker import CompactionChecker
 from raftkafka.simulation.invariants.group_eye import GroupEye
 from raftkafka.simulation.invariants.memory import ClusterMemory, PartitionMemory, ProcessMemory, ReplicaView
 from raftkafka.simulation.invariants.mirror import LogMirror, Producer
@@ -35,6 +36,7 @@ class _Replica:
     directory: str
     view: ReplicaView | None = None
     quorum: Quorum | None = None
+    clean_end_offset: int = -1
 
 
 class ReplicaEye:
@@ -51,6 +53,7 @@ class ReplicaEye:
         transaction_eye: TransactionEye,
         producer_eye: ProducerEye,
         share_eye: ShareStateEye,
+        compaction_checker: CompactionChecker,
         is_damaged: bool,
     ) -> None:
         self._memory = memory
@@ -68,6 +71,7 @@ class ReplicaEye:
         self._producer_eye = producer_eye
         self._share = parts.services.share
         self._share_eye = share_eye
+        self._compaction_checker = compaction_checker
         self.touched: dict[Partition, None] = {}
         """What `look` is to look at."""
         self._seen: dict[Partition, _Replica] = {}
@@ -89,7 +93,15 @@ class ReplicaEye:
             if view != replica.view:
                 replica.view = view
                 self._changed(partition, replica, view)
+            if replica.memory.is_compacted and view.is_online and partition.log.clean_end_offset != replica.clean_end_offset:
+                self._cleaned(partition, replica, view)
         self._transaction_eye.settled()
+
+    def _cleaned(self, partition: Partition, replica: _Replica, view: ReplicaView) -> None:
+        """The cleaner has finished a round, or this process has just opened the log."""
+        replica.clean_end_offset = partition.log.clean_end_offset
+        self._read_log(partition, view, replica.memory, is_first=False)
+        self._compaction_checker.check(view, replica.memory, replica.memory.mirrors[self._node_id], partition.log)
 
     def _note_touched(self, partitions: Iterable[Partition]) -> None:
         self.touched.update(dict.fromkeys(partitions))
@@ -138,7 +150,8 @@ class ReplicaEye:
         if self._compacts and partition.log.config.compact:
             memory.is_compacted = True
         ends = (view.log_start_offset, view.log_end_offset)
-        if view.is_online and (before is None or ends != (before.log_start_offset, before.log_end_offset)):
+        # The cleaner moves batches in the files without changing the ends of the log.
+        if view.is_online and (before is None or memory.is_compacted or ends != (before.log_start_offset, before.log_end_offset)):
             self._read_log(partition, view, memory, is_first=before is None)
         replicas.offsets_in_order(view)
         if view.log_start_offset > (before.log_start_offset if before is not None else 0):
@@ -266,6 +279,8 @@ class ReplicaEye:
                 memory.committed[batch.base_offset] = batch
                 memory.last_committed = batch
             self._producer_eye.committed(view, memory, mirror)
+            if memory.is_compacted:
+                self._compaction_checker.committed(view, memory, mirror)
         memory.true_high_watermark = memory.losses_at[memory.losses] = view.high_watermark
         for other in memory.views.values():
             if other.log_end_offset < view.high_watermark and self._memory.is_registered(other.node_id):

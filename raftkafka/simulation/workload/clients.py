@@ -34,6 +34,7 @@ from raftkafka.simulation.past import ARCHIVE, UNUSED_TOPIC_ID, PastSettings
 from raftkafka.simulation.workload.admin import Admin
 from raftkafka.simulation.workload.asker import Asker
 from raftkafka.simulation.workload.batch import build_payload
+from raftkafka.simulation.workload.changelog import CHANGELOG_TOPIC, ChangelogClients
 from raftkafka.simulation.workload.consumer import Consumer, FinalReader
 from raftkafka.simulation.workload.consumer_member import ConsumerMember
 from raftkafka.simulation.workload.coordinator_link import SHARE, TRANSACTION, CoordinatorLink
@@ -108,6 +109,7 @@ class Clients:
         self.lag_watchers: list[LagWatcher] = []
         self.skew = self._make_skew() if settings.skew else None
         self.table = TableClients(world, settings, self.recording) if settings.table_writers else None
+        self.changelog = ChangelogClients(world, settings, self.recording) if settings.changelog_writers else None
         self.ledger = LedgerClients(world, settings, self.recording) if settings.transactional_writers else None
         self.shares = ShareClients(world, settings, self.recording, self.topics) if settings.share_members else None
 
@@ -124,6 +126,10 @@ class Clients:
                 await client.retry_pause()
         while self.table is not None and not await self._create_topic(
             client, TABLE_TOPIC, partitions=self.settings.table_partitions, configs=self.table.configs
+        ):
+            await client.retry_pause()
+        while self.changelog is not None and not await self._create_topic(
+            client, CHANGELOG_TOPIC, partitions=self.settings.table_partitions, configs=self.changelog.configs
         ):
             await client.retry_pause()
         if self.shares is not None:
@@ -220,6 +226,8 @@ class Clients:
             heap.spawn(self.scaler.run())
         if self.table is not None:
             self.table.start()
+        if self.changelog is not None:
+            self.changelog.start()
         if self.ledger is not None:
             self.ledger.start()
         if self.shares is not None:
@@ -281,6 +289,8 @@ class Clients:
                 other.running = False
         if self.table is not None:
             self.table.stop_writing()
+        if self.changelog is not None:
+            self.changelog.stop_writing()
         if self.ledger is not None:
             self.ledger.stop_writing()
 
@@ -316,7 +326,7 @@ class Clients:
     def stuck_since(self, since_us: int) -> list[str]:
         """Which partitions have not acknowledged a batch that was begun after this moment, and whether the group is not settled."""
         latest = self.recording.last_acknowledged_us
-        slots = [*self.slots, *(each for kind in (self.table, self.ledger) if kind is not None for each in kind.slots)]
+        slots = [*self.slots, *(each for kind in (self.table, self.changelog, self.ledger) if kind is not None for each in kind.slots)]
         found = [f"{key_of(slot)} acknowledged no batch" for slot in slots if latest.get(slot, -1) <= since_us]
         if not self.group_is_stable():
             held = [sorted(map(key_of, member.assigned)) for member in self.members]
@@ -328,7 +338,7 @@ class Clients:
     def writing_finished(self) -> bool:
         changing = (self.admin, self.deleter, self.reassigner, self.mover, self.limiter, self.asker, self.guest, self.upgrader)
         others = [each for each in (*changing, self.dead_clients) if each is not None]
-        if any(kind is not None and not kind.writing_finished for kind in (self.table, self.ledger)):
+        if any(kind is not None and not kind.writing_finished for kind in (self.table, self.changelog, self.ledger)):
             return False
         return all(producer.finished for producer in self.producers) and all(other.finished for other in others)
 

@@ -32,11 +32,10 @@ class CommittedReader:
 
     async def read(self, slot: Slot, position: int) -> tuple[Found, int]:
         """What is committed from an offset on, at most a few kilobytes, and where to go on; nothing when the leader cannot say now."""
-        records, next_position = await self.read_records(slot, position)
-        return [(record.offset, int(record.value or b"-1")) for record in records], next_position
+        records, next_position = await self._fetch(slot, position)
+        return _numbers(records), next_position
 
-    async def read_records(self, slot: Slot, position: int) -> tuple[list[Record], int]:
-        """Like `read`, but returns whole records."""
+    async def _fetch(self, slot: Slot, position: int) -> tuple[list[Record], int]:
         leader = self._known.leader(slot) or await self._known.find_leader(slot)
         if leader is None:
             return [], position
@@ -62,12 +61,20 @@ class CommittedReader:
 
     async def read_all(self, slot: Slot, end_offset: int) -> Found:
         """What is committed up to an offset; waits until a leader has it."""
-        found: Found = []
+        return _numbers(await self.read_all_records(slot, end_offset))
+
+    async def read_all_records(self, slot: Slot, end_offset: int) -> list[Record]:
+        """Like `read_all`, but returns whole records."""
+        found: list[Record] = []
         position = 0
         while position < end_offset:
             before = position
-            more, position = await self.read(slot, position)
+            more, position = await self._fetch(slot, position)
             found += more
             if position == before:  # perhaps a leader that was replaced, and does not know it
                 self._known.suspect(slot)
         return found
+
+
+def _numbers(records: Sequence[Record]) -> Found:
+    return [(record.offset, int(record.value or b"-1")) for record in records]

@@ -10,11 +10,12 @@ from collections.abc import Sequence
 
 import attrs
 
+from raftkafka.simulation.workload.coordinator_link import CoordinatorLink
 from raftkafka.simulation.workload.known_cluster import Slot
 from raftkafka.simulation.workload.ledger import Ledger, Outcome, Written
 from raftkafka.simulation.workload.recording import Recording
 from raftkafka.simulation.workload.settings import WorkloadSettings
-from raftkafka.simulation.workload.transactional_client import EndUnknown, TransactionalClient, TransactionFailed
+from raftkafka.simulation.workload.transactional_client import EndUnknown, KeyAndValue, TransactionalClient, TransactionFailed, without_key
 from raftkafka.simulation.world import World
 
 
@@ -29,6 +30,9 @@ class LedgerWriter:
     slots: Sequence[Slot]
     name: str
     has_own_epoch: bool
+    key_and_value: KeyAndValue = without_key
+    group: str | None = None
+    """The group for which each transaction also commits an offset."""
     running: bool = True
     _processes: int = 0
 
@@ -54,6 +58,7 @@ class LedgerWriter:
             patience_ms=self.settings.transaction_patience_ms,
         )
         rng, heap = client.rng, client.heap
+        group = None if self.group is None else CoordinatorLink(client, self.group)
         await producer.init()
         is_replaced = False
         while self.running:
@@ -63,9 +68,13 @@ class LedgerWriter:
                     slot = rng.choice(self.slots)
                     values = self.recording.next_values(rng.randint(1, 3))
                     written.values.setdefault(slot, []).extend(values)
-                    await producer.send(slot, values)
+                    await producer.send(slot, values, self.key_and_value)
                     if rng.random() < 0.02:  # it hangs for longer than its transaction may take
                         await heap.sleep(self.settings.transaction_timeout_ms + rng.randrange(2_000))
+                if group is not None:
+                    await producer.commit_offsets(group, dict.fromkeys(written.values, written.number))
+                if self.settings.transaction_linger_ms:
+                    await heap.sleep(rng.randrange(self.settings.transaction_linger_ms))
                 if not is_replaced and rng.random() < self.settings.transaction_death_share:
                     is_replaced = True
                     self.start()

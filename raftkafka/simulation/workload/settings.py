@@ -100,6 +100,9 @@ class WorkloadSettings:
     table_patience_ms: int = 3_000
     """A reader that takes longer may rightly miss a deletion; less than the topic's delete.retention.ms."""
 
+    changelog_writers: int = 0
+    """Transactional ids that write keys of a compacted topic, with `table_partitions` and `table_keys`; 0: there is none."""
+
     transactional_writers: int = 0
     """Transactional ids that write over all partitions of a topic of their own; 0: there is none."""
     transformers: bool = False
@@ -110,6 +113,8 @@ class WorkloadSettings:
     """Whether those of the old generation go on after an end that nobody answered: it may then end the next transaction."""
     transaction_interval_ms: int = 60
     """Mean pause between two transactions of a writer."""
+    transaction_linger_ms: int = 0
+    """A transaction stays open for a random time up to this after its last write."""
     transaction_timeout_ms: int = 4_000
     transaction_patience_ms: int = 12_000
     """How long a client sends a request again before it gives the transaction up."""

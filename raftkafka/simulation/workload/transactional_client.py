@@ -13,7 +13,7 @@ Sources: KIP-98, KIP-360, KIP-447, KIP-890; the Java client's TransactionManager
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from typing import Any
 
 from raftkafka.base.errors import ErrorCode
@@ -67,6 +67,14 @@ AGAIN = frozenset(
 )
 """After these the same request is sent again. Any other answer to an end is the end of the producer, as in the Java client."""
 FENCED = frozenset({ErrorCode.PRODUCER_FENCED, ErrorCode.INVALID_PRODUCER_EPOCH, ErrorCode.INVALID_PRODUCER_ID_MAPPING})
+
+
+KeyAndValue = Callable[[int], tuple[bytes | None, bytes | None]]
+"""Returns the key and the value of the record that stands for a number."""
+
+
+def without_key(number: int) -> tuple[None, bytes]:
+    return None, b"%d" % number
 
 
 class TransactionFailed(Exception):
@@ -145,7 +153,7 @@ class TransactionalClient:
             self._has_begun = True
             self.transaction = self._meant.begin(self.producer_id, self.producer_epoch)
 
-    async def send(self, slot: Slot, values: Sequence[int]) -> None:
+    async def send(self, slot: Slot, values: Sequence[int], key_and_value: KeyAndValue = without_key) -> None:
         """Appends a batch to the transaction; `TransactionFailed` when that is impossible, or not known in time."""
         self._begin()
         if self.adds_partitions and slot not in self._added:
@@ -160,7 +168,7 @@ class TransactionalClient:
             self._added[slot] = None
         sequence = self._sequences.get(slot, 0)
         payload = build_batch(
-            [Record(0, EPOCH_MS + self.client.heap.now_us // US_PER_MS, None, b"%d" % value) for value in values],
+            [Record(0, EPOCH_MS + self.client.heap.now_us // US_PER_MS, *key_and_value(value)) for value in values],
             producer_id=self.producer_id,
             producer_epoch=self.producer_epoch,
             base_sequence=sequence,

@@ -9,8 +9,8 @@ from raftkafka.simulation.invariants import failure_detection as detection
 FAILURE_DETECTION_CASES: dict[str, tuple[Callable[[], object], Callable[[], object]]] = {
     "F1": (lambda: detection.no_flapping(1, 1, "refused"), lambda: detection.no_flapping(1, 2, "refused")),
     "F2": (
-        lambda: detection.shared_stalls_fence_nobody(1, "timed out", only_shared_stalls=False),
-        lambda: detection.shared_stalls_fence_nobody(1, "timed out", only_shared_stalls=True),
+        lambda: detection.shared_stalls_do_not_fence(1, "timed out", only_shared_stalls=False),
+        lambda: detection.shared_stalls_do_not_fence(1, "timed out", only_shared_stalls=True),
     ),
     "F3": (
         lambda: detection.stable_without_faults("n1", "session-lost", -1),

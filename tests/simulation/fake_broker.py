@@ -78,10 +78,15 @@ class Damage(enum.Enum):
     FLIP_A_BIT = "a record is changed"
     REFUSE_APPENDED = "a batch is appended, and its producer is told that another leads"
     TIME_OUT = "a batch is appended, and its producer is told that it took too long, which is no wrong"
+    REPORT_GAP = "a batch is appended and rejected, and the next one is rejected as out of order"
     FORGET_COMMITS = "the group's commits are answered and forgotten"
 
 
-ERRORS_AFTER_APPEND = {Damage.REFUSE_APPENDED: ErrorCode.NOT_LEADER_OR_FOLLOWER, Damage.TIME_OUT: ErrorCode.REQUEST_TIMED_OUT}
+ERRORS_AFTER_APPEND = {
+    Damage.REFUSE_APPENDED: ErrorCode.NOT_LEADER_OR_FOLLOWER,
+    Damage.TIME_OUT: ErrorCode.REQUEST_TIMED_OUT,
+    Damage.REPORT_GAP: ErrorCode.NOT_LEADER_OR_FOLLOWER,
+}
 
 
 class FakeBroker:
@@ -205,6 +210,8 @@ class FakeBroker:
         base_offset = self.take(slot, bytes(data.records or b""))
         is_damaged = self.appended[slot] == DAMAGE_AT_BATCH
         code = ERRORS_AFTER_APPEND.get(self.damage, ErrorCode.NONE) if is_damaged else ErrorCode.NONE
+        if self.damage is Damage.REPORT_GAP and self.appended[slot] == DAMAGE_AT_BATCH + 1:
+            code = ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER
         result = PartitionProduceResponse(index=data.index, error_code=code, base_offset=base_offset)
         return ProduceResponse(responses=[TopicProduceResponse(name=topic.name, topic_id=topic.topic_id, partition_responses=[result])])
 

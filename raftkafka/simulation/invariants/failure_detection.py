@@ -17,8 +17,8 @@ def no_flapping(node_id: int, fencing_count: int, why: str) -> Breach | None:
     return Breach(f"n{node_id} is alive and was fenced {fencing_count} times: {why}", "fenced and unfenced", "fenced again")
 
 
-@invariant("F2", "shared-stalls-fence-nobody")
-def shared_stalls_fence_nobody(node_id: int, why: str, *, only_shared_stalls: bool) -> Breach | None:
+@invariant("F2", "shared-stalls-do-not-fence")
+def shared_stalls_do_not_fence(node_id: int, why: str, *, only_shared_stalls: bool) -> Breach | None:
     """No broker is fenced because all nodes stalled at once; in particular, a single node never fences itself.
 
     Hazard: the controller counts its own stall as the silence of a broker, and takes healthy partitions offline.
@@ -70,7 +70,7 @@ def fenced_leaders_stop(where: str, node_id: int, *, fenced_for_ms: int, session
 def dead_members_leave(group_id: str, *, silent_ms: int, limit_ms: int) -> Breach | None:
     """While its coordinator stays the same, a silent member leaves its group after its session timeout, not counting stalls.
 
-    Hazard: every lapse of the broker's session restarts the member's timer, and nobody consumes the dead member's partitions.
+    Hazard: every lapse of the broker's session restarts the member's timer, and no member consumes the dead member's partitions.
     Source: KIP-62 and KIP-848 (session timeouts).
     """
     if silent_ms <= limit_ms:

@@ -65,7 +65,7 @@ class FailureDetectionChecker:
             self._fenced(int(str(event.fields["node"])), str(event.fields["why"]))
 
     def _fenced(self, node_id: int, why: str) -> None:
-        failure_detection.shared_stalls_fence_nobody(node_id, why, only_shared_stalls=self._had_only_shared_stalls())
+        failure_detection.shared_stalls_do_not_fence(node_id, why, only_shared_stalls=self._had_only_shared_stalls())
         if self._kinds and self._kinds.issubset(REFUSALS):
             self._fencings[node_id] += 1
             failure_detection.no_flapping(node_id, self._fencings[node_id], why)

@@ -1,8 +1,8 @@
 """Clients that join a group or open a transaction and then die, and the check that their coordinator notices in time (F6 and F7).
 
-Each dead client has a group or a transactional id of its own. The time since its death is counted only while every node runs, so a
-coordinator may extend a timer by the length of a stall, but may not restart it. A new coordinator does restart its timers, so the count
-starts again whenever the leadership of the coordinator's partition changes.
+Each dead client has a group or a transactional id of its own. The time since its death is counted only while every node runs and has its
+session, so a coordinator may extend a timer by the length of a stall or a lapse, but may not restart it. A new coordinator does restart its
+timers, so the count starts again whenever the leadership of the coordinator's partition changes.
 """
 
 from __future__ import annotations
@@ -15,6 +15,7 @@ from typing import Any
 import attrs
 
 from raftkafka.base.errors import ErrorCode
+from raftkafka.base.observed import Observed
 from raftkafka.coordinator.partitions import partition_for
 from raftkafka.group.coordinator import OFFSETS_TOPIC
 from raftkafka.protocol.messages.add_offsets_to_txn import AddOffsetsToTxnRequest
@@ -28,6 +29,7 @@ from raftkafka.protocol.messages.sync_group import SyncGroupRequest
 from raftkafka.simulation import client as apis
 from raftkafka.simulation.client import RequestLost
 from raftkafka.simulation.invariants import failure_detection
+from raftkafka.simulation.machine import Machine, SimProcess
 from raftkafka.simulation.spectator import newest_image, running_nodes
 from raftkafka.simulation.workload.coordinator_link import GROUP, TRANSACTION, CoordinatorLink
 from raftkafka.simulation.world import World
@@ -36,7 +38,7 @@ from raftkafka.transaction.coordinator import TRANSACTIONS_TOPIC
 CLOCK_STEP_MS = 50
 POLL_MS = 400
 GRACE_MS = 1_000
-"""How much later than its timeout a coordinator may act: it has to renew its session after a stall, and to commit the change."""
+"""How much later than its timeout a coordinator may act: it has to commit the change, and the clock here is coarse."""
 
 
 class _Rejected(Exception):
@@ -64,7 +66,9 @@ class DeadClients:
         self._timeout_ms = timeout_ms
         self._followed_count = 0
         self._running_ms = 0
-        """For how long all nodes have been running."""
+        """For how long all nodes have been running with a valid session."""
+        self._lapsed: dict[str, SimProcess | None] = {}
+        world.trace.listeners.append(self._note_lapse)
         self._config = next(running_nodes(world))[1].config
 
     @property
@@ -85,8 +89,18 @@ class DeadClients:
     async def _count_running_time(self) -> None:
         while True:
             await self._world.heap.sleep(CLOCK_STEP_MS)
-            if all(machine.process is not None and machine.process.is_running for machine in self._world.machines.values()):
+            if all(map(self._is_serving, self._world.machines.values())):
                 self._running_ms += CLOCK_STEP_MS
+
+    def _is_serving(self, machine: Machine) -> bool:
+        process = machine.process
+        return process is not None and process.is_running and self._lapsed.get(machine.name) is not process
+
+    def _note_lapse(self, who: str, event: Observed) -> None:
+        if event.kind == "session-lost":
+            self._lapsed[who] = self._world.machines[who].process
+        elif event.kind == "session-regained":
+            self._lapsed.pop(who, None)
 
     async def _follow(self, begin: Callable[[str], Awaitable[_DeadClient]], name: str) -> None:
         self._followed_count += 1

@@ -147,7 +147,8 @@ class Run:
             self._invariants.listen(self.clients)
         self._detection: FailureDetectionChecker | None = None
         if self.is_cluster and profile.checks_timing:
-            self._detection = FailureDetectionChecker(self.world, self._invariants.memory)
+            timeout_ms = cluster.configs[1].broker_session_timeout_ms
+            self._detection = FailureDetectionChecker(self.world, self._invariants.memory, session_timeout_ms=timeout_ms)
             self.clients.recording.ack_told = self._detection.acknowledged
 
     def run(self) -> Result:

@@ -12,7 +12,6 @@ from raftkafka.metadata.image import MetadataImage
 from raftkafka.simulation.faults import Fault, FaultPlan
 from raftkafka.simulation.invariants.failure_detection_checker import (
     ELECTION_LIMIT_MS,
-    LONGEST_SESSION_MS,
     SETTLING_MS,
     FailureDetectionChecker,
 )
@@ -34,7 +33,7 @@ class Watched:
     def __init__(self, *faults: str, node_count: int = 3) -> None:
         self.world = World(1, make_node=PingNode, settings=WorldSettings(node_count=node_count))
         self.memory = ClusterMemory(raft=RaftMemory(()), image=MetadataImage(cluster_id=""))
-        self.checker = FailureDetectionChecker(self.world, self.memory)
+        self.checker = FailureDetectionChecker(self.world, self.memory, session_timeout_ms=1_000)
         for fault in faults:
             self.begin(fault)
 
@@ -90,9 +89,9 @@ def test_a_cluster_that_elects_no_controller_is_a_violation() -> None:
 
 
 def test_a_broker_may_acknowledge_again_only_after_it_is_unfenced() -> None:
-    watched, late_us = Watched(), (LONGEST_SESSION_MS + 1) * 1_000
+    watched, late_us = Watched(), 1_001_000
     watched.commit(fenced=True)
-    watched.checker.acknowledged(("records", 0), N1, 1_000)
+    watched.checker.acknowledged(("records", 0), N1, 1_000_000)
     with pytest.raises(Violation, match="F5"):
         watched.checker.acknowledged(("records", 0), N1, late_us)
     watched.commit(fenced=False)

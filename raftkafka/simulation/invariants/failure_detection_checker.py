@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections import Counter
 
 from raftkafka.base.observed import Observed
+from raftkafka.metadata.session_timeouts import granted_timeout_ms
 from raftkafka.simulation.events import US_PER_MS
 from raftkafka.simulation.faults.values import REFUSALS, Fault, FaultKind
 from raftkafka.simulation.invariants import failure_detection
@@ -21,14 +22,14 @@ FENCED, ELECTED, LAPSED = "broker-fenced", "controller-active", "session-lost"
 SETTLING_MS = 4_000
 """How long after the clients have started the timeouts may still be adapting."""
 ELECTION_LIMIT_MS = 40_000
-LONGEST_SESSION_MS = 10_000
 SINGLE_NODE_STALLS = frozenset({FaultKind.STALL, FaultKind.STALL_ALL, FaultKind.BUSY, FaultKind.PAUSE, FaultKind.SLOW_FSYNC})
 
 
 class FailureDetectionChecker:
-    """Watches one world from its start."""
+    """Watches one world from its start. `session_timeout_ms` is the configured minimum."""
 
-    def __init__(self, world: World, memory: ClusterMemory) -> None:
+    def __init__(self, world: World, memory: ClusterMemory, *, session_timeout_ms: int) -> None:
+        self._session_timeout_ms = session_timeout_ms
         self._world = world
         self._memory = memory
         self._kinds: set[FaultKind] = set()
@@ -37,7 +38,8 @@ class FailureDetectionChecker:
         """By broker, since a fault last began or ended."""
         self._election_count = 0
         self._brokers = memory.image.brokers
-        self._fenced_since_us: dict[int, int] = {}
+        self._fenced_brokers: dict[int, tuple[int, int]] = {}
+        """When each fenced broker was fenced (µs), and the session timeout that the metadata gave it then (ms)."""
         world.trace.listeners.append(self._observed)
         world.machine_checks.append(self._note_fenced_brokers)
         world.heap.after(ELECTION_LIMIT_MS * US_PER_MS, self._check_election)
@@ -49,10 +51,10 @@ class FailureDetectionChecker:
 
     def acknowledged(self, slot: Slot, node_id: int, sent_us: int) -> None:
         """A broker has acknowledged a batch that a producer sent at `sent_us`."""
-        since_us = self._fenced_since_us.get(node_id)
-        if since_us is not None:
+        if node_id in self._fenced_brokers:
+            since_us, session_ms = self._fenced_brokers[node_id]
             fenced_for_ms = (sent_us - since_us) // US_PER_MS
-            failure_detection.fenced_leaders_stop(key_of(slot), node_id, fenced_for_ms=fenced_for_ms, session_ms=LONGEST_SESSION_MS)
+            failure_detection.fenced_leaders_stop(key_of(slot), node_id, fenced_for_ms=fenced_for_ms, session_ms=session_ms)
 
     def _observed(self, who: str, event: Observed) -> None:
         if event.kind not in (FENCED, ELECTED, LAPSED):
@@ -79,7 +81,13 @@ class FailureDetectionChecker:
         failure_detection.controller_is_elected(self._election_count, ELECTION_LIMIT_MS)
 
     def _note_fenced_brokers(self, machine: Machine) -> None:
-        brokers = self._memory.image.brokers
-        if brokers is not self._brokers:
-            self._brokers, before, now_us = brokers, self._fenced_since_us, self._world.now_us
-            self._fenced_since_us = {node_id: before.get(node_id, now_us) for node_id, broker in brokers.items() if broker.fenced}
+        image = self._memory.image
+        if image.brokers is self._brokers:
+            return
+        self._brokers = image.brokers
+        for node_id, broker in image.brokers.items():
+            if broker.fenced:
+                session_ms = max(self._session_timeout_ms, granted_timeout_ms(image.configs, node_id))
+                self._fenced_brokers.setdefault(node_id, (self._world.now_us, session_ms))
+            else:
+                self._fenced_brokers.pop(node_id, None)

@@ -6,7 +6,7 @@
 - An answer that would name a leader whose connection to this broker has just ended waits a moment for the election (`broker.suspects`).
 - A partition without a leader carries LEADER_NOT_AVAILABLE, one whose leader lacks this listener LISTENER_NOT_FOUND (before version 6 the
   former, too).
-- A broker that is cut off from the controller does not name itself as a leader where another one may lead by now: LEADER_NOT_AVAILABLE
+- A broker whose session has expired does not name itself as a leader where another one probably leads by now: LEADER_NOT_AVAILABLE
   makes the client ask again. Who asks for topics by name, or for one that has to be created, is disconnected, and tries the others.
 - librdkafka is told of fenced brokers too. It forgets a broker that is not listed, and what waits for a coordinator there waits for ever:
   a transaction, also when the broker has returned and others coordinate it.

@@ -8,8 +8,8 @@ Invariants
 - A leader that was deposed answers NOT_LEADER_OR_FOLLOWER only for what it has not appended, or has cut off again. A plain producer that
   sends such a batch again (`resends`) therefore makes no double; after a time-out, or without an answer, it may.
 
-A producer that is `like_librdkafka` differs in two ways. After an error it waits for the partition's other responses, and then pipelines
-its retries. And OUT_OF_ORDER_SEQUENCE_NUMBER for a batch behind an unacknowledged one is not retried, but reported (`on_gap`): the
+A producer that is `like_librdkafka` differs in two ways. After an error or a leader change it waits for the partition's outstanding
+responses, and then pipelines again. And OUT_OF_ORDER_SEQUENCE_NUMBER for a batch behind an unacknowledged one is reported (`on_gap`): the
 producer then renumbers the batches of all its partitions. For the first unacknowledged batch, both clients treat that error as fatal.
 
 Sources: librdkafka's rd_kafka_handle_idempotent_Produce_error; KIP-98, KIP-360, KIP-951; the Java client's Sender and TransactionManager:
@@ -104,6 +104,7 @@ class PartitionQueue:
         self._next_sequence = 0
         self._last_acknowledged = -1
         """The highest sequence of this incarnation that was acknowledged."""
+        self._last_leader_id = -1
         self._closed = False
         self._woken: Promise[None] | None = None
 
@@ -155,8 +156,13 @@ class PartitionQueue:
             if leader is None:
                 self._expire()
                 continue
+            if self._style.like_librdkafka and leader.node_id != self._last_leader_id and not self.is_drained:
+                self._woken = Promise()
+                await self._woken
+                continue
             batch = self._sendable()
             if batch is not None and not self._closed:
+                self._last_leader_id = leader.node_id
                 self._send(batch, leader)
 
     # Sending

@@ -171,10 +171,6 @@ class GroupCoordinator:
         """Runs what is due."""
         self._runtime.tick(Instant(now_ms, wall_ms))
 
-    def look_at_session(self, now_ms: int, wall_ms: int) -> None:
-        """Brings `is_cut_off` up to date."""
-        self._runtime.look_at_session(Instant(now_ms, wall_ms))
-
     def next_deadline_ms(self) -> int:
         """When `tick` has something to do at the earliest."""
         return self._runtime.next_deadline_ms()
@@ -182,11 +178,6 @@ class GroupCoordinator:
     def drain(self) -> list[Observed]:
         """What happened since the last call."""
         return self._runtime.drain()
-
-    @property
-    def is_cut_off(self) -> bool:
-        """Whether this node may have been replaced, and answers nobody."""
-        return self._runtime.is_cut_off
 
     @property
     def load_times_ms(self) -> Mapping[int, int]:

@@ -37,7 +37,6 @@ def handle(services: Services, request: FindCoordinatorRequest, context: Request
         if not (any(each.error_code for each in coordinators) and services.sends_away(context.connection)):
             respond(_response(coordinators, context.api_version))
 
-    services.groups.look_at_session(context.now_ms, context.wall_ms)
     if topic in services.image.topics.by_name:
         answer(None)
         return

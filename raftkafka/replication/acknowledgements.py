@@ -75,7 +75,7 @@ class Acknowledgements:
         for waiter in partition.cut_acks:
             offset = waiter.required_offset
             if waiter.header:  # this broker may be the leader again before the producer has heard of the truncation
-                self._replicas.gaps.rejected(partition.key.partition, waiter.header, ErrorCode.NOT_LEADER_OR_FOLLOWER)
+                self._replicas.gaps.rejected(*partition.key, waiter.header, ErrorCode.NOT_LEADER_OR_FOLLOWER)
             is_back = offset <= log.log_end_offset and log.epochs.epoch_at(offset - 1) == waiter.leader_epoch
             if is_back and offset <= high_watermark:
                 self._complete(waiter)

@@ -66,7 +66,7 @@ class ProduceService:
                 leader = self._replicas.find(key).require_leader()
                 if self._replicas.has_lost_session:
                     self._reject_if_replaceable(leader, acks)
-                if self._gaps.errors and (gap := self._gaps.error_for(key.partition, entry.records, leader.partition.log.producers)):
+                if self._gaps.errors and (gap := self._gaps.error_for(entry, leader.partition.log.producers)):
                     raise gap
                 appended = self.append(leader, entry.records, needs_min_isr=acks == ACKS_ALL, wall_ms=wall_ms, now_ms=now_ms)
             except ApiError as error:
@@ -138,7 +138,7 @@ class ProduceService:
     def refuse(self, result: ProducePartitionResult, entry: ProduceEntry, error: ApiError) -> None:
         """Writes a refusal into the result of its entry."""
         self._replicas.traffic.refused(error, len(entry.records))
-        self._gaps.rejected(entry.key.partition, entry.records, error.code)
+        self._gaps.rejected(entry.key.topic_id, entry.key.partition, entry.records, error.code)
         result.error_code = int(error.code)
         result.error_message = error.message or None
         result.record_errors = list(error.record_errors)

@@ -14,6 +14,7 @@ from __future__ import annotations
 
 from raftkafka.base.disk import Buffer
 from raftkafka.base.errors import ApiError, ErrorCode
+from raftkafka.replication.values import ProduceEntry
 from raftkafka.storage.producers import ProducerStates
 from raftkafka.storage.record_batch import HEADER_SIZE, MAX_SEQUENCE, BatchHeader, read_header
 
@@ -33,33 +34,32 @@ MAX_GAPS = 10_000
 
 
 class SequenceGaps:
-    """The error for the successor of each rejected batch.
+    """The error for the successor of each rejected batch, by (topic, partition index, producer id, producer epoch, sequence).
 
-    The key is (partition index, producer id, producer epoch, sequence). It leaves out the topic, which a broker may not know yet when it
-    rejects the batch. A match in another topic is harmless because of the module's first invariant.
+    The topic is its id, or its name if the broker did not know the topic when it rejected the batch.
     """
 
     def __init__(self) -> None:
-        self.errors: dict[tuple[int, int, int, int], ErrorCode] = {}
+        self.errors: dict[tuple[bytes | str, int, int, int, int], ErrorCode] = {}
 
-    def rejected(self, partition: int, records: Buffer, code: ErrorCode) -> None:
+    def rejected(self, topic: bytes | str, partition: int, records: Buffer, code: ErrorCode) -> None:
         """The producer gets this error for a batch that is not in the log. `records` may be the header alone."""
-        if code in RETRIABLE_ERRORS and len(records) >= HEADER_SIZE:
-            self._remember(partition, read_header(records), code)
-
-    def _remember(self, partition: int, header: BatchHeader, code: ErrorCode) -> None:
+        if code not in RETRIABLE_ERRORS or len(records) < HEADER_SIZE:
+            return
+        header = read_header(records)
         if header.producer_id < 0:
             return
-        self.errors[partition, header.producer_id, header.producer_epoch, (header.last_sequence + 1) & MAX_SEQUENCE] = code
+        self.errors[topic, partition, header.producer_id, header.producer_epoch, (header.last_sequence + 1) & MAX_SEQUENCE] = code
         if len(self.errors) > MAX_GAPS:
             del self.errors[next(iter(self.errors))]
 
-    def error_for(self, partition: int, records: Buffer, producers: ProducerStates) -> ApiError | None:
+    def error_for(self, entry: ProduceEntry, producers: ProducerStates) -> ApiError | None:
         """The retriable error of the batch before this one, if the broker rejected that batch and the log still lacks it."""
-        if len(records) < HEADER_SIZE:
+        if len(entry.records) < HEADER_SIZE:
             return None
-        header = read_header(records)
-        code = self.errors.pop((partition, header.producer_id, header.producer_epoch, header.base_sequence), None)
+        header = read_header(entry.records)
+        batch = (entry.key.partition, header.producer_id, header.producer_epoch, header.base_sequence)
+        code = self.errors.pop((entry.key.topic_id, *batch), None) or self.errors.pop((entry.topic or "", *batch), None)
         if code is None or not _lacks_predecessor(producers, header):
             return None
         return ApiError(code, f"the batch before sequence {header.base_sequence} was rejected; retry both in order")

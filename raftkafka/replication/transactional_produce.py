@@ -149,7 +149,7 @@ class TransactionalProduce:
             is_unknown = leader.partition.log.producers.get(header.producer_id) is None
             if is_unknown and header.base_sequence != 0 and request.transaction.has_own_epoch:
                 text = f"the first batch of producer {header.producer_id} here has sequence {header.base_sequence}"
-                error = self._replicas.gaps.error_for(entry.key.partition, entry.records, leader.partition.log.producers)
+                error = self._replicas.gaps.error_for(entry, leader.partition.log.producers)
                 self._refuse(request, index, error or ApiError(ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER, text))
                 continue
             guard = leader.guards[header.producer_id] = Guard(header.producer_epoch)

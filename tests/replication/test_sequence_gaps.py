@@ -5,8 +5,8 @@ from __future__ import annotations
 import pytest
 
 from raftkafka.base.errors import ErrorCode
-from raftkafka.base.ids import NodeId
-from tests.replication.world import World, batch
+from raftkafka.base.ids import NodeId, PartitionKey, TopicId
+from tests.replication.world import KEY, World, batch
 
 
 def send(world: World, node_id: int, sequence: int, *, epoch: int = 0) -> ErrorCode:
@@ -76,3 +76,21 @@ def test_truncated_batch_leaves_no_gap_when_its_broker_leads_again() -> None:
     world.elect(1)
     world.advance(100)
     assert send(world, 1, 2) == ErrorCode.NOT_LEADER_OR_FOLLOWER
+
+
+def test_each_topic_has_its_own_gaps() -> None:
+    world = cluster(appended=0)
+    other = PartitionKey(TopicId(b"another-topic-id"), 0)
+    world.create_topic(key=other, topic="other")
+
+    def send_to_both(sequence: int) -> list[int]:
+        records = batch("x", producer_id=7, producer_epoch=0, base_sequence=sequence)
+        answers = [world.produce(2, key=key, records=bytearray(records)) for key in (KEY, other)]
+        world.advance(20)
+        return [answer.produced.error_code for answer in answers]
+
+    assert send_to_both(0) == [ErrorCode.NOT_LEADER_OR_FOLLOWER] * 2
+    world.elect(2)
+    world.elect(2, key=other)
+    world.advance(20)
+    assert send_to_both(1) == [ErrorCode.NOT_LEADER_OR_FOLLOWER] * 2

@@ -137,7 +137,8 @@ def _note_unknown_topics(services: Services, request: ProduceRequestData, refuse
     for partition in request.partitions:
         code = codes.get((partition.topic, partition.topic_id, partition.partition))
         if code is not None and partition.records is not None:
-            services.replicas.sequence_gaps.rejected(partition.partition, partition.records, ErrorCode(code))
+            topic = partition.topic if partition.topic is not None else bytes(partition.topic_id or b"")
+            services.replicas.sequence_gaps.rejected(topic, partition.partition, partition.records, ErrorCode(code))
 
 
 def _problem(request: ProduceRequestData) -> ApiError | None:

@@ -304,11 +304,12 @@ class BrokerLifecycle:
         self._next_renewal_ms = FAR_FUTURE_MS
         if not self._heartbeat_in_flight or self.state is not BrokerState.RUNNING:
             return
-        timeout_ms = self._timeout.timeout_ms(now_ms)
-        self._next_renewal_ms = now_ms + max(self._settings.heartbeat_interval_ms, timeout_ms // (MAX_RENEWALS + 2))
+        # The renewals that may be in flight together must span a whole lease.
+        self._next_renewal_ms = now_ms + max(self._settings.heartbeat_interval_ms, self.session.timeout_ms // (MAX_RENEWALS + 2))
         if self._renewals_in_flight >= MAX_RENEWALS:
             return
         self._renewals_in_flight += 1
+        timeout_ms = self._timeout.timeout_ms(now_ms)
         request = BrokerHeartbeat(
             node_id=self._settings.node_id,
             broker_epoch=self.broker_epoch,

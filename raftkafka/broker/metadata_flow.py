@@ -106,6 +106,8 @@ class MetadataFlow:
             self._active = True
             assert self._parts.controller is not None
             self._parts.controller.gained_leadership(gained.epoch, self._parts.services.image, now_ms, self._predecessor(gained, now_ms))
+            if gained.predecessor is not None and gained.predecessor_is_unreachable:
+                self._parts.controller.predecessor_unreachable(gained.predecessor.node_id, now_ms)
             moved = True
         if not self._publishing and self._holds_own_registration() and self._parts.logs.ready:
             self._publishing = True

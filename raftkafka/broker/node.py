@@ -9,7 +9,7 @@ Invariants
 - Only `settle` moves outputs from one part to another, so no part is ever entered while it is at work.
 - The replicas see no metadata before this broker has applied its own registration: an outdated leader role is never taken up (KIP-631).
   Clients are not answered before it is unfenced.
-- While the broker's session is lapsed, no client request reaches a handler (`broker.held_requests`).
+- While the broker's session is lapsed, new client requests wait before they reach the router (`broker.held_requests`).
 - The image is what the metadata log says up to its high watermark; uncommitted work lives in the controller alone.
 - Produce, Fetch and the answers to fetches, nearly all that happens, concern the replicas only, and a message of Raft that brings about
   nothing but messages concerns Raft only. Whatever else happens says `_touch_others`; only after that are the other parts asked what they

@@ -377,7 +377,7 @@ def _session(config: BrokerConfig, raft: RaftDriver, applied_offset: Callable[[]
     return ControllerSession(
         timeout_ms=config.broker_session_timeout_ms,
         applied_offset=applied_offset,
-        is_irreplaceable=lambda: len(raft.state.voters) <= 2 and config.node_id in raft.state.voters,
+        is_irreplaceable=lambda: len(raft.state.voters) == 1 and config.node_id in raft.state.voters,
         disabled_rules=config.disabled_rules,
     )
 

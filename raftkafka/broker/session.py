@@ -50,9 +50,12 @@ class ControllerSession:
         is_irreplaceable: Callable[[], bool] = lambda: False,
         disabled_rules: Rules = NO_RULES,
     ) -> None:
-        """`is_irreplaceable`: whether every majority of the voters includes this node, so that nothing is decided without it."""
+        """`is_irreplaceable`: whether this node is the only voter. One of two voters is not: it acknowledges its own fencing before it
+        learns that the record is committed.
+        """
         self.state = SessionState.VALID
-        self._timeout_ms = timeout_ms
+        self.timeout_ms = timeout_ms
+        """The session timeout that was granted last."""
         self._never_lapses = Rule.ANSWER_WITHIN_SESSION in disabled_rules
         self._applied_offset = applied_offset
         self._is_irreplaceable = is_irreplaceable
@@ -87,7 +90,7 @@ class ControllerSession:
             self.state = SessionState.VALID
         elif self.state is SessionState.VALID:
             self.state = SessionState.LAPSED
-            self._expiry_ms = now_ms + min(self._timeout_ms, MAX_WAIT_MS)
+            self._expiry_ms = now_ms + min(self.timeout_ms, MAX_WAIT_MS)
         elif now_ms >= self._expiry_ms:
             self.state = SessionState.EXPIRED
 
@@ -104,7 +107,7 @@ class ControllerSession:
 
     def registered(self, sent_ms: int) -> None:
         """The broker has an epoch; before that it led nothing."""
-        self._deadline_ms = sent_ms + _lease_ms(self._timeout_ms)
+        self._deadline_ms = sent_ms + _lease_ms(self.timeout_ms)
         self._unapplied = None
 
     def answered(self, sent_ms: int, *, timeout_ms: int, fencing_offset: int) -> None:
@@ -113,7 +116,7 @@ class ControllerSession:
         """
         if sent_ms < self._revoked_ms:
             return
-        self._timeout_ms = timeout_ms
+        self.timeout_ms = timeout_ms
         self._unapplied = (sent_ms + _lease_ms(timeout_ms), fencing_offset)
         self.metadata_applied()
 

@@ -4,7 +4,7 @@ It decides against the *pending* image: the committed one plus its own decisions
 the metadata log as one entry, and replayed into `pending` at once. Losing the leadership drops `pending` and refuses all who wait.
 
 Invariants (ids: docs/invariants.md)
-- Q18: nothing is answered before it is committed; a deposed controller answers NOT_CONTROLLER and nothing else.
+- Q18: no response depends on an uncommitted record; a deposed controller answers NOT_CONTROLLER and nothing else.
 - `pending` equals the committed image once all appended decisions are committed; then it *is* that image.
 - A broker's fencing and all leaderships it loses are one entry.
 - What cannot be replayed is never written: `pending` takes a decision before the log does. Else no node could follow the log any more.
@@ -140,8 +140,8 @@ class QuorumController:
         self._waiting = WaitingAnswers()
         self._lost: dict[NodeId, tuple[bytes, int]] = {}
         """The processes that ended before this controller became active, and when that was noticed."""
-        self._unreachable: dict[NodeId, tuple[bytes, int]] = {}
-        """The processes that refuse connections and have none to this node, and since when."""
+        self._unreachable: dict[NodeId, bytes] = {}
+        """The incarnation ids of the processes that refuse connections and have none to this node."""
         self._observed: list[Observed] = []
         self._answers_early = not settings.applies(Rule.ANSWER_AFTER_COMMIT)
         self._bumps_leader_epochs = settings.applies(Rule.BUMP_LEADER_EPOCH)
@@ -176,18 +176,15 @@ class QuorumController:
         for node_id, (incarnation_id, lost_ms) in lost.items():
             if now_ms < lost_ms + self._settings.broker_session_timeout_ms:
                 self.broker_lost(node_id, incarnation_id, now_ms)
-        self._fence_with_predecessor(predecessor, now_ms)
 
-    def _fence_with_predecessor(self, predecessor: tuple[NodeId, int] | None, now_ms: int) -> None:
-        """Fences the unreachable brokers at once if the previous controller has just become unreachable too.
+    def predecessor_unreachable(self, node_id: NodeId, now_ms: int) -> None:
+        """Every voter that elected this controller has lost its connections to the previous one, which is fenced at once.
 
-        A live broker among them has then lost its connection to that controller, and given up its lease. After an election for any other
-        reason it may still hold a lease, and only its session timeout may fence it.
+        If it is alive, it has seen a majority disconnect and given up its lease. Any other broker that this controller has not heard yet
+        may hold a lease from the previous one, and is left to its session timeout.
         """
-        previous = self._unreachable.get(predecessor[0]) if predecessor is not None else None
-        if previous is not None and now_ms < previous[1] + self._sessions.longest_timeout_ms:
-            for node_id, (incarnation_id, _) in list(self._unreachable.items()):
-                self.broker_lost(node_id, incarnation_id, now_ms)
+        if node_id in self._unreachable:
+            self.broker_lost(node_id, self._unreachable[node_id], now_ms)
 
     def lost_leadership(self, now_ms: int) -> None:
         """Another node leads, or none: what is pending is dropped, whoever waits is told NOT_CONTROLLER."""
@@ -226,8 +223,7 @@ class QuorumController:
 
         If it has its lease from this controller, it is fenced at once. A live broker gives up the lease when the connection closes.
         """
-        if node_id not in self._unreachable or self._unreachable[node_id][0] != incarnation_id:
-            self._unreachable[node_id] = (incarnation_id, now_ms)
+        self._unreachable[node_id] = incarnation_id
         if self._active and self._sessions.was_heard(node_id):
             self.broker_lost(node_id, incarnation_id, now_ms)
 
@@ -267,6 +263,8 @@ class QuorumController:
             self._answer(request, Decision(reply=refusal_reply(request, refusal)), self._appended_offset, done, now_ms)
             return
         self._observed.extend(decision.observed)
+        if isinstance(request, BrokerHeartbeat) and not decision.records and self._is_plain_renewal(request):
+            offset = self._committed.offset
         decision = self._after_append(request, decision, offset, now_ms)
         self._answer(request, decision, offset, done, now_ms)
 
@@ -331,8 +329,17 @@ class QuorumController:
             case _:
                 assert_never(request)
 
+    def _is_plain_renewal(self, request: BrokerHeartbeat) -> bool:
+        """Whether nothing uncommitted concerns this broker. Its response need not wait then, so a slow commit costs it no lease."""
+        node_id = request.node_id
+        return (
+            not request.want_shutdown
+            and self._sessions.fencing_offset(node_id) <= self._committed.offset
+            and self._pending.brokers[node_id] == self._committed.brokers.get(node_id)
+        )
+
     def _adapt_session(self, request: BrokerHeartbeat, now_ms: int) -> None:
-        """Records a new session timeout. The response that grants it waits until the record is committed, like every response."""
+        """Records a new session timeout. A longer one is granted only when the record is committed."""
         timeout_ms = self._sessions.adapt(request.node_id, request.wanted_timeout_ms, now_ms)
         if timeout_ms is None:
             return
@@ -355,7 +362,7 @@ class QuorumController:
                 heartbeat_reply: BrokerHeartbeatReply = attrs.evolve(
                     decision.reply,
                     fencing_offset=self._sessions.fencing_offset(request.node_id),
-                    session_timeout_ms=self._sessions.grantable_ms(request.wanted_timeout_ms),
+                    session_timeout_ms=self._sessions.granted_ms(request.node_id, request.wanted_timeout_ms, self._committed),
                 )
                 decision = attrs.evolve(decision, reply=heartbeat_reply)
             case RegisterBroker():

@@ -7,7 +7,7 @@ Invariants
 - The recorded timeout of a broker is at least as long as every lease that the broker may still hold. It grows before a longer lease is
   granted, and shrinks only after the longer leases have run out.
 - The controller does not count its own delays as a broker's silence: neither a stall of its process, nor the time for which it holds back
-  the response to a heartbeat until earlier records are committed.
+  the response to a heartbeat until its records are committed.
 
 Sources: KIP-631 (heartbeats, sessions); Apache Kafka's BrokerHeartbeatManager.
 """
@@ -95,13 +95,16 @@ class BrokerSessions:
     def _recorded_timeout_ms(self, image: MetadataImage, node_id: NodeId) -> int:
         return max(self._timeout_ms, granted_timeout_ms(image.configs, node_id))
 
-    def grantable_ms(self, wanted_ms: int) -> int:
-        """The timeout for a broker that asks for `wanted_ms`."""
+    def granted_ms(self, node_id: NodeId, wanted_ms: int, committed: MetadataImage) -> int:
+        """The timeout for a broker that asks for `wanted_ms`: no more than the next controller is certain to know of."""
+        return min(self._bounded_ms(wanted_ms), self._recorded_timeout_ms(committed, node_id))
+
+    def _bounded_ms(self, wanted_ms: int) -> int:
         return max(self._timeout_ms, min(wanted_ms, MAX_SESSION_TIMEOUT_MS))
 
     def adapt(self, node_id: NodeId, wanted_ms: int, now_ms: int) -> int | None:
         """Follows the timeout that a heartbeat asks for: up at once, down with a delay. Returns a new timeout that must be recorded."""
-        session, timeout_ms = self._sessions[node_id], self.grantable_ms(wanted_ms)
+        session, timeout_ms = self._sessions[node_id], self._bounded_ms(wanted_ms)
         if timeout_ms < session.timeout_ms:
             if session.shorter_since_ms is None:
                 session.shorter_since_ms, session.shorter_timeout_ms = now_ms, 0

@@ -76,6 +76,8 @@ class LeadershipGained:
     start_offset: int
     predecessor: HeardLeader | None = None
     """See `lease.predecessor`."""
+    predecessor_is_unreachable: bool = False
+    """Whether every voter that elected this leader has lost its connections to the predecessor."""
 
 
 @attrs.frozen

@@ -18,7 +18,7 @@ from __future__ import annotations
 from raftkafka.base.ids import NodeId
 from raftkafka.base.rules import Rule
 from raftkafka.raft.effects import LeadershipGained
-from raftkafka.raft.lease import leader_silence_ms, predecessor
+from raftkafka.raft.lease import leader_is_unreachable, leader_silence_ms, predecessor
 from raftkafka.raft.messages import EntryKind, LeaderHint, ObserveRequest, VoteRequest, VoteResponse
 from raftkafka.raft.replication import append_single, new_leader
 from raftkafka.raft.roles import Candidate, Follower, Leader, Prospective, Unattached
@@ -108,6 +108,7 @@ def on_vote_response(state: RaftState, source: NodeId, response: VoteResponse, n
             role.votes[source] = response.granted
             if response.granted and isinstance(role, Candidate):
                 role.leader_heard_ms = max(role.leader_heard_ms, now_ms - response.leader_silence_ms)
+                role.leader_is_unreachable &= response.leader_is_unreachable
         else:
             role.votes.setdefault(source, False)  # the voter's directory is gone: it will hardly answer any more
         _count_votes(state, now_ms)
@@ -134,8 +135,9 @@ def become_leader(state: RaftState, now_ms: int) -> None:
     """A majority voted. The first entry of the new epoch is the leader's own (thesis 6.4, KIP-595 LeaderChange): committing it commits all
     before.
     """
-    gained = LeadershipGained(state.epoch, state.log.end_offset, predecessor(state))
     assert isinstance(state.role, Candidate)
+    is_unreachable = state.role.leader_is_unreachable and leader_is_unreachable(state)
+    gained = LeadershipGained(state.epoch, state.log.end_offset, predecessor(state), is_unreachable)
     state.failed_rounds = state.votes_without_leader = 0
     state.role = new_leader(state, now_ms, election_ms=now_ms - state.role.started_ms)
     state.last_leader = None
@@ -200,6 +202,7 @@ def _answer(state: RaftState, source: NodeId, request: VoteRequest, refusal: str
         granted=refusal is None,
         directory_id=state.directory_id,
         leader_silence_ms=leader_silence_ms(state, now_ms),
+        leader_is_unreachable=leader_is_unreachable(state),
     )
     state.send(source, response)
 

@@ -42,6 +42,11 @@ def leader_silence_ms(state: RaftState, now_ms: int) -> int:
     return 0 if state.last_leader is None else now_ms - state.last_leader.heard_ms
 
 
+def leader_is_unreachable(state: RaftState) -> bool:
+    """Whether this node has lost its connections to the last leader that it followed, rather than merely not hearing it."""
+    return state.last_leader is not None and state.last_leader.node_id in state.lost_peers
+
+
 def predecessor(state: RaftState) -> HeardLeader | None:
     """The leader whose silence has got this candidate elected, and when that began at the latest. None: it has voted, or is unknown."""
     role, last = state.role, state.last_leader

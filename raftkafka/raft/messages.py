@@ -75,6 +75,8 @@ class VoteResponse:
     directory_id: bytes
     leader_silence_ms: int = 0
     """For so long at least the voter has heard no leader, and been none."""
+    leader_is_unreachable: bool = False
+    """Whether the voter has lost its connections to the last leader that it followed."""
 
 
 @attrs.frozen(kw_only=True)

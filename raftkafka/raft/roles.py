@@ -67,6 +67,8 @@ class Candidate:
     started_ms: int = 0
     leader_heard_ms: int = 0
     """None of the others that voted for it has heard a leader after this."""
+    leader_is_unreachable: bool = True
+    """Whether all the others that voted for it have lost their connections to the last leader."""
 
 
 @attrs.define(eq=False, kw_only=True)

@@ -163,11 +163,6 @@ class TransactionCoordinator:
         return self._runtime.drain()
 
     @property
-    def is_cut_off(self) -> bool:
-        """Whether this node may have been replaced, and answers nobody."""
-        return self._runtime.is_cut_off
-
-    @property
     def load_times_ms(self) -> Mapping[int, int]:
         """How often a partition was loaded since the node started, by how long that took."""
         return self._runtime.load_times_ms

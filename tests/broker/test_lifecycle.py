@@ -167,7 +167,7 @@ def fence_requests(life: Life, reply: BrokerHeartbeatReply | None) -> dict[int, 
 
 
 def test_broker_asks_to_be_fenced_when_responses_keep_failing_to_renew_its_session() -> None:
-    wishes = fence_requests(Life(), BrokerHeartbeatReply(is_caught_up=True, is_fenced=False, quorum_silence_ms=60_000))
+    wishes = fence_requests(Life(), BrokerHeartbeatReply(is_caught_up=True, is_fenced=False, fencing_offset=1 << 63))
     first_ms = min(now_ms for now_ms, wish in wishes.items() if wish)
     assert 2_401 + 9_000 <= first_ms <= 2_401 + 10_200, "the session lapsed at 2,401 ms, and three sessions went by"
 

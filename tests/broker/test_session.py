@@ -57,7 +57,7 @@ def test_fenced_broker_regains_its_session_only_with_the_metadata_that_says_so()
     assert not broker.session.is_lost(9_010)
 
 
-def test_session_never_lapses_where_no_majority_is_possible_without_this_node() -> None:
+def test_session_of_the_only_voter_never_lapses() -> None:
     broker = Broker(is_irreplaceable=True)
     broker.session.revoke(5)
     assert broker.session.deadline_ms == FAR_FUTURE_MS

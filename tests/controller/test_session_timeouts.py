@@ -33,14 +33,15 @@ def fail_over(world: World, *, unreachable: list[NodeId], predecessor: NodeId) -
 
 def test_longer_session_is_granted_only_when_it_is_committed(world: World) -> None:
     replies = world.start(world.heartbeat_request(2, wanted_timeout_ms=4_000))
-    assert replies == []
+    assert replies[0].session_timeout_ms == 1_000
     world.commit()
-    assert replies[0].session_timeout_ms == granted_timeout_ms(world.image.configs, TWO) == 4_000
+    assert world.heartbeat(2, wanted_timeout_ms=4_000).session_timeout_ms == granted_timeout_ms(world.image.configs, TWO) == 4_000
     assert fenced_after(world, 3_999) == [1, 3]
     assert fenced_after(world, 1) == [1, 2, 3]
 
 
 def test_session_has_a_limit(world: World) -> None:
+    world.heartbeat(2, wanted_timeout_ms=10**9)
     assert world.heartbeat(2, wanted_timeout_ms=10**9).session_timeout_ms == MAX_SESSION_TIMEOUT_MS
 
 
@@ -61,17 +62,24 @@ def test_unregistered_broker_leaves_no_timeout_behind(world: World) -> None:
     assert granted_timeout_ms(world.image.configs, TWO) == 0
 
 
-def test_broker_is_not_blamed_while_its_response_waits_for_a_commit(world: World) -> None:
+def test_renewal_does_not_wait_for_records_about_other_brokers(world: World) -> None:
     world.lose(3)
+    assert not world.start(world.heartbeat_request(2))[0].is_fenced
+    assert world.start(world.heartbeat_request(3)) == []
+
+
+def test_broker_is_not_blamed_while_its_response_waits_for_a_commit(world: World) -> None:
+    world.kill(2)
     world.start(world.heartbeat_request(2))
     assert fenced_after(world, 5_000) == [1, 3]
     assert fenced_after(world, 999) == [1, 3]
     assert fenced_after(world, 1) == [1, 2, 3]
 
 
-def test_successor_of_a_crashed_controller_fences_the_unreachable_brokers_at_once(world: World) -> None:
+def test_successor_of_a_crashed_controller_fences_only_that_one_at_once(world: World) -> None:
     fail_over(world, unreachable=[TWO, THREE], predecessor=TWO)
-    assert fenced_after(world, 0) == [2, 3]
+    world.controller.predecessor_unreachable(TWO, world.now_ms)
+    assert fenced_after(world, 0) == [2]
 
 
 def test_unreachable_broker_may_hold_a_lease_of_a_controller_that_was_only_silent(world: World) -> None:

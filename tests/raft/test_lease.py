@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import random
 
+import attrs
 import pytest
 
 from raftkafka.base.ids import NodeId
@@ -30,7 +31,9 @@ def deliver(sender, receivers, now_ms, *, of_earlier_release=False):
         for receiver in receivers:
             if isinstance(effect, SendMessage | SendAtOnce) and effect.to == receiver.state.node_id:
                 encoded = encode_message(effect.message)
-                receiver.receive(sender.state.node_id, decode_message(encoded[:-1] if of_earlier_release else encoded), now_ms)
+                if of_earlier_release:
+                    del encoded[-sum(field.default is not attrs.NOTHING for field in attrs.fields(type(effect.message))) :]
+                receiver.receive(sender.state.node_id, decode_message(encoded), now_ms)
 
 
 @pytest.fixture

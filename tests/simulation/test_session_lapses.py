@@ -188,3 +188,23 @@ def test_repeated_stalls_lengthen_the_session_but_one_pause_does_not():
         cluster.world.run_for(2_000)
         fencings.append(cluster.events.count("broker-fenced"))
     assert fencings == [1, 2, 3, 3, 3, 3]
+
+
+@pytest.mark.parametrize("seed", range(6))
+def test_controller_that_only_one_voter_cannot_reach_keeps_its_lease_until_it_is_fenced(seed):
+    """The other voter merely stops hearing it, so the controller does not see a majority disconnect."""
+    cluster = Cluster(seed)
+    world, name = cluster.world, cluster.controller
+    refusing, silent = cluster.others(name)
+    cluster.refuse(permutations((name, refusing)))
+    for pair in permutations((name, silent)):
+        world.network.cut(*pair)
+    assert world.run_until(lambda: is_fenced(newest_image(world), name), timeout_ms=2_000)
+    assert not has_session(world, name)
+
+
+def test_one_of_two_voters_loses_its_session_like_any_broker():
+    cluster = Cluster(node_count=2)
+    cluster.world.machines[cluster.controller].pause()
+    (other,) = cluster.others(cluster.controller)
+    assert cluster.world.run_until(lambda: not has_session(cluster.world, other), timeout_ms=900)

@@ -628,6 +628,8 @@ class LogManager:
         """Up to where a log is committed, and free of open transactions."""
         if Rule.CLEAN_BELOW_HIGH_WATERMARK in self._settings.disabled_rules:
             return log.log_end_offset
+        if log in self.moves:
+            return 0  # the copy may already have a record whose tombstone or transaction marker the cleaner would remove
         high_watermark = min(self.high_watermark_of(log.key), log.log_end_offset)
         if high_watermark < log.producers.snapshot_end_offset:
             return 0  # a transaction that the snapshot shows as ended may have an unreplicated marker, which a truncation can remove

@@ -71,6 +71,9 @@ class LogRelocation:
     def __iter__(self) -> Iterator[LogMove]:
         return iter(self._moves)
 
+    def __contains__(self, log: PartitionLog) -> bool:
+        return self._moves.get(log.key) is not None
+
     def limit(self, rate_bytes: int) -> None:
         """How many bytes may be copied in a second."""
         self._moves.limit(rate_bytes)

@@ -139,12 +139,19 @@ class PartitionMemory:
         self.unclean = False
         had_to = view.start_offset
         if mirror is not None:
-            lacking = (base for base, batch in self.committed.items() if base >= view.log_start_offset and not mirror.holds(batch))
+            lacking = (base for base, batch in self.committed.items() if base >= view.log_start_offset and self._lacks(mirror, batch))
             had_to = min(had_to, min(lacking, default=had_to))
         if had_to >= self.true_high_watermark:
             self.unclean_epoch = -1
         else:
             self.forget_above(had_to)
+
+    def _lacks(self, mirror: LogMirror, batch: Batch) -> bool:
+        """The cleaner rewrites and removes committed batches, so a compacted log lacks one only if another epoch has taken its place."""
+        if not self.is_compacted:
+            return not mirror.holds(batch)
+        found = mirror.batch_at(batch.base_offset)
+        return found is not None and found.epoch != batch.epoch
 
     def forget_above(self, end_offset: int) -> None:
         """An unclean election: what the new leader has not is no longer committed."""

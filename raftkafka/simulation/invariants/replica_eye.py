@@ -112,6 +112,8 @@ class ReplicaEye:
         mirror = replica.memory.mirrors.get(self._node_id)
         if mirror is None or replica.view is None or replica.view.log_end_offset != partition.log.log_end_offset:
             return  # there is nothing to compare it with
+        if replica.memory.is_compacted:
+            return  # the cleaner may have removed batches since the mirror read them; the compaction invariants check the contents
         start_offset, before = partition.log.log_start_offset, mirror.batches
         mirror.update(partition.log)
         directories.moved_logs_are_whole(

@@ -37,7 +37,7 @@ class MeantTransactions:
         self.read: Callable[[Slot, int], None] | None = None
         """Called when a reader of committed records was given some, with the offset of the last."""
         self.unverified_producers: set[int] = set()
-        """The producer ids that write without telling their coordinator, on purpose."""
+        """The producer ids of `orphan_writer`, whose transactions no coordinator owns."""
         self._newest: dict[tuple[int, int], MeantTransaction] = {}
 
     def begin(self, producer_id: int, producer_epoch: int) -> MeantTransaction:

@@ -182,7 +182,6 @@ OF_OWN_PROFILES = (
     FaultKind.FAIL_DIRECTORY,
     FaultKind.LOSE_DISK,
     FaultKind.SET,
-    *REFUSALS,
 )
 """These need nodes of another kind than most profiles have, or a person: where all kinds are meant, they are not."""
 

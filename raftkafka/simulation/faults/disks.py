@@ -103,7 +103,8 @@ def fail_directory(world: World, fault: Fault) -> Undo:
     machine.disk.failing = (*machine.disk.failing, name)
 
     def undo() -> None:
-        is_replaced = fault.amount % REPLACED_OF == 0 and not _spared(world, fault)
+        has_space = machine.disk.capacity_bytes is None  # a new directory cannot be formatted on a full disk
+        is_replaced = fault.amount % REPLACED_OF == 0 and has_space and not _spared(world, fault)
         machine.kill()
         machine.disk.failing = tuple(each for each in machine.disk.failing if each != name)
         if is_replaced:

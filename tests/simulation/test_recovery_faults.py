@@ -33,9 +33,9 @@ def test_disk_makes_no_change_from_the_kill_point_on() -> None:
 
 @pytest.mark.slow
 def test_broker_recovers_from_a_kill_in_the_middle_of_a_segment_swap() -> None:
-    plan = "".join(f"{500 + 600 * index} ms +550 kill-mid-step n{1 + index % 3} {2 + 2 * index}\n" for index in range(4))
-    interrupted = [line for line in trace_of("recovery", plan, duration_ms=3_000).splitlines() if "is interrupted before" in line]
-    assert any(line.endswith(".swap") for line in interrupted)
+    plan = "".join(f"{500 + 600 * index} ms +550 kill-mid-step n{1 + index % 3} {4 + index}\n" for index in range(8))
+    interrupted = [line for line in trace_of("recovery", plan, duration_ms=5_500).splitlines() if "is interrupted before" in line]
+    assert any(line.endswith((".cleaned", ".replaced")) for line in interrupted)
 
 
 @pytest.mark.slow

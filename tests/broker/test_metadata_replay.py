@@ -2,14 +2,20 @@
 
 from __future__ import annotations
 
+import itertools
 from collections.abc import Generator
 from typing import TypeVar
 
+import pytest
+
+from raftkafka.base import slices
 from raftkafka.base.ids import NodeId, TopicId
-from raftkafka.base.slices import BIT_US
+from raftkafka.base.slices import BIT_US, run_through
 from raftkafka.broker.metadata_replay import load_snapshot, replay_entries, write_snapshot
 from raftkafka.metadata.image import ImageEntry, MetadataImage, to_snapshot
 from raftkafka.metadata.records import PartitionRecord, Record, TopicRecord, encode_batch
+from raftkafka.raft.driver import RaftDriver
+from raftkafka.raft.effects import Committed, SnapshotLoaded
 from raftkafka.raft.messages import Entry, EntryKind
 from tests.broker.one_node import OneNode
 
@@ -77,3 +83,34 @@ def test_replicas_take_up_their_roles_in_bits() -> None:
     assert len(set(hosted)) > 5
     assert len(set(led)) > 5
     assert node.node.parts.slices.longest_bit_us <= BIT_US
+
+
+@pytest.mark.slow
+def test_snapshot_may_interrupt_the_replay_and_the_writing_of_a_snapshot_at_any_step(monkeypatch: pytest.MonkeyPatch) -> None:
+    """A snapshot from the leader cancels both tasks. The image must end up complete, and no older snapshot may be saved afterwards."""
+    topics = [records_of_topic(number) for number in range(8)]
+    entries = [Entry(offset, 1, EntryKind.DATA, encode_batch(records), True) for offset, records in enumerate(topics)]
+    snapshot, _ = run_through(replay_entries(MetadataImage(cluster_id="c"), entries[:7]))
+    expected, _ = run_through(replay_entries(snapshot, entries[7:]))
+    saved: list[int] = []
+    monkeypatch.setattr(RaftDriver, "save_snapshot", lambda raft, end_offset, epoch, data, now_ms: saved.append(end_offset))
+    monkeypatch.setattr(slices, "BUDGET_US", 1)
+    for steps in itertools.count():
+        node = OneNode(is_up=False, **{"metadata.log.max.record.bytes.between.snapshots": "1"}).node
+        flow, tasks = node._metadata, node.parts.slices
+        flow.take(Committed(tuple(entries[:6])), 0)
+        flow.settle(0)
+        for _ in range(steps):
+            tasks.run(0)
+            flow.settle(0)
+        was_running = bool(tasks)
+        saved.clear()
+        flow.take(SnapshotLoaded(7, 1, to_snapshot(snapshot)), 0)
+        flow.take(Committed(tuple(entries[7:])), 0)
+        while flow.settle(0) or tasks:
+            tasks.run(0)
+        assert node.parts.services.image == expected
+        assert saved == [8]
+        if not was_running:
+            break
+    assert steps > 10

@@ -434,7 +434,7 @@ TASK_TYPE = re.compile(r"Work|Assigning|Iterator\[int\]|Generator\[int, .*")
 OUTSIDE_COORDINATORS = {
     "broker.crowds": "never cancelled",
     "broker.hanging_transactions": "never cancelled",
-    "broker.metadata_flow": "cancelled only by a snapshot, which replaces everything that the tasks were working on",
+    "broker.metadata_flow": "cancelled only by a snapshot; tests/broker/test_metadata_replay.py does that at every step",
     "broker.metadata_replay": "part of the tasks of broker.metadata_flow",
     "replication.replica_manager": "never cancelled",
     "replication.transitions": "never cancelled",

@@ -6,7 +6,7 @@ leader or coordinator that does not exist, and would open gaps in the sequence n
 Invariants
 - The requests of a connection are served in order: once one of them is held, all later ones are held too.
 - The server stops reading from a connection that is held, so only what it has already read is kept here.
-- Replication goes on: a connection on which a follower has fetched is not held.
+- Replication continues: a connection on which a follower has fetched is not held.
 """
 
 from __future__ import annotations

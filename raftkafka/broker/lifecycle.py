@@ -223,7 +223,7 @@ class BrokerLifecycle:
 
     def _wants_fence(self, timeout_ms: int) -> bool:
         """Whether the logs are not open yet, or the controller's responses keep coming without renewing the session. The controller then
-        takes this broker for alive although it serves nobody. A broker that gets no responses at all stops sending heartbeats by itself,
+        takes this broker for alive although it serves no client. A broker that gets no responses at all stops sending heartbeats by itself,
         because it soon knows no controller.
         """
         first_ms, last_ms = self._useless_replies_ms or (0, 0)

@@ -142,7 +142,7 @@ class RaftNode:
                 replication.forget_observer(state, role, node_id, now_ms)
 
     def stalled(self, duration_ms: int, now_ms: int) -> None:
-        """This process did not run for `duration_ms`, until now. It could hear nobody, so that time does not count as their silence."""
+        """This process did not run for `duration_ms`, until now. That time does not count as the silence of its peers."""
         state = self.state
         role = state.role
         if isinstance(role, Leader):

@@ -227,7 +227,7 @@ class RaftState:
 
     @property
     def check_quorum_timeout_ms(self) -> int:
-        """How long a leader goes on without responses from a majority."""
+        """How long a leader waits for responses from a majority before it resigns."""
         return self.config.check_quorum_timeout_ms + self.slack_ms
 
     def short_timeout_ms(self) -> int:

@@ -6,5 +6,5 @@ from raftkafka.broker.session import ControllerSession
 
 
 def session_of_one_of_three() -> ControllerSession:
-    """Of a broker that any majority could replace, and that has applied all metadata."""
+    """The session of a broker that any majority could replace, and that has applied all metadata."""
     return ControllerSession(timeout_ms=3_000, applied_offset=lambda: 1 << 62)

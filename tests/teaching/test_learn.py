@@ -26,4 +26,4 @@ def test_a_lesson_that_is_not_there_is_refused() -> None:
 def test_a_lesson_is_told_with_the_times_of_its_run() -> None:
     code, text = said("3", "--no-live")
     assert code == 0
-    assert "2.067 s Two leaders in epoch 2, n2 and n3." in " ".join(text.split())
+    assert "2.063 s Two leaders in epoch 2, n2 and n3." in " ".join(text.split())

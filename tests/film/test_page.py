@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from pathlib import Path
 
 import pytest
@@ -38,7 +39,8 @@ def test_it_opens_on_the_decisive_moment_with_the_rule_beside_it(address: str) -
         expect(page.locator("#story")).to_contain_text("A batch of a producer that comes again is not appended again.")
         leads = page.evaluate("model.leaderAt('records-1', state.cursor).who")
         ends = page.evaluate("who => [-1, 0].map((us) => model.stateAt('records-1', who, state.cursor + us).end)", leads)
-        assert ends[0] <= 9 < ends[1], "the batch is appended again, which is found only when it is committed"
+        (offset,) = re.findall(r"at offset (\d+)", read(Rule.CHECK_SEQUENCE).text)
+        assert ends[0] <= int(offset) < ends[1], "the batch is appended again, which is found only when it is committed"
         assert page.evaluate("state.cursor < model.violations[0].at")
         assert page.evaluate("state.to - state.from") < 2e6
 

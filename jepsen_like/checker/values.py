@@ -24,6 +24,8 @@ class Anomaly:
     key: str | None
     text: str
     operations: tuple[int, ...]
+    offsets: tuple[int, ...] = ()
+    """Where a duplicated value is stored."""
 
 
 @attrs.frozen(kw_only=True)

@@ -107,7 +107,7 @@ def duplicates(observed: Observed, orders: dict[str, VersionOrder]) -> Iterator[
             sent = "once" if times == 1 else f"{times} times for want of an answer"
             text = f"value {value} of {key} was sent {sent} and is in the log {len(offsets)} times: at offsets {_list(offsets)}"
             kind = "duplicate" if len(offsets) > times else "resent-duplicate"
-            yield Anomaly(kind=kind, key=key, text=text, operations=tuple(dict.fromkeys(operations)))
+            yield Anomaly(kind=kind, key=key, text=text, operations=tuple(dict.fromkeys(operations)), offsets=tuple(offsets))
 
 
 def _witnesses(observed: Observed, key: str, offsets: object) -> dict[tuple[int, int], int]:

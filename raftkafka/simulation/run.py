@@ -28,6 +28,7 @@ from raftkafka.simulation.invariants.registry import silenced
 from raftkafka.simulation.invariants.restated import restated_by
 from raftkafka.simulation.invariants.shares import everything_is_read
 from raftkafka.simulation.liveness import Liveness
+from raftkafka.simulation.log_restarts import LogRestarts
 from raftkafka.simulation.offset_checks import stale_offsets
 from raftkafka.simulation.past import write_past
 from raftkafka.simulation.profiles import DEFAULT, Profile, load_profile
@@ -111,6 +112,7 @@ class Run:
     ) -> None:
         self.given_profile = profile
         self._allowed_losses = 0
+        self._log_restarts = LogRestarts()
         self.broken_rules = broken_rules
         self._overlooked = overlooked
         self.profile = profile = profile.drawn(seed)
@@ -133,6 +135,7 @@ class Run:
             fsync_ms=profile.fsync_ms,
         )
         self.world = World(seed, make_node=make_node or cluster.make_node, settings=settings, sink=sink, detailed=detailed)
+        self.world.trace.listeners.append(self._log_restarts.observed)
         self.plan = plan if plan is not None else self._draw_plan()
         self.clients = Clients(self.world, profile.workload)
         if any(fault.setting == ACKS_OF_LEADER for fault in self.plan.faults):
@@ -296,6 +299,7 @@ class Run:
         return [
             Violation(f"{anomaly.text} (operations {', '.join(map(str, anomaly.operations))})", invariant=f"checker {anomaly.kind}")
             for anomaly in found.anomalies
+            if not self._log_restarts.explain(anomaly)
         ]
 
     def _judge_clients(self) -> list[Violation]:

@@ -1,0 +1,32 @@
+"""The one way in which a batch of an idempotent producer may be stored twice, in Apache Kafka too.
+
+A follower that has fallen behind the leader's log start offset discards its log and starts again there. It never sees the deleted batches,
+so it knows nothing of their producers. If it becomes the leader while a producer is still retrying such a batch, it appends the batch again.
+The Fetch protocol carries no producer state that could prevent this.
+"""
+
+from __future__ import annotations
+
+from itertools import pairwise
+
+from jepsen_like.checker.values import Anomaly
+from raftkafka.base.observed import Observed
+
+
+class LogRestarts:
+    """Collects the offsets at which followers have restarted their logs."""
+
+    def __init__(self) -> None:
+        self._restarts: list[tuple[str, int]] = []
+
+    def observed(self, who: str, event: Observed) -> None:
+        """A listener for `Trace.listeners`."""
+        if event.kind == "log-restarted":
+            self._restarts.append((str(event.fields["partition"]), int(str(event.fields["log_start_offset"]))))
+
+    def explain(self, anomaly: Anomaly) -> bool:
+        """Whether the anomaly is a duplicate with a restart of its log between every two copies."""
+        if anomaly.kind != "duplicate":
+            return False
+        starts = [offset for key, offset in self._restarts if key == anomaly.key]
+        return all(any(first < start <= second for start in starts) for first, second in pairwise(sorted(anomaly.offsets)))

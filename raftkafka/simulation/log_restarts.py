@@ -1,8 +1,8 @@
 """The one way in which a batch of an idempotent producer may be stored twice, in Apache Kafka too.
 
-A follower that has fallen behind the leader's log start offset discards its log and starts again there. It never sees the deleted batches,
-so it knows nothing of their producers. If it becomes the leader while a producer is still retrying such a batch, it appends the batch again.
-The Fetch protocol carries no producer state that could prevent this.
+A follower that has fallen behind the leader's log start offset discards its log and starts again there. It never sees the deleted
+batches, so it knows nothing of their producers. If it becomes the leader while a producer is still retrying such a batch, it appends the
+batch again. The Fetch protocol carries no producer state that could prevent this.
 """
 
 from __future__ import annotations

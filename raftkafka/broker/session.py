@@ -28,7 +28,8 @@ from raftkafka.base.rules import NO_RULES, Rule, Rules
 from raftkafka.broker.channel import FAR_FUTURE_MS
 
 MAX_WAIT_MS = 5_000
-"""Requests wait through a lapse for one session timeout, but no longer than this: clients' own timeouts begin at about 10 s."""
+"""Requests wait through a lapse for half a session timeout: by then an isolated broker has a successor, and its clients should move. They
+never wait longer than this, because clients' own timeouts begin at about 10 s."""
 
 
 class SessionState(enum.Enum):
@@ -90,7 +91,7 @@ class ControllerSession:
             self.state = SessionState.VALID
         elif self.state is SessionState.VALID:
             self.state = SessionState.LAPSED
-            self._expiry_ms = now_ms + min(self.timeout_ms, MAX_WAIT_MS)
+            self._expiry_ms = now_ms + min(self.timeout_ms // 2, MAX_WAIT_MS)
         elif now_ms >= self._expiry_ms:
             self.state = SessionState.EXPIRED
 

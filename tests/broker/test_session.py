@@ -64,12 +64,12 @@ def test_session_of_the_only_voter_never_lapses() -> None:
     assert not broker.session.is_lost(FAR_FUTURE_MS - 1)
 
 
-def test_lapse_becomes_an_expiry_after_one_more_session() -> None:
+def test_lapse_becomes_an_expiry_after_half_a_session() -> None:
     broker = Broker()
     assert broker.state_at(LEASE_MS) is SessionState.LAPSED
-    assert broker.session.next_deadline_ms() == LEASE_MS + TIMEOUT_MS
-    assert broker.state_at(LEASE_MS + TIMEOUT_MS - 1) is SessionState.LAPSED
-    assert broker.state_at(LEASE_MS + TIMEOUT_MS) is SessionState.EXPIRED
+    assert broker.session.next_deadline_ms() == LEASE_MS + TIMEOUT_MS // 2
+    assert broker.state_at(LEASE_MS + TIMEOUT_MS // 2 - 1) is SessionState.LAPSED
+    assert broker.state_at(LEASE_MS + TIMEOUT_MS // 2) is SessionState.EXPIRED
     broker.session.answered(6_000, timeout_ms=TIMEOUT_MS, fencing_offset=5)
     assert not broker.session.is_expired(6_001)
     assert broker.state_at(6_001) is SessionState.VALID

@@ -13,6 +13,7 @@ from types import FrameType, FunctionType, MethodType
 from typing import Any
 
 import attrs
+import pytest
 
 import raftkafka
 from raftkafka.simulation.faults import FaultPlan
@@ -70,6 +71,7 @@ def test_a_lone_record_that_three_replicas_have() -> None:
     assert count / batches < 535, "with what the nodes do at rest"
 
 
+@pytest.mark.slow
 def test_who_is_served_leaves_no_cycles_behind() -> None:
     """A collection stops a broker for as long as there are objects: it is to have nothing to look for, so that it may be rare."""
     clients = {

@@ -83,6 +83,7 @@ class Client:
 
 
 @pytest.mark.parametrize("has_own_epoch", [True, False])
+@pytest.mark.slow
 def test_a_thousand_quick_transactions_meet_no_error(has_own_epoch: bool) -> None:
     """Apache Kafka answers CONCURRENT_TRANSACTIONS to most that begin so soon (KAFKA-5482)."""
     client = Client(has_own_epoch=has_own_epoch)

@@ -504,6 +504,7 @@ def test_down_keeps_data_and_clean_deletes_it(running: ClusterLayout) -> None:
     assert not running.directory.exists()
 
 
+@pytest.mark.slow
 def test_node_that_opens_its_logs_is_waited_for_as_long_as_it_goes_on(running: ClusterLayout, monkeypatch: pytest.MonkeyPatch) -> None:
     """The stand-in is never ready: what counts is when it is given up."""
     monkeypatch.setattr(commands, "START_TIMEOUT_S", 0.6)

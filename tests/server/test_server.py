@@ -117,6 +117,7 @@ async def test_the_timer_ticks_at_the_deadline_and_is_moved_by_an_earlier_one(tm
         assert base_ms + 30 <= node.ticks[0] < base_ms + 500
 
 
+@pytest.mark.slow
 async def test_a_loop_that_was_held_up_says_how_long(tmp_path: Path) -> None:
     async with served(tmp_path) as server:
         await trio.sleep(0.05)

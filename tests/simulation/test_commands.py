@@ -156,6 +156,7 @@ def test_lines_that_say_the_same_of_many_logs_become_one() -> None:
     assert [each.where for each in merged([line, *others])] == ["records-0 +2", "records-0"]
 
 
+@pytest.mark.slow
 def test_every_profile_is_listed() -> None:
     assert [line.split()[0] for line in call("profiles").output.splitlines()] == profile_names()
 
@@ -164,6 +165,7 @@ def test_every_profile_is_listed() -> None:
 
 
 @pytest.mark.usefixtures("_made_up_runs")
+@pytest.mark.slow
 def test_of_many_seeds_the_lowest_bad_one_is_told_whichever_ended_first() -> None:
     result = call("sim-many", "--seed", "1", "--count", "20", "--jobs", "4")
     assert result.exit_code == 1

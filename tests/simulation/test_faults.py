@@ -98,6 +98,7 @@ def test_five_nodes_survive_rings_and_minorities() -> None:
     assert result.violations == ()
 
 
+@pytest.mark.slow
 def test_a_running_cluster_gets_another_setting() -> None:
     """A topic's is altered, the producers are others, and the nodes are restarted one by one for one of theirs."""
     plan = FaultPlan.parse(

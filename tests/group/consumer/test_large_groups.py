@@ -42,6 +42,7 @@ class CountingLog(FakeLog):
 
 
 @pytest.mark.parametrize("topics", [("orders",), ("orders", "clicks")], ids=["the same topics", "different topics"])
+@pytest.mark.slow
 def test_five_hundred_members_settle_in_small_steps(topics: tuple[str, ...]) -> None:
     log = CountingLog()
     world = World(log=log, topics=Topics({OFFSETS_TOPIC: 1, "orders": PARTITIONS, "clicks": PARTITIONS // 2}))
@@ -79,6 +80,7 @@ def settled(*, members: int, partitions: int) -> tuple[World, list[Member]]:
     return world, group
 
 
+@pytest.mark.slow
 def test_five_hundred_members_that_fall_silent_together_go_a_few_at_a_time() -> None:
     world, _ = settled(members=MEMBERS, partitions=PARTITIONS)
     with short_steps(world):
@@ -86,6 +88,7 @@ def test_five_hundred_members_that_fall_silent_together_go_a_few_at_a_time() -> 
     assert described(world).group_state == "Empty"
 
 
+@pytest.mark.slow
 def test_a_large_group_is_described_and_loaded_in_small_steps() -> None:
     world, members = settled(members=MEMBERS, partitions=PARTITIONS)
     with short_steps(world):
@@ -108,6 +111,7 @@ def test_the_heartbeat_of_a_member_with_thousands_of_partitions_costs_what_any_c
     assert calls[1] < calls[0] + 100
 
 
+@pytest.mark.slow
 def test_a_coordinator_that_takes_over_half_a_target_computes_it_anew() -> None:
     world = World(topics=Topics({OFFSETS_TOPIC: 1, "orders": PARTITIONS}))
     members = [Member(world, f"m{number:03}") for number in range(MEMBERS)]

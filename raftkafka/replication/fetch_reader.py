@@ -45,8 +45,10 @@ def acknowledge(replicas: Replicas, fetched: FetchedPartition, now_ms: int) -> L
     except ApiError:
         return None
     progress = leader.followers.get(NodeId(context.replica_id))
-    if progress is None:
-        return None  # it has led, and has the replica no longer
+    # A former leader whose replica was removed fetches only to learn the outcome of its appends, and then deletes its log. Its fetch must
+    # not count even if the replica has been added again since.
+    if progress is None or wanted.log_start_offset == NO_REPLICA:
+        return None
     progress.acknowledge(wanted.fetch_offset, leader_end_offset=partition.log.log_end_offset, now_ms=now_ms)
     progress.log_start_offset = wanted.log_start_offset
     progress.broker_epoch = context.replica_epoch

@@ -288,3 +288,18 @@ def test_plain_producers_find_nothing_twice_because_leaders_moved(seed: int, pau
 def test_refusing_at_once_doubles_records() -> None:
     broken = ReplicaSettings(disabled_rules=frozenset({Rule.ANSWERS_OUTLIVE_LEADERSHIP}))
     assert any(doubles_after_moves(seed, settings=broken, pause=60) for seed in range(3))
+
+
+def test_fetch_of_a_removed_replica_does_not_count_when_it_has_been_added_again() -> None:
+    """The former leader has not heard that it was added again, so it deletes its log as soon as its producers have their responses."""
+    world = world_with_unheard_followers()
+    world.produce(1, "b")
+    world.run()
+    reassign(world, 2, 3, leader=2)
+    apply = world.apply
+    world.apply = lambda node: None if node is world[1] else apply(node)
+    world.decide(PartitionChangeRecord(topic_id=KEY.topic_id, partition=0, replicas=(NodeId(2), NodeId(3), NodeId(1))))
+    world.heal()
+    world.advance(600)
+    assert world[1].logs.get(KEY) is None
+    assert 1 not in world.isr()

@@ -218,8 +218,11 @@ class BrokerLifecycle:
 
     @property
     def is_waited_for(self) -> bool:
-        """Whether the controller says that all brokers know of a change only when this one does, as far as is known here."""
-        return not self._is_told_fenced and not self.session.has_unheard_fencing and self.state is not BrokerState.STOPPED
+        """Whether the controller waits for this broker before it confirms a change, as far as is known here.
+
+        The controller stops waiting as soon as it reads a request to shut down, which is before this broker gets the response.
+        """
+        return not self._is_told_fenced and not self.session.has_unheard_fencing and not self.shutting_down
 
     def _wants_fence(self, timeout_ms: int) -> bool:
         """Whether the logs are not open yet, or the controller's responses keep coming without renewing the session. The controller then

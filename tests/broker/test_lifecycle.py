@@ -176,3 +176,10 @@ def test_broker_does_not_ask_to_be_fenced_because_the_controller_was_silent() ->
     """The request would reach the controller when it resumes, and fence a healthy broker."""
     wishes = fence_requests(Life(), None)
     assert max(wishes) > 12_000 and not any(wishes.values())
+
+
+def test_broker_that_has_asked_to_shut_down_may_miss_a_confirmed_acl_change() -> None:
+    life = Life()
+    assert life.lifecycle.is_waited_for
+    life.stop_at(100)
+    assert not life.lifecycle.is_waited_for

@@ -11,6 +11,7 @@ Sources: KIP-113.
 
 from __future__ import annotations
 
+import contextlib
 import random
 from collections.abc import Callable, Generator, Iterator, Sequence
 
@@ -110,7 +111,9 @@ class LogRelocation:
                 self._removal.set_aside(copy.directory, copy.name, str(copy.place), why="its log is missing")
             else:
                 self._disk.delete(copy.path)
-                self.move(log, copy.directory)
+                # `move` has already handled a full or failed target directory, and no client waits for the error.
+                with contextlib.suppress(ApiError):
+                    self.move(log, copy.directory)
             yield DELETE_US
 
     def has_been_replaced(self, old: Sequence[FoundLog]) -> None:

@@ -43,6 +43,7 @@ class Login:
     """What is known of one connection. `of_nodes`: on the listener of controllers, where no other request of Kafka's comes."""
 
     settings: SaslSettings
+    token_keys: TokenKeys
     of_nodes: bool
     mechanism: str = ""
     raw: bool = False
@@ -81,7 +82,8 @@ class Logins:
         close: Callable[[Connection, str], None],
         mute: Callable[[Connection, int], None],
     ) -> None:
-        self.token_keys = TokenKeys()
+        self.token_keys = {listener: TokenKeys() for listener in settings}
+        """The JWKS of each listener. Listeners do not share keys, because they may trust different issuers."""
         self.settings = settings
         self.max_bytes = max_bytes
         self._controller_listener = controller_listener
@@ -99,7 +101,8 @@ class Logins:
         """A connection that has to log in, if its listener asks for that."""
         settings = self.settings.get(connection.listener)
         if settings is not None:
-            connection.login = Login(settings, of_nodes=connection.listener == self._controller_listener)
+            token_keys = self.token_keys[connection.listener]
+            connection.login = Login(settings, token_keys, of_nodes=connection.listener == self._controller_listener)
 
     def check(self, login: Login, frame: memoryview) -> None:
         """Raises `PeerError` when a frame may not come now: before it is kept, copied or read."""
@@ -170,7 +173,7 @@ class Logins:
         login.exchange = login.settings.server(
             mechanism,
             credential_of=self._credential_of,
-            token_keys=self.token_keys,
+            token_keys=login.token_keys,
             nonce=b"%048x" % self._rng.getrandbits(192),
             secret=self._secret,
         )
@@ -189,7 +192,7 @@ class Logins:
             return
         lifetime_ms = 0
         if known is not None:
-            lifetime_ms = _lifetime_ms(login.settings.max_reauth_ms, known.expires_ms, wall_ms)
+            lifetime_ms = _lifetime_ms(login.settings.max_reauth_ms[login.mechanism], known.expires_ms, wall_ms)
             login.ends_ms = now_ms + lifetime_ms if lifetime_ms else FAR_FUTURE_MS
             login.exchange = None
             login.principal = connection.principal = principal

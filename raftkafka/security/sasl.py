@@ -54,7 +54,8 @@ class SaslSettings:
     token_rules: TokenRules
     token_keys_url: str
     token_keys_refresh_ms: int
-    max_reauth_ms: int
+    max_reauth_ms: Mapping[str, int]
+    """The longest session for each mechanism; 0 for no limit."""
 
     def server(self, mechanism: str, *, credential_of: CredentialOf, token_keys: TokenKeys, nonce: bytes, secret: bytes) -> ServerExchange:
         """This side of a login by one of the mechanisms."""
@@ -111,6 +112,7 @@ def sasl_settings(keys: Mapping[str, str], *, serves: bool = True) -> SaslSettin
     url = (keys.get("sasl.oauthbearer.jwks.endpoint.url") or "").strip()
     if serves and "OAUTHBEARER" in mechanisms and not url.startswith(("file:", "http://", "https://")):
         raise SaslError("sasl.oauthbearer.jwks.endpoint.url: it names the keys of who signs tokens, with file:, http: or https:.")
+    max_reauth_ms = _number(keys, "connections.max.reauth.ms", 0)
     return SaslSettings(
         mechanisms=mechanisms,
         lines=lines,
@@ -122,7 +124,7 @@ def sasl_settings(keys: Mapping[str, str], *, serves: bool = True) -> SaslSettin
         ),
         token_keys_url=url,
         token_keys_refresh_ms=_number(keys, "sasl.oauthbearer.jwks.endpoint.refresh.ms", 3_600_000),
-        max_reauth_ms=_number(keys, "connections.max.reauth.ms", 0),
+        max_reauth_ms={name: _number(keys, f"{name.lower()}.connections.max.reauth.ms", max_reauth_ms) for name in mechanisms},
     )
 
 

@@ -239,14 +239,21 @@ def _exchange_of(config: BrokerConfig) -> ExchangeOf | None:
 
 
 def _keep_token_keys(node: BrokerNode, log: ServerLog) -> Callable[[], Awaitable[None]] | None:
+    """The task that refreshes the JWKS of every OAUTHBEARER listener; None if there is no such listener."""
     logins = node.parts.logins
-    wanted = [each for each in logins.settings.values() if "OAUTHBEARER" in each.mechanisms] if logins is not None else []
-    if logins is None or not wanted:
+    if logins is None:
+        return None
+    listeners = [(logins.token_keys[name], each) for name, each in logins.settings.items() if "OAUTHBEARER" in each.mechanisms]
+    if not listeners:
         return None
     from raftkafka.server.token_keys import keep_token_keys
 
-    settings = wanted[0]
-    return partial(keep_token_keys, logins.token_keys, url=settings.token_keys_url, refresh_ms=settings.token_keys_refresh_ms, log=log)
+    async def refresh_all() -> None:
+        async with trio.open_nursery() as nursery:
+            for keys, each in listeners:
+                nursery.start_soon(partial(keep_token_keys, keys, url=each.token_keys_url, refresh_ms=each.token_keys_refresh_ms, log=log))
+
+    return refresh_all
 
 
 def _http_door(config: BrokerConfig, node: BrokerNode, log: ServerLog) -> Callable[[NodeDriver], HttpDoor] | None:

@@ -14,6 +14,8 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import BinaryIO
 
+from raftkafka.operating_system import sync_file
+
 
 def write_whole(path: Path, content: str | bytes) -> None:
     """Replaces the file, or creates it; text becomes UTF-8."""
@@ -34,7 +36,7 @@ def new_content(path: Path) -> Iterator[BinaryIO]:
         with temporary.open("wb") as file:
             yield file
             file.flush()
-            os.fsync(file.fileno())
+            sync_file(file.fileno())
         if path.exists():
             shutil.copymode(path, temporary)
         temporary.replace(path)
@@ -48,6 +50,6 @@ def new_content(path: Path) -> Iterator[BinaryIO]:
 def _sync_directory(directory: Path) -> None:
     descriptor = os.open(directory, os.O_RDONLY)
     try:
-        os.fsync(descriptor)
+        sync_file(descriptor)
     finally:
         os.close(descriptor)

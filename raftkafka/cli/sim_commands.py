@@ -10,6 +10,7 @@ from pathlib import Path
 import click
 
 from raftkafka.cluster.output_files import writable_file
+from raftkafka.operating_system import usable_cpu_count
 
 EXIT_CODES = "Exit code: 0 good, 1 an invariant is broken, 2 bad input."
 
@@ -86,7 +87,6 @@ def profiles() -> None:
 def sim_many(seed: int, fresh: bool, count: int, profile_name: str | None, broken: str, keep_going: bool, processes: int | None) -> None:
     """Simulate many seeds on all cores, stopping at the first failure."""
     from raftkafka.cli.sim_input import profiles_of, rules_of
-    from raftkafka.cli.sim_jobs import core_count
     from raftkafka.cli.sim_many import ManySeeds, run_many
 
     if fresh:
@@ -98,7 +98,7 @@ def sim_many(seed: int, fresh: bool, count: int, profile_name: str | None, broke
         profiles=profiles_of(profile_name),
         broken_rules=rules_of(broken),
         keep_going=keep_going,
-        processes=processes or core_count(),
+        processes=processes or usable_cpu_count(),
     )
     sys.exit(run_many(what))
 
@@ -111,14 +111,15 @@ def sim_many(seed: int, fresh: bool, count: int, profile_name: str | None, broke
 def sim_coverage(seed: int, count: int | None, profile_name: str, processes: int | None) -> None:
     """Report the branches of the broker's code that a set of seeds never reaches (needs coverage.py)."""
     from raftkafka.cli.sim_input import profiles_of
-    from raftkafka.cli.sim_jobs import core_count
 
     profile_count = len(profiles_of(profile_name))
     if find_spec("coverage") is None:
         raise click.UsageError("coverage.py is not installed; install it with: pip install coverage")
     from raftkafka.cli.sim_coverage import measure
 
-    sys.exit(measure(profile_name=profile_name, seeds=range(seed, seed + (count or profile_count)), processes=processes or core_count()))
+    sys.exit(
+        measure(profile_name=profile_name, seeds=range(seed, seed + (count or profile_count)), processes=processes or usable_cpu_count())
+    )
 
 
 @click.command("sim-shrink", epilog=EXIT_CODES)
@@ -140,11 +141,10 @@ def sim_shrink(
 ) -> None:
     """Find a smaller run with the same failure, and print it as a script."""
     from raftkafka.cli.sim_input import run_input
-    from raftkafka.cli.sim_jobs import core_count
     from raftkafka.cli.sim_shrink import shrink_seed
 
     given = run_input(seed=seed, profile_name=profile_name, broken=broken, plan_file=plan_file)
-    sys.exit(shrink_seed(given, max_tries=tries, processes=processes or core_count(), output=output))
+    sys.exit(shrink_seed(given, max_tries=tries, processes=processes or usable_cpu_count(), output=output))
 
 
 @click.command("sim-speed", epilog=EXIT_CODES)

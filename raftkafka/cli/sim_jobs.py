@@ -7,8 +7,6 @@ from __future__ import annotations
 
 import gc
 import multiprocessing
-import os
-import sys
 import traceback
 from collections import Counter, deque
 from collections.abc import Iterable, Iterator, Mapping, Sequence
@@ -18,6 +16,7 @@ from itertools import islice
 import attrs
 
 from raftkafka.base.rules import Rule
+from raftkafka.operating_system import is_linux
 from raftkafka.simulation.faults import FaultPlan
 from raftkafka.simulation.profiles import Profile
 from raftkafka.simulation.run import run_seed
@@ -72,17 +71,12 @@ def collect_garbage_seldom() -> None:
     gc.set_threshold(GARBAGE_OBJECTS, 5, 50)
 
 
-def core_count() -> int:
-    """How many processes may run at once on this machine."""
-    return len(os.sched_getaffinity(0)) if hasattr(os, "sched_getaffinity") else os.cpu_count() or 1
-
-
 class Workers:
     """Processes that run jobs. A context manager: at its end they are gone."""
 
     def __init__(self, count: int) -> None:
         self.count = count
-        context = multiprocessing.get_context("fork" if sys.platform == "linux" else "spawn")
+        context = multiprocessing.get_context("fork" if is_linux() else "spawn")
         self._pool = ProcessPoolExecutor(count, mp_context=context, initializer=collect_garbage_seldom)
 
     def __enter__(self) -> Workers:

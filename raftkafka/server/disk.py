@@ -1,11 +1,11 @@
-"""The machine's file system as the `Disk` port: `os.writev` appends, `os.pread` reads, `fdatasync` in `persist`.
+"""The machine's file system as the `Disk` port: `pwritev` appends, `pread` reads, and `persist` calls fsync.
 
 Invariants
 - Everything but `persist` is called from the one thread that runs the node; `persist` runs in worker threads, several at once,
   and opens descriptors of its own.
 - A file counts as stable only when its directory entry is: `persist` also syncs every directory on the way to the path in which
   an entry was made, renamed or deleted since that directory was last synced.
-- After a failed `fdatasync` the page cache may have dropped the data: it is never tried again, the caller gets `DiskError`.
+- After a failed fsync the page cache may have dropped the data: it is never tried again, the caller gets `DiskError`.
 - The kernel may write less than it was given, as on a disk that is nearly full. The rest is written, or the caller gets `DiskError`: then
   an appended file ends where it ended before, and a replaced one has its old content.
 - A path has at most one file object that appends to it (its size is kept here, not asked of the kernel each time).
@@ -22,15 +22,13 @@ import itertools
 import os
 import shutil
 import threading
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 
 from raftkafka.base.disk import Buffer, FileWrite, Persist
 from raftkafka.base.errors import DiskError
-from raftkafka.server.boot import boot_id
+from raftkafka.operating_system import boot_id, sync_batch, sync_file, write_buffers
 
 MAX_OPEN_FILES = 2048
-MAX_BUFFERS_PER_WRITE = 1024
-"""IOV_MAX of Linux."""
 
 REPLACING_SUFFIX = ".replacing"
 """Of the temporary file that becomes the new content; left behind by a crash, and never listed."""
@@ -71,7 +69,7 @@ class PosixFile:
                 written = os.pwrite(descriptor, buffers[0], self._size_bytes)
             else:
                 wanted = sum(map(len, buffers))
-                written = os.pwritev(descriptor, buffers[:MAX_BUFFERS_PER_WRITE], self._size_bytes)
+                written = write_buffers(descriptor, buffers, self._size_bytes)
             if written != wanted:
                 _write_whole(descriptor, memoryview(b"".join(buffers))[written:], self._size_bytes + written)
         except OSError as error:
@@ -257,18 +255,20 @@ class PosixDisk:
             self.refuse_failing(write.path)
             try:
                 self._replace(write.path, write.data)
-                self._sync_directories(write.path)
+                with sync_batch() as sync:
+                    self._sync_directories(write.path, sync)
             except OSError as error:
                 if write.unless_gone and not os.path.isdir(os.path.dirname(self.absolute(write.path))):
                     continue
                 raise _disk_error(write.path, error) from error
-        for path in persist.syncs:
-            self.refuse_failing(path)
-            try:
-                _sync_path(self.absolute(path))
-                self._sync_directories(path)
-            except OSError as error:
-                raise _disk_error(path, error) from error
+        try:
+            with sync_batch() as sync:
+                for path in persist.syncs:
+                    self.refuse_failing(path)
+                    _sync_if_present(self.absolute(path), sync)
+                    self._sync_directories(path, sync)
+        except OSError as error:
+            raise _disk_error(path, error) from error
 
     def absolute(self, path: str) -> str:
         """The path as the kernel is told it."""
@@ -320,7 +320,7 @@ class PosixDisk:
             try:
                 with open(temporary, "wb", buffering=0) as file:
                     _write_whole(file.fileno(), memoryview(data), 0)
-                    os.fsync(file.fileno())
+                    sync_file(file.fileno())
                 os.replace(temporary, absolute)
             except OSError:
                 with contextlib.suppress(OSError):
@@ -340,14 +340,14 @@ class PosixDisk:
                     return temporary
         raise AssertionError("there is always another number")
 
-    def _sync_directories(self, path: str) -> None:
+    def _sync_directories(self, path: str, sync: Callable[[str], None]) -> None:
         # The lock makes a second persist wait for the sync that the first one took upon itself.
         with self._directory_lock:
             for directory in self._directories_above(path):
                 if directory in self._unsynced_directories:
                     self._unsynced_directories.discard(directory)
                     try:
-                        _sync_path(directory)
+                        _sync_if_present(directory, sync)
                     except OSError:
                         self._unsynced_directories.add(directory)
                         raise
@@ -372,14 +372,10 @@ def _write_whole(descriptor: int, data: memoryview, position: int) -> None:
         position += written
 
 
-def _sync_path(absolute: str) -> None:
-    """Makes a file's data, or a directory's entries, stable. A path that is gone has nothing to keep but its absence."""
+def _sync_if_present(absolute: str, sync: Callable[[str], None]) -> None:
+    """Syncs a file or directory. If it was deleted, only the sync of its parent directory matters."""
     with contextlib.suppress(FileNotFoundError):
-        descriptor = os.open(absolute, os.O_RDONLY | os.O_CLOEXEC)
-        try:
-            os.fdatasync(descriptor)
-        finally:
-            os.close(descriptor)
+        sync(absolute)
 
 
 def _disk_error(path: str, error: OSError) -> DiskError:

@@ -18,6 +18,7 @@ import trio
 
 from raftkafka.base.errors import DecodeError, PeerError
 from raftkafka.broker.effects import LinkId, OpenLink, SendOnLink
+from raftkafka.operating_system import set_unacknowledged_timeout
 from raftkafka.security.exchange import LoginRefused
 from raftkafka.server.driver import NodeDriver
 from raftkafka.server.faults import Faults, link_address
@@ -198,8 +199,7 @@ async def _connect_address(sock: socket.socket, target: tuple[object, ...], *, s
     try:
         sock.setblocking(False)
         sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-        if hasattr(socket, "TCP_USER_TIMEOUT"):
-            sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_USER_TIMEOUT, UNACKNOWLEDGED_TIMEOUT_MS)
+        set_unacknowledged_timeout(sock, UNACKNOWLEDGED_TIMEOUT_MS)
         if source is not None and str(target[0]).startswith("127."):
             _bind_source(sock, source)
         try:

@@ -10,7 +10,6 @@ import contextlib
 import fcntl
 import os
 import random
-import resource
 import secrets
 import signal
 import sys
@@ -32,6 +31,7 @@ from raftkafka.broker.effects import LinkId
 from raftkafka.broker.formatting import FormatError, UnreadableDirectory, directories_of, required_identity
 from raftkafka.broker.node import BrokerNode
 from raftkafka.metadata.configs import ResourceType
+from raftkafka.operating_system import raise_open_file_limit
 from raftkafka.security.exchange import ClientExchange
 from raftkafka.security.listener_keys import keys_of_listener, tls_keys_of_listener
 from raftkafka.security.sasl import sasl_settings
@@ -131,11 +131,11 @@ def _run(config: BrokerConfig, log: ServerLog, leash_descriptor: int | None) -> 
     identity, failed = required_identity(config)
     for path, reason in failed.items():
         log.error("log-directory-failed", path=path, reason=reason)
-    max_descriptors = _raise_descriptor_limit()
+    max_descriptors = raise_open_file_limit()
     with locked([path for path in directories_of(config) if path not in failed]) as refused:
         if config.metadata_log_dir in refused or set(config.log_dirs) <= {*failed, *refused}:
             raise UnreadableDirectory("; ".join(f"{path} cannot be locked: {reason}" for path, reason in refused.items()))
-        disk = PosixDisk("", max_open_files=max_descriptors // 2 - RESERVED_DESCRIPTORS)
+        disk = PosixDisk("", max_open_files=max_descriptors // 2 - min(RESERVED_DESCRIPTORS, max_descriptors // 4))
         disk.fail(list(refused))
         clock = NodeClock()
         node = BrokerNode(
@@ -294,15 +294,6 @@ def locked(directories: Sequence[str]) -> Iterator[Mapping[str, str]]:
             except OSError:
                 raise DirectoryInUse(f"another process uses {directory}. Stop it first, or choose other log.dirs.") from None
         yield refused
-
-
-def _raise_descriptor_limit() -> int:
-    """Takes all file descriptors that the system allows this process; how many that is."""
-    soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
-    with contextlib.suppress(OSError, ValueError):
-        resource.setrlimit(resource.RLIMIT_NOFILE, (hard, hard))
-        soft = hard
-    return max(1024, min(soft, 1 << 20))
 
 
 def _give_up(log: ServerLog, errors: list[BaseException]) -> int:

@@ -30,11 +30,10 @@ import trio
 
 from raftkafka.base.disk import Buffer
 from raftkafka.base.errors import DecodeError, PeerError
+from raftkafka.operating_system import MAX_IO_BUFFERS
 
 SHARED_BYTES = 128 * 1024
 MAX_FRAMES_PER_TURN = 64
-MAX_BUFFERS_PER_SEND = 1024
-"""IOV_MAX of Linux."""
 
 _BACKLOG_BYTES = 64 * 1024
 _SMALL_BACKLOG_BYTES = 1024
@@ -288,7 +287,7 @@ class FrameStream:
                 sent = self._socket.send(buffers[0])
             else:
                 size_bytes = sum(map(len, buffers))
-                sent = self._socket.sendmsg(buffers[:MAX_BUFFERS_PER_SEND])
+                sent = self._socket.sendmsg(buffers[:MAX_IO_BUFFERS])
         except BlockingIOError:
             sent = 0
         except OSError as error:
@@ -510,7 +509,7 @@ class FrameStream:
 
     def _write_some(self) -> None:
         with contextlib.suppress(BlockingIOError):
-            sent = self._socket.sendmsg(list(islice(self._unsent, MAX_BUFFERS_PER_SEND)))
+            sent = self._socket.sendmsg(list(islice(self._unsent, MAX_IO_BUFFERS)))
             self._forget_sent(sent)
             self._drop_unsent(sent)
 

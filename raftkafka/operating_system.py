@@ -1,0 +1,210 @@
+"""The differences between Linux (including WSL) and macOS. Other modules call these functions and never test for a system themselves.
+
+Each function checks for the feature that it needs at the time of the call, so a test can emulate another system. The module can be imported
+everywhere, including Windows and the browser: it imports the modules that those lack inside its functions.
+
+Sources: fsync(2), fcntl(2), setrlimit(2) and tcp(4) of macOS; fsync(2), proc(5) and tcp(7) of Linux.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import errno
+import functools
+import os
+import stat
+import sys
+from collections.abc import Callable, Iterator, Sequence
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+if TYPE_CHECKING:
+    import socket
+
+MAX_IO_BUFFERS = 1024
+"""The most buffers that one `pwritev` or `sendmsg` call accepts (IOV_MAX) on both systems."""
+
+_NOT_SUPPORTED = (errno.ENOTSUP, errno.EOPNOTSUPP, errno.EINVAL, errno.ENOTTY, errno.ENOSYS)
+_MAX_OPEN_FILES = 1 << 20
+_MACOS_OPEN_MAX = 10_240
+_MACOS_TCP_RXT_CONNDROPTIME = 0x80
+_SYSCTL_TIMEOUT_S = 2.0
+
+
+def is_linux() -> bool:
+    """Whether this is Linux, which includes WSL."""
+    return sys.platform == "linux"
+
+
+def is_macos() -> bool:
+    """Whether this is macOS."""
+    return sys.platform == "darwin"
+
+
+def is_windows() -> bool:
+    """Whether this is native Windows, where a broker cannot run."""
+    return sys.platform == "win32"
+
+
+# Files.
+
+
+def sync_file(descriptor: int) -> None:
+    """Makes the content and the metadata of an open file or directory durable. Raises `OSError`."""
+    _sync(os.fsync, descriptor)
+    _flush_drive_cache(descriptor)
+
+
+@contextlib.contextmanager
+def sync_batch() -> Iterator[Callable[[str], None]]:
+    """Yields a function that takes the path of a file or directory. All of these paths are durable when the block ends. Raises `OSError`.
+
+    On macOS a flush of the drive's cache is slow, and covers everything that was fsynced on that drive before. A batch therefore flushes
+    each drive once, at its end.
+    """
+    drives: dict[int, int] = {}
+    with contextlib.ExitStack() as kept_open:
+
+        def sync(path: str) -> None:
+            descriptor = os.open(path, os.O_RDONLY | os.O_CLOEXEC)
+            try:
+                _sync(getattr(os, "fdatasync", os.fsync), descriptor)
+                if _full_fsync_command() is not None and (drive := os.fstat(descriptor).st_dev) not in drives:
+                    drives[drive] = os.dup(descriptor)
+                    kept_open.callback(os.close, drives[drive])
+            finally:
+                os.close(descriptor)
+
+        yield sync
+        for descriptor in drives.values():
+            _flush_drive_cache(descriptor)
+
+
+def write_buffers(descriptor: int, buffers: Sequence[bytes | bytearray | memoryview], position: int) -> int:
+    """Writes the buffers at a position with one system call, and returns the number of bytes written, which may be less than all."""
+    if hasattr(os, "pwritev"):  # macOS has it since version 11
+        return os.pwritev(descriptor, buffers[:MAX_IO_BUFFERS], position)
+    return os.pwrite(descriptor, b"".join(buffers), position)
+
+
+def _sync(call: Callable[[int], None], descriptor: int) -> None:
+    try:
+        call(descriptor)
+    except OSError as error:
+        # Some shared folders of virtual machines and network file systems cannot fsync a directory.
+        if error.errno not in _NOT_SUPPORTED or not stat.S_ISDIR(os.fstat(descriptor).st_mode):
+            raise
+
+
+def _full_fsync_command() -> int | None:
+    import fcntl
+
+    return getattr(fcntl, "F_FULLFSYNC", None)
+
+
+def _flush_drive_cache(descriptor: int) -> None:
+    """On macOS fsync only hands the data to the drive, which may lose or reorder it in a power failure. Linux needs no second call."""
+    import fcntl
+
+    command = _full_fsync_command()
+    if command is None:
+        return
+    try:
+        fcntl.fcntl(descriptor, command)
+    except OSError as error:
+        # On a file system without F_FULLFSYNC, such as a network share, the preceding fsync is the best available. An I/O error is raised.
+        if error.errno not in _NOT_SUPPORTED:
+            raise
+
+
+# Sockets.
+
+
+def set_unacknowledged_timeout(sock: socket.socket, timeout_ms: int) -> None:
+    """Makes TCP drop the connection when sent data stays unacknowledged for this long, if the system supports that."""
+    import socket
+
+    with contextlib.suppress(OSError):
+        if (option := getattr(socket, "TCP_USER_TIMEOUT", None)) is not None:
+            sock.setsockopt(socket.IPPROTO_TCP, option, timeout_ms)
+        elif is_macos():
+            sock.setsockopt(socket.IPPROTO_TCP, _MACOS_TCP_RXT_CONNDROPTIME, max(1, timeout_ms // 1000))
+
+
+def port_owner_command(port: int) -> str:
+    """The shell command that shows which process listens on a TCP port, for error messages."""
+    return "ss -ltnp" if is_linux() else f"lsof -nP -iTCP:{port} -sTCP:LISTEN"
+
+
+# This process.
+
+
+def open_file_limit() -> int:
+    """The number of file descriptors that this process may have open."""
+    import resource
+
+    soft = resource.getrlimit(resource.RLIMIT_NOFILE)[0]
+    return _MAX_OPEN_FILES if soft == resource.RLIM_INFINITY else min(soft, _MAX_OPEN_FILES)
+
+
+def raise_open_file_limit() -> int:
+    """Raises the limit on file descriptors as far as the system allows, and returns the new limit.
+
+    macOS starts a process with 256 and reports an unlimited hard limit, but rejects values above `kern.maxfilesperproc`.
+    """
+    import resource
+
+    hard = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
+    wanted = _MAX_OPEN_FILES if hard == resource.RLIM_INFINITY else min(hard, _MAX_OPEN_FILES)
+    if is_macos():  # some versions accept a higher value and enforce the kernel's maximum anyway
+        maximum = _sysctl("kern.maxfilesperproc")
+        wanted = min(wanted, int(maximum) if maximum.isdecimal() else _MACOS_OPEN_MAX)
+    while wanted > open_file_limit():
+        try:
+            resource.setrlimit(resource.RLIMIT_NOFILE, (wanted, hard))
+            break
+        except (OSError, ValueError):
+            wanted //= 2
+    return open_file_limit()
+
+
+def usable_cpu_count() -> int:
+    """The number of CPUs that this process may run on."""
+    affinity = getattr(os, "sched_getaffinity", None)
+    return len(affinity(0)) if affinity is not None else os.cpu_count() or 1
+
+
+def disk_io_bytes() -> tuple[int, int] | None:
+    """The bytes that this process has read from and written to disks. Only Linux reports them; other systems give None."""
+    try:
+        counts = dict(line.split(": ") for line in Path("/proc/self/io").read_text().splitlines())
+        return int(counts["read_bytes"]), int(counts["write_bytes"])
+    except (OSError, KeyError, ValueError):
+        return None
+
+
+# The machine.
+
+
+@functools.cache
+def boot_id() -> str:
+    """An id that changes at every reboot, or an empty string if the system has none.
+
+    Two processes that see the same id share a page cache. Containers on one Linux machine see the same id.
+    """
+    try:
+        return Path("/proc/sys/kernel/random/boot_id").read_text().strip()
+    except (OSError, ValueError):
+        return _sysctl("kern.bootsessionuuid") or _sysctl("kern.boot_id")  # macOS, FreeBSD
+
+
+def _sysctl(name: str) -> str:
+    import shutil
+    import subprocess
+
+    program = shutil.which("sysctl") or "/usr/sbin/sysctl"  # the PATH of cron and of some IDEs lacks /usr/sbin
+    try:
+        done = subprocess.run([program, "-n", name], capture_output=True, text=True, timeout=_SYSCTL_TIMEOUT_S, check=False)
+    except (OSError, subprocess.SubprocessError):
+        return ""
+    return done.stdout.strip() if done.returncode == 0 else ""

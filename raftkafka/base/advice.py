@@ -11,6 +11,8 @@ import sys
 from collections.abc import Mapping
 from pathlib import Path
 
+from raftkafka.base.data_files import CONFIGS
+
 _ROOT = Path(__file__).resolve().parents[2]
 
 _NAME = {"NAME": "--name"}
@@ -70,7 +72,7 @@ def in_checkout() -> bool:
 
 def examples() -> str:
     """Where the examples of configurations are."""
-    folder = (Path(__file__).parents[1] / "configs").resolve()
+    folder = CONFIGS.resolve()
     return str(folder.relative_to(_ROOT)) if in_checkout() else str(folder)
 
 

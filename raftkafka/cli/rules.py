@@ -10,10 +10,10 @@ from textwrap import fill, indent
 import click
 
 from raftkafka.base.advice import advised
+from raftkafka.base.data_files import COUNTEREXAMPLES
 from raftkafka.base.rule_texts import RULE_TEXTS, Area
 from raftkafka.base.rules import BROKEN_RULES_KEY, Rule, UnknownRule, rule_named
 
-COUNTEREXAMPLES = (Path(__file__).parents[1] / "simulation" / "counterexamples").resolve()
 WIDTH = 110
 BREAKS = "# Breaks: "
 """How a stored counter-example says which invariant it breaks."""
@@ -66,7 +66,7 @@ def rules_document() -> str:
 
 def _linked(rule: Rule) -> str:
     path = _counterexample(rule)
-    return f"[{rule.value}](../tests/simulation/counterexamples/{path.name})" if path.exists() else rule.value
+    return f"[{rule.value}](../raftkafka/simulation/counterexamples/{path.name})" if path.exists() else rule.value
 
 
 def _noticed(rule: Rule) -> str:

@@ -18,6 +18,7 @@ from typing import Any
 
 import attrs
 
+from raftkafka.base.data_files import CONFIGS
 from raftkafka.base.formats import NewerFormat, require_known_format
 from raftkafka.base.text_files import UnreadableText, read_text_file
 from raftkafka.simulation.faults.draw import FaultSettings
@@ -28,7 +29,7 @@ from raftkafka.simulation.workload.settings import WorkloadSettings
 
 DEFAULT = "default"
 """The profile of a run for which none is named."""
-DIRECTORY = Path(__file__).parents[1] / "configs" / "simulation"
+DIRECTORY = CONFIGS / "simulation"
 SUFFIX = ".toml"
 ALL_KINDS = "all"
 PROPERTIES = "properties"

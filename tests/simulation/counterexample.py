@@ -28,6 +28,7 @@ from textwrap import wrap
 
 import attrs
 
+from raftkafka.base.data_files import COUNTEREXAMPLES
 from raftkafka.base.rule_texts import RULE_TEXTS
 from raftkafka.base.rules import Rule, rule_named
 from raftkafka.film.narrator import Narrator, TraceLine
@@ -38,7 +39,6 @@ from raftkafka.simulation.script import Script, parse_script
 from raftkafka.simulation.settings_paths import changed_settings, with_settings
 from raftkafka.simulation.shrink import Budget, Case, Failure, failure_of, shrink
 
-DIRECTORY = Path(__file__).parent / "counterexamples"
 SEEDS = 200
 MAX_TRIES = 30
 MAX_LINES = 40
@@ -156,7 +156,7 @@ class Counterexample:
 
 def path_of(rule: Rule) -> Path:
     """Where its counter-example is stored."""
-    return DIRECTORY / f"{rule.value}.txt"
+    return COUNTEREXAMPLES / f"{rule.value}.txt"
 
 
 def stored() -> list[Counterexample]:
@@ -267,7 +267,6 @@ def find(rule: Rule, seeds: int, *, rewrite: bool = False) -> str | None:
         before = read(rule).explanation if path_of(rule).exists() else RULE_TEXTS[rule].hazard
         example = make(rule, seed, case, explanation=before)
         if example is not None:
-            DIRECTORY.mkdir(exist_ok=True)
             path_of(rule).write_text(str(example), encoding="utf-8")
             return f"{told}; stored with {len(example.script.plan.faults)} faults"
     return None

@@ -53,11 +53,13 @@ def test_nothing_is_installed_under_a_name_that_others_have(wheel: Path) -> None
 def test_nothing_is_missing(wheel: Path) -> None:
     with zipfile.ZipFile(wheel) as contents:
         installed = set(contents.namelist())
-    for package in ("raftkafka", "jepsen_like"):
-        for folder, _, names in os.walk(ROOT / package, followlinks=True):
-            for name in names:
-                path = (Path(folder) / name).relative_to(ROOT).as_posix()
-                assert path in installed or path.endswith(".pyc"), path
+    expected = {
+        prefix + path.relative_to(ROOT).as_posix()
+        for folder, prefix in {"raftkafka": "", "jepsen_like": "", "cluster": "raftkafka/", "configs": "raftkafka/"}.items()
+        for path in (ROOT / folder).rglob("*")
+        if path.is_file() and "__pycache__" not in path.parts
+    }
+    assert {name for name in installed if ".dist-info/" not in name} == expected - {"raftkafka/cluster.py"}
 
 
 def test_pytest_leaves_what_is_installed_as_it_is(site: Path, tmp_path: Path) -> None:

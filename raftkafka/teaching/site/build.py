@@ -18,6 +18,7 @@ from importlib import resources
 from pathlib import Path
 
 import raftkafka
+from raftkafka.base.data_files import CONFIGS
 from raftkafka.film.page import PROGRAM, hosted_page, viewer_file
 from raftkafka.teaching.site.texts import page_data
 
@@ -27,7 +28,7 @@ PYTHON, PLATFORM = "3.14", "pyemscripten_2026_0_wasm32"
 WHEELS = ("attrs==26.1.0", "cramjam==2.15.0", "msgpack==1.2.4", "xxhash==4.1.0")
 PYODIDE_FILES = ("pyodide.mjs", "pyodide.asm.mjs", "pyodide.asm.wasm", "pyodide-lock.json", "python_stdlib.zip")
 
-DATA = (("configs", "simulation"), ("simulation", "counterexamples"), ("teaching", "lessons"))
+DATA = (("simulation", "counterexamples"), ("teaching", "lessons"))
 """Folders whose files are read in the tab."""
 HISTORY = ("__init__.py", "history.py", "checker")
 """What judges a run."""
@@ -141,10 +142,14 @@ def _write_program(program: Path, files: Path, wheels: list[Path]) -> None:
 
 def _own_files() -> Iterator[tuple[str, Path]]:
     package = Path(raftkafka.__file__).parent
-    for path in sorted(_files_in(package)):
+    for path in sorted(package.rglob("*")):
         place = path.relative_to(package)
+        if not path.is_file() or place.parts[0] in ("cluster", "cluster.py"):  # A browser cannot start processes.
+            continue
         if (path.suffix == ".py" or place.parts[:2] in DATA) and "stand_ins" not in place.parts:
             yield f"raftkafka/{place.as_posix()}", path
+    for path in sorted((CONFIGS / "simulation").iterdir()):
+        yield f"raftkafka/configs/simulation/{path.name}", path
     stand_ins = package / "teaching" / "site" / "stand_ins"
     for path in sorted(stand_ins.rglob("*.py")):
         yield path.relative_to(stand_ins).as_posix(), path
@@ -154,15 +159,6 @@ def _own_files() -> Iterator[tuple[str, Path]]:
     for path in sorted(judges.rglob("*.py")):
         if path.relative_to(judges).parts[0] in HISTORY:
             yield f"jepsen_like/{path.relative_to(judges).as_posix()}", path
-
-
-def _files_in(folder: Path) -> Iterator[Path]:
-    """Also behind links: in the repository some folders are elsewhere."""
-    for path in folder.iterdir():
-        if path.is_dir() and path.name != "__pycache__":
-            yield from _files_in(path)
-        elif path.is_file():
-            yield path
 
 
 def _run(command: list[str], complaint: str) -> str:

@@ -36,6 +36,8 @@ OF_THE_MAKEFILE_ALONE = {
     "SIM_CHOICE",
     "SIM_SEED",
     "VENV",
+    "WSL_DISTRO_NAME",
+    "WSL_INTEROP",
 }
 FIXTURES = sorted(name for name in vars(plugin) if name.startswith("kafka"))
 JSON_OF = {
@@ -54,9 +56,9 @@ JSON_OF = {
 
 def promised() -> str:
     """The lists as Markdown."""
-    text = MAKEFILE.read_text()
+    text = re.sub(r"(?m)^#.*$", "", MAKEFILE.read_text())
     targets = re.findall(r"(?m)^([a-z][a-z-]*):.*## ", text)
-    variables = set(re.findall(r"\$\(([A-Z_]+)\)", text)) | set(re.findall(r"\$\((?:if|filter-out 0,|origin) ?\$?\(?([A-Z_]+)", text))
+    variables = set(re.findall(r"\$\(([A-Z_]+)\)", text)) | set(re.findall(r"\$\(call (?:option|flag|setting),([A-Z_]+)", text))
     lines = [
         "### `make`",
         "",

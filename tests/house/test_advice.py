@@ -12,7 +12,19 @@ from raftkafka.base.advice import COMMANDS, FLAGS, advised
 from raftkafka.cluster.hints import advise
 
 ROOT = Path(__file__).parents[2]
-VALUES = {"NODE": 2, "NODES": 5, "PORT": 9192, "A": 1, "B": "2,3", "SEED": 7, "TIME": 30, "KILL": 1, "FORCE": 1, "ROLES": "broker"}
+VALUES = {
+    "NODE": 2,
+    "NODES": 5,
+    "PORT": 9192,
+    "A": 1,
+    "B": "2,3",
+    "SEED": 7,
+    "TIME": 30,
+    "KILL": 1,
+    "FORCE": 1,
+    "ONLY": 1,
+    "ROLES": "broker",
+}
 
 
 def options(words: list[str]) -> dict[str, str]:

@@ -7,6 +7,8 @@ Invariants
 - Before a login succeeds nothing but the requests of the login and ApiVersions is looked at, on no listener and at no time; another one
   closes the connection by its key alone.
 - Whatever is wrong with a credential, the client hears the same, after the same time.
+- A credential that cannot be checked yet is held. If that takes too long, the connection is closed without an error code, because clients
+  retry after a disconnect but not after a failed authentication.
 - A session that has ended closes its connection at the next request. No timer does.
 
 Sources: KIP-12, KIP-43, KIP-152, KIP-368; Apache Kafka's order of checks.
@@ -27,13 +29,15 @@ from raftkafka.protocol.framing import RequestHeader, encode_response, read_requ
 from raftkafka.protocol.messages.sasl_authenticate import SaslAuthenticateResponse
 from raftkafka.protocol.messages.sasl_handshake import SaslHandshakeResponse
 from raftkafka.protocol.registry import APIS
-from raftkafka.security.exchange import LoginRefused, ServerExchange
+from raftkafka.security.exchange import LoginDeferred, LoginRefused, ServerExchange
 from raftkafka.security.oauth import TokenKeys
 from raftkafka.security.sasl import CredentialOf, SaslSettings
 
 HANDSHAKE, API_VERSIONS, AUTHENTICATE = 17, 18, 36
 MIN_REAUTH_MS = 1_000
 """A client that begins anew more often is refused."""
+MAX_DEFERRAL_MS = 30_000
+DEFERRAL_POLL_MS = 50
 _RAW = RequestHeader(AUTHENTICATE, -1, 0, None)
 """Of a token after version 0 of the handshake: it has no header, and its answer has none."""
 
@@ -62,6 +66,17 @@ class _Refusal:
     slot: ResponseSlot | None
     answer: bytes
     reason: str
+
+
+@attrs.frozen(kw_only=True)
+class _Deferral:
+    """A SaslAuthenticate request whose credential cannot be checked yet."""
+
+    header: RequestHeader
+    token: bytes
+    reason: str
+    is_ready: Callable[[], bool]
+    expires_ms: int
 
 
 class Logins:
@@ -96,6 +111,8 @@ class Logins:
         self._close = close
         self._mute = mute
         self._refusals: list[_Refusal] = []
+        self._deferrals: dict[Connection, _Deferral] = {}
+        self._poll_ms = FAR_FUTURE_MS
 
     def opened(self, connection: Connection) -> None:
         """A connection that has to log in, if its listener asks for that."""
@@ -118,6 +135,8 @@ class Logins:
     def take(self, connection: Connection, login: Login, frame: memoryview, now_ms: int, wall_ms: int) -> bool:
         """Whether a frame belonged to a login; any other one is for the rest of the node. Raises `DecodeError`, `PeerError`."""
         self.check(login, frame)
+        if connection in self._deferrals:
+            raise PeerError("the client sent a request before the response to its SaslAuthenticate request")
         if login.raw and login.exchange is not None:
             self._token(connection, login, _RAW, bytes(frame), now_ms, wall_ms)
             return True
@@ -144,8 +163,10 @@ class Logins:
             self._token(connection, login, header, bytes(request.auth_bytes), now_ms, wall_ms)
         return True
 
-    def tick(self, now_ms: int) -> None:
-        """Sends the refusals whose time has come, and ends their connections."""
+    def tick(self, now_ms: int, wall_ms: int) -> None:
+        """Resumes deferred authentications, sends the errors whose delay has passed, and closes their connections."""
+        if now_ms >= self._poll_ms:
+            self._resume_deferred(now_ms, wall_ms)
         due = [each for each in self._refusals if each.due_ms <= now_ms]
         if due:
             self._refusals = [each for each in self._refusals if each.due_ms > now_ms]
@@ -156,7 +177,24 @@ class Logins:
                 self._close(refusal.connection, refusal.reason)
 
     def next_deadline_ms(self) -> int:
-        return min((each.due_ms for each in self._refusals), default=FAR_FUTURE_MS)
+        return min(self._poll_ms, min((each.due_ms for each in self._refusals), default=FAR_FUTURE_MS))
+
+    def _resume_deferred(self, now_ms: int, wall_ms: int) -> None:
+        for connection, deferral in list(self._deferrals.items()):
+            if not (connection.closed or deferral.is_ready() or now_ms >= deferral.expires_ms):
+                continue
+            del self._deferrals[connection]
+            if connection.closed or connection.login is None:
+                continue
+            try:
+                if not deferral.is_ready():
+                    raise PeerError(f"its token could not be checked within {MAX_DEFERRAL_MS} ms: {deferral.reason}")
+                self._token(connection, connection.login, deferral.header, deferral.token, now_ms, wall_ms)
+            except PeerError as error:
+                self._close(connection, str(error))
+            except Exception as error:  # as in a request, a bug costs only this connection
+                self._close(connection, f"its authentication failed unexpectedly: {error!r}")
+        self._poll_ms = now_ms + DEFERRAL_POLL_MS if self._deferrals else FAR_FUTURE_MS
 
     def _handshake(self, connection: Connection, login: Login, header: RequestHeader, mechanism: str, now_ms: int) -> None:
         enabled = list(login.settings.mechanisms)
@@ -186,6 +224,12 @@ class Logins:
             principal = f"User:{known.name}" if known is not None else ""
             if known is not None and login.principal not in ("", principal):
                 raise PeerError(f"it was {login.principal}, and wants to go on as {principal}")
+        except LoginDeferred as deferred:
+            self._deferrals[connection] = _Deferral(
+                header=header, token=token, reason=str(deferred), is_ready=deferred.is_ready, expires_ms=now_ms + MAX_DEFERRAL_MS
+            )
+            self._poll_ms = min(self._poll_ms, now_ms + DEFERRAL_POLL_MS)
+            return
         except LoginRefused as refusal:
             login.exchange = None
             self._refuse(connection, header, _failed(login.mechanism), str(refusal), now_ms)

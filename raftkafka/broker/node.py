@@ -207,7 +207,7 @@ class BrokerNode:
         if conn.muted or conn.is_held or not (login.of_nodes or self._metadata.serving):
             logins.check(login, frame)
             return False
-        if not login.principal:
+        if not login.principal or login.exchange is not None:
             self._touch_others()  # a refusal is answered later
         try:
             return logins.take(conn, login, frame, now_ms, now_ms + self.wall_offset_ms)
@@ -322,7 +322,7 @@ class BrokerNode:
         self._transactions.hanging.tick(now_ms)
         self._muted.tick(now_ms)
         if parts.logins is not None:
-            parts.logins.tick(now_ms)
+            parts.logins.tick(now_ms, wall_ms)
         parts.slices.run(now_ms)
 
     def _stalled(self, now_ms: int) -> None:

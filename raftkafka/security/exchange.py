@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from typing import Protocol
 
 import attrs
@@ -9,6 +10,14 @@ import attrs
 
 class LoginRefused(Exception):
     """Somebody is not let in. The text is for the log of this side: the other side hears the same for every wrong credential."""
+
+
+class LoginDeferred(Exception):
+    """The credential cannot be checked yet. The caller passes the same token again once `is_ready` returns true."""
+
+    def __init__(self, reason: str, is_ready: Callable[[], bool]) -> None:
+        super().__init__(reason)
+        self.is_ready = is_ready
 
 
 @attrs.frozen
@@ -23,7 +32,7 @@ class ServerExchange(Protocol):
     """This side of one login, as a broker has it."""
 
     def step(self, token: bytes, wall_ms: int) -> tuple[bytes, Known | None]:
-        """The answer to a token, and who it is once that is known; raises `LoginRefused`."""
+        """The answer to a token, and who it is once that is known; raises `LoginRefused` or `LoginDeferred`."""
 
 
 class ClientExchange(Protocol):

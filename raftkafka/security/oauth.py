@@ -2,46 +2,84 @@
 
 Invariants
 - A token without a signature is nobody's. (Apache Kafka takes them where no handler is configured: anybody could be anybody.)
-- Keys are never fetched in a login. Who asks for one that is not here only leaves a wish, which the shell fulfils once a minute at most.
+- Authentication does no I/O. If a fetch of the JWKS may still bring a token's key, the authentication is deferred and not rejected.
 """
 
 from __future__ import annotations
 
+import math
 import re
 from collections.abc import Mapping
 from typing import Any
 
 import attrs
 
-from raftkafka.security.exchange import Known, LoginRefused
+from raftkafka.security.exchange import Known, LoginDeferred, LoginRefused
 
-ALGORITHMS = ("RS256", "RS384", "RS512", "PS256", "PS384", "PS512", "ES256", "ES384", "ES512", "EdDSA")
+_RSA_ALGORITHMS = ("RS256", "RS384", "RS512", "PS256", "PS384", "PS512")
+_ALGORITHM_OF_CURVE = {"P-256": "ES256", "P-384": "ES384", "P-521": "ES512", "Ed25519": "EdDSA", "Ed448": "EdDSA"}
+ALGORITHMS = (*_RSA_ALGORITHMS, "ES256", "ES384", "ES512", "EdDSA")
 """Of asymmetric keys only: a shared secret would let brokers write tokens."""
 _MESSAGE = re.compile(
     rb"n,(?:a=([^,]*))?,\x01(?:(?!auth=)[A-Za-z]+=[^\x01]*\x01)*auth=[Bb]earer ([A-Za-z0-9._~+/=-]+)\x01(?:[A-Za-z]+=[^\x01]*\x01)*\x01"
 )
 """Only the first `auth` can be the token: to try each of a stranger's thousands would take minutes."""
 _INVALID = b'{"status":"invalid_token"}'
+_MAX_MEMBER_LENGTHS = {"kty": 8, "crv": 8, "n": 2_732, "e": 12, "x": 90, "y": 90}
+"""The members of a public key, with room for RSA with 16,384 bits. Larger numbers, and private members, would be slow to process."""
+_MAX_TIME_S = 2**53 // 1_000
+
+PublicKeys = Mapping[str | None, Mapping[str, Any]]
+"""Keys by key id and then by algorithm. Keys of different types may share an id (RFC 7517, section 4.5)."""
 
 
 @attrs.define(eq=False)
 class TokenKeys:
-    """The public keys of who signs, by their id; the shell replaces them."""
+    """The public keys that a listener trusts. `server.token_keys` fetches and replaces them."""
 
-    by_id: Mapping[str, Any] = attrs.field(factory=dict)
+    by_id: PublicKeys = attrs.field(factory=dict)
     wanted: bool = False
-    """Whether a token came whose key is not here."""
+    """Whether a token has named an unknown key since the last fetch began."""
+    can_refresh: bool = False
+    """Whether `wanted` leads to a fetch now. It stays true until that fetch has ended."""
 
-    def load(self, document: Mapping[str, Any]) -> None:
-        """Takes over a JSON Web Key Set; raises `ValueError` when it is none."""
-        import jwt
+    def load(self, document: object) -> None:
+        """Replaces the keys with those of a JWKS; raises `ValueError`."""
+        self.by_id = public_keys(document)
 
+
+def public_keys(document: object) -> PublicKeys:
+    """Returns the signature keys of a JWKS and skips all other entries. Raises `ValueError` if it has no usable key."""
+    import jwt
+
+    entries = document.get("keys") if isinstance(document, dict) else None
+    if not isinstance(entries, list):
+        raise ValueError('the document is not a JWKS: it has no list named "keys"')
+    keys: dict[str | None, dict[str, Any]] = {}
+    for entry in entries:
+        algorithms = _algorithms_of(entry)
+        if not algorithms:
+            continue
         try:
-            keys = jwt.PyJWKSet.from_dict(dict(document)).keys
-        except (jwt.PyJWTError, AttributeError, TypeError) as error:
-            raise ValueError(f"this is no set of keys: {error}") from None
-        self.by_id = {str(key.key_id): key for key in keys}
-        self.wanted = False
+            key = jwt.PyJWK({name: entry[name] for name in _MAX_MEMBER_LENGTHS if name in entry}, algorithms[0]).key
+        except Exception:  # PyJWT lets many types of exception through for a malformed key
+            continue
+        of_id = keys.setdefault(entry.get("kid"), {})
+        for algorithm in algorithms:
+            of_id.setdefault(algorithm, key)
+    if not keys:
+        raise ValueError(f"the JWKS has no usable public key for any of {', '.join(ALGORITHMS)}")
+    return keys
+
+
+def _algorithms_of(entry: object) -> list[str]:
+    """The algorithms whose signatures a JWKS entry may verify. Without `alg`, these are all that fit its key type."""
+    if not isinstance(entry, dict) or entry.get("use") not in (None, "sig") or not isinstance(entry.get("kid"), str | None):
+        return []
+    if any(not isinstance(value := entry.get(name, ""), str) or len(value) > most for name, most in _MAX_MEMBER_LENGTHS.items()):
+        return []
+    fitting = _RSA_ALGORITHMS if entry.get("kty") == "RSA" else (_ALGORITHM_OF_CURVE.get(entry.get("crv", "")),)
+    return [algorithm for algorithm in fitting if algorithm and entry.get("alg") in (None, algorithm)]
 
 
 @attrs.frozen(kw_only=True)
@@ -61,6 +99,7 @@ class OAuthServer:
         self._keys = keys
         self._rules = rules
         self._reason = ""
+        self._has_waited = False
 
     def step(self, token: bytes, wall_ms: int) -> tuple[bytes, Known | None]:
         if self._reason:
@@ -84,8 +123,8 @@ class OAuthServer:
         try:
             header = jwt.get_unverified_header(token)
             if header.get("alg") not in ALGORITHMS:
-                raise LoginRefused(f"a token is signed with {header.get('alg')!r}, which proves nothing here")
-            key = self._key(header.get("kid"))
+                raise LoginRefused(f"a token is signed with {header.get('alg')!r:.100}, which proves nothing here")
+            key = self._key(header.get("kid"), header["alg"])
             claims = jwt.decode(
                 token,
                 key,
@@ -102,26 +141,35 @@ class OAuthServer:
                 },
             )
             expires_s, issued_s, begins_s = float(claims["exp"]), float(claims["iat"]), float(claims.get("nbf", 0))
-        except (jwt.PyJWTError, TypeError, ValueError) as error:
-            raise LoginRefused(f"a token is refused: {error}") from None
+        except (jwt.PyJWTError, TypeError, ValueError, OverflowError, RecursionError) as error:
+            raise LoginRefused(f"a token is refused: {error!s:.200}") from None
+        if not all(map(math.isfinite, (expires_s, issued_s, begins_s))):
+            raise LoginRefused("the claims exp, iat and nbf of a token must be finite numbers")
         now_s = wall_ms / 1_000
         if now_s > expires_s + rules.clock_skew_s:
             raise LoginRefused("a token has expired")
         if max(issued_s, begins_s) > now_s + rules.clock_skew_s:
             raise LoginRefused("a token is of the future")
         name = claims[rules.name_claim]
-        if not isinstance(name, str) or not name:
+        if not isinstance(name, str) or not name or name.encode(errors="replace").decode() != name:
             raise LoginRefused(f"the claim {rules.name_claim} of a token names nobody")
-        return Known(name, int(expires_s * 1_000))
+        return Known(name, int(min(expires_s, _MAX_TIME_S) * 1_000))
 
-    def _key(self, key_id: object) -> Any:
-        keys = self._keys.by_id
-        if key_id is None and len(keys) == 1:
-            return next(iter(keys.values()))
-        if not isinstance(key_id, str) or key_id not in keys:
-            self._keys.wanted = True
-            raise LoginRefused(f"nobody here knows the key {key_id!r} of a token")
-        return keys[key_id]
+    def _key(self, key_id: str | None, algorithm: str) -> Any:
+        keys = self._keys
+        if not keys.by_id:
+            raise LoginDeferred("the JWKS has not been fetched yet", lambda: bool(keys.by_id))
+        if key_id is None and len(keys.by_id) == 1:
+            key_id = next(iter(keys.by_id))
+        if key_id not in keys.by_id:
+            if not self._has_waited:
+                keys.wanted = self._has_waited = True
+                if keys.can_refresh:
+                    raise LoginDeferred("the JWKS is being fetched again", lambda: key_id in keys.by_id or not keys.can_refresh)
+            raise LoginRefused(f"nobody here knows the key {key_id!r:.100} of a token")
+        if algorithm not in keys.by_id[key_id]:
+            raise LoginRefused(f"a token is refused: the key {key_id!r:.100} is not for {algorithm}")
+        return keys.by_id[key_id][algorithm]
 
 
 class OAuthClient:

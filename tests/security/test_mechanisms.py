@@ -182,6 +182,42 @@ def test_an_unsigned_token_is_nobodys_and_an_unknown_key_is_wished_for() -> None
     assert issuer.keys.wanted
 
 
+@pytest.mark.slow
+def test_a_key_without_alg_verifies_every_algorithm_of_its_type() -> None:
+    issuer, key = Issuer(), rsa.generate_private_key(65537, 2048)
+    public = json.loads(jwt.algorithms.RSAAlgorithm.to_jwk(key.public_key()))
+    issuer.keys.load({"keys": [{**public, "kid": "any"}, {**public, "kid": "fixed", "alg": "RS256"}]})
+    for algorithm in ("RS512", "PS256"):
+        assert log_in(OAuthClient(issuer.token(kid="any", key=key, algorithm=algorithm)), OAuthServer(issuer.keys, TokenRules()))
+        with pytest.raises(LoginRefused, match="is not for"):
+            log_in(OAuthClient(issuer.token(kid="fixed", key=key, algorithm=algorithm)), OAuthServer(issuer.keys, TokenRules()))
+
+
+def test_unusable_entries_of_a_jwks_do_not_hide_its_usable_keys() -> None:
+    issuer = Issuer()
+    own, other = (json.loads(jwt.algorithms.ECAlgorithm.to_jwk(each.public_key())) for each in (issuer.key, Issuer().key))
+    odd: list[object] = [None, 1, "", "!", [], {}, "A" * 5_000]
+    entries = [
+        *odd,
+        *({**other, "kid": "odd", name: value} for name in ("kty", "crv", "x", "alg", "use") for value in odd[1:]),
+        *({"kty": "RSA", "kid": "odd", "n": value, "e": "AQAB"} for value in odd),
+        {**other, "kid": []},
+        {"kty": "oct", "kid": "one", "k": "c2VjcmV0"},
+        {**other, "kid": "one", "use": "enc"},
+        {**own, "kid": "one", "d": "a private member is never read"},
+    ]
+    issuer.keys.load({"keys": entries})
+    assert list(issuer.keys.by_id) == ["one"]
+    assert log_in(OAuthClient(issuer.token()), OAuthServer(issuer.keys, TokenRules()))
+
+
+@pytest.mark.parametrize("claims", [{"exp": float("nan")}, {"exp": float("inf")}, {"exp": 10**400}, {"sub": "\ud800"}], ids=range(4))
+def test_a_signed_token_with_absurd_claims_is_rejected(claims: dict[str, Any]) -> None:
+    issuer = Issuer()
+    with pytest.raises(LoginRefused):
+        log_in(OAuthClient(issuer.token(**claims)), OAuthServer(issuer.keys, TokenRules()))
+
+
 PLAIN = "org.apache.kafka.common.security.plain.PlainLoginModule"
 
 

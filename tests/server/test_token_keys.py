@@ -1,13 +1,15 @@
-"""The keys of who signs tokens are fetched by the shell: in time, and not for everybody who shows a token."""
+"""Fetching the JWKS: when it happens, which proxy it uses, and that no response can stop it."""
 
 from __future__ import annotations
 
-import http.server
+import contextlib
+import itertools
 import json
+import socketserver
 import threading
-import time
-from collections.abc import Iterator
+from collections.abc import AsyncIterator, Callable, Iterable, Iterator
 from functools import partial
+from types import SimpleNamespace
 
 import jwt
 import pytest
@@ -15,82 +17,143 @@ import trio
 import trio.testing
 from cryptography.hazmat.primitives.asymmetric import ec
 
-from raftkafka.security.oauth import OAuthClient, OAuthServer, TokenKeys, TokenRules
+from raftkafka.client import http_fetch
+from raftkafka.client.http_fetch import FetchError, fetch
+from raftkafka.security.oauth import TokenKeys
+from raftkafka.server import token_keys
 from raftkafka.server.log import ServerLog
-from raftkafka.server.token_keys import AGAIN_SECONDS, keep_token_keys
+from raftkafka.server.token_keys import COOLDOWN_SECONDS, keep_token_keys
 
-KEY = ec.generate_private_key(ec.SECP256R1())
+PUBLIC = json.loads(jwt.algorithms.ECAlgorithm.to_jwk(ec.generate_private_key(ec.SECP256R1()).public_key()))
 HOUR_MS = 3_600_000
+OK = b"HTTP/1.1 200 OK\r\n"
+CHUNKED = OK + b"Transfer-Encoding: chunked\r\n\r\n"
 
 
-class Issuer:
-    """Shows its keys, and counts who looked."""
+def ok(body: bytes) -> bytes:
+    return OK + b"Content-Length: %d\r\n\r\n%b" % (len(body), body)
+
+
+def jwks(key_id: str) -> bytes:
+    return ok(json.dumps({"keys": [{**PUBLIC, "kid": key_id}]}).encode())
+
+
+class Issuer(socketserver.TCPServer):
+    """Sends `response()` for each request, and keeps the request lines."""
 
     def __init__(self) -> None:
-        public = json.loads(jwt.algorithms.ECAlgorithm.to_jwk(KEY.public_key()))
-        document = json.dumps({"keys": [{**public, "kid": "one", "alg": "ES256"}]}).encode()
-        self.fetched = threading.Semaphore(0)
-        fetched = self.fetched
+        self.requests: list[bytes] = []
+        self.response: Callable[[], Iterable[bytes]] = lambda: [jwks("one")]
+        issuer = self
 
-        class Handler(http.server.BaseHTTPRequestHandler):
-            def do_GET(self) -> None:
-                self.send_response(200)
-                self.end_headers()
-                self.wfile.write(document)
-                fetched.release()
+        class Handler(socketserver.StreamRequestHandler):
+            def handle(self) -> None:
+                head = list(itertools.takewhile(bytes.strip, self.rfile))
+                pieces = issuer.response()
+                issuer.requests.append(head[0])
+                with contextlib.suppress(OSError):
+                    for piece in pieces:
+                        self.wfile.write(piece)
 
-            def log_message(self, format: str, *args: object) -> None:
-                """Nobody reads it."""
-
-        self.server = http.server.HTTPServer(("127.0.0.1", 0), Handler)
-        self.url = f"http://127.0.0.1:{self.server.server_port}/keys"
+        super().__init__(("127.0.0.1", 0), Handler)
+        self.url = f"http://127.0.0.1:{self.server_address[1]}/keys"
 
 
 @pytest.fixture
 def issuer() -> Iterator[Issuer]:
-    issuer = Issuer()
-    thread = threading.Thread(target=issuer.server.serve_forever, args=(0.01,))
-    thread.start()
-    yield issuer
-    issuer.server.shutdown()
-    thread.join()
-    issuer.server.server_close()
+    with Issuer() as issuer:
+        thread = threading.Thread(target=issuer.serve_forever, args=(0.01,))
+        thread.start()
+        yield issuer
+        issuer.shutdown()
+        thread.join()
 
 
-def show_unknown_tokens(keys: TokenKeys, numbers: range) -> None:
-    now_s = int(time.time())
-    for number in numbers:
-        token = jwt.encode({"sub": "alice", "iat": now_s, "exp": now_s + 60}, KEY, algorithm="ES256", headers={"kid": f"new {number}"})
-        server, client = OAuthServer(keys, TokenRules()), OAuthClient(token)
-        answer, known = server.step(client.step(None) or b"", now_s * 1_000)
-        assert known is None and answer
-
-
-async def test_a_thousand_tokens_of_unknown_keys_cause_one_fetch(issuer: Issuer, mock_clock: trio.testing.MockClock) -> None:
+@contextlib.asynccontextmanager
+async def fetching(issuer: Issuer, *, refresh_ms: int) -> AsyncIterator[TokenKeys]:
     keys = TokenKeys()
+    async with trio.open_nursery() as nursery:
+        log = ServerLog(node_id=1)
+        nursery.start_soon(partial(keep_token_keys, keys, url=issuer.url, refresh_ms=refresh_ms, log=log, retry_backoff_max_ms=1))
+        yield keys
+        nursery.cancel_scope.cancel()
 
-    async def seconds_pass(count: float) -> None:
-        for _ in range(int(count)):
+
+async def until(condition: Callable[[], object]) -> None:
+    while not condition():
+        await trio.testing.wait_all_tasks_blocked(0.001)
+
+
+async def test_unknown_keys_cause_one_fetch_at_once_and_then_one_per_cooldown(issuer: Issuer, mock_clock: trio.testing.MockClock) -> None:
+    async def want_keys_for(seconds: float) -> None:
+        for _ in range(int(seconds)):
+            keys.wanted = True
             mock_clock.jump(1)
             await trio.testing.wait_all_tasks_blocked()
 
-    async def fetched() -> bool:
-        """Waits for a fetch that is under way."""
-        return await trio.to_thread.run_sync(issuer.fetched.acquire, True, 5)
+    async with fetching(issuer, refresh_ms=HOUR_MS) as keys:
+        await until(lambda: keys.by_id)
+        issuer.response = lambda: [jwks("two")]
+        await want_keys_for(1)
+        await until(lambda: "two" in keys.by_id)
+        issuer.response = lambda: [jwks("three")]
+        await want_keys_for(COOLDOWN_SECONDS - 1)
+        assert keys.wanted and not keys.can_refresh
+        await want_keys_for(1)
+        await until(lambda: "three" in keys.by_id)
+        assert len(issuer.requests) == 3
 
-    async with trio.open_nursery() as nursery:
-        nursery.start_soon(partial(keep_token_keys, keys, url=issuer.url, refresh_ms=HOUR_MS, log=ServerLog(node_id=1)))
-        assert await fetched()
-        while not keys.by_id:
-            await trio.lowlevel.checkpoint()
-        show_unknown_tokens(keys, range(500))
-        await seconds_pass(AGAIN_SECONDS - 2)
-        show_unknown_tokens(keys, range(500, 1_000))
-        assert not issuer.fetched.acquire(blocking=False), "it was in a hurry"
-        await seconds_pass(3)
-        assert await fetched()
-        while keys.wanted:
-            await trio.lowlevel.checkpoint()
-        await seconds_pass(2 * AGAIN_SECONDS)
-        assert not issuer.fetched.acquire(blocking=False)
-        nursery.cancel_scope.cancel()
+
+BAD_RESPONSES = [
+    b"",
+    b"not HTTP\r\n",
+    CHUNKED + b"100\r\n{",
+    CHUNKED + b"zz\r\n",
+    CHUNKED + b"-1\r\n",
+    jwks("cut")[:-5],
+    OK + b"X: y\r\n" * 200,
+    OK + b"X: " + b"y" * 100_000,
+    b"HTTP/1.1 503 Busy\r\n\r\n",
+    b"HTTP/1.1 302 Found\r\nLocation: /keys\r\nContent-Length: 99999999999999999999\r\n\r\n",
+    b"HTTP/1.1 302 Found\r\nLocation: /keys\r\n\r\n",
+    b"HTTP/1.1 302 Found\r\nLocation: http://[\r\n\r\n",
+    *map(ok, (b"\xff", b"[]", b"[" * 100_000, b'{"keys": 1}', b'{"keys": []}', b'{"keys": [{"kty": []}]}', b" " * (2 << 20))),
+]
+
+
+@pytest.mark.slow
+async def test_a_bad_response_keeps_the_keys_and_is_retried(issuer: Issuer, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(token_keys, "POLL_SECONDS", 0.001)
+    async with fetching(issuer, refresh_ms=1) as keys:
+        await until(lambda: keys.by_id)
+        for bad in BAD_RESPONSES:
+            issuer.response = partial(list, [bad])
+            count = len(issuer.requests) + 3
+            await until(lambda count=count: len(issuer.requests) >= count)  # type: ignore[misc]
+            assert list(keys.by_id) == ["one"], bad[:100]
+        issuer.response = lambda: [jwks("two")]
+        await until(lambda: list(keys.by_id) == ["two"])
+
+
+@pytest.mark.parametrize(
+    ("start", "repeated"), [(b"", b"HTTP/1.1 100 Continue\r\n\r\n"), (CHUNKED + b"0\r\n", b"X: y\r\n")], ids=["continue", "trailers"]
+)
+def test_an_endless_response_ends_at_the_size_limit(issuer: Issuer, start: bytes, repeated: bytes) -> None:
+    issuer.response = lambda: itertools.chain([start], itertools.repeat(repeated * 100))
+    with pytest.raises(FetchError, match="larger than 1000 bytes"):
+        fetch(issuer.url, max_bytes=1_000, timeout_s=600)
+
+
+def test_a_response_that_trickles_ends_at_the_deadline(issuer: Issuer, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(http_fetch, "time", SimpleNamespace(monotonic=itertools.count(step=100).__next__))
+    issuer.response = lambda: itertools.chain([OK + b"\r\n"], itertools.repeat(b" "))
+    with pytest.raises(FetchError, match="did not end in time"):
+        fetch(issuer.url, max_bytes=1 << 30, timeout_s=250)
+
+
+def test_the_proxy_of_the_environment_is_used_except_for_loopback(issuer: Issuer, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("http_proxy", issuer.url.removesuffix("/keys"))
+    monkeypatch.setenv("no_proxy", "")
+    for url in (issuer.url, "http://issuer.invalid/keys"):
+        fetch(url, max_bytes=10_000, timeout_s=600)
+    assert [line.split()[1] for line in issuer.requests] == [b"/keys", b"http://issuer.invalid/keys"]

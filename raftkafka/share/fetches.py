@@ -14,7 +14,7 @@ from raftkafka.base.errors import ApiError
 from raftkafka.base.ids import PartitionKey, TopicId
 from raftkafka.coordinator.share_states import ShareKey
 from raftkafka.protocol.messages import share_fetch
-from raftkafka.share.sessions import ShareSession
+from raftkafka.share.sessions import FINAL_EPOCH, ShareSession
 
 K = TypeVar("K")
 
@@ -39,6 +39,20 @@ class ShareFetch:
     """Of how many partitions it is not known yet whether the member was heard."""
     is_over: bool = False
     is_answered: bool = False
+
+    @property
+    def wants_records(self) -> bool:
+        """False for a request that only acknowledges records, renews locks, changes the session or closes it."""
+        request = self.request
+        return request.share_session_epoch != FINAL_EPOCH and request.max_records > 0 and request.max_bytes > 0
+
+    def add_unreported_partitions(self) -> None:
+        """Adds an empty result for each partition that is new in the session or had an error in the previous response."""
+        if self.wants_records:
+            for key in self.session.unreported:
+                self.result(key)
+            partitions = self.session.partitions
+            self.session.unreported = {key: None for key, result in self.results.items() if result.error_code and key in partitions}
 
     def result(self, key: PartitionKey) -> share_fetch.PartitionData:
         """What is answered of a partition."""

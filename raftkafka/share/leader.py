@@ -2,6 +2,7 @@
 
 In one request what is said of earlier records comes first. When all of that is written, or refused, the member is given new ones: so the
 time of their locks begins with the answer. That leaves when there are records, an error, or no time left.
+A fetch with MinBytes 0 does not wait for records, and neither does one with MaxRecords 0 or MaxBytes 0.
 
 Invariants
 - While the broker's session with the controller has lapsed (`session_lost`), the leader hands out nothing: another leader may give the
@@ -162,7 +163,7 @@ class ShareLeader:
         if epoch != FINAL_EPOCH:
             session.update((key for key, _ in _partitions(request.topics)), forgotten)
         fetch = ShareFetch(session, request, done, room, require_right, instant.now_ms + request.max_wait_ms, unheard=len(told))
-        fetch.is_over = epoch == FINAL_EPOCH or request.is_renew_ack or not session.partitions
+        fetch.is_over = not fetch.wants_records or not session.partitions
 
         def heard(key: PartitionKey, error: ApiError | None, later: Instant) -> None:
             result = fetch.result(key)
@@ -263,13 +264,17 @@ class ShareLeader:
         for key, batches in told.items():
             try:
                 require_right(key.topic_id)
-                self._log.readable(key, reads_committed=False)
+                readable = self._log.readable(key, reads_committed=False)
                 led = self._groups.get(session.group_id, {}).get(key)
                 if led is None:
                     raise ApiError(ErrorCode.INVALID_RECORD_STATE, "nothing was handed out since this broker leads")
                 renews = any(AcknowledgeType.RENEW in batch.types for batch in batches)
-                if renews and not (is_renewal and led.settings.renews):
-                    raise ApiError(ErrorCode.INVALID_REQUEST, "locks are not renewed for this group, or by this request")
+                if renews and not is_renewal:
+                    raise ApiError(ErrorCode.INVALID_REQUEST, "A request that renews acquisition locks must set IsRenewAck.")
+                if renews and not led.settings.renews:
+                    raise ApiError(ErrorCode.INVALID_RECORD_STATE, "The group's share.renew.acknowledge.enable is false.")
+                if led.is_ready:
+                    led.follow_log_start(readable.start_offset, instant)
                 led.acknowledge(session.member_id, batches, _for(key, count_and_hear), instant)
                 for first_offset, end_offset, types in batches:
                     self.counts.records.update(types if len(types) > 1 else {types[0]: end_offset - first_offset})
@@ -291,10 +296,17 @@ class ShareLeader:
         is_late = instant.now_ms >= fetch.deadline_ms
         if sum(len(read) for _, read in found) >= fetch.request.min_bytes or is_late:
             self._acquire_all(fetch, found, instant)
-        if is_late or any(result.error_code or result.acquired_records for result in fetch.results.values()):
+        has_results = any(result.error_code or result.acquired_records for result in fetch.results.values())
+        if is_late or has_results or (fetch.request.min_bytes <= 0 and not is_paused and self._can_acquire(fetch.session)):
             self._finish(fetch)
         else:
             self._park(fetch)
+
+    def _can_acquire(self, session: ShareSession) -> bool:
+        """Whether a partition of the session is loaded and has room for more locks. Until then, even a fetch with MinBytes 0 waits."""
+        partitions = self._groups.get(session.group_id, {})
+        candidates = (partitions[key] for key in session.partitions if key in partitions)
+        return any(led.is_ready and led.records.next_offset(led.settings) is not None for led in candidates)
 
     def _is_paused(self, instant: Instant) -> bool:
         """Whether the broker's session has lapsed but not yet expired."""
@@ -332,9 +344,7 @@ class ShareLeader:
         settings, records, key = led.settings, led.records, led.key.partition
         readable = self._log.readable(key, reads_committed=settings.reads_committed)
         if readable.start_offset > records.start_offset:
-            with led.contained(instant):
-                records.log_begins_at(readable.start_offset)
-                led.look_at_changes(instant)
+            led.follow_log_start(readable.start_offset, instant)
         offset = records.next_offset(settings)
         if offset is None or offset >= readable.end_offset:
             return None
@@ -386,6 +396,7 @@ class ShareLeader:
         if not fetch.is_over or fetch.unheard or fetch.is_answered:
             return
         fetch.is_answered = True
+        fetch.add_unreported_partitions()
         for key, result in fetch.results.items():
             if result.error_code or result.acquired_records:
                 self.counts.fetches[self._counted_topic(key), result.error_code] += 1

@@ -168,13 +168,21 @@ class LedPartition:
 
     # --- writing it
 
+    def follow_log_start(self, log_start_offset: int, instant: Instant) -> None:
+        """Moves the start offset past the records that retention or DeleteRecords has removed from the log."""
+        version = self.records.version
+        with self.contained(instant):
+            self.records.log_begins_at(log_start_offset)
+            if self.records.version != version:
+                self.look_at_changes(instant)
+
     def acknowledge(self, member_id: str, acknowledgements: list[Acknowledgement], heard: Heard, instant: Instant) -> None:
         """Takes what a member says; `heard` is called when that is written, or cannot be. Raises `ApiError` for a refusal."""
         if not self.is_ready:
             raise ApiError(ErrorCode.INVALID_RECORD_STATE, "nothing was handed out since this broker leads")
         with self.contained(instant):
             version = self.records.acknowledge(member_id, acknowledgements, self.settings, instant.now_ms)
-        if version is None or self._answers_early:
+        if version is None or version <= self._written_version or self._answers_early:
             heard(None, instant)
         else:
             self._unheard.append((version, heard))

@@ -33,13 +33,17 @@ class ShareSession:
     partitions: dict[PartitionKey, None] = attrs.field(factory=dict)
     given: set[PartitionKey] = attrs.field(factory=set)
     """From where the member was ever given records."""
+    unreported: dict[PartitionKey, None] = attrs.field(factory=dict)
+    """The partitions that the next response lists even if they have no records."""
 
     def update(self, added: Iterable[PartitionKey], forgotten: Iterable[PartitionKey]) -> None:
         """The member wants other partitions."""
         for key in added:
-            self.partitions.setdefault(key)
+            if key not in self.partitions:
+                self.partitions[key] = self.unreported[key] = None
         for key in forgotten:
             self.partitions.pop(key, None)
+            self.unreported.pop(key, None)
 
     def served(self, key: PartitionKey) -> None:
         """The member got something from there: the others have their turn first."""

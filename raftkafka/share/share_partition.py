@@ -112,6 +112,7 @@ class SharePartition:
     def __init__(self, start_offset: int, batches: Iterable[StateBatch] = (), *, counts_releases: bool = True) -> None:
         self.version = 0
         self._counts_releases = counts_releases
+        self._log_start_offset = 0
         self._runs: Runs[Delivery] = Runs(start_offset)
         for batch in batches:
             first_offset = max(batch.first_offset, start_offset)
@@ -216,14 +217,15 @@ class SharePartition:
     # --- what members say
 
     def acknowledge(self, member_id: str, acknowledgements: Iterable[Acknowledgement], settings: ShareSettings, now_ms: int) -> int | None:
-        """Takes what a member says of its records, all or nothing; returns the version that is to be written before it is told that it was
-        heard, None when nothing is.
+        """Applies all of a member's acknowledgements or none. Returns the version that must be durable before the response, if any.
 
-        INVALID_RECORD_STATE for a record that is not its own (any more), INVALID_REQUEST for one that was never handed out.
+        Acknowledgements of records below the log start offset succeed and change nothing. Raises INVALID_RECORD_STATE for another record
+        that the member does not hold, and INVALID_REQUEST for a record that was never delivered.
         """
         lock = Lock(member_id, now_ms + settings.record_lock_duration_ms)
         version, next_first_offset = self.version + 1, -1
         changes: list[Run[Delivery]] = []
+        has_deleted_records = False
         for each in acknowledgements:
             if not next_first_offset <= each.first_offset < each.end_offset or len(each.types) not in (
                 1,
@@ -231,11 +233,15 @@ class SharePartition:
             ):
                 raise ApiError(ErrorCode.INVALID_REQUEST, "acknowledgements are in order, and have one type, or one for each record")
             next_first_offset = each.end_offset
+            ranges = list(_by_type(each))
+            has_deleted_records |= each.first_offset < self._log_start_offset
+            if each.end_offset <= self._log_start_offset:
+                continue
             if each.end_offset > self._runs.end_offset:
                 raise ApiError(ErrorCode.INVALID_REQUEST, f"nothing behind offset {self._runs.end_offset - 1} was handed out")
             if each.end_offset <= self._runs.start_offset:
                 raise ApiError(ErrorCode.INVALID_RECORD_STATE, f"what is before offset {self._runs.start_offset} is done with")
-            for first_offset, end_offset, kind in _by_type(each):
+            for first_offset, end_offset, kind in ranges:
                 for run in self._runs.between(first_offset, end_offset):
                     if not _is_held(run.value, member_id, now_ms):
                         raise ApiError(ErrorCode.INVALID_RECORD_STATE, f"offset {run.first_offset} is not with {member_id}")
@@ -243,7 +249,8 @@ class SharePartition:
         for run in changes:
             self._runs.put(*run)
         if all(run.value.next_state is None for run in changes):
-            return None
+            # The next leader may still have the deleted records, so the new start offset must be durable first.
+            return self.version if has_deleted_records else None
         self.version = version
         return version
 
@@ -295,7 +302,8 @@ class SharePartition:
     # --- the log and the durable state
 
     def log_begins_at(self, offset: int) -> None:
-        """What is before the offset was deleted, whoever has it."""
+        """Drops the records below the log start offset, including those that members hold."""
+        self._log_start_offset = offset
         if offset > self._runs.start_offset:
             self._runs.drop_before(offset)
             self._move_start()

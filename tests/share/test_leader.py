@@ -7,6 +7,8 @@ from functools import partial
 from typing import Any
 from unittest.mock import Mock
 
+import pytest
+
 from raftkafka.base.errors import ApiError, ErrorCode
 from raftkafka.base.ids import NO_TOPIC_ID, PartitionKey, TopicId
 from raftkafka.base.rules import NO_RULES, Rule, Rules
@@ -71,7 +73,7 @@ class World:
         self.questions.popleft()(self.instant)
         self.leader.settle(self.instant)
 
-    def fetch(self, *said: AcknowledgementBatch) -> None:
+    def fetch(self, *said: AcknowledgementBatch, **fields: int) -> None:
         partition = FetchPartition(partition_index=0, acknowledgement_batches=list(said))
         request = ShareFetchRequest(
             group_id="workers",
@@ -84,6 +86,8 @@ class World:
             share_acquire_mode=1,
             topics=[FetchTopic(topic_id=KEY.topic_id, partitions=[partition])],
         )
+        for name, value in fields.items():
+            setattr(request, name, value)
         self._epoch += 1
         self.leader.fetch(
             request, self.answers.append, self.instant, require_right=lambda topic_id: None, connection=self._connection, room=lambda: 1_000
@@ -180,7 +184,7 @@ def test_a_fetch_whose_wait_ends_during_a_lapse_gets_an_empty_response() -> None
     world.pass_time(450)
     world.coordinator_answers()
     world.pass_time(50)
-    assert [answer.responses for answer in world.answers] == [[]]
+    assert world.got == [(-1, 0)]
 
 
 def test_a_state_that_arrives_during_a_lapse_is_loaded_afterwards() -> None:
@@ -206,3 +210,53 @@ def test_a_deleted_topic_has_no_counters_and_the_totals_do_not_decrease() -> Non
     world.fetch(AcknowledgementBatch(first_offset=0, last_offset=0, acknowledge_types=[ACCEPT]))
     assert world.leader.counts.fetches == {(NO_TOPIC_ID, 0): 1, (NO_TOPIC_ID, error): 1}
     assert world.leader.counts.acknowledgements == {(NO_TOPIC_ID, error): 1}
+
+
+def test_an_empty_partition_is_listed_when_it_is_new_in_the_session_and_after_an_error() -> None:
+    world = World(start_offset=2)
+
+    def error_codes() -> list[int]:
+        world.fetch()
+        world.coordinator_answers()
+        world.pass_time(500)
+        return [partition.error_code for topic in world.answers[-1].responses for partition in topic.partitions]
+
+    assert [error_codes(), error_codes()] == [[0], []]
+    world.log.readable.side_effect = ApiError(ErrorCode.KAFKA_STORAGE_ERROR)
+    assert error_codes() == [ErrorCode.KAFKA_STORAGE_ERROR]
+    world.log.readable.side_effect = None
+    assert [error_codes(), error_codes()] == [[0], []]
+
+
+@pytest.mark.parametrize(("start_offset", "first_offset"), [(0, 0), (2, -1)])
+def test_a_fetch_with_min_bytes_0_waits_only_until_the_partition_is_loaded(start_offset: int, first_offset: int) -> None:
+    world = World(start_offset)
+    world.fetch(min_bytes=0)
+    assert not world.answers
+    world.coordinator_answers()
+    assert world.got == [(first_offset, 0)]
+
+
+@pytest.mark.parametrize("limit", ["max_records", "max_bytes"])
+def test_a_fetch_that_allows_no_records_does_not_wait(limit: str) -> None:
+    world = World()
+    world.fetch(**{limit: 0})
+    assert [answer.responses for answer in world.answers] == [[]]
+
+
+@pytest.mark.parametrize("fetches_first", [False, True])
+@pytest.mark.parametrize("log_start_offset", [1, 2])
+def test_acknowledging_a_deleted_record_succeeds_once_the_start_offset_is_durable(log_start_offset: int, fetches_first: bool) -> None:
+    world = World()
+    world.fetch()
+    world.coordinator_answers()
+    world.log.readable.return_value = ReadableRange(leader_epoch=0, start_offset=log_start_offset, end_offset=2, log_end_offset=2)
+    if fetches_first:
+        world.fetch(min_bytes=0)
+    world.answers.clear()
+    world.fetch(AcknowledgementBatch(first_offset=0, last_offset=0, acknowledge_types=[ACCEPT]), max_records=0)
+    assert not world.answers
+    world.coordinator_answers()
+    assert world.answers[0].responses[0].partitions[0].acknowledge_error_code == ErrorCode.NONE
+    (led,) = world.leader.led_partitions()
+    assert led.records.start_offset == log_start_offset

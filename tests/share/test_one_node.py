@@ -298,7 +298,8 @@ def test_an_unforeseen_failure_costs_a_share_partition_what_was_not_written(
     node.run(31_000)
     node.node.connection_closed(member.connection, node.now_ms)
     successor = Member(node, topic_id, "b")
-    successor.fetch(max_records=0)
+    if method == "log_ends_at":  # it runs only when the share-partition is loaded again
+        successor.fetch()
     assert node.node.parts.services.failures.count
     monkeypatch.undo()
     assert successor.got()[-1][1] == 1, "what nobody has accepted comes again"

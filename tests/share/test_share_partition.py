@@ -198,9 +198,21 @@ def test_records_that_were_deleted_are_nobodys() -> None:
     take(partition, "a", LogBatch(0, 10))
     partition.log_begins_at(6)
     assert partition.start_offset == 6
-    assert code_of(partition, "a", 0, 4, ACCEPT) == ErrorCode.INVALID_RECORD_STATE
+    say(partition, "a", 0, 4, RELEASE)
+    assert partition.next_offset(SETTINGS) == 10
+    assert code_of(partition, "a", 0, 4, 9) == ErrorCode.INVALID_REQUEST
     say(partition, "a", 4, 10, ACCEPT)
     assert partition.start_offset == 10
+    assert code_of(partition, "a", 6, 10, ACCEPT) == ErrorCode.INVALID_RECORD_STATE
+
+
+def test_a_deleted_batch_does_not_fail_the_other_acknowledgements_of_the_request() -> None:
+    partition = SharePartition(0)
+    take(partition, "a", LogBatch(0, 5), LogBatch(5, 10))
+    partition.log_begins_at(6)
+    acknowledgements = [Acknowledgement(0, 5, [ACCEPT]), Acknowledgement(5, 10, [RELEASE, ACCEPT, ACCEPT, RELEASE, RELEASE])]
+    assert partition.acknowledge("a", acknowledgements, SETTINGS, 0) is not None
+    assert partition.durable() == (8, [StateBatch(8, 10, AVAILABLE, 1)])
 
 
 @pytest.mark.parametrize("seed", range(30))

@@ -1,6 +1,7 @@
 """ShareFetch (78), versions 1 and 2: a member of a share group says what became of its records, and gets others (KIP-932).
 
 - Version 2 can ask for exactly so many records (KIP-1206), and renew the locks of those that the member has (KIP-1222).
+- The first response of a session lists every partition. Later responses omit partitions without records, errors or acknowledgements.
 - Whoever does not lead names who does, with its address. `consumer_byte_rate` holds for members too.
 """
 

@@ -68,7 +68,6 @@ from raftkafka.storage.record_batch import ControlType, build_end_transaction_ma
 OFFSETS_TOPIC = "__consumer_offsets"
 
 _FIRST_VERSION_WITH_OWN_EPOCH = 5
-_FIRST_VERSION_WITH_ABORTABLE = 4
 _CANNOT_SAY = (ErrorCode.NETWORK_EXCEPTION, ErrorCode.COORDINATOR_NOT_AVAILABLE, ErrorCode.NOT_COORDINATOR)
 _AGAIN = ErrorCode.COORDINATOR_LOAD_IN_PROGRESS
 """What a producer is told when its transaction's coordinator cannot say now: it would take the others for news of the group's."""
@@ -312,7 +311,7 @@ class GroupCoordinator:
         from raftkafka.group.consumer import heartbeat  # only who has such groups loads it
 
         try:
-            heartbeat.validate(request, self._consumer_settings(request.group_id))
+            heartbeat.validate(request, context.api_version, self._consumer_settings(request.group_id))
             instant = Instant(now_ms, wall_ms)
             self._operate(request.group_id, lambda table: heartbeat.heartbeat(table, request, context, client, done, instant), instant)
         except ApiError as error:
@@ -379,7 +378,7 @@ class GroupCoordinator:
         adds = context.api_version >= _FIRST_VERSION_WITH_OWN_EPOCH
 
         def refuse(code: ErrorCode) -> None:
-            transactional_commits.fail(wanted, code)
+            transactional_commits.fail(wanted, transactional_commits.error_for_version(code, context.api_version))
             done(response)
 
         def commit(guard: Guard | None, instant: Instant) -> None:
@@ -422,8 +421,7 @@ class GroupCoordinator:
             if code is ErrorCode.NONE:
                 commit(guard, later)
             else:
-                is_new_to_client = code is ErrorCode.TRANSACTION_ABORTABLE and context.api_version < _FIRST_VERSION_WITH_ABORTABLE
-                refuse(_AGAIN if code in _CANNOT_SAY else ErrorCode.INVALID_TXN_STATE if is_new_to_client else code)
+                refuse(_AGAIN if code in _CANNOT_SAY else code)
 
         self.ask(question, answered)
 

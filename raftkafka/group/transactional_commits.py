@@ -34,6 +34,9 @@ from raftkafka.protocol.messages.txn_offset_commit import (
 if TYPE_CHECKING:
     from raftkafka.group.consumer.consumer_group import ConsumerGroup
 
+_FIRST_VERSION_WITH_LOAD_IN_PROGRESS = 2
+_FIRST_VERSION_WITH_ABORTABLE = 4
+
 
 def resolve(request: TxnOffsetCommitRequest, topics: TopicResolver) -> tuple[TxnOffsetCommitResponse, list[TransactionalCommit]]:
     """The answer with the code of every partition that does not exist, and the others, whose codes are still open."""
@@ -58,6 +61,17 @@ def fail(commits: list[TransactionalCommit], code: ErrorCode) -> None:
     for _, _, _, result in commits:
         if result.error_code == ErrorCode.NONE:
             result.error_code = code
+
+
+def error_for_version(code: ErrorCode, api_version: int) -> ErrorCode:
+    """Replaces an error that a producer of this request version does not expect with the one that it handles."""
+    if code is ErrorCode.PRODUCER_FENCED:  # KIP-588 added this error to other APIs, but to no version of this one
+        return ErrorCode.INVALID_PRODUCER_EPOCH
+    if code is ErrorCode.TRANSACTION_ABORTABLE and api_version < _FIRST_VERSION_WITH_ABORTABLE:
+        return ErrorCode.INVALID_TXN_STATE
+    if code is ErrorCode.COORDINATOR_LOAD_IN_PROGRESS and api_version < _FIRST_VERSION_WITH_LOAD_IN_PROGRESS:
+        return ErrorCode.COORDINATOR_NOT_AVAILABLE  # KAFKA-7296
+    return code
 
 
 def producer_of(request: TxnOffsetCommitRequest) -> BatchProducer:

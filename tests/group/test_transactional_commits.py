@@ -27,8 +27,7 @@ from tests.group.cluster import Answer, Context, World
 ORDERS = TopicPartition("orders", 0)
 
 
-def commit(world: World, offset: int, *, epoch: int = 0, version: int = 5, **who: Any) -> list[int]:
-    """The codes of one partition; empty while there is no answer."""
+def send_commit(world: World, offset: int, *, epoch: int = 0, version: int = 5, **who: Any) -> Answer[Any]:
     partition = TxnOffsetCommitRequestPartition(partition_index=0, committed_offset=offset)
     request = TxnOffsetCommitRequest(
         transactional_id="t",
@@ -40,6 +39,12 @@ def commit(world: World, offset: int, *, epoch: int = 0, version: int = 5, **who
     )
     answer: Answer[Any] = Answer(version)
     world.coordinator.txn_offset_commit(request, Context(api_version=version), answer.done, *world.time)
+    return answer
+
+
+def commit(world: World, offset: int, **options: Any) -> list[int]:
+    """The codes of one partition; empty while there is no answer."""
+    answer = send_commit(world, offset, **options)
     return [answer.value.topics[0].partitions[0].error_code] if answer else []
 
 
@@ -121,6 +126,21 @@ def test_kip_890_the_first_offsets_wait_until_the_transaction_knows_of_the_group
     asker.answer(world)
     assert fetch(world) == (-1, ErrorCode.UNSTABLE_OFFSET_COMMIT)
     assert commit(world, 11) == [0], "it is known now"
+
+
+@pytest.mark.parametrize("version", range(6))
+def test_errors_of_the_transaction_coordinator_are_translated_for_the_version(version: int) -> None:
+    world = World()
+    world.coordinator.ask = asker = Asker()
+    expected = {
+        ErrorCode.PRODUCER_FENCED: ErrorCode.INVALID_PRODUCER_EPOCH,
+        ErrorCode.TRANSACTION_ABORTABLE: ErrorCode.TRANSACTION_ABORTABLE if version >= 4 else ErrorCode.INVALID_TXN_STATE,
+        ErrorCode.NOT_COORDINATOR: ErrorCode.COORDINATOR_LOAD_IN_PROGRESS if version >= 2 else ErrorCode.COORDINATOR_NOT_AVAILABLE,
+    }
+    for code, translated in expected.items():
+        response = send_commit(world, 10, version=version)
+        asker.answer(world, code)
+        assert response.value.topics[0].partitions[0].error_code == translated
 
 
 def test_an_answer_that_is_older_than_the_marker_is_worth_nothing() -> None:

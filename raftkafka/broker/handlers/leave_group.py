@@ -1,6 +1,7 @@
 """LeaveGroup (13), versions 0 to 5: members leave at once instead of by time-out.
 
 - From version 3 several members are named, also static ones by their instance id (KIP-345).
+- An administrator can also remove members of the consumer protocol (KIP-848), by member id or by instance id.
 """
 
 from __future__ import annotations

@@ -200,7 +200,7 @@ def leave(
     done: Callable[[list[MemberResponse], ErrorCode], None],
     instant: Instant,
 ) -> None:
-    """Handles LeaveGroup: members of the classic protocol, and static ones of either that an administrator removes."""
+    """Handles LeaveGroup. Classic members send it to leave, and an administrator sends it to remove members of either protocol."""
     left: list[str] = []
     results = []
     for identity in identities:
@@ -227,7 +227,6 @@ def _leaving(group: ConsumerGroup, identity: MemberIdentity) -> str:
             raise ApiError(ErrorCode.UNKNOWN_MEMBER_ID)
         return owner
     _check_instance(group, identity.member_id, identity.group_instance_id)
-    member = group.members.get(identity.member_id)
-    if member is None or member.classic is None:
+    if identity.member_id not in group.members:
         raise ApiError(ErrorCode.UNKNOWN_MEMBER_ID)
     return identity.member_id

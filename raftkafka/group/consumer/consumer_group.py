@@ -32,7 +32,7 @@ from raftkafka.group.consumer.changes import (
     TargetEpochChange,
 )
 from raftkafka.group.consumer.pace import Pace
-from raftkafka.group.consumer.values import NO_PARTITIONS, Holding, Member, Partitions, ResolvedRegex
+from raftkafka.group.consumer.values import INITIAL_GROUP_EPOCH, NO_PARTITIONS, Holding, Member, Partitions, ResolvedRegex
 
 NO_HOLDING = Holding()
 
@@ -54,9 +54,9 @@ class ConsumerGroup:
     """The replicated state of a group, and the questions asked of it."""
 
     group_id: str
-    epoch: int = 0
+    epoch: int = INITIAL_GROUP_EPOCH
     metadata_hash: int = 0
-    target_epoch: int = 0
+    target_epoch: int = INITIAL_GROUP_EPOCH
     assigned_ms: int = 0
     members: dict[str, Member] = attrs.field(factory=dict)
     targets: dict[str, Partitions] = attrs.field(factory=dict)
@@ -105,7 +105,7 @@ class ConsumerGroup:
                 self.epoch, self.metadata_hash = epoch or 0, metadata_hash
                 return epoch is not None
             case TargetEpochChange(epoch, assigned_ms):
-                self.target_epoch, self.assigned_ms = epoch or 0, assigned_ms
+                self.target_epoch, self.assigned_ms = INITIAL_GROUP_EPOCH if epoch is None else epoch, assigned_ms
             case RegexChange(regex, resolved):
                 _put(self.regexes, regex, resolved)
                 self._topics = None

@@ -38,6 +38,8 @@ from raftkafka.security.authorizer import Client
 
 HeartbeatDone = Callable[[ConsumerGroupHeartbeatResponse], None]
 
+_FIRST_VERSION_WITH_CLIENT_MEMBER_ID = 1
+
 
 def refused(error: ApiError) -> ConsumerGroupHeartbeatResponse:
     """The answer that says no. UNKNOWN_SERVER_ERROR would end the consumer: it is told to look for its coordinator, and to ask again."""
@@ -47,15 +49,16 @@ def refused(error: ApiError) -> ConsumerGroupHeartbeatResponse:
     return ConsumerGroupHeartbeatResponse(error_code=code, error_message=error.message or None)
 
 
-def validate(request: ConsumerGroupHeartbeatRequest, settings: ConsumerGroupSettings) -> None:
-    """What can be refused without looking at any group."""
+def validate(request: ConsumerGroupHeartbeatRequest, api_version: int, settings: ConsumerGroupSettings) -> None:
+    """Raises `ApiError` if the request is invalid regardless of the state of the group."""
+    # From version 1 on, the consumer generates its member id (KIP-1082), so a join whose response is lost leaves no extra member behind.
+    if (api_version >= _FIRST_VERSION_WITH_CLIENT_MEMBER_ID or request.member_epoch != JOIN_EPOCH) and not request.member_id.strip():
+        raise ApiError(ErrorCode.INVALID_REQUEST, "MemberId can't be empty.")
     for name, value in (("GroupId", request.group_id), ("InstanceId", request.instance_id), ("RackId", request.rack_id)):
         if value is not None and not value.strip():
             raise ApiError(ErrorCode.INVALID_REQUEST, f"{name} can't be empty.")
     if request.member_epoch < AWAY_EPOCH:
         raise ApiError(ErrorCode.INVALID_REQUEST, f"MemberEpoch is invalid: {request.member_epoch}.")
-    if request.member_epoch != JOIN_EPOCH and not request.member_id.strip():
-        raise ApiError(ErrorCode.INVALID_REQUEST, "MemberId can't be empty.")
     if request.member_epoch == AWAY_EPOCH and request.instance_id is None:
         raise ApiError(ErrorCode.INVALID_REQUEST, "InstanceId can't be null.")
     if request.member_epoch == JOIN_EPOCH:
@@ -100,7 +103,8 @@ def heartbeat(
     before = draft.group.holding(member_id)
     member = _described(draft.group.members.get(member_id, Member()), request, context)
     holding = speak(table, draft, member_id, member, owned, instant, client=client)
-    is_full = request.rebalance_timeout_ms != -1 and request.subscribed_topic_names is not None and owned is not None
+    has_subscription = request.subscribed_topic_names is not None or request.subscribed_topic_regex is not None
+    is_full = request.rebalance_timeout_ms != -1 and has_subscription and owned is not None
     response = ConsumerGroupHeartbeatResponse(member_id=member_id, member_epoch=holding.epoch)
     if joins or is_full or (holding is not before and holding.assigned.keys() != before.assigned.keys()):
         response.assignment = _assignment(holding)

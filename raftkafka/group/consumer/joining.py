@@ -26,7 +26,7 @@ from raftkafka.group.consumer.target import (
     resolve_regex,
 )
 from raftkafka.group.consumer.upgrade import retire_machine
-from raftkafka.group.consumer.values import AWAY_EPOCH, JOIN_EPOCH, Holding, Member, Partitions
+from raftkafka.group.consumer.values import AWAY_EPOCH, INITIAL_GROUP_EPOCH, JOIN_EPOCH, Holding, Member, Partitions
 from raftkafka.group.consumer.watch import cancel_timers, watch_others, watch_revocation, watch_session
 from raftkafka.group.group_table import GroupTable
 from raftkafka.security.authorizer import Client
@@ -84,7 +84,7 @@ def speak(
         if not is_large(group, table.topics):
             assign(draft, settings, table.topics, instant)
             group.pace.assigned_ms = instant.now_ms
-        elif not group.target_epoch:
+        elif group.target_epoch <= INITIAL_GROUP_EPOCH and not any(group.targets.values()):
             assign_nothing(draft, instant)
     holding = group.holding(member_id)
     aim = Aim(

@@ -23,6 +23,8 @@ LEAVE_EPOCH = -1
 AWAY_EPOCH = -2
 """What a static member says that will be back, and the epoch that it has meanwhile."""
 JOIN_EPOCH = 0
+INITIAL_GROUP_EPOCH = 1
+"""The epoch of a new group and of its empty target assignment, as in Apache Kafka. The first member raises it to 2."""
 
 
 class MemberState(enum.IntEnum):

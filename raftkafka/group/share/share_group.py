@@ -16,7 +16,7 @@ import attrs
 
 from raftkafka.base.ids import PartitionKey, TopicId
 from raftkafka.group.consumer.pace import Pace
-from raftkafka.group.consumer.values import NO_PARTITIONS, Partitions
+from raftkafka.group.consumer.values import INITIAL_GROUP_EPOCH, NO_PARTITIONS, Partitions
 
 K = TypeVar("K")
 V = TypeVar("V")
@@ -127,9 +127,9 @@ class ShareGroup:
     """The replicated state of a group, and the questions asked of it. `pace` and `is_initializing` are not replicated."""
 
     group_id: str
-    epoch: int = 0
+    epoch: int = INITIAL_GROUP_EPOCH
     metadata_hash: int = 0
-    target_epoch: int = 0
+    target_epoch: int = INITIAL_GROUP_EPOCH
     assigned_ms: int = 0
     members: dict[str, Member] = attrs.field(factory=dict)
     targets: dict[str, Partitions] = attrs.field(factory=dict)
@@ -157,7 +157,7 @@ class ShareGroup:
                 _put(self.members, member_id, member)
                 self._topics = None
             case TargetEpochChange(epoch, assigned_ms):
-                self.target_epoch, self.assigned_ms = epoch or 0, assigned_ms
+                self.target_epoch, self.assigned_ms = INITIAL_GROUP_EPOCH if epoch is None else epoch, assigned_ms
             case TargetChange(member_id, partitions):
                 _put(self.targets, member_id, partitions)
             case ReadingChange(member_id, reading):

@@ -16,7 +16,7 @@ from raftkafka.base.slices import AT_ONCE_US, Work, run_through
 from raftkafka.coordinator.timers import Instant
 from raftkafka.group.consumer.assignors import Assigning
 from raftkafka.group.consumer.target import TARGETS_AT_ONCE, US_PER_TARGET, metadata_hash
-from raftkafka.group.consumer.values import Partitions
+from raftkafka.group.consumer.values import INITIAL_GROUP_EPOCH, Partitions
 from raftkafka.group.context import TopicResolver
 from raftkafka.group.group_table import GroupTable
 from raftkafka.group.share.assignor import US_PER_PARTITION, assign_simple
@@ -69,7 +69,7 @@ def _changed(group: ShareGroup, targets: Mapping[str, Partitions]) -> list[Targe
 def is_large(group: ShareGroup) -> bool:
     """Whether its target takes too long to compute for one step. The first one never does: nothing can be read yet."""
     readable = sum(len(topic.partitions) for topic in group.states.initialized.values())
-    return group.target_epoch > 0 and US_PER_TARGET * len(group.members) + US_PER_PARTITION * readable > AT_ONCE_US
+    return group.target_epoch > INITIAL_GROUP_EPOCH and US_PER_TARGET * len(group.members) + US_PER_PARTITION * readable > AT_ONCE_US
 
 
 def assign_in_bits(table: GroupTable, group: ShareGroup) -> None:

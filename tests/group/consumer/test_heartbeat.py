@@ -2,14 +2,17 @@
 
 from __future__ import annotations
 
+from functools import partial
 from typing import Any
 
 import pytest
 
 from raftkafka.base.errors import ApiError, ErrorCode
+from raftkafka.group.consumer.consumer_group import ConsumerGroup
 from raftkafka.group.settings import ConsumerGroupSettings
 from raftkafka.metadata.acls import AclResource, AclsImage, Operation, Pattern, Permission
 from raftkafka.metadata.records import Acl
+from raftkafka.protocol.messages.consumer_group_heartbeat import ConsumerGroupHeartbeatRequest
 from raftkafka.protocol.messages.delete_groups import DeleteGroupsRequest
 from raftkafka.protocol.messages.leave_group import MemberIdentity
 from raftkafka.protocol.messages.list_groups import ListGroupsRequest
@@ -26,22 +29,22 @@ def world() -> World:
 
 
 def test_a_partition_goes_over_when_its_owner_has_confirmed(world: World) -> None:
-    """The example of KIP-848, with its epochs."""
+    """The example of KIP-848. Its epochs are one higher here, because a new group starts at epoch 1."""
     a, b = Member(world, "A"), Member(world, "B")
     assert a.join() == ErrorCode.NONE
-    assert (a.epoch, a.has) == (1, orders(0, 1, 2, 3))
+    assert (a.epoch, a.has) == (2, orders(0, 1, 2, 3))
     world.advance(10)
     b.join()
-    assert (b.epoch, b.has) == (2, [])
+    assert (b.epoch, b.has) == (3, [])
     a.ask()
-    assert (a.epoch, a.has) == (1, orders(0, 1))
+    assert (a.epoch, a.has) == (2, orders(0, 1))
     b.ask()
     assert b.has == []
-    assert world.commit_code(7, member_id="A", generation=1, partition=2) == ErrorCode.NONE
+    assert world.commit_code(7, member_id="A", generation=2, partition=2) == ErrorCode.NONE
     a.confirm()
-    assert a.epoch == 2
+    assert a.epoch == 3
     b.ask()
-    assert (b.epoch, b.has) == (2, orders(2, 3))
+    assert (b.epoch, b.has) == (3, orders(2, 3))
     assert described(world).group_state == "Stable"
 
 
@@ -82,11 +85,11 @@ def test_an_answer_that_was_lost_is_asked_for_again(world: World) -> None:
     world.advance(10)
     b.join()
     a.ask()
-    a.send(topic_partitions=named(a.partitions))  # it is at epoch 2 now, and does not hear of it
-    assert a.epoch == 1
+    a.send(topic_partitions=named(a.partitions))  # it is at epoch 3 now, and does not hear of it
+    assert a.epoch == 2
     assert a.ask() == ErrorCode.FENCED_MEMBER_EPOCH  # it says nothing that would prove who it is
     assert a.ask(**a.all_fields()) == ErrorCode.NONE
-    assert (a.epoch, a.has) == (2, orders(0, 1))
+    assert (a.epoch, a.has) == (3, orders(0, 1))
 
 
 def test_a_fenced_member_comes_back_under_its_id(world: World) -> None:
@@ -165,13 +168,44 @@ def test_an_answer_waits_for_its_commit() -> None:
     world = World(log=log)
     a = Member(world, "A")
     joining = a.send(**a.all_fields())
-    asking = a.send(member_epoch=1)
+    asking = a.send(member_epoch=2)
     assert not joining and not asking  # the second one writes nothing, and yet tells of what is not committed
     world.commit()
-    assert joining.value.member_epoch == asking.value.member_epoch == 1
+    assert joining.value.member_epoch == asking.value.member_epoch == 2
+
+
+def test_a_full_heartbeat_with_only_a_regular_expression_gets_the_assignment(world: World) -> None:
+    a = Member(world, "A", regex="ord.*")
+    assert a.join(subscribed_topic_names=None) == ErrorCode.NONE
+    assert a.send(**{**a.all_fields(), "subscribed_topic_names": None}).value.assignment is not None
+
+
+def test_a_stored_group_that_started_at_epoch_0_keeps_its_epochs(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Earlier releases gave the first member epoch 1."""
+    monkeypatch.setattr("raftkafka.group.consumer.upgrade.ConsumerGroup", partial(ConsumerGroup, epoch=0, target_epoch=0))
+    a, b = Member(world, "A"), Member(world, "B")
+    a.join()
+    monkeypatch.undo()
+    world.fail_over()
+    assert a.ask() == ErrorCode.NONE
+    assert (a.epoch, a.has) == (1, orders(0, 1, 2, 3))
+    b.join()
+    settle(a, b)
+    assert (a.epoch, a.has, b.epoch, b.has) == (2, orders(0, 1), 2, orders(2, 3))
 
 
 # --- what is refused
+
+
+@pytest.mark.parametrize("member_id", ["", " "])
+def test_kip_1082_a_member_id_is_required_from_version_1_on(world: World, member_id: str) -> None:
+    assert Member(world, member_id).join() == ErrorCode.INVALID_REQUEST
+
+
+def test_the_coordinator_generates_the_member_id_in_version_0(world: World) -> None:
+    request = ConsumerGroupHeartbeatRequest(group_id="g", member_id="", **Member(world, "").all_fields())
+    response = world.call(world.coordinator.consumer_group_heartbeat, request, 0).value
+    assert response.error_code == ErrorCode.NONE and response.member_id
 
 
 @pytest.mark.parametrize(
@@ -348,11 +382,11 @@ def test_commits_count_while_the_partition_is_the_members(world: World) -> None:
     world.advance(10)
     b.join()
     settle(a, b)
-    assert world.commit_code(1, member_id="A", generation=2, partition=0) == ErrorCode.NONE
-    assert world.commit_code(1, member_id="A", generation=1, partition=0) == ErrorCode.NONE  # it has had it since then
-    assert world.commit_code(1, member_id="A", generation=1, partition=3) == ErrorCode.STALE_MEMBER_EPOCH
-    assert world.commit_code(1, member_id="B", generation=1, partition=3) == ErrorCode.STALE_MEMBER_EPOCH
-    assert world.commit_code(1, member_id="A", generation=2, version=8) == ErrorCode.UNSUPPORTED_VERSION
+    assert world.commit_code(1, member_id="A", generation=3, partition=0) == ErrorCode.NONE
+    assert world.commit_code(1, member_id="A", generation=2, partition=0) == ErrorCode.NONE  # it has had it since then
+    assert world.commit_code(1, member_id="A", generation=2, partition=3) == ErrorCode.STALE_MEMBER_EPOCH
+    assert world.commit_code(1, member_id="B", generation=2, partition=3) == ErrorCode.STALE_MEMBER_EPOCH
+    assert world.commit_code(1, member_id="A", generation=3, version=8) == ErrorCode.UNSUPPORTED_VERSION
     assert world.commit_code(1) == ErrorCode.UNKNOWN_MEMBER_ID
     a.leave()
     b.leave()
@@ -368,10 +402,23 @@ def test_a_member_fetches_offsets_at_its_own_epoch_only(world: World) -> None:
         found: int = world.call(world.coordinator.offset_fetch, OffsetFetchRequest(groups=groups), 9).value.groups[0].error_code
         return found
 
-    assert [code("A", 1), code("A", 0), code(None, -1)] == [ErrorCode.NONE, ErrorCode.STALE_MEMBER_EPOCH, ErrorCode.NONE]
+    assert [code("A", 2), code("A", 1), code(None, -1)] == [ErrorCode.NONE, ErrorCode.STALE_MEMBER_EPOCH, ErrorCode.NONE]
 
 
 # --- administration
+
+
+@pytest.mark.parametrize("identity", [{"member_id": "A"}, {"group_instance_id": "i"}, {"member_id": "A", "group_instance_id": "i"}])
+def test_an_administrator_removes_a_member_with_leave_group(world: World, identity: dict[str, Any]) -> None:
+    a, b = Member(world, "A", instance="i"), Member(world, "B")
+    a.join()
+    b.join()
+    settle(a, b)
+    results = world.leave(MemberIdentity(**identity), MemberIdentity(member_id="nobody")).value.members
+    assert [result.error_code for result in results] == [ErrorCode.NONE, ErrorCode.UNKNOWN_MEMBER_ID]
+    assert a.ask() == ErrorCode.UNKNOWN_MEMBER_ID
+    settle(b)
+    assert b.has == orders(0, 1, 2, 3)
 
 
 def test_groups_are_listed_and_deleted_by_their_kind(world: World) -> None:

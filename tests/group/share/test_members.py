@@ -91,7 +91,7 @@ def joined(world: ShareWorld, *names: str) -> list[Member]:
 def test_partitions_are_read_when_they_have_a_state(world: ShareWorld) -> None:
     a = Member(world, "a")
     a.beat("orders")
-    assert (a.epoch, a.reads) == (1, [])
+    assert (a.epoch, a.reads) == (2, [])
     assert world.answer(ErrorCode.COORDINATOR_NOT_AVAILABLE) == [StateApi.INITIALIZE]
     a.beat()
     assert a.reads == []

@@ -100,12 +100,21 @@ class RealCluster:
             save_layout(self.layout)
 
     def start(self, *node_ids: int) -> None:
-        """Starts nodes again; returns when they are unfenced, or at once while there is no majority to unfence them."""
+        """Restarts nodes. With a majority running, returns when they are unfenced and the nodes that are still down are fenced.
+
+        A node that was killed while there was no quorum keeps its session, and its leaderships, until the new controller times it out.
+        """
         for node_id in node_ids:
             write_node_files(self.layout, self.node(node_id))
             start_process(self.node(node_id))
         if len(self.running()) > self.layout.node_count // 2:
             self.wait_ready()
+            down = [node.node_id for node in self.layout.nodes if process_state(node) is ProcessState.STOPPED]
+            if down:
+                eventually(
+                    lambda: (view := self.view()) and all(view.fenced.get(node_id, True) for node_id in down),
+                    what=f"nodes {down} are fenced",
+                )
 
     def kill(self, *node_ids: int) -> None:
         """SIGKILL, to all of them before waiting for any."""

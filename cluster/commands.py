@@ -13,8 +13,6 @@ from collections.abc import Sequence
 from importlib import metadata
 
 import attrs
-
-from raftkafka.cluster import cuts
 from raftkafka.cluster.advertising import checked_host
 from raftkafka.cluster.console_process import start_console, stop_console
 from raftkafka.cluster.deletion import delete_cluster
@@ -37,7 +35,8 @@ from raftkafka.cluster.layout import (
     save_layout,
 )
 from raftkafka.cluster.node_files import write_node_files
-from raftkafka.cluster.ports import free_range, is_free, owner_of, require_free
+from raftkafka.cluster.ports import free_range, is_free, require_free
+from raftkafka.cluster.process_table import owner_of
 from raftkafka.cluster.processes import (
     STOP_SILENCE_S,
     ProcessState,
@@ -52,6 +51,8 @@ from raftkafka.cluster.processes import (
 )
 from raftkafka.cluster.registry import clusters_json, clusters_table, forget, known_clusters, remember
 from raftkafka.cluster.securing import allow_user, is_secured, secure
+
+from raftkafka.cluster import cuts
 
 START_TIMEOUT_S = 60.0
 KILL_TIMEOUT_S = 5.0
@@ -262,7 +263,6 @@ def _wait_ready(layout: ClusterLayout, nodes: Sequence[NodeLayout]) -> None:
     A node that recovers large logs after a crash has all the time that it needs, as long as it goes on.
     """
     import trio
-
     from raftkafka.cluster.health import wait_until_ready
 
     running = [node for node in layout.nodes if process_state(node) is ProcessState.RUNNING]
@@ -287,7 +287,6 @@ def _wait_ready(layout: ClusterLayout, nodes: Sequence[NodeLayout]) -> None:
 
 def _show_welcome(layout: ClusterLayout, *, ready_s: float | None, console: str | None) -> None:
     import trio
-
     from raftkafka.cluster.health import all_views
     from raftkafka.cluster.screen import welcome
     from raftkafka.cluster.status import nodes_now

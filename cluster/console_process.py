@@ -10,6 +10,7 @@ Invariants
 
 from __future__ import annotations
 
+import errno
 import json
 import os
 import signal
@@ -19,11 +20,12 @@ import time
 from collections.abc import Sequence
 
 import attrs
+from raftkafka.cluster.layout import HOST, ClusterLayout
+from raftkafka.cluster.ports import is_shadowing
+from raftkafka.cluster.process_table import command_line_of
 
 from raftkafka.base.program import program
 from raftkafka.base.whole_files import write_whole
-from raftkafka.cluster.layout import HOST, ClusterLayout
-from raftkafka.cluster.processes import command_line_of
 
 CONSOLE_FILE = "console.json"
 CONSOLE_LOG = "console.log"
@@ -49,6 +51,8 @@ def listen(host: str, ports: Sequence[int]) -> socket.socket:
         listener = socket.socket(socket.AF_INET6 if ":" in host else socket.AF_INET, socket.SOCK_STREAM)
         listener.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
         try:
+            if is_shadowing(port):
+                raise OSError(errno.EADDRINUSE, os.strerror(errno.EADDRINUSE))
             listener.bind((host, port))
             listener.listen(_BACKLOG)
         except OSError as error:

@@ -10,11 +10,12 @@ import json
 from collections.abc import Iterable
 
 import attrs
-
 from raftkafka.cluster.layout import CLUSTER_FILE, ClusterLayout, NodeLayout, clusters_home
-from raftkafka.cluster.port_numbers import HIGHEST_PORT, handed_out
+from raftkafka.cluster.port_numbers import HIGHEST_PORT
 from raftkafka.cluster.ports import is_free
 from raftkafka.cluster.processes import ProcessState, process_state
+
+from raftkafka.operating_system import ephemeral_ports
 
 FIRST_PORT, LAST_PORT = 9404, 9999
 """From the port on which Prometheus users look for a Java program's metrics."""
@@ -43,7 +44,7 @@ def with_further_ports(layout: ClusterLayout) -> ClusterLayout:
 def _advertised(host: str, node: NodeLayout, taken: set[int]) -> str:
     if not host:
         return ""
-    usual = (port for port in range(node.port + ADVERTISED_ABOVE, HIGHEST_PORT + 1) if port not in handed_out())
+    usual = (port for port in range(node.port + ADVERTISED_ABOVE, HIGHEST_PORT + 1) if port not in ephemeral_ports())
     port = _first_free(node.advertised_port, (*usual, *range(FIRST_PORT, LAST_PORT + 1)), taken)
     return f"{f'[{host}]' if ':' in host else host}:{port}" if port else ""
 

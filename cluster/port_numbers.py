@@ -2,13 +2,10 @@
 
 from __future__ import annotations
 
-import functools
-from pathlib import Path
+from raftkafka.operating_system import ephemeral_ports
 
 LOWEST_PORT, HIGHEST_PORT = 1024, 65_535
 _DISTANCES = (10_000, -10_000, -20_000, -30_000, -40_000, -50_000)
-_RANGE_FILE = Path("/proc/sys/net/ipv4/ip_local_port_range")
-_USUAL_RANGE = range(32_768, HIGHEST_PORT + 1)
 
 
 def controller_port_of(port: int) -> int:
@@ -16,14 +13,4 @@ def controller_port_of(port: int) -> int:
     out to outgoing connections, which would take it now and then.
     """
     possible = [port + distance for distance in _DISTANCES if LOWEST_PORT <= port + distance <= HIGHEST_PORT]
-    return next((each for each in possible if each not in handed_out()), possible[0])
-
-
-@functools.cache
-def handed_out() -> range:
-    """The ports that the system gives to outgoing connections."""
-    try:
-        first, last = map(int, _RANGE_FILE.read_text().split())
-    except (OSError, ValueError):
-        return _USUAL_RANGE
-    return range(first, last + 1)
+    return next((each for each in possible if each not in ephemeral_ports()), possible[0])

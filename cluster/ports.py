@@ -2,30 +2,35 @@
 
 from __future__ import annotations
 
+import contextlib
 import errno
-import os
-import pwd
 import socket
 from collections.abc import Sequence
-from pathlib import Path
 
 from raftkafka.cluster.hints import advise
 from raftkafka.cluster.layout import HOST, ClusterError, NodeLayout, controller_port_of
+from raftkafka.cluster.process_table import owner_of
 
-_LISTEN_STATE = "0A"
+from raftkafka.operating_system import rejects_overlapping_binds
 
 
 def is_free(port: int) -> bool:
-    """Whether a server could listen on this port of the loopback address now."""
-    with socket.socket(socket.AF_INET, socket.SOCK_STREAM) as probe:
-        probe.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
-        try:
-            probe.bind((HOST, port))
-        except OSError as error:
-            if error.errno in (errno.EADDRINUSE, errno.EACCES):
-                return False
-            raise
-        return True
+    """Whether a server could listen on this port of the loopback address now, without taking it from another server."""
+    return _can_bind(HOST, port) and not is_shadowing(port)
+
+
+def is_shadowing(port: int) -> bool:
+    """Whether a bind to this port could succeed although another server listens on it on all addresses.
+
+    macOS allows that bind, and then sends the other server's local clients to the new one. A typical victim is Kafka in Docker on 9092.
+    """
+    if rejects_overlapping_binds():
+        return False
+    for wildcard in ("0.0.0.0", "::"):
+        with contextlib.suppress(OSError):  # IPv6 may be disabled
+            if not _can_bind(wildcard, port):
+                return True
+    return False
 
 
 def unused_ports(count: int) -> list[int]:
@@ -62,43 +67,13 @@ def free_range(node_count: int) -> int:
     return 11_092
 
 
-def owner_of(port: int) -> str:
-    """Who has a port, as `name (pid 123)`, or by the user alone when it is another's; empty when that cannot be found out (not Linux)."""
-    sockets = _sockets(port)
-    if not sockets:
-        return ""
-    inodes = {f"socket:[{inode}]" for inode, _ in sockets}
-    for process in Path("/proc").iterdir():
-        if not process.name.isdigit():
-            continue
+def _can_bind(host: str, port: int) -> bool:
+    with socket.socket(socket.AF_INET6 if ":" in host else socket.AF_INET, socket.SOCK_STREAM) as probe:
+        probe.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
         try:
-            targets = [os.readlink(entry.path) for entry in os.scandir(process / "fd")]
-        except OSError:
-            continue
-        if any(target in inodes for target in targets):
-            name = (process / "comm").read_text().strip()
-            return f"{name} (pid {process.name})"
-    return f"a process of {_user_name(sockets[0][1])}"
-
-
-def _user_name(user_id: int) -> str:
-    try:
-        return pwd.getpwuid(user_id).pw_name
-    except KeyError:
-        return f"user {user_id}"
-
-
-def _sockets(port: int) -> list[tuple[str, int]]:
-    """The sockets that have a port, as inode and user: those that listen, or else those of connections that leave from it."""
-    listening: list[tuple[str, int]] = []
-    others: list[tuple[str, int]] = []
-    for table in ("/proc/net/tcp", "/proc/net/tcp6"):
-        try:
-            lines = Path(table).read_text().splitlines()[1:]
-        except OSError:
-            continue
-        for line in lines:
-            columns = line.split()
-            if int(columns[1].rpartition(":")[2], 16) == port and columns[9] != "0":
-                (listening if columns[3] == _LISTEN_STATE else others).append((columns[9], int(columns[7])))
-    return listening or others
+            probe.bind((host, port))
+        except OSError as error:
+            if error.errno in (errno.EADDRINUSE, errno.EACCES):
+                return False
+            raise
+        return True

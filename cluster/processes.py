@@ -20,12 +20,14 @@ from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from typing import Protocol
 
-from raftkafka.base.program import program
-from raftkafka.base.whole_files import write_whole
 from raftkafka.cluster.advertising import listener_settings
 from raftkafka.cluster.hints import advise
 from raftkafka.cluster.layout import ClusterError, NodeLayout
 from raftkafka.cluster.node_files import HTTP_LISTENER_KEY, http_address, settings_of
+from raftkafka.cluster.process_table import command_line_of, is_paused, writes_output_to
+
+from raftkafka.base.program import program
+from raftkafka.base.whole_files import write_whole
 
 STOP_SILENCE_S = 30.0
 """A node that stops and says nothing for so long is taken for stuck; one that says how far it is has all the time that it needs."""
@@ -66,7 +68,7 @@ def ended_while_starting(node: NodeLayout) -> ClusterError:
 
 class Launch(Protocol):
     """Starts a process of its own with this command. Its output goes to the descriptor `log`; one on a `leash` gets that one too, and
-    is told it by `--leash`. Returns the pid, once the process can be known by its command line."""
+    is told it by `--leash`. Returns the pid."""
 
     def __call__(self, command: Sequence[str], /, *, log: int, leash: int | None) -> int: ...
 
@@ -82,7 +84,6 @@ def launched(command: Sequence[str], /, *, log: int, leash: int | None) -> int:
             start_new_session=True,
             pass_fds=() if leash is None else (leash,),
         )
-    _wait_for_command_line(process)
     # The process outlives this one on purpose: it is not waited for, and not reported as forgotten.
     process.returncode = 0
     return process.pid
@@ -114,13 +115,6 @@ def fault_signal_ignored() -> Iterator[None]:
         signal.signal(signal.SIGUSR1, before)
 
 
-def _wait_for_command_line(process: subprocess.Popen[bytes]) -> None:
-    """The kernel shows a new program's command line a moment after it has begun; until then it would not be known as ours."""
-    deadline = time.monotonic() + 1.0
-    while not command_line_of(process.pid) and process.poll() is None and time.monotonic() < deadline:
-        time.sleep(0.0005)
-
-
 def pid_of(node: NodeLayout) -> int | None:
     """The pid of a node's living process; None when there is none."""
     try:
@@ -136,12 +130,7 @@ def _runs_node(pid: int, node: NodeLayout) -> bool:
     command = command_line_of(pid)
     if str(node.properties_path) in command:
         return True
-    if node.properties_path.name not in command:
-        return False
-    try:
-        return os.path.samefile(f"/proc/{pid}/fd/1", node.log_path)
-    except OSError:
-        return False
+    return node.properties_path.name in command and writes_output_to(pid, node.log_path)
 
 
 def process_state(node: NodeLayout) -> ProcessState:
@@ -149,7 +138,7 @@ def process_state(node: NodeLayout) -> ProcessState:
     pid = pid_of(node)
     if pid is None:
         return ProcessState.STOPPED
-    return ProcessState.PAUSED if _status_letter(pid) in ("T", "t") else ProcessState.RUNNING
+    return ProcessState.PAUSED if is_paused(pid) else ProcessState.RUNNING
 
 
 def send_signal(node: NodeLayout, number: signal.Signals) -> int:
@@ -199,28 +188,3 @@ def opening_progress(node: NodeLayout) -> bytes:
 
 def _log_bytes(node: NodeLayout) -> int:
     return node.log_path.stat().st_size if node.log_path.exists() else 0
-
-
-def command_line_of(pid: int) -> str:
-    """The command line of a process; empty for one that is gone or only waits to be reaped."""
-    if os.path.isdir("/proc/self"):
-        try:
-            with open(f"/proc/{pid}/cmdline", "rb") as file:
-                return os.fsdecode(file.read().replace(b"\0", b" "))
-        except OSError:
-            return ""
-    return _ps(pid, "command=")
-
-
-def _status_letter(pid: int) -> str:
-    if os.path.isdir("/proc/self"):
-        try:
-            with open(f"/proc/{pid}/stat", "rb") as file:
-                return file.read().rpartition(b")")[2].split()[0].decode()
-        except OSError:
-            return ""
-    return _ps(pid, "state=")[:1]
-
-
-def _ps(pid: int, column: str) -> str:
-    return subprocess.run(["ps", "-o", column, "-p", str(pid)], capture_output=True, text=True, check=False).stdout.strip()

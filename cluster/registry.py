@@ -14,11 +14,12 @@ from collections.abc import Iterator
 from pathlib import Path
 
 import attrs
+from raftkafka.cluster.layout import CLUSTER_FILE, OWN_HOME, ClusterLayout, DamagedLayout, clusters_home, load_layout
+from raftkafka.cluster.process_table import own_command_lines
+from raftkafka.cluster.processes import ProcessState, process_state
+from raftkafka.cluster.table import table
 
 from raftkafka.base.whole_files import write_whole
-from raftkafka.cluster.layout import CLUSTER_FILE, OWN_HOME, ClusterLayout, DamagedLayout, clusters_home, load_layout
-from raftkafka.cluster.processes import ProcessState, command_line_of, process_state
-from raftkafka.cluster.table import table
 
 
 @attrs.frozen(kw_only=True)
@@ -121,14 +122,8 @@ def _noted() -> Iterator[Path]:
 
 
 def _running() -> Iterator[Path]:
-    """The clusters whose nodes are found among this user's processes (on Linux)."""
-    for process in Path("/proc").glob("[0-9]*"):
-        try:
-            if process.stat().st_uid != os.getuid():
-                continue
-        except OSError:
-            continue
-        command = command_line_of(int(process.name))
+    """The clusters that have a node among this user's processes."""
+    for command in own_command_lines():
         _, is_node, rest = command.partition("raftkafka.cli.main broker ")
         path = Path(rest.partition("/server.properties")[0])
         if is_node and path.is_absolute() and path.name.startswith("node"):

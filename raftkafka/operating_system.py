@@ -208,3 +208,30 @@ def _sysctl(name: str) -> str:
     except (OSError, subprocess.SubprocessError):
         return ""
     return done.stdout.strip() if done.returncode == 0 else ""
+
+
+def cpu_model() -> str:
+    """The name of the processor, or an empty string if the system does not report one."""
+    try:
+        lines = Path("/proc/cpuinfo").read_text().splitlines()
+    except OSError:
+        return _sysctl("machdep.cpu.brand_string")
+    return next((line.partition(":")[2].strip() for line in lines if line.startswith("model name")), "")
+
+
+# Ports.
+
+
+@functools.cache
+def ephemeral_ports() -> range:
+    """The ports that the system assigns to outgoing connections. Outside Linux this is a range that includes every system's default."""
+    try:
+        first, last = map(int, Path("/proc/sys/net/ipv4/ip_local_port_range").read_text().split())
+    except (OSError, ValueError):
+        return range(32_768, 65_536)
+    return range(first, last + 1)
+
+
+def rejects_overlapping_binds() -> bool:
+    """Whether a bind to 127.0.0.1 with SO_REUSEADDR fails while another socket listens on that port on all addresses."""
+    return is_linux()

@@ -20,13 +20,15 @@ from contextlib import contextmanager
 from pathlib import Path
 
 import attrs
+import psutil
 from confluent_kafka import KafkaException
-
-from raftkafka.base.whole_files import write_whole
 from raftkafka.cluster.apache_kafka import KAFKA_VERSION, KafkaUnavailable, kafka_home
 from raftkafka.cluster.bench import balance, crowds, groups, measures, systems, transactions
 from raftkafka.cluster.bench.encrypted import connections_a_second, encrypted
 from raftkafka.cluster.bench.systems import System
+
+from raftkafka.base.whole_files import write_whole
+from raftkafka.operating_system import cpu_model, raise_open_file_limit
 
 PARTITIONS = 6
 FAULTS = (
@@ -100,7 +102,7 @@ class Table:
         """A measure that may fail: that is told, and the rest goes on."""
         try:
             yield
-        except (KafkaException, TimeoutError, subprocess.SubprocessError) as error:
+        except (KafkaException, TimeoutError, subprocess.SubprocessError, psutil.Error) as error:
             self.failures += 1
             _say(f"{what}: failed: {error}")
 
@@ -134,6 +136,7 @@ class Table:
 def main(*, quick: bool, output: Path | None, only: Collection[str] = ()) -> int:
     """Runs the benchmark, or `only` some parts of it: leaders, transactions, groups, crowds, tls. Exit code 1 if a measure could not be
     taken."""
+    raise_open_file_limit()  # hundreds of clients need more than the 256 descriptors that macOS allows by default
     whole = not only
     plan = QUICK if quick else Plan()
     table = Table()
@@ -361,13 +364,11 @@ def _simulator(table: Table, plan: Plan, ours: System) -> None:
 
 
 def _machine() -> str:
-    model = next(
-        (line.partition(":")[2].strip() for line in Path("/proc/cpuinfo").read_text().splitlines() if line.startswith("model name")), "?"
-    )
-    memory_gib = os.sysconf("SC_PAGE_SIZE") * os.sysconf("SC_PHYS_PAGES") / 2**30
+    memory_gib = psutil.virtual_memory().total / 2**30
     today = datetime.datetime.now(tz=datetime.UTC).date()
     return (
-        f"{today}, {os.cpu_count()} cores ({model}), {memory_gib:.0f} GiB, Linux {platform.release()}, Python {platform.python_version()}; "
+        f"{today}, {os.cpu_count()} cores ({cpu_model() or platform.machine()}), {memory_gib:.0f} GiB, "
+        f"{platform.system()} {platform.release()}, Python {platform.python_version()}; "
         f"Apache Kafka {KAFKA_VERSION} with a 1 GiB heap. Three brokers, replication factor 3; medians, with the range in brackets."
     )
 

@@ -6,7 +6,6 @@ ports are free ones, the data is in a temporary directory, and only processes th
 
 from __future__ import annotations
 
-import os
 import random
 import signal
 import subprocess
@@ -16,11 +15,12 @@ from pathlib import Path
 from typing import Protocol
 
 import attrs
+import psutil
+from raftkafka.cluster.apache_kafka import java_command
+from raftkafka.cluster.ports import unused_ports
 
 from raftkafka.base.ids import DirectoryId, NodeId, id_to_text, random_id
 from raftkafka.base.program import program
-from raftkafka.cluster.apache_kafka import java_command
-from raftkafka.cluster.ports import unused_ports
 from raftkafka.storage.meta_properties import META_PROPERTIES_FILE, MetaProperties, encode_meta_properties
 
 KAFKA_HEAP = (
@@ -32,7 +32,6 @@ KAFKA_HEAP = (
     "-XX:+ExplicitGCInvokesConcurrent",
 )
 """What Apache Kafka's own start script gives a broker."""
-_CLOCK_TICKS = os.sysconf("SC_CLK_TCK")
 _STOP_TIMEOUT_S = 60
 
 Command = Callable[[Path], list[str]]
@@ -71,15 +70,12 @@ class Node:
 
     def memory_mb(self) -> float:
         """Resident memory."""
-        for line in Path(f"/proc/{self.pid}/status").read_text().splitlines():
-            if line.startswith("VmRSS:"):
-                return int(line.split()[1]) / 1024
-        return 0.0
+        return psutil.Process(self.pid).memory_info().rss / 2**20
 
     def cpu_s(self) -> float:
         """User and system time so far."""
-        fields = Path(f"/proc/{self.pid}/stat").read_text().rpartition(")")[2].split()
-        return (int(fields[11]) + int(fields[12])) / _CLOCK_TICKS
+        times = psutil.Process(self.pid).cpu_times()
+        return times.user + times.system
 
 
 @attrs.define(eq=False)

@@ -6,7 +6,8 @@
     proxies.close()
 
 Invariants
-- Which node has connected is found out by the kernel's tables (`peers`). A connection of a node that is not known passes always.
+- A proxy identifies a node by the process that owns the connection. A connection from any other process is never held back, so a run
+  checks `unidentified` before it injects faults.
 - Bytes that are held back are not lost: when the cut ends they go on, in order, as TCP would send them again. The end of a connection is
   held back as they are.
 - The event loop runs in a thread of its own; what it reads of cuts and delays is replaced as a whole, never changed.
@@ -20,8 +21,7 @@ from collections.abc import Callable, Iterable, Mapping
 
 import attrs
 import trio
-
-from jepsen_like.chaos.peers import node_behind
+from raftkafka.cluster.process_table import has_connection
 
 HOST = "127.0.0.1"
 Pair = tuple[int, int]
@@ -40,12 +40,18 @@ class Shape:
     delays_ms: Mapping[Pair, int] = attrs.field(factory=dict)
 
 
+def node_behind(*, peer_port: int, local_port: int, pids: Mapping[int, int]) -> int | None:
+    """The id of the node whose process has a connection from `peer_port` to `local_port`, if any. `pids` maps node ids to process ids."""
+    return next((node_id for node_id, pid in pids.items() if has_connection(pid, from_port=peer_port, to_port=local_port)), None)
+
+
 class Proxies:
     """All proxies of one cluster, on one event loop in a thread."""
 
     def __init__(self, *, pids: Callable[[], Mapping[int, int]]) -> None:
         self._pids = pids
         self._shape = Shape()
+        self._identified: set[int] = set()
         self._ready = threading.Event()
         self._thread = threading.Thread(target=trio.run, args=(self._serve,), name="proxies", daemon=True)
         self._thread.start()
@@ -59,6 +65,10 @@ class Proxies:
         """What the network does from now on: pairs (from, to) that nothing passes between, and added latencies."""
         shape = Shape(cuts=frozenset(cuts), delays_ms=dict(delays_ms))
         trio.from_thread.run_sync(self._set, shape, trio_token=self._token)
+
+    def unidentified(self) -> list[int]:
+        """The running nodes from which no proxy has recognised a connection yet. Partitions and delays may have no effect on them."""
+        return [node_id for node_id in self._pids() if node_id not in self._identified]
 
     def close(self) -> None:
         """Closes every connection and ends the thread."""
@@ -85,6 +95,8 @@ class Proxies:
         async def connected(stream: trio.SocketStream) -> None:
             peer_port = stream.socket.getpeername()[1]
             from_id = node_behind(peer_port=peer_port, local_port=port, pids=self._pids())
+            if from_id is not None:
+                self._identified.add(from_id)
             await self._carry(stream, target_port, there=(from_id or -1, node_id))
 
         self._nursery.start_soon(trio.serve_listeners, connected, [listener])

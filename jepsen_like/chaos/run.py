@@ -26,6 +26,8 @@ import attrs
 from confluent_kafka import KafkaException
 from confluent_kafka.admin import AdminClient
 from confluent_kafka.cimpl import NewTopic
+from raftkafka.cluster.layout import ClusterError
+from raftkafka.cluster.processes import fault_signal_ignored
 
 from jepsen_like.chaos.busy_loops import busy_loops
 from jepsen_like.chaos.faults import DEFAULT_FAULTS, faults_named
@@ -46,8 +48,7 @@ from jepsen_like.chaos.workload import PlainWorker, final_reads
 from jepsen_like.checker import Outcome, check
 from jepsen_like.history import read_history
 from raftkafka.base.whole_files import write_whole
-from raftkafka.cluster.layout import ClusterError
-from raftkafka.cluster.processes import fault_signal_ignored
+from raftkafka.operating_system import raise_open_file_limit
 
 READY_TIMEOUT_S = 90.0
 WELL_TIMEOUT_S = 90.0
@@ -105,6 +106,7 @@ class Done:
 
 def run_chaos(wishes: Wishes) -> Done:
     """Makes a run; raises `ChaosError` for wishes that nobody can fulfil and a cluster that does not come up."""
+    raise_open_file_limit()  # the clients and proxies need more than the 256 descriptors that macOS allows by default
     running = _running(wishes)
     nemesis = _nemesis(wishes, running.node_ids if running is not None else range(1, wishes.node_count + 1))
     directory = _report_directory(wishes)
@@ -206,6 +208,7 @@ def _play(wishes: Wishes, make_nemesis: MakeNemesis, cluster: Cluster, directory
         cluster.start(cluster.node_ids)
     if not wait_until(cluster.is_well, timeout_s=READY_TIMEOUT_S):
         raise ChaosError(f"the cluster was not well within {READY_TIMEOUT_S:.0f} s; the logs are in {directory}.")
+    _require_network_control(cluster)
     topic = f"chaos-{directory.name}" if cluster.stays else TOPIC
     if report.has_own_clients:
         _create_topic(cluster, wishes, topic)
@@ -278,6 +281,15 @@ def _play(wishes: Wishes, make_nemesis: MakeNemesis, cluster: Cluster, directory
         report.crashes.extend(nemesis.crashes)
         report.looks.extend(onlooker.looks)
         recording.close()
+
+
+def _require_network_control(cluster: Cluster) -> None:
+    """Raises `ChaosError` if network faults would have no effect, because the report would then describe faults that never happened."""
+    if unidentified := cluster.network.unidentified():
+        raise ChaosError(
+            f"cannot inject network faults: the connections of node {', '.join(map(str, unidentified))} were not found in the process "
+            "table. Check that `java` is not a wrapper that starts the JVM as a child process, and that no sandbox hides other processes."
+        )
 
 
 def _watch(

@@ -17,16 +17,16 @@ from typing import Protocol
 
 import attrs
 import trio
-
-from jepsen_like.chaos.proxy import Pair, Proxies
-from raftkafka.base.rules import BROKEN_RULES_KEY
-from raftkafka.base.whole_files import write_whole
 from raftkafka.cluster.apache_kafka import KAFKA_VERSION, KafkaUnavailable, kafka_home
 from raftkafka.cluster.bench import systems
 from raftkafka.cluster.bench.systems import Node
 from raftkafka.cluster.health import NodeView, all_views, best_view
 from raftkafka.cluster.layout import NodeLayout
 from raftkafka.cluster.ports import unused_ports
+
+from jepsen_like.chaos.proxy import Pair, Proxies
+from raftkafka.base.rules import BROKEN_RULES_KEY
+from raftkafka.base.whole_files import write_whole
 
 STOP_TIMEOUT_S = 60.0
 _KAFKA_HEAP = ("-Xms256m", "-Xmx512m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-Xshare:auto", "-Djava.net.preferIPv4Stack=true")
@@ -56,6 +56,9 @@ class Network(Protocol):
 
     def shape(self, *, cuts: Iterable[Pair], delays_ms: Mapping[Pair, int]) -> None:
         """From now on nothing passes from `a` to `b` for each cut `(a, b)`, and frames of other pairs take so much longer."""
+
+    def unidentified(self) -> Sequence[int]:
+        """The running nodes whose traffic `shape` cannot control."""
 
     def close(self) -> None: ...
 
@@ -191,6 +194,9 @@ class OwnFaults:
             write_whole(node.directory / "data" / "faults.json", json.dumps(faults))
             if _runs(node):
                 self._system.signal(node, signal.SIGUSR1)
+
+    def unidentified(self) -> Sequence[int]:
+        return ()
 
     def close(self) -> None:
         pass

@@ -8,11 +8,14 @@ import subprocess
 import sys
 import time
 from collections.abc import Iterator
+from pathlib import Path
 
 import pytest
+from raftkafka.cluster.bench.systems import System
 
-from jepsen_like.chaos.peers import node_behind
-from jepsen_like.chaos.proxy import Proxies
+from jepsen_like.chaos import run
+from jepsen_like.chaos.proxy import Proxies, node_behind
+from jepsen_like.chaos.systems import Cluster
 
 SHORT_S = 0.15
 
@@ -113,3 +116,20 @@ def test_the_node_behind_a_connection_is_found_by_its_process() -> None:
             assert node_behind(peer_port=peer_port, local_port=port, pids={1: os.getpid()}) is None
             accepted.close()
             other.communicate()
+
+
+@pytest.mark.slow
+def test_run_fails_when_the_proxies_cannot_identify_a_node(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
+    """Node 1 has connected through a proxy. The process of node 2 has no connection, like a wrapper whose child is the JVM."""
+    proxies = Proxies(pids=lambda: {1: os.getpid(), 2: os.getppid()})
+    cluster = Cluster("Apache Kafka", "", System("Apache Kafka", [], lambda _: []), proxies, {})
+    monkeypatch.setattr(run, "make_cluster", lambda *_, **__: cluster)
+    monkeypatch.setattr(Cluster, "is_well", lambda _: True)
+    with socket.create_server(("127.0.0.1", 0)) as listener:
+        port = proxies.add(node_id=2, target_port=listener.getsockname()[1])
+        with (
+            socket.create_connection(("127.0.0.1", port)),
+            listener.accept()[0],
+            pytest.raises(run.ChaosError, match="cannot inject network faults: the connections of node 2 were not found"),
+        ):
+            run.run_chaos(run.Wishes(system="kafka", directory=tmp_path))

@@ -12,11 +12,12 @@ from pathlib import Path
 
 import pytest
 from confluent_kafka import Producer
+from raftkafka.cluster.process_table import own_command_lines
+from raftkafka.cluster.processes import pid_of
 
 from jepsen_like.checker import check
 from jepsen_like.checker.operations import completions_of
 from jepsen_like.history import OpType, read_history
-from raftkafka.cluster.processes import pid_of
 from tests.cluster.real_cluster import RealCluster
 from tests.java.apache_kafka import kafka_home, requires_java
 
@@ -48,16 +49,7 @@ def report_folder(directory: Path) -> Path:
 
 def nodes_of(directory: Path) -> list[str]:
     """The command lines of the nodes that this test's run has started, as far as they live."""
-    found = []
-    for entry in Path("/proc").iterdir():
-        if entry.name.isdigit():
-            try:
-                line = (entry / "cmdline").read_bytes().replace(b"\0", b" ").decode(errors="replace")
-            except OSError:
-                continue
-            if f"{directory / 'data'}/" in line:
-                found.append(line)
-    return found
+    return [line for line in own_command_lines() if f"{directory / 'data'}/" in line]
 
 
 def test_a_minute_of_kill_pause_and_partition_leaves_a_valid_history(tmp_path: Path) -> None:

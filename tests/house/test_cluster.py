@@ -16,12 +16,6 @@ from types import SimpleNamespace
 import attrs
 import pytest
 import trio
-
-from raftkafka.base.ids import NodeId, id_from_text
-from raftkafka.broker.config_loader import load_config
-from raftkafka.broker.formatting import required_identity
-from raftkafka.cli.main import main
-from raftkafka.cluster import commands, processes
 from raftkafka.cluster.advertising import advertised_address, checked_host, listening_host
 from raftkafka.cluster.elastic import commands as elastic
 from raftkafka.cluster.further_ports import with_further_ports
@@ -40,12 +34,18 @@ from raftkafka.cluster.layout import (
     save_layout,
 )
 from raftkafka.cluster.node_files import http_address, server_properties, write_node_files
-from raftkafka.cluster.port_numbers import handed_out
 from raftkafka.cluster.ports import free_range, require_free
 from raftkafka.cluster.processes import ProcessState, process_state, start_process
 from raftkafka.cluster.registry import remember
 from raftkafka.cluster.screen import nodes_table
 from raftkafka.cluster.table import table
+
+from raftkafka.base.ids import NodeId, id_from_text
+from raftkafka.broker.config_loader import load_config
+from raftkafka.broker.formatting import required_identity
+from raftkafka.cli.main import main
+from raftkafka.cluster import commands, processes
+from raftkafka.operating_system import ephemeral_ports
 from raftkafka.raft.store import RaftStore
 from raftkafka.raft.voters import VoterSet
 from raftkafka.server.disk import PosixDisk
@@ -236,7 +236,7 @@ def test_controller_ports_never_meet_client_ports() -> None:
 
 def test_controller_ports_are_not_those_that_the_system_hands_out() -> None:
     ports = [controller_port_of(port) for port in range(1024, 65_536)]
-    assert not [port for port in ports if port in handed_out() or not 1024 <= port <= 65_535]
+    assert not [port for port in ports if port in ephemeral_ports() or not 1024 <= port <= 65_535]
 
 
 def test_new_cluster_goes_elsewhere_when_nobody_can_say_who_has_the_port(
@@ -654,7 +654,7 @@ def test_every_cluster_of_a_user_is_listed(
 
 def test_an_advertised_cluster_listens_for_others_beside_its_own_address(layout: ClusterLayout) -> None:
     node = with_further_ports(attrs.evolve(layout, advertised_host="127.0.0.2")).nodes[0]
-    usual = next(port for port in range(node.port + 20_000, 1 << 16) if port not in handed_out())
+    usual = next(port for port in range(node.port + 20_000, 1 << 16) if port not in ephemeral_ports())
     assert node.advertised == f"127.0.0.2:{usual}"
     write_node_files(layout, node)
     command = processes.broker_command(node)

@@ -1,0 +1,48 @@
+"""What the tools learn about processes and ports, including the cases in which macOS answers differently from Linux."""
+
+from __future__ import annotations
+
+import os
+import socket
+from collections.abc import Callable
+from typing import NoReturn
+
+import psutil
+import pytest
+from raftkafka.cluster.process_table import command_line_of, is_paused, owner_of
+
+from raftkafka.cluster import console_process, ports
+
+
+def denied(*_: object) -> NoReturn:
+    raise psutil.AccessDenied
+
+
+@pytest.mark.parametrize("pid", [-1, 2**31 - 1, 2**70])
+def test_pid_of_a_damaged_pid_file_names_no_process(pid: int) -> None:
+    assert (command_line_of(pid), is_paused(pid)) == ("", False)
+
+
+def test_process_that_is_executing_a_new_program_is_not_taken_for_dead(monkeypatch: pytest.MonkeyPatch) -> None:
+    answers = iter([denied, list, lambda: ["python", "broker"]])
+    monkeypatch.setattr(psutil.Process, "cmdline", lambda _: next(answers)())
+    assert command_line_of(os.getpid()) == "python broker"
+
+
+@pytest.mark.slow
+def test_owner_of_a_port_is_found_without_permission_to_list_all_sockets(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(psutil, "net_connections", denied)
+    with socket.create_server(("127.0.0.1", 0)) as listener:
+        assert owner_of(listener.getsockname()[1]).endswith(f"(pid {os.getpid()})")
+
+
+@pytest.mark.parametrize("wildcard", ["0.0.0.0", "::"])
+def test_port_of_a_server_on_all_addresses_is_taken_even_if_the_bind_would_succeed(
+    wildcard: str, monkeypatch: pytest.MonkeyPatch, free_ports: Callable[[int], list[int]]
+) -> None:
+    taken, free = free_ports(2)
+    monkeypatch.setattr(ports, "rejects_overlapping_binds", lambda: False)
+    monkeypatch.setattr(ports, "_can_bind", lambda host, port: (host, port) != (wildcard, taken))
+    assert (ports.is_free(taken), ports.is_free(free)) == (False, True)
+    with console_process.listen("127.0.0.1", [taken, free]) as listener:
+        assert listener.getsockname()[1] == free

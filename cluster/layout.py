@@ -190,7 +190,14 @@ def cluster_directory(name: str, *, home: Path | None = None) -> Path:
     """Where the cluster of this name is, or would be. Refuses what is no name, so that no command leaves the directory of all clusters."""
     if not re.fullmatch(r"[A-Za-z0-9][A-Za-z0-9_-]{0,62}", name):
         raise ClusterError(f"{name!r} is not a cluster name: use letters, digits, - and _.")
-    return ((home or clusters_home()) / name).absolute()
+    directory = ((home or clusters_home()) / name).absolute()
+    if os.path.lexists(directory) and name not in (names := os.listdir(directory.parent)):
+        for other in names:
+            if other.lower() == name.lower():
+                raise ClusterError(
+                    f"the name {name} collides with cluster {other} because this file system ignores case. Use another name."
+                )
+    return directory
 
 
 def load_layout(name: str, *, home: Path | None = None) -> ClusterLayout | None:

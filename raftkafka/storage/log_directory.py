@@ -137,9 +137,9 @@ class LogDirectory:
         """The log is not here any more."""
         if self._noted.pop(log, None) is not None:
             place = TopicPartition(log.topic, log.partition)
-            del self._recovery_points_now[place]
+            self._recovery_points_now.pop(place, None)
             for name, lines in self._lines.items():
-                del lines[place]
+                lines.pop(place, None)
                 self._changed[name] = None
 
     def changed_checkpoints(self) -> list[FileWrite]:

@@ -25,6 +25,7 @@ from raftkafka.base.rules import Rules
 from raftkafka.storage.checkpoints import GENERATION_FILE, PARTITION_METADATA_FILE, decode_partition_metadata
 from raftkafka.storage.config import LogConfig
 from raftkafka.storage.log_directory import LogDirectory
+from raftkafka.storage.log_names import partition_of
 from raftkafka.storage.log_removal import DELETE_SUFFIX
 from raftkafka.storage.partition_log import PartitionLog
 from raftkafka.storage.recovery import opening_log
@@ -98,8 +99,8 @@ def finding_logs(
             yield DELETE_US
             continue
         is_copy = name.endswith(FUTURE_SUFFIX)
-        topic, dash, number = (name.rpartition(".")[0] if is_copy else name).rpartition("-")
-        if not dash or not number.isdigit() or not disk.exists(f"{path}/{PARTITION_METADATA_FILE}"):
+        place = partition_of(name.rpartition(".")[0] if is_copy else name)
+        if place is None or not disk.exists(f"{path}/{PARTITION_METADATA_FILE}"):
             continue
         yield FIND_US
         try:
@@ -111,7 +112,7 @@ def finding_logs(
             elif not is_copy:
                 found.nameless.append(name)
             continue
-        place, generation = TopicPartition(topic, int(number)), read_generation(disk, path) if with_generations else Generation()
+        generation = read_generation(disk, path) if with_generations else Generation()
         log = FoundLog(directory=directory, name=name, place=place, topic_id=topic_id, generation=generation)
         (found.copies if is_copy else found.logs).append(log)
 

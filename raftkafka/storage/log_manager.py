@@ -53,6 +53,7 @@ from raftkafka.storage.log_loading import (
     opening_found,
     write_generation,
 )
+from raftkafka.storage.log_names import existing_names, free_name
 from raftkafka.storage.log_placement import LogPlacement
 from raftkafka.storage.log_relocation import LogRelocation, Ports
 from raftkafka.storage.log_removal import LogRemoval
@@ -281,9 +282,8 @@ class LogManager:
         found = self._take_out(key)
         if found is not None:
             log, directory = found
-            place = f"{log.topic}-{log.partition}"
             try:
-                self._removal.set_aside(directory, place, place, why=why)
+                self._removal.set_aside(directory, log.directory.rpartition("/")[2], f"{log.topic}-{log.partition}", why=why)
             except DiskError as error:
                 self._observe(observed("log-not-set-aside", directory=log.directory, reason=str(error)))
             else:
@@ -516,16 +516,13 @@ class LogManager:
     # Where logs are.
 
     def _create_in(self, directory: LogDirectory, key: PartitionKey, topic: str, config: LogConfig, now_ms: int) -> PartitionLog:
-        name = f"{topic}-{key.partition}"
-        self._set_predecessor_aside(topic, key, now_ms)
-        for each in list(self.placement.online()):
-            self._removal.set_aside(each, name, name, why="no topic that is known has it")
-        path = directory.file(name)
+        place = TopicPartition(topic, key.partition)
+        self._set_predecessors_aside(place, now_ms)
+        path = directory.file(free_name(self._disk, directory, place))
         self._disk.make_dir(path)
         write_new_file(self._disk, f"{path}/{PARTITION_METADATA_FILE}", encode_partition_metadata(key.topic_id))
         if self.placement.several:
             write_generation(self._disk, path, Generation(self.broker_epoch))
-        place = TopicPartition(topic, key.partition)
         directory.forget(place)
         if directory.promises_more(place, -1):  # of a log that was there before: its start and its end are not those of the new one
             self._checkpoints.replace_now(directory)
@@ -561,10 +558,15 @@ class LogManager:
         if self.on_replaced is not None:
             self.on_replaced(log)
 
-    def _set_predecessor_aside(self, topic: str, key: PartitionKey, now_ms: int) -> None:
-        if any(self._disk.exists(directory.file(f"{topic}-{key.partition}")) for directory in self.placement.online()):
-            for other in [log.key for log in self._logs.values() if log.topic == topic and log.partition == key.partition]:
-                self.set_aside(other, now_ms, why="another topic of this name has come, and nobody has deleted the old one")
+    def _set_predecessors_aside(self, place: TopicPartition, now_ms: int) -> None:
+        """Renames the directories that an earlier topic with exactly this name has left behind."""
+        found = [(each, name) for each in self.placement.online() for name in existing_names(self._disk, each, place)]
+        if not found:
+            return
+        for other in [log.key for log in self._logs.values() if (log.topic, log.partition) == place]:
+            self.set_aside(other, now_ms, why="another topic of this name has come, and nobody has deleted the old one")
+        for directory, name in found:
+            self._removal.set_aside(directory, name, str(place), why="no topic that is known has it")
 
     # Failures.
 

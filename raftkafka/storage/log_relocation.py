@@ -27,6 +27,7 @@ from raftkafka.storage.log_directory import LogDirectory
 from raftkafka.storage.log_flushes import Flush, LogFlushes
 from raftkafka.storage.log_loading import DELETE_US, FoundLog
 from raftkafka.storage.log_moves import LogMove, LogMoves
+from raftkafka.storage.log_names import existing_names, free_name
 from raftkafka.storage.log_placement import LogPlacement
 from raftkafka.storage.log_removal import LogRemoval
 from raftkafka.storage.log_replacement import replace_log
@@ -175,7 +176,7 @@ class LogRelocation:
                 move.syncing = True
                 flush = Flush(directory=move.target, logs=[(move.copy, plan.end_offset)], done=move.copy_is_stable)
                 self._flushes.begin(flush, syncs=[*plan.syncs, move.generation_path])
-            elif not self._disk.exists(move.target.file(str(move.place))):  # what is there may be going away
+            elif not existing_names(self._disk, move.target, move.place):  # what is there may be going away
                 self._replace(move)
         except (ApiError, DiskError) as error:
             self._failed(error, move.target)
@@ -188,14 +189,21 @@ class LogRelocation:
     def _replace(self, move: LogMove) -> None:
         """From here on the copy is the log."""
         log, target = move.log, move.target
+        try:
+            name = free_name(self._disk, target, move.place)
+        except ApiError as error:
+            self._moves.discard(move, str(error))
+            return
         moved = replace_log(
             self._disk,
             move,
+            name=name,
             high_watermark=self._ports.high_watermark,
             observe=self._ports.observe,
             disabled_rules=self._disabled_rules,
         )
-        old = FoundLog(directory=self._placement.of(log.key), name=str(move.place), place=move.place, topic_id=log.topic_id, has_moved=True)
+        old_name = log.directory.rpartition("/")[2]
+        old = FoundLog(directory=self._placement.of(log.key), name=old_name, place=move.place, topic_id=log.topic_id, has_moved=True)
         self._moves.end(move)
         log.offline_reason = MOVED
         for segment in log.segments:

@@ -24,11 +24,11 @@ from raftkafka.base.ids import id_to_text, random_id
 from raftkafka.base.observed import Observed, observed
 from raftkafka.storage.config import LONG_MAX
 from raftkafka.storage.log_directory import LogDirectory
+from raftkafka.storage.log_names import MAX_NAME_LENGTH
 
 DELETIONS_PER_TICK = 20
 DELETE_SUFFIX = "-delete"
 STRAY_SUFFIX = "-stray"
-MAX_NAME_LENGTH = 255
 
 
 class LogRemoval:

@@ -27,6 +27,7 @@ def replace_log(
     disk: Disk,
     move: LogMove,
     *,
+    name: str,
     high_watermark: Callable[[PartitionLog], int],
     observe: Callable[[Observed], None],
     disabled_rules: Rules,
@@ -39,7 +40,7 @@ def replace_log(
     target.note(copy, high_watermark(log))
     for write in target.changed_checkpoints():
         disk.replace_file(write.path, write.data)
-    path = target.file(str(move.place))
+    path = target.file(name)
     try:
         disk.rename(copy.directory, path)
         moved = open_log(

@@ -14,6 +14,7 @@ from collections.abc import Callable, Sequence
 from typing import TYPE_CHECKING
 
 from raftkafka.base.disk import Buffer
+from raftkafka.base.ids import NO_NODE
 
 if TYPE_CHECKING:
     from raftkafka.broker.logins import Login
@@ -63,6 +64,7 @@ class Connection:
         "listener",
         "login",
         "muted",
+        "node_id",
         "out",
         "owed_bytes",
         "peer",
@@ -88,6 +90,8 @@ class Connection:
         """As Kafka's tools show it: `/127.0.0.1`."""
         self.principal = ANONYMOUS
         """Whose connection it is, as it has proved."""
+        self.node_id = NO_NODE
+        """The node at the other end, once the shell has identified it (`broker.peer_identity`)."""
         self.handle = handle
         self.room = room
         """How many bytes of records an answer may hold now, as the shell says: little to who does not take what it has asked for."""

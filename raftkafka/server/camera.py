@@ -23,11 +23,11 @@ from raftkafka.broker.connection import Connection
 from raftkafka.broker.effects import Flush, LinkId, NodeEffect, SendOnLink
 from raftkafka.broker.node import BrokerNode
 from raftkafka.broker.node_port import NodePort
+from raftkafka.broker.peer_identity import NODE_CLIENT_ID
 from raftkafka.film.messages import Kind, Message, MessageReader
 from raftkafka.film.narrator import Narrator, TraceLine
 from raftkafka.film.replica_states import ReplicaStates
 from raftkafka.protocol.framing import frames_of, read_request_header
-from raftkafka.server.faults import node_at
 from raftkafka.server.sampling import Sampling
 
 MOST_IDLE = 50
@@ -89,6 +89,9 @@ class Camera:
     def received(self, connection: Connection, frame: memoryview) -> None:
         """A request, or a message of another node."""
         number, peer = id(connection), self._peer(connection, frame)
+        if peer == NODE_CLIENT_ID:  # a node that is still authenticating has not said yet which one it is
+            del self._clients[number]
+            return
         if peer in self._without:
             return
         between_nodes = connection.listener == self._controller_listener
@@ -165,7 +168,7 @@ class Camera:
         """Another node, or a client by the name that it gives itself."""
         known = self._clients.get(id(connection))
         if known is None:
-            node_id = node_at(connection.peer.rpartition(":")[0])
+            node_id = connection.node_id
             known = self._clients[id(connection)] = f"n{node_id}" if node_id >= 0 else _client(frame)
         return known
 

@@ -7,7 +7,7 @@ ends, since bytes of it are missing. Clients are never cut.
 
 And it may hold `"failing_directories": ["/path"]`: nothing in these log directories can be read or written any more.
 
-A link leaves from a loopback address that is its node's own (127.1.0.<node id>): so an inbound connection tells which node it is from.
+An inbound connection belongs to a node once its first request has identified that node (`broker.peer_identity`).
 """
 
 from __future__ import annotations
@@ -83,19 +83,6 @@ class Faults:
     def delay(self, stream: FrameStream, node_id: int) -> None:
         """What is sent on this stream, which leads to that node, leaves as late as the file says."""
         stream.delay_s = self.cuts.delay_to_ms.get(node_id, 0) / 1000
-
-
-def link_address(node_id: int) -> str | None:
-    """The loopback address that a node's links leave from."""
-    return f"127.1.{node_id >> 8}.{node_id & 255}" if 0 <= node_id < 65536 else None
-
-
-def node_at(host: str) -> int:
-    """The node whose links leave from this address; -1 for any other address."""
-    parts = host.split(".")
-    if len(parts) != 4 or parts[:2] != ["127", "1"]:
-        return -1
-    return int(parts[2]) * 256 + int(parts[3])
 
 
 def _read(path: str) -> Cuts:

@@ -21,7 +21,7 @@ from raftkafka.broker.effects import LinkId, OpenLink, SendOnLink
 from raftkafka.operating_system import set_unacknowledged_timeout
 from raftkafka.security.exchange import LoginRefused
 from raftkafka.server.driver import NodeDriver
-from raftkafka.server.faults import Faults, link_address
+from raftkafka.server.faults import Faults
 from raftkafka.server.log import ServerLog
 from raftkafka.server.settings import ServerSettings
 from raftkafka.server.stream import BufferPool, FrameStream, StreamSocket
@@ -30,8 +30,6 @@ if TYPE_CHECKING:  # loaded where it is configured
     from raftkafka.server.link_logins import ExchangeOf
     from raftkafka.server.tls import ListenerTls
 
-IP_BIND_ADDRESS_NO_PORT = 24
-"""Of Linux; Python does not name it."""
 UNACKNOWLEDGED_TIMEOUT_MS = 5_000
 """A link whose bytes the other machine does not acknowledge for so long is given up and dialed anew. After a failure of the network of one
 minute TCP by itself would wait up to another minute with its next attempt."""
@@ -84,7 +82,6 @@ class Links:
         pool: BufferPool,
         nursery: trio.Nursery,
         log: ServerLog,
-        node_id: int,
         faults: Faults,
         tls: ListenerTls | None = None,
         exchange_of: ExchangeOf | None = None,
@@ -95,7 +92,6 @@ class Links:
         self._pool = pool
         self._nursery = nursery
         self._log = log
-        self._node_id = node_id
         self._faults = faults
         self._tls = tls
         self._exchange_of = exchange_of
@@ -146,7 +142,7 @@ class Links:
         try:
             with link.opening, trio.move_on_after(self._settings.connect_timeout_ms / 1000):
                 await self._faults.reachable(link.peer_id)
-                plain = await _connect(host, port, source=link_address(self._node_id))
+                plain = await _connect(host, port)
                 sock = plain if self._tls is None and self._exchange_of is None else await self._let_in(plain, link, host)
         except OSError as error:
             return error.errno == errno.ECONNREFUSED
@@ -185,23 +181,21 @@ class Links:
         return sock
 
 
-async def _connect(host: str, port: int, *, source: str | None) -> socket.socket:
+async def _connect(host: str, port: int) -> socket.socket:
     """A connected socket, to the first address of the host that takes it. Raises `OSError` of the last one tried."""
     found = await trio.socket.getaddrinfo(host, port, type=socket.SOCK_STREAM)
     for family, kind, protocol, _, target in found[:-1]:
         with contextlib.suppress(OSError):
-            return await _connect_address(socket.socket(family, kind, protocol), target, source=source)
+            return await _connect_address(socket.socket(family, kind, protocol), target)
     family, kind, protocol, _, target = found[-1]
-    return await _connect_address(socket.socket(family, kind, protocol), target, source=source)
+    return await _connect_address(socket.socket(family, kind, protocol), target)
 
 
-async def _connect_address(sock: socket.socket, target: tuple[object, ...], *, source: str | None) -> socket.socket:
+async def _connect_address(sock: socket.socket, target: tuple[object, ...]) -> socket.socket:
     try:
         sock.setblocking(False)
         sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         set_unacknowledged_timeout(sock, UNACKNOWLEDGED_TIMEOUT_MS)
-        if source is not None and str(target[0]).startswith("127."):
-            _bind_source(sock, source)
         try:
             sock.connect(target)
         except BlockingIOError:
@@ -213,14 +207,3 @@ async def _connect_address(sock: socket.socket, target: tuple[object, ...], *, s
         sock.close()
         raise
     return sock
-
-
-def _bind_source(sock: socket.socket, source: str) -> None:
-    """Some systems have no loopback addresses but 127.0.0.1: then cuts do not know whose the link is, and nothing else changes."""
-    with contextlib.suppress(OSError):
-        sock.setsockopt(socket.IPPROTO_IP, IP_BIND_ADDRESS_NO_PORT, 1)  # the port is chosen by connect, which knows what is free
-    try:
-        sock.bind((source, 0))
-    except OSError as error:
-        if error.errno != errno.EADDRNOTAVAIL:
-            raise

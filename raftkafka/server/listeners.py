@@ -5,27 +5,33 @@ Invariants
 - The node learns of a connection only once it is let in, and learns of its end exactly once.
 - Clients never keep other nodes out: beyond a limit a connection is let in on trial, and stays when its first request shows that it is
   another node's. Of those that have not shown it the oldest gives way.
+- Another node is known by its requests, not by its address. Its connections do not count towards the limit of their address.
 - No peer can make this module allocate for a claim: memory follows the bytes that arrived and the answers that are owed.
 """
 
 from __future__ import annotations
 
+import contextlib
 import errno
 import socket
 from collections.abc import Callable, Iterator
 from functools import partial
 from typing import TYPE_CHECKING, Protocol
 
+import attrs
 import trio
 
 from raftkafka.base.errors import DecodeError, PeerError
+from raftkafka.base.ids import NodeId
 from raftkafka.broker.connection import Connection
 from raftkafka.broker.connection_limits import ADMITTED, Admission
+from raftkafka.broker.peer_identity import NotAPeer
+from raftkafka.operating_system import port_owner_command
 from raftkafka.server.driver import NodeDriver
-from raftkafka.server.faults import Faults, node_at
+from raftkafka.server.faults import Faults
 from raftkafka.server.log import ServerLog
 from raftkafka.server.settings import ListenerAddress, ServerSettings
-from raftkafka.server.stream import BufferPool, FrameSink, FrameStream, SlowLane, Unsent
+from raftkafka.server.stream import BufferPool, FrameStream, SlowLane, Unsent
 
 if TYPE_CHECKING:  # loaded where it is configured
     from raftkafka.server.tls import ListenerTls, TlsSocket
@@ -42,13 +48,14 @@ ANSWERS_IN_FREE_MEMORY = 16
 SMALL_ANSWER_BYTES = 64 * 1024
 HANDSHAKE_SECONDS = 10
 
+Identify = Callable[[Connection, memoryview], NodeId | NotAPeer]
+"""Tells from a request whether another node sent it (`broker.peer_identity`)."""
+
 
 class Door(Protocol):
     """Who is let in, as the node says (`broker.connection_limits`)."""
 
     def admit(self, address: str, *, listener: str, open_count: int, open_from_address: int, now_ms: int) -> Admission: ...
-
-    def is_of_node(self, listener: str, first_frame: memoryview) -> bool | None: ...
 
 
 class ListenError(Exception):
@@ -68,6 +75,7 @@ class InboundConnection:
         "connection",
         "now_ms",
         "remote_host",
+        "screen",
         "stream",
     )
 
@@ -77,6 +85,8 @@ class InboundConnection:
         self.connection = connection
         self.stream = stream
         self.remote_host = remote_host
+        self.screen: Callable[[InboundConnection, memoryview], bool] | None = None
+        """Sees each request first, until it is known who is at the other end. It returns False to drop the request."""
         self.now_ms = driver.now_ms
         self._driver = driver
         self._pause_above_bytes = settings.pause_above_bytes
@@ -86,6 +96,8 @@ class InboundConnection:
         self._unsent_now = 0
 
     def frame(self, frame: memoryview, now_ms: int) -> bool:
+        if self.screen is not None and not self.screen(self, frame):
+            return True
         connection = self.connection
         try:
             self._driver.node.frame_received(connection, frame, now_ms)
@@ -118,33 +130,14 @@ class InboundConnection:
         )
 
 
+@attrs.define(kw_only=True, eq=False)
 class Trial:
-    """The `FrameSink` of a connection beyond a limit: what it sends reaches the node only when it is another node's."""
+    """A connection beyond a limit. It stays open only if it turns out to be another node's."""
 
-    __slots__ = ("_door", "_inbound", "_passed", "must_pause", "now_ms", "refusal", "since_ms", "turn_ended")
-
-    def __init__(self, inbound: InboundConnection, *, door: Door, refusal: str, passed: Callable[[InboundConnection], object]) -> None:
-        self.refusal = refusal
-        self.since_ms = inbound.now_ms()
-        self.now_ms = inbound.now_ms
-        self.turn_ended = inbound.turn_ended
-        self.must_pause = inbound.must_pause
-        self._inbound = inbound
-        self._door: Door | None = door
-        self._passed = passed
-
-    def frame(self, frame: memoryview, now_ms: int) -> bool:
-        if self._door is not None:
-            try:
-                is_of_node = self._door.is_of_node(self._inbound.connection.listener, frame)
-            except Exception:
-                is_of_node = False  # it cannot even be read
-            if is_of_node:
-                self._door = None
-                self._passed(self._inbound)
-            elif is_of_node is not None:
-                raise PeerError(self.refusal)
-        return self._inbound.frame(frame, now_ms)
+    admission: Admission
+    since_ms: int
+    failed: bool = False
+    """Whether it turned out to be a client's, and waits for `admission.close_after_ms` to pass."""
 
 
 class Listeners:
@@ -159,6 +152,7 @@ class Listeners:
         nursery: trio.Nursery,
         log: ServerLog,
         faults: Faults,
+        identify: Identify,
         door: Door | None = None,
         tls: ListenerTls | None = None,
     ) -> None:
@@ -169,12 +163,12 @@ class Listeners:
         self._nursery = nursery
         self._log = log
         self._faults = faults
+        self._identify = identify
         self._door = door
         self._tls = tls
         self._on_trial: dict[InboundConnection, Trial] = {}
         """Those beyond a limit that have not shown yet that they are another node's, the oldest first."""
         self._per_host: dict[str, int] = {}
-        self._closing_later = 0
         self._sockets: list[socket.socket] = []
         self._slow_lane = SlowLane()
         self._unsent = Unsent(limit_bytes=settings.max_unsent_bytes, exceeded=self._close_greediest)
@@ -200,7 +194,7 @@ class Listeners:
     def streams(self) -> Iterator[tuple[FrameStream, int]]:
         """The open streams, each with the node at its other end (-1 for a client)."""
         for inbound in self.connections:
-            yield inbound.stream, node_at(inbound.remote_host)
+            yield inbound.stream, inbound.connection.node_id
 
     async def flush(self) -> None:
         """Waits until every connection has taken what waits for it."""
@@ -220,6 +214,9 @@ class Listeners:
                         self._log.peer_trouble("accept-failed", listener=name, reason=error.strerror)
                         await trio.sleep(OUT_OF_DESCRIPTORS_PAUSE_SECONDS)
                     break
+                if not remote:  # macOS accepts a connection that the client has already reset, and gives no address for it
+                    sock.close()
+                    continue
                 pause_ms = self._admit(sock, name, str(remote[0]), int(remote[1]))
                 if pause_ms:
                     await trio.sleep(pause_ms / 1_000)
@@ -227,13 +224,9 @@ class Listeners:
     def _admit(self, sock: socket.socket, listener: str, host: str, port: int) -> int:
         """Lets a connection in, or closes it; returns how long no other is to be accepted, in ms."""
         admission = self._admission(listener, host)
-        door = self._door if admission.only_nodes and self._has_room_for_trial() else None
-        if admission.refusal and door is None:
+        if admission.refusal and not (admission.only_nodes and self._has_room_for_trial(admission)):
             self._log.peer_trouble("connection-refused", listener=listener, peer=f"{host}:{port}", reason=admission.refusal)
-            if admission.close_after_ms and self._closing_later < MAX_CLOSING_LATER:
-                self._nursery.start_soon(self._close_later, sock, admission.close_after_ms)
-            else:
-                sock.close()
+            sock.close()
             return admission.pause_ms
         self._per_host[host] = self._per_host.get(host, 0) + 1
         _tune(sock, self._settings)
@@ -247,32 +240,65 @@ class Listeners:
             unsent=self._unsent,
             lane=self._slow_lane,
         )
-        self._faults.delay(stream, node_at(host))
         connection = Connection(
             listener=listener, peer=f"{host}:{port}", handle=stream, room=partial(self._room, stream), let_in=partial(self._let_in, stream)
         )
         inbound = InboundConnection(driver=self._driver, connection=connection, stream=stream, settings=self._settings, remote_host=host)
         self.connections[inbound] = None
-        sink: FrameSink = inbound
-        if door is not None:
-            sink = self._on_trial[inbound] = Trial(inbound, door=door, refusal=admission.refusal, passed=self._on_trial.pop)
-        self._nursery.start_soon(self._run, inbound, sink, secured)
+        inbound.screen = self._screen
+        if admission.refusal:
+            self._on_trial[inbound] = Trial(admission=admission, since_ms=self._driver.now_ms())
+        self._nursery.start_soon(self._run, inbound, secured)
         return admission.pause_ms
+
+    def _screen(self, inbound: InboundConnection, frame: memoryview) -> bool:
+        """Identifies the sender of a request. Returns whether the node gets the request, or raises `PeerError` to close the connection."""
+        trial = self._on_trial.get(inbound)
+        if inbound.stream.closed or (trial is not None and trial.failed):
+            return False
+        identity = self._identify(inbound.connection, frame)
+        if not isinstance(identity, NotAPeer):
+            self._peer_identified(inbound, identity)
+        elif trial is not None and identity is not NotAPeer.AUTHENTICATING:
+            if not trial.admission.close_after_ms:
+                raise PeerError(trial.admission.refusal)
+            trial.failed = True
+            self._nursery.start_soon(self._end_trial_later, inbound, trial)
+            return False
+        elif identity is NotAPeer.CLIENT:
+            inbound.screen = None
+        return True
+
+    def _peer_identified(self, inbound: InboundConnection, node_id: NodeId) -> None:
+        if self._faults.cuts.touches(node_id):
+            raise PeerError(f"a network partition separates this node from node {node_id}")
+        inbound.screen = None
+        inbound.connection.node_id = node_id
+        self._on_trial.pop(inbound, None)
+        self._uncount(inbound.remote_host)
+        self._faults.delay(inbound.stream, node_id)
 
     def _let_in(self, stream: FrameStream) -> None:
         stream.max_frame_bytes = self._settings.max_frame_bytes
 
-    def _has_room_for_trial(self) -> bool:
+    def _has_room_for_trial(self, admission: Admission) -> bool:
         """Whether one more may be open beyond all limits. Who has been on trial for longest gives way: a node speaks at once."""
-        if len(self.connections) < self._settings.max_connections + self._settings.max_beyond_limits:
+        is_flood = admission.close_after_ms > 0 and len(self._on_trial) >= MAX_CLOSING_LATER
+        if not is_flood and len(self.connections) < self._settings.max_connections + self._settings.max_beyond_limits:
             return True
         if not self._on_trial:
             return False
         self._end_trial(next(iter(self._on_trial)))
         return True
 
+    async def _end_trial_later(self, inbound: InboundConnection, trial: Trial) -> None:
+        """Closes a client's connection when its address may connect again: a client that is rejected at once would retry at once."""
+        await trio.sleep(max(0, trial.since_ms + trial.admission.close_after_ms - self._driver.now_ms()) / 1_000)
+        if inbound in self._on_trial:
+            self._end_trial(inbound)
+
     def _end_trial(self, inbound: InboundConnection) -> None:
-        reason = self._on_trial.pop(inbound).refusal
+        reason = self._on_trial.pop(inbound).admission.refusal
         self._log.peer_trouble("connection-refused", listener=inbound.connection.listener, peer=inbound.connection.peer, reason=reason)
         inbound.stream.close(reason)
 
@@ -281,8 +307,6 @@ class Listeners:
         if len(self.connections) >= self._settings.max_connections:
             reason = f"the process can have {self._settings.max_connections} connections, by its file descriptors"
             return Admission(reason, only_nodes=self._door is not None)
-        if self._faults.cuts.touches(node_at(host)):
-            return Admission("the network is cut")
         if self._door is None:
             return ADMITTED
         return self._door.admit(
@@ -293,23 +317,14 @@ class Listeners:
             now_ms=self._driver.now_ms(),
         )
 
-    async def _close_later(self, sock: socket.socket, after_ms: int) -> None:
-        """Closes a refused connection when its address may come again: who is refused at once comes back at once."""
-        self._closing_later += 1
-        try:
-            await trio.sleep(after_ms / 1_000)
-        finally:
-            self._closing_later -= 1
-            sock.close()
-
-    async def _run(self, inbound: InboundConnection, sink: FrameSink, secured: TlsSocket | None) -> None:
+    async def _run(self, inbound: InboundConnection, secured: TlsSocket | None) -> None:
         connection, stream = inbound.connection, inbound.stream
         if secured is not None and not await self._greeted(inbound, secured):
             self._forget(inbound)
             return
         self._driver.tell(lambda now_ms: self._driver.node.connection_opened(connection))
         try:
-            await stream.run(sink)
+            await stream.run(inbound)
         finally:
             connection.closed = True
             self._forget(inbound)
@@ -347,7 +362,10 @@ class Listeners:
     def _forget(self, inbound: InboundConnection) -> None:
         del self.connections[inbound]
         self._on_trial.pop(inbound, None)
-        host = inbound.remote_host
+        if inbound.connection.node_id < 0:
+            self._uncount(inbound.remote_host)
+
+    def _uncount(self, host: str) -> None:
         self._per_host[host] -= 1
         if not self._per_host[host]:
             del self._per_host[host]
@@ -396,11 +414,16 @@ class Listeners:
 
 
 def _tune(sock: socket.socket, settings: ServerSettings) -> None:
-    sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-    if settings.receive_buffer_bytes > 0:
-        sock.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, settings.receive_buffer_bytes)
-    if settings.send_buffer_bytes > 0:
-        sock.setsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF, settings.send_buffer_bytes)
+    """Sets the options that the system accepts. macOS rejects all of them after a reset, and buffer sizes above its maximum."""
+    options = (
+        (socket.IPPROTO_TCP, socket.TCP_NODELAY, 1),
+        (socket.SOL_SOCKET, socket.SO_RCVBUF, settings.receive_buffer_bytes),
+        (socket.SOL_SOCKET, socket.SO_SNDBUF, settings.send_buffer_bytes),
+    )
+    for level, option, value in options:
+        if value > 0:
+            with contextlib.suppress(OSError):
+                sock.setsockopt(level, option, value)
 
 
 def _listen(address: ListenerAddress, backlog: int) -> socket.socket:
@@ -409,7 +432,8 @@ def _listen(address: ListenerAddress, backlog: int) -> socket.socket:
         found = socket.getaddrinfo(address.host or None, address.port, type=socket.SOCK_STREAM, flags=socket.AI_PASSIVE)
     except socket.gaierror as error:
         raise ListenError(f"{where}: the host name is unknown ({error.strerror}); correct `listeners`") from error
-    family, kind, protocol, _, target = found[0]
+    # Prefer IPv4, as Java does. macOS lists the IPv6 address first, for `localhost` and for an empty host.
+    family, kind, protocol, _, target = next((each for each in found if each[0] == socket.AF_INET), found[0])
     sock = socket.socket(family, kind, protocol)
     try:
         sock.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
@@ -418,14 +442,15 @@ def _listen(address: ListenerAddress, backlog: int) -> socket.socket:
         sock.setblocking(False)
     except OSError as error:
         sock.close()
-        raise ListenError(f"{where}: {_bind_advice(error)}") from error
+        raise ListenError(f"{where}: {_bind_advice(error, address.port)}") from error
     return sock
 
 
-def _bind_advice(error: OSError) -> str:
+def _bind_advice(error: OSError, port: int) -> str:
     match error.errno:
         case errno.EADDRINUSE:
-            return "the port is in use; stop the process that has it (`ss -ltnp` names it) or choose another port in `listeners`"
+            command = port_owner_command(port)
+            return f"the port is in use; stop the process that has it (`{command}` names it) or choose another port in `listeners`"
         case errno.EADDRNOTAVAIL:
             return "this machine has no such address; correct the host in `listeners`"
         case errno.EACCES:

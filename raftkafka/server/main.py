@@ -30,6 +30,7 @@ from raftkafka.broker.control_links import leads_to_controller_listener
 from raftkafka.broker.effects import LinkId
 from raftkafka.broker.formatting import FormatError, UnreadableDirectory, directories_of, required_identity
 from raftkafka.broker.node import BrokerNode
+from raftkafka.broker.peer_identity import identify_peer
 from raftkafka.metadata.configs import ResourceType
 from raftkafka.operating_system import raise_open_file_limit
 from raftkafka.security.exchange import ClientExchange
@@ -156,13 +157,15 @@ def _run(config: BrokerConfig, log: ServerLog, leash_descriptor: int | None) -> 
         async def serve() -> None:
             await run_server(
                 node=node if leash is None else leash.node,
-                node_id=config.node_id,
                 disk=disk,
                 settings=server_settings(config, max_descriptors=max_descriptors),
                 log=log,
                 clock=clock,
                 observe=observe,
                 door=node.parts.services.connections,
+                identify=lambda connection, frame: identify_peer(
+                    connection, frame, controller_listener=config.controller_listener_name, authorizer=node.parts.services.authorizer
+                ),
                 tls=_tls(config, node, log, clock),
                 exchange_of=_exchange_of(config),
                 keep_token_keys=_keep_token_keys(node, log),

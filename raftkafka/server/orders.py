@@ -27,9 +27,9 @@ from raftkafka.broker.connection import Connection, ResponseSlot
 from raftkafka.broker.effects import CloseConnection, Flush, LinkId, NodeEffect
 from raftkafka.broker.handlers import handler
 from raftkafka.broker.node_port import NodePort
+from raftkafka.broker.peer_identity import NODE_CLIENT_ID, SASL_KEYS
 from raftkafka.protocol.framing import RequestHeader, encode_response, read_request_body, read_request_header
 from raftkafka.protocol.registry import APIS
-from raftkafka.server.faults import node_at
 
 if TYPE_CHECKING:  # loaded when there is something to refuse
     from raftkafka.protocol.messages import fetch, produce
@@ -161,13 +161,15 @@ class Obedient:
 
     def _fitting(self, conn: Connection, frame: memoryview) -> list[Order]:
         """The orders for such a request. What cannot be read is for the node to refuse."""
-        if node_at(conn.peer.rpartition(":")[0]) >= 0:
+        if conn.node_id >= 0:
             return []
         try:
             header, _ = read_request_header(frame)
         except DecodeError:
             return []
         if header.api_key not in APIS or not APIS[header.api_key].supports(header.api_version):
+            return []
+        if header.api_key in SASL_KEYS and header.client_id == NODE_CLIENT_ID:
             return []
         return [order for order in self.orders.values() if order.fits(header)]
 

@@ -27,11 +27,12 @@ import trio
 from raftkafka.base.disk import Disk
 from raftkafka.base.observed import Observed
 from raftkafka.broker.node_port import NodePort
+from raftkafka.broker.peer_identity import NotAPeer
 from raftkafka.server.clock import NodeClock
 from raftkafka.server.driver import NodeDriver
 from raftkafka.server.faults import Faults
 from raftkafka.server.links import Links
-from raftkafka.server.listeners import Door, Listeners
+from raftkafka.server.listeners import Door, Identify, Listeners
 from raftkafka.server.log import ServerLog
 from raftkafka.server.settings import ListenerAddress, ServerSettings
 from raftkafka.server.stream import BufferPool
@@ -58,7 +59,6 @@ class ShutdownTimedOut(Exception):
 async def run_server(
     *,
     node: NodePort,
-    node_id: int,
     disk: Disk,
     settings: ServerSettings,
     log: ServerLog,
@@ -68,6 +68,7 @@ async def run_server(
     fail_directories: Callable[[Sequence[str]], None] = lambda directories: None,
     signals: bool = True,
     door: Door | None = None,
+    identify: Identify = lambda connection, frame: NotAPeer.CLIENT,
     tls: ListenerTls | None = None,
     exchange_of: ExchangeOf | None = None,
     keep_token_keys: Callable[[], Awaitable[None]] | None = None,
@@ -82,14 +83,15 @@ async def run_server(
         driver = NodeDriver(node=node, disk=disk, clock=clock or NodeClock(), nursery=nursery, observe=observe or log.observed)
         pool = BufferPool(limit_bytes=settings.in_flight_bytes)
         faults = Faults(path=faults_path, log=log, fail_directories=fail_directories)
-        listeners = Listeners(driver=driver, settings=settings, pool=pool, nursery=nursery, log=log, faults=faults, door=door, tls=tls)
+        listeners = Listeners(
+            driver=driver, settings=settings, pool=pool, nursery=nursery, log=log, faults=faults, door=door, identify=identify, tls=tls
+        )
         links = Links(
             driver=driver,
             settings=settings,
             pool=pool,
             nursery=nursery,
             log=log,
-            node_id=node_id,
             faults=faults,
             tls=tls,
             exchange_of=exchange_of,

@@ -4,22 +4,16 @@ from __future__ import annotations
 
 from typing import Any
 
-import pytest
-
 from raftkafka.broker.config_loader import config_from_properties
-from raftkafka.broker.connection_limits import NODE_CLIENT_ID, Admission, ConnectionLimits
-from raftkafka.broker.peer_requests import CLIENT_PREFIX
+from raftkafka.broker.connection_limits import Admission, ConnectionLimits
 from raftkafka.metadata.client_quotas import ClientQuotasImage
 from raftkafka.metadata.records import QuotaEntity
-from raftkafka.protocol.fetch_codec import FetchRequestData, encode_fetch_request
-from raftkafka.protocol.framing import encode_request, start_request
 from raftkafka.protocol.messages.incremental_alter_configs import (
     AlterableConfig,
     AlterConfigsResource,
     IncrementalAlterConfigsRequest,
     IncrementalAlterConfigsResponse,
 )
-from raftkafka.protocol.messages.metadata import MetadataRequest
 from tests.broker.one_node import PROPERTIES, OneNode
 
 NO_QUOTAS = ClientQuotasImage()
@@ -64,7 +58,7 @@ def test_an_address_that_opens_too_many_is_held_back_until_it_may_come_again() -
     of = limits(connection_quota(5))
     assert all(admit(of).refusal == "" for _ in range(50)), "ten seconds' worth is free"
     refused = admit(of)
-    assert refused.refusal and 150 <= refused.close_after_ms <= 250
+    assert refused.refusal and refused.only_nodes and 150 <= refused.close_after_ms <= 250
     assert admit(of, "10.0.0.2").refusal == ""
     assert admit(of, now_ms=11_000).refusal == "", "the first ones are out of all windows"
 
@@ -99,32 +93,3 @@ def test_limits_act_as_soon_as_they_are_changed() -> None:
     assert response.responses[0].error_code == 0
     assert admit(connections, open_count=7).refusal == "max.connections (7) reached"
     assert node.node.parts.services.config.max_connections == 7
-
-
-@pytest.mark.parametrize(
-    ("listener", "replica_id", "is_of_node"), [("PLAINTEXT", -1, False), ("PLAINTEXT", 2, True), ("CONTROLLER", -1, True)]
-)
-def test_the_first_request_tells_who_is_another_node(listener: str, replica_id: int, is_of_node: bool) -> None:
-    for version in (4, 14, 18):
-        request = FetchRequestData(partitions=[], max_wait_ms=0, min_bytes=0, replica_id=replica_id, replica_epoch=1)
-        frame = memoryview(encode_fetch_request(version, 1, "x", request))[4:]
-        assert limits().is_of_node(listener, frame) is is_of_node
-
-
-def test_no_other_request_is_taken_for_a_nodes() -> None:
-    assert not limits().is_of_node("PLAINTEXT", memoryview(encode_request(3, 9, 1, "x", MetadataRequest()))[4:])
-
-
-@pytest.mark.parametrize(
-    ("api_key", "client_id", "verdict"),
-    [
-        (17, NODE_CLIENT_ID, None),
-        (36, NODE_CLIENT_ID, None),
-        (17, "x", False),
-        (27, f"{CLIENT_PREFIX}2/a/0", True),
-        (18, CLIENT_PREFIX, False),
-    ],
-)
-def test_a_node_may_log_in_first_and_may_come_for_a_coordinator(api_key: int, client_id: str, verdict: bool | None) -> None:
-    """What a stranger may send before a login never ends a trial well."""
-    assert limits().is_of_node("PLAINTEXT", memoryview(start_request(api_key, 1, 1, client_id))[4:]) is verdict

@@ -11,14 +11,19 @@ from typing import Any
 import attrs
 import trio
 
+from raftkafka.base.ids import NodeId
+from raftkafka.broker.connection import Connection
+from raftkafka.broker.peer_identity import NotAPeer
 from raftkafka.server.disk import PosixDisk
-from raftkafka.server.listeners import Door
+from raftkafka.server.listeners import Door, Identify
 from raftkafka.server.log import ServerLog
 from raftkafka.server.server import run_server
 from raftkafka.server.settings import ListenerAddress, ServerSettings
 from raftkafka.server.tls import ListenerTls
 
 from .fake_node import FakeNode
+
+NODE_TWO = b"e from node 2"
 
 
 class RecordingLog(ServerLog):
@@ -49,9 +54,20 @@ class Served:
         return Client(await trio.open_tcp_stream("127.0.0.1", self.port))
 
 
+def node_two_by_name(connection: Connection, frame: memoryview) -> NodeId | NotAPeer:
+    """Identifies the sender of `NODE_TWO` as node 2."""
+    return NodeId(2) if frame == NODE_TWO else NotAPeer.CLIENT
+
+
 @contextlib.asynccontextmanager
 async def served(
-    directory: Path, *, node: FakeNode | None = None, door: Door | None = None, tls: ListenerTls | None = None, **settings: Any
+    directory: Path,
+    *,
+    node: FakeNode | None = None,
+    door: Door | None = None,
+    identify: Identify = node_two_by_name,
+    tls: ListenerTls | None = None,
+    **settings: Any,
 ) -> AsyncIterator[Served]:
     """Runs a server for the body of the `async with`. What ends the server early is raised."""
     node = node or FakeNode()
@@ -68,11 +84,11 @@ async def served(
     async def run() -> None:
         await run_server(
             node=node,
-            node_id=1,
             disk=disk,
             settings=ServerSettings(listeners=(address,), **settings),
             log=log,
             door=door,
+            identify=identify,
             tls=tls,
             faults_path=str(directory / "faults.json"),
             listening=listening,

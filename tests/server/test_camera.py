@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Any
 
+from raftkafka.base.ids import NodeId
 from raftkafka.broker.connection import Connection
 from raftkafka.protocol.framing import encode_request
 from raftkafka.protocol.messages.metadata import MetadataRequest
@@ -69,7 +70,8 @@ def test_of_very_many_messages_the_first_are_told_and_the_others_counted() -> No
 
 def test_the_answer_to_another_node_is_told_where_it_is_made_and_its_request_where_that_was() -> None:
     one, node, camera = filmed()
-    other = Connection(listener="PLAINTEXT", peer="127.1.0.2:5000")
+    other = Connection(listener="PLAINTEXT", peer="127.0.0.1:5000")
+    other.node_id = NodeId(2)
     node.connection_opened(other)
     node.frame_received(other, request(1), one.now_ms)
     node.settle(one.now_ms)

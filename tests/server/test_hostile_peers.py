@@ -10,7 +10,10 @@ from pathlib import Path
 import pytest
 import trio
 
+from raftkafka.base.ids import NodeId
+from raftkafka.broker.connection import Connection
 from raftkafka.broker.connection_limits import Admission
+from raftkafka.broker.peer_identity import NotAPeer
 from raftkafka.server import listeners
 
 from .harness import Client, eventually, served
@@ -180,7 +183,7 @@ async def test_connections_above_the_limits_are_refused(tmp_path: Path) -> None:
 
 
 class FakeDoor:
-    """Takes for nodes those who begin with an `e`."""
+    """Admits one client per address, and gives the others this rejection."""
 
     def __init__(self, refusal: Admission) -> None:
         self._refusal = refusal
@@ -189,15 +192,18 @@ class FakeDoor:
         assert (address, listener) == ("127.0.0.1", "PLAINTEXT")
         return self._refusal if open_from_address else Admission()
 
-    def is_of_node(self, listener: str, first_frame: memoryview) -> bool | None:
-        return None if first_frame == b"entering" else bytes(first_frame[:1]) == b"e"
+
+def identify(connection: Connection, frame: memoryview) -> NodeId | NotAPeer:
+    """An `e` comes from a node; other frames stand for the other outcomes."""
+    outcomes = {b"e": NodeId(2), b"entering": NotAPeer.AUTHENTICATING, b"e unauthorized": NotAPeer.UNAUTHORIZED}
+    return outcomes.get(bytes(frame), NotAPeer.CLIENT)
 
 
 @pytest.mark.parametrize("by_descriptors", [True, False])
 async def test_clients_up_to_the_limit_do_not_keep_other_nodes_out(tmp_path: Path, by_descriptors: bool) -> None:
     door = FakeDoor(Admission() if by_descriptors else Admission("max.connections reached", only_nodes=True))
     limits = {"max_connections": 1 if by_descriptors else 1_000, "trial_ms": 100}
-    async with served(tmp_path, door=door, **limits) as server:
+    async with served(tmp_path, door=door, identify=identify, **limits) as server:
         first, silent, client, node = [await server.connect() for _ in range(4)]
         await client.send(b"s")
         assert await client.closed_by_server()
@@ -209,7 +215,7 @@ async def test_clients_up_to_the_limit_do_not_keep_other_nodes_out(tmp_path: Pat
 
 
 async def test_a_login_is_answered_on_trial_and_does_not_end_it(tmp_path: Path) -> None:
-    async with served(tmp_path, door=FakeDoor(Admission()), max_connections=1, trial_ms=60_000) as server:
+    async with served(tmp_path, door=FakeDoor(Admission()), identify=identify, max_connections=1, trial_ms=60_000) as server:
         _, client, node = [await server.connect() for _ in range(3)]
         assert await client.ask(b"entering") == await node.ask(b"entering") == b"entering"
         await client.send(b"s")
@@ -218,7 +224,9 @@ async def test_a_login_is_answered_on_trial_and_does_not_end_it(tmp_path: Path) 
 
 
 async def test_who_is_on_trial_for_longest_gives_way(tmp_path: Path) -> None:
-    async with served(tmp_path, door=FakeDoor(Admission()), max_connections=1, max_beyond_limits=3, trial_ms=60_000) as server:
+    async with served(
+        tmp_path, door=FakeDoor(Admission()), identify=identify, max_connections=1, max_beyond_limits=3, trial_ms=60_000
+    ) as server:
         clients = [await server.connect() for _ in range(20)]
         node = await server.connect()
         assert await node.ask(b"e") == b"e"
@@ -226,15 +234,42 @@ async def test_who_is_on_trial_for_longest_gives_way(tmp_path: Path) -> None:
         assert len(server.node.connections) <= 4
 
 
-async def test_a_connection_that_the_node_refuses_is_closed_when_it_may_come_again(tmp_path: Path) -> None:
-    async with served(tmp_path, door=FakeDoor(Admission("too fast", close_after_ms=200))) as server:
+async def test_an_unauthorized_claim_to_be_a_node_does_not_get_past_a_limit(tmp_path: Path) -> None:
+    async with served(tmp_path, door=FakeDoor(Admission()), identify=identify, max_connections=1, trial_ms=60_000) as server:
+        first, second = [await server.connect() for _ in range(2)]
+        assert await first.ask(b"e unauthorized") == b"e unauthorized"
+        await second.send(b"e unauthorized")
+        assert await second.closed_by_server()
+        assert server.node.frame_count == 1
+
+
+async def test_nodes_do_not_use_up_the_connections_of_their_address(tmp_path: Path) -> None:
+    door = FakeDoor(Admission("max.connections.per.ip reached", only_nodes=True))
+    async with served(tmp_path, door=door, identify=identify) as server:
+        node = await server.connect()
+        assert await node.ask(b"e") == b"e"
+        client = await server.connect()
+        assert await client.ask(b"e client") == b"e client"
+        await node.stream.aclose()
+        await eventually(lambda: "closed" in server.node.calls)
+        second_client = await server.connect()
+        await second_client.send(b"e client")
+        assert await second_client.closed_by_server()
+
+
+async def test_beyond_the_connection_rate_a_client_is_closed_after_the_wait_and_a_node_is_served(tmp_path: Path) -> None:
+    door = FakeDoor(Admission("too fast", only_nodes=True, close_after_ms=200))
+    async with served(tmp_path, door=door, identify=identify, trial_ms=60_000) as server:
         first = await server.connect()
-        assert await first.ask(b"e") == b"e"
+        assert await first.ask(b"e client") == b"e client"
         begun = trio.current_time()
-        second = await server.connect()
+        second, node = await server.connect(), await server.connect()
+        await second.send(b"e client")
+        await second.send(b"e")
+        assert await node.ask(b"e") == b"e"
         assert await second.closed_by_server() and trio.current_time() - begun >= 0.15
         assert "too fast" in server.log.reasons()
-        assert await first.ask(b"e") == b"e"
+        assert server.node.frame_count == 2
 
 
 async def test_a_client_that_floods_does_not_starve_another(tmp_path: Path) -> None:

@@ -13,9 +13,8 @@ import trio
 
 from raftkafka.broker.effects import CloseLink, LinkId, NodeEffect, OpenLink, SendOnLink
 from raftkafka.server import links
-from raftkafka.server.faults import link_address, node_at
 
-from .harness import Client, Served, eventually, framed, served
+from .harness import NODE_TWO, Client, Served, eventually, framed, served
 
 LINK = LinkId("control/2")
 
@@ -86,19 +85,26 @@ async def test_a_link_to_a_cut_node_does_not_open_before_the_end_of_the_cut(tmp_
         await eventually(lambda: any(call.startswith("link_") for call in server.node.calls))
 
 
-async def test_a_node_is_known_by_the_address_of_its_links_and_clients_are_never_cut(tmp_path: Path) -> None:
-    assert node_at(str(link_address(300))) == 300
-    assert node_at("127.0.0.1") == -1
+async def test_a_node_is_known_by_its_first_request_and_clients_are_never_cut(tmp_path: Path) -> None:
     async with served(tmp_path) as server:
         client = await server.connect()
-        node_two = Client(await trio.open_tcp_stream("127.0.0.1", server.port, local_address=link_address(2)))
-        assert await node_two.ask(b"e") == b"e"
+        node_two = await server.connect()
+        assert await node_two.ask(NODE_TWO) == NODE_TWO
         await _cut(server, cut_to=[], cut_from=[2])
         await node_two.send(b"e not heard")
         assert await client.ask(b"e") == b"e"
         assert server.node.frame_count == 2
         await _cut(server, cut_to=[], cut_from=[])
         assert await node_two.closed_by_server()
+
+
+async def test_a_node_that_connects_during_a_partition_is_disconnected_unheard(tmp_path: Path) -> None:
+    async with served(tmp_path) as server:
+        await _cut(server, cut_to=[], cut_from=[2])
+        node_two = await server.connect()
+        await node_two.send(NODE_TWO)
+        assert await node_two.closed_by_server()
+        assert server.node.frame_count == 0
 
 
 async def test_a_delay_makes_frames_late_and_keeps_their_order(tmp_path: Path) -> None:
@@ -116,11 +122,11 @@ async def test_a_delay_makes_frames_late_and_keeps_their_order(tmp_path: Path) -
 async def test_answers_to_a_node_can_be_late_too(tmp_path: Path) -> None:
     async with served(tmp_path) as server:
         await _cut(server, cut_to=[], cut_from=[], delay_to_ms={"2": 80})
-        node_two = Client(await trio.open_tcp_stream("127.0.0.1", server.port, local_address=link_address(2)))
+        node_two = await server.connect()
         began = trio.current_time()
-        for payload in (b"e one", b"e two"):
+        for payload in (NODE_TWO, b"e two"):
             await node_two.send(payload)
-        assert [await node_two.receive(), await node_two.receive()] == [b"e one", b"e two"]
+        assert [await node_two.receive(), await node_two.receive()] == [NODE_TWO, b"e two"]
         assert trio.current_time() - began >= 0.08
 
 
@@ -135,7 +141,7 @@ async def test_a_damaged_faults_file_changes_nothing(tmp_path: Path) -> None:
 @pytest.mark.skipif(not hasattr(socket, "TCP_USER_TIMEOUT"), reason="the system has no such option")
 async def test_the_kernel_gives_a_link_up_whose_bytes_nobody_acknowledges() -> None:
     with socket.create_server(("127.0.0.1", 0)) as listener:
-        sock = await links._connect("127.0.0.1", listener.getsockname()[1], source=None)
+        sock = await links._connect("127.0.0.1", listener.getsockname()[1])
         with sock:
             assert sock.getsockopt(socket.IPPROTO_TCP, socket.TCP_USER_TIMEOUT) == links.UNACKNOWLEDGED_TIMEOUT_MS
 

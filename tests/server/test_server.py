@@ -200,9 +200,7 @@ async def test_a_port_in_use_is_a_sentence_that_says_what_to_do(tmp_path: Path) 
         port = taken.getsockname()[1]
         settings = ServerSettings(listeners=(ListenerAddress(name="PLAINTEXT", host="127.0.0.1", port=port),))
         with pytest.raises(BaseExceptionGroup) as caught:
-            await run_server(
-                node=FakeNode(), node_id=1, disk=PosixDisk(str(tmp_path)), settings=settings, log=RecordingLog(), signals=False
-            )
+            await run_server(node=FakeNode(), disk=PosixDisk(str(tmp_path)), settings=settings, log=RecordingLog(), signals=False)
     found = caught.value.exceptions[0]
     assert isinstance(found, ListenError)
     assert str(port) in str(found)

@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+import errno
 import os
 import socket
 import ssl
+import struct
 from collections.abc import Mapping
 from pathlib import Path
 
@@ -85,6 +87,34 @@ async def test_who_reads_late_gets_the_same_bytes_and_holds_up_nobody(tmp_path: 
             await eventually(lambda: server.node.frame_count == 1)
             assert await other.ask(b"e quick") == b"e quick"
             assert await slow.receive() == payload
+
+
+@pytest.mark.parametrize("with_tls", [False, True])
+@pytest.mark.parametrize("failing", ["nothing", "address", "setsockopt", "getpeername"])
+async def test_a_reset_before_accept_ends_only_that_connection(
+    tmp_path: Path, keys: dict[str, str], monkeypatch: pytest.MonkeyPatch, with_tls: bool, failing: str
+) -> None:
+    """On macOS such a connection has no address, and calls on it fail with EINVAL."""
+    accept, accepted = socket.socket.accept, []
+
+    def accept_reset(listener: socket.socket) -> tuple[socket.socket, object]:
+        sock, address = accept(listener)
+        accepted.append(sock)
+        return sock, None if failing == "address" else address
+
+    def fail(*arguments: object) -> None:
+        raise OSError(errno.EINVAL, os.strerror(errno.EINVAL))
+
+    async with served(tmp_path, tls=tls(keys) if with_tls else None) as server:
+        with socket.create_connection(("127.0.0.1", server.port)) as impatient:
+            impatient.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
+        with monkeypatch.context() as patch:
+            patch.setattr(socket.socket, "accept", accept_reset)
+            if failing in ("setsockopt", "getpeername"):
+                patch.setattr(socket.socket, failing, fail)
+            await eventually(lambda: accepted and accepted[0].fileno() < 0)
+        client = await greeted(server, tmp_path=tmp_path) if with_tls else await server.connect()
+        assert await client.ask(b"e") == b"e"
 
 
 async def test_a_certificate_says_whose_connection_it_is(tmp_path: Path, keys: dict[str, str]) -> None:

@@ -14,6 +14,7 @@ from typing import Protocol, TypeVar
 from raftkafka.base.errors import ApiError, ErrorCode
 from raftkafka.base.log_levels import LEVELS, LOGGERS, ROOT, LogLevels
 from raftkafka.base.repeated import repeated
+from raftkafka.broker.security_checks import NodeSecurity, dynamic_change_error, is_security_setting
 from raftkafka.broker.services import Services
 from raftkafka.controller.config_control import ConfigChange, Operation, changed_configs
 from raftkafka.metadata.config_checks import check_broker_configs, check_group_bounds, check_group_configs, check_thread_counts
@@ -112,9 +113,10 @@ def _check_broker(services: Services, resource_name: str, changes: Sequence[Conf
     _check_cordoned(services, after.get(CORDONED_LOG_DIRS, ""))
     layers = broker_layers(services)
     _check_listeners(after, layers)
+    altered = {name: value for name, value in after.items() if before.get(name) != value}
+    _check_security(services, altered)
     if resource_name != CLUSTER_DEFAULT:
         _check_tls(services, after, [change.name for change in changes])
-    altered = {name: value for name, value in after.items() if before.get(name) != value}
     check_thread_counts(altered, lambda name: int(effective_broker_value(name, layers) or 0))
 
 
@@ -124,6 +126,17 @@ def _check_listeners(after: Mapping[str, str], layers: BrokerLayers) -> None:
         if name in after and after[name] != layers.static.get(name):
             reason = f"{name} cannot be changed while this broker runs. Change its file, and start it again."
             raise ApiError(ErrorCode.INVALID_REQUEST, reason)
+
+
+def _check_security(services: Services, altered: Mapping[str, str]) -> None:
+    """Rejects security settings that would be stored but not enforced. Those that are already stored do not block other changes."""
+    config = services.config
+    node = NodeSecurity(
+        protocols=config.protocols, keys=config.security_keys, controller_listeners=(config.controller_listener_name,), is_broker=True
+    )
+    for name, value in altered.items():
+        if is_security_setting(name) and (error := dynamic_change_error(name, value, node)):
+            raise ApiError(ErrorCode.INVALID_REQUEST, f"{name}: {error}")
 
 
 def _check_tls(services: Services, after: Mapping[str, str], changed: Sequence[str]) -> None:

@@ -14,12 +14,16 @@ from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
 from typing import Any, TypeVar
 
+import attrs
+
 from raftkafka.base.ids import NodeId
 from raftkafka.base.rules import BROKEN_RULES_KEY, NO_RULES, Rules, UnknownRule, names_of, rules_named
 from raftkafka.base.text_files import UnreadableText, read_text_file
 from raftkafka.broker.config import ACTING_KEYS, ATTRIBUTE_OF_KEY, BrokerConfig
+from raftkafka.broker.environment import read_variables, variable_of
 from raftkafka.broker.group_settings import faults_of_group_settings
 from raftkafka.broker.idle_keys import no_effect_notices
+from raftkafka.broker.java_options import JAVA_OPTIONS, JavaOptionError, entries_of_java_options
 from raftkafka.broker.listeners import (
     HostPort,
     ListenerError,
@@ -32,8 +36,9 @@ from raftkafka.broker.listeners import (
     parse_voters,
     reachable,
 )
-from raftkafka.broker.properties import PropertiesError, PropertyEntry, environment_entries, parse_override, parse_properties, split_paths
-from raftkafka.broker.property_checks import is_gone, refusal_of_key
+from raftkafka.broker.properties import PropertiesError, PropertyEntry, parse_override, parse_properties, split_paths
+from raftkafka.broker.property_checks import refusal_of_key
+from raftkafka.broker.security_checks import NodeSecurity, is_security_setting, scope_error, unused_notices
 from raftkafka.metadata.config_checks import refusal_of_broker_value
 from raftkafka.metadata.config_defs import BROKER_DEFS, InvalidValue, nearest_names, parse_value
 from raftkafka.metadata.control_messages import ListenerEndpoint
@@ -44,15 +49,7 @@ from raftkafka.security.tls import TlsError, require_complete, tls_settings
 
 Parsed = TypeVar("Parsed")
 
-MISTYPED_LIKENESS = 0.93
-
-_SHARED_NAMES = frozenset(
-    ("compression.type", "connections.max.idle.ms", "fetch.max.bytes", "host.name", "message.max.bytes", "port", "request.timeout.ms")
-)
-_SHARED_PREFIXES = ("metric", "sasl.", "security.", "ssl.")
-"""Keys, of today or of before, whose `KAFKA_...` variables other programs use too."""
-_SERVICE_LINK = re.compile(r".*_(SERVICE_(HOST|PORT)|PORT_[0-9]+_(TCP|UDP))(_.*)?")
-"""What Kubernetes tells each container of a service whose name begins with kafka."""
+_SUGGESTED_KEY = re.compile(r"(?:Did you mean|Set|Use|Write) ([a-z]+(?:\.[a-z0-9_-]+)+)")
 
 
 class ConfigError(Exception):
@@ -82,10 +79,16 @@ def load_config(path: Path | str, *, overrides: Sequence[str] = (), environ: Map
         raise ConfigError([f"{path}: it cannot be read: {error.strerror}."]) from None
     except PropertiesError as error:
         raise ConfigError([str(error)]) from None
-    from_file = {entry.key for entry in entries}
-    notices: list[str] = []
-    variables = _from_environment(environ or {}, from_file, notices)
-    return config_from_entries([*entries, *variables, *chosen], notices=notices)
+    environ = environ or {}
+    variables = read_variables(environ, others=[*entries, *chosen])
+    if variables.problems:
+        raise ConfigError(variables.problems)
+    try:
+        return config_from_entries(
+            [*entries, *variables.entries, *chosen], notices=variables.notices, java_options=environ.get(JAVA_OPTIONS, "")
+        )
+    except ConfigError as error:
+        raise ConfigError([_with_variable_name(problem) for problem in error.problems]) from None
 
 
 def config_from_properties(properties: Mapping[str, str]) -> BrokerConfig:
@@ -93,8 +96,11 @@ def config_from_properties(properties: Mapping[str, str]) -> BrokerConfig:
     return config_from_entries([PropertyEntry(key, value, "given") for key, value in properties.items()])
 
 
-def config_from_entries(entries: Sequence[PropertyEntry], *, notices: Sequence[str] = ()) -> BrokerConfig:
-    """The configuration of entries, later ones winning; raises `ConfigError` with every problem. `notices` come before its own."""
+def config_from_entries(entries: Sequence[PropertyEntry], *, notices: Sequence[str] = (), java_options: str = "") -> BrokerConfig:
+    """Builds the configuration from entries, of which later ones win. Raises `ConfigError` with every problem.
+
+    `notices` are logged before the configuration's own. `java_options` is the value of `KAFKA_OPTS`.
+    """
     notices = list(notices)
     winning: dict[str, PropertyEntry] = {}
     for entry in entries:
@@ -105,61 +111,32 @@ def config_from_entries(entries: Sequence[PropertyEntry], *, notices: Sequence[s
     problems = [problem for entry in winning.values() if (problem := refusal_of_key(entry))]
     if problems:
         raise ConfigError(problems)
-    reader = _Reader(winning)
+    reader = _Reader(winning, java_options)
     config = reader.read(notices)
     if reader.problems or config is None:
         raise ConfigError(reader.problems)
     return config
 
 
-def _from_environment(environ: Mapping[str, str], from_file: set[str], notices: list[str]) -> list[PropertyEntry]:
-    """The environment's settings; a variable that is no key is left alone, unless it is one but for a letter. One that is a key by its name
-    only, since others mean something else by it, is left alone too, and a notice says so.
-
-    Only advertised listeners given: listen on every interface at the same ports, as Apache's image does.
-    """
-    entries = [entry for entry in environment_entries(environ) if entry.key in BROKER_DEFS or is_gone(entry.key) or _is_mistyped(entry.key)]
-    foreign = [entry for entry in entries if _is_foreign(entry)]
-    notices += [f"{entry.origin}={entry.value} is none of this broker's settings, and is ignored." for entry in foreign]
-    entries = [entry for entry in entries if entry not in foreign]
-    given = {entry.key: entry for entry in entries}
-    advertised = given.get("advertised.listeners")
-    if advertised is not None and "listeners" not in given and "listeners" not in from_file:
-        parts = [part.rpartition("://")[0] + "://0.0.0.0:" + part.rpartition(":")[2] for part in advertised.value.split(",")]
-        entries.append(PropertyEntry("listeners", ",".join(parts), advertised.origin))
-    return entries
-
-
-def _is_foreign(entry: PropertyEntry) -> bool:
-    """Whether a variable belongs to others: Kubernetes links a service called kafka by such names, and clients have such settings."""
-    if _SERVICE_LINK.fullmatch(entry.origin) or entry.value.startswith(("tcp://", "udp://")):
-        return True
-    if entry.key not in _SHARED_NAMES and not entry.key.startswith(_SHARED_PREFIXES):
-        return False
-    if entry.key not in BROKER_DEFS:
-        return True
-    try:
-        parse_value(BROKER_DEFS[entry.key], entry.value)
-    except InvalidValue:
-        return True
-    return bool(refusal_of_broker_value(entry.key, entry.value))
-
-
-def _is_mistyped(key: str) -> bool:
-    """Whether a variable nobody knows (there are many that begin with KAFKA_) is a key but for a letter."""
-    return bool(nearest_names(key, BROKER_DEFS, likeness=MISTYPED_LIKENESS))
+def _with_variable_name(problem: str) -> str:
+    """If an error about a variable suggests another key, adds the name of that key's variable."""
+    suggested = _SUGGESTED_KEY.search(problem) if problem.startswith("$") else None
+    return problem if suggested is None else f"{problem} Its variable is {variable_of(suggested[1])}."
 
 
 class _Reader:
     """Reads typed values from entries and gathers the problems instead of stopping at the first."""
 
-    def __init__(self, entries: Mapping[str, PropertyEntry]) -> None:
-        self._entries = entries
+    def __init__(self, entries: Mapping[str, PropertyEntry], java_options: str) -> None:
+        self._entries = dict(entries)
+        self._java_options = java_options
         self._protocols: Mapping[str, str] = {}
         self.problems: list[str] = []
 
     def read(self, notices: list[str]) -> BrokerConfig | None:
         values = {attribute: self._typed(key) for key, attribute in ATTRIBUTE_OF_KEY.items()}
+        for attribute in ("sasl_mechanism_controller_protocol", "sasl_mechanism_inter_broker_protocol"):
+            values[attribute] = values[attribute].upper()
         self._typed_rest()
         roles = self._roles()
         node_id = self._node_id()
@@ -177,13 +154,16 @@ class _Reader:
             self._problem(key, text)
         broken = self._broken_rules()
         http_listener = self._http_listener(listeners)
-        security_keys = {key: entry.value for key, entry in self._entries.items() if is_security_key(key)}
-        self._check_security(roles, listeners, security_keys, inter_broker)
+        security = self._security(roles, listeners, controller_names, is_being_secured=values["controller_listener_tls_optional"])
+        security_keys = security.keys
+        if not self.problems:
+            self._check_security(listeners, security_keys, inter_broker)
         if self.problems:
             return None
         log_dirs = self._log_dirs()
         static = {key: entry.value for key, entry in self._entries.items() if key in BROKER_DEFS}
         notices += no_effect_notices((key for key in self._entries if key in BROKER_DEFS), acting=ACTING_KEYS)
+        notices += unused_notices(security)
         if broken:
             notices.append(f"RULES ARE BROKEN ON PURPOSE, records may be lost: {names_of(broken)}")
         notices += [
@@ -192,7 +172,7 @@ class _Reader:
             if is_exposed(each.host) and not self._authenticates(each, security_keys)
         ]
         notices += [
-            f"{CLIENT_AUTH} does not count for {each.name}, where people log in. Write {prefix_of(each.name)}{CLIENT_AUTH}."
+            f"{CLIENT_AUTH} does not apply to {each.name}, which uses SASL. Write {prefix_of(each.name)}{CLIENT_AUTH}."
             for each in listeners
             if each.security_protocol == "SASL_SSL"
             and security_keys.get(CLIENT_AUTH, "none") != "none"
@@ -257,7 +237,9 @@ class _Reader:
                 self._typed(key)
         if not self.problems:
             for key, entry in self._entries.items():
-                reason = refusal_of_broker_value(key, entry.value) if key in BROKER_DEFS and entry.value else ""
+                reason = (
+                    refusal_of_broker_value(key, entry.value) if key in BROKER_DEFS and entry.value and not is_security_setting(key) else ""
+                )
                 if reason:
                     self._problem(key, f"{reason.removeprefix('requirement failed: ').rstrip('.')}.")
 
@@ -377,10 +359,44 @@ class _Reader:
             self._problem(name_key, f"there is no listener {named}. The listeners are {', '.join(names)}.")
         return named or next(iter(names), "")
 
-    def _check_security(
-        self, roles: Sequence[str], listeners: Sequence[ListenerEndpoint], security_keys: Mapping[str, str], inter_broker: str
-    ) -> None:
-        """Whether each listener can protect as it is asked to, and this node can log in where others listen."""
+    def _security(
+        self, roles: Sequence[str], listeners: Sequence[ListenerEndpoint], controller_names: Sequence[str], *, is_being_secured: bool
+    ) -> NodeSecurity:
+        """Collects the security settings, including those of a JAAS file, and rejects any that this node would not enforce."""
+        protocols = {name: self._protocols[name] for name in (*(each.name for each in listeners), *controller_names)}
+        shares_map = "broker" not in roles and "listener.security.protocol.map" in self._entries
+        node = NodeSecurity(
+            protocols=protocols,
+            keys={key: entry.value for key, entry in self._entries.items() if is_security_key(key)},
+            controller_listeners=tuple(controller_names),
+            is_broker="broker" in roles,
+            foreign_listeners=tuple(name for name in self._protocols if shares_map and name not in protocols),
+            is_being_secured=is_being_secured,
+        )
+        for key in node.keys:
+            if error := scope_error(key, node):
+                self._problem(key, error)
+        # A controller listener that the map does not name is PLAINTEXT, so a typing error there would switch its protection off.
+        unused = [name for name, protocol in self._protocols.items() if name not in protocols and protocol != "PLAINTEXT"]
+        for name in controller_names:
+            if protocols[name] == "PLAINTEXT" and (near := nearest_names(name, unused, likeness=0.85)):
+                self._problem("listener.security.protocol.map", f"there is no listener {near[0]}. Did you mean {name}?")
+        try:
+            from_jaas_file = entries_of_java_options(self._java_options, node)
+        except JavaOptionError as failure:
+            self.problems.append(f"${JAVA_OPTIONS}: {failure}")
+            return node
+        self._entries.update((entry.key, entry) for entry in from_jaas_file)
+        return attrs.evolve(node, keys={**node.keys, **{entry.key: entry.value for entry in from_jaas_file}})
+
+    def _listener_problem(self, listener: str, error: Exception) -> None:
+        """Records a TLS or SASL error, whose text begins with a key, together with the place where that key was set."""
+        key = str(error).partition(":")[0]
+        entry = self._entries.get(prefix_of(listener) + key) or self._entries.get(key)
+        self.problems.append(f"{f'{entry.origin}: ' if entry else ''}listener {listener}: {error}")
+
+    def _check_security(self, listeners: Sequence[ListenerEndpoint], security_keys: Mapping[str, str], inter_broker: str) -> None:
+        """Checks that each listener's settings are complete, and that this node can authenticate to the other nodes."""
         for each in listeners:
             try:
                 if each.security_protocol.endswith("SSL"):
@@ -388,7 +404,7 @@ class _Reader:
                 if each.security_protocol.startswith("SASL"):
                     sasl_settings(keys_of_listener(each.name, security_keys))
             except (TlsError, SaslError) as error:
-                self.problems.append(f"listener {each.name}: {error}")
+                self._listener_problem(each.name, error)
         if security_keys.get(AUTHORIZER_KEY) and self._text("http.listener") and not self._text("http.listener.password"):
             self._problem("http.listener", "it would show the names of topics to everybody. Set http.listener.password too.")
         controller = self._names("controller.listener.names")[0]

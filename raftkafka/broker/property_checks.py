@@ -9,9 +9,9 @@ from collections.abc import Mapping
 
 from raftkafka.base.rules import BROKEN_RULES_KEY
 from raftkafka.broker.properties import PropertyEntry
+from raftkafka.broker.security_checks import is_security_setting, setting_error
 from raftkafka.metadata.config_defs import BROKER_DEFS, TOPIC_DEFS, nearest_names
-from raftkafka.security.authorizer import AUTHORIZER_KEY, STANDARD_AUTHORIZER
-from raftkafka.security.listener_keys import is_security_key, refusal_of_security_key
+from raftkafka.security.listener_keys import AUTHORIZER_KEYS
 
 _GONE_KEYS: Mapping[str, str] = {
     "advertised.host.name": "Use advertised.listeners=PLAINTEXT://<host>:<port>.",
@@ -48,8 +48,9 @@ def refusal_of_key(entry: PropertyEntry) -> str | None:
     key, where = entry.key, f"{entry.origin}: {entry.key}"
     if key in _PROTECTING_KEYS and entry.value:
         return f"{where}: {_PROTECTING_KEYS[key]}, so it would protect nothing here. Remove it to go on without."
-    if key == AUTHORIZER_KEY and entry.value not in ("", STANDARD_AUTHORIZER):
-        return f"{where}: {entry.value} is a Java class. Write {STANDARD_AUTHORIZER}, which is served here, or remove the key."
+    if is_security_setting(key):
+        problem = setting_error(key, entry.value)
+        return problem and f"{where}: {problem}"
     if key in BROKER_DEFS or key == BROKEN_RULES_KEY:
         return None
     if key in _GONE_KEYS:
@@ -59,14 +60,11 @@ def refusal_of_key(entry: PropertyEntry) -> str | None:
             return f"{where}: this key is gone since Kafka 4.0. {hint}"
     if key.startswith(_PLUGIN_PREFIXES):
         return None
-    if is_security_key(key):
-        problem = refusal_of_security_key(key)
-        return problem and f"{where}: {problem}"
     if key in TOPIC_DEFS:
         synonyms = TOPIC_DEFS[key].broker_synonyms
         hint = f" As the default of all topics it is called {synonyms[0]} here." if synonyms else ""
         return f"{where}: this is a key of topics.{hint}"
-    near = nearest_names(key, BROKER_DEFS)
+    near = nearest_names(key, [*BROKER_DEFS, *AUTHORIZER_KEYS])
     hint = f"Did you mean {near[0]}?" if near else "`raftkafka config keys` lists the known ones."
     return f"{where}: unknown key. {hint}"
 

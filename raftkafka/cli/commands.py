@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import signal
 import sys
 from importlib import metadata
@@ -107,11 +108,11 @@ def config_keys(topic: bool, acting: bool, containing: str) -> None:
 @click.argument("path", type=click.Path())
 @click.option("--override", "overrides", multiple=True, metavar="KEY=VALUE", help="As for raftkafka broker.")
 def config_check(path: str, overrides: tuple[str, ...]) -> None:
-    """Check a properties file without starting anything."""
+    """Check a properties file and the KAFKA_... variables without starting anything."""
     from raftkafka.broker.config_loader import ConfigError, load_config
 
     try:
-        config = load_config(path, overrides=overrides)
+        config = load_config(path, overrides=overrides, environ=os.environ)
     except ConfigError as error:
         for problem in error.problems:
             click.echo(problem, err=True)

@@ -92,9 +92,14 @@ def client_exchange(mechanism: str, options: Mapping[str, str], *, nonce: bytes)
     raise SaslError(f"sasl.mechanism: {mechanism!r} is none of {', '.join(MECHANISMS)}.")
 
 
+def enabled_mechanisms(keys: Mapping[str, str]) -> tuple[str, ...]:
+    """The mechanisms that a listener's keys enable. Kafka's default is GSSAPI, which `sasl_settings` rejects."""
+    return tuple(name.strip().upper() for name in keys.get("sasl.enabled.mechanisms", "").split(",") if name.strip()) or ("GSSAPI",)
+
+
 def sasl_settings(keys: Mapping[str, str], *, serves: bool = True) -> SaslSettings:
     """The settings that the keys of a listener make (`listener_keys.keys_of_listener`); raises `SaslError`. `serves`: it is this node's."""
-    mechanisms = tuple(name.strip().upper() for name in (keys.get("sasl.enabled.mechanisms") or "GSSAPI").split(",") if name.strip())
+    mechanisms = enabled_mechanisms(keys)
     unknown = [name for name in mechanisms if serves and name not in MECHANISMS]
     if unknown:
         raise SaslError(f"sasl.enabled.mechanisms: {', '.join(unknown)} is not served. Choose from {', '.join(MECHANISMS)}.")

@@ -193,7 +193,9 @@ def test_variables_of_other_programs_are_left_alone(tmp_path: Path) -> None:
         ("KAFKA_ZOOKEEPER_PORT", "tcp://10.0.0.2:2181"),
         ("KAFKA_ZOOKEEPER_SERVICE_HOST", "10.0.0.2"),
         ("KAFKA_ZOOKEEPER_PORT_2181_TCP_ADDR", "10.0.0.2"),
-        ("KAFKA_SSL_CLIENT_AUTH", "true"),
+        ("KAFKA_SASL_PASSWORD", "s3cret"),
+        ("KAFKA_SSL_CA_LOCATION", "/ca.pem"),
+        ("KAFKA_SECURITY_PROTOCOL", "SSL"),
         ("KAFKA_COMPRESSION_TYPE", "none"),
         ("KAFKA_REQUEST_TIMEOUT_MS", "30s"),
     ],
@@ -203,7 +205,7 @@ def test_variable_that_has_the_name_of_a_key_and_belongs_to_others_is_ignored_al
     path.write_text("".join(f"{key}={value}\n" for key, value in GOOD.items()))
     kubernetes = {"KAFKA_SERVICE_HOST": "10.0.0.1", "KAFKA_SERVICE_PORT": "9092", "KAFKA_PORT_9092_TCP_ADDR": "10.0.0.1"}
     config = load_config(path, environ={variable: value, **kubernetes})
-    assert config.notices == (f"${variable}={value} is none of this broker's settings, and is ignored.",)
+    assert config.notices == (f"${variable} is not a setting of this broker, and is ignored.",)
 
 
 def test_value_that_is_wrong_for_a_name_of_ours_alone_is_refused(tmp_path: Path) -> None:

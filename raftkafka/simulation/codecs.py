@@ -13,14 +13,10 @@ import zlib
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 
-from raftkafka.storage.compression import COMPRESSORS, Compression, xerial
+from raftkafka.storage.compression import COMPRESSORS, LZ4_BLOCK_BYTES, LZ4_HEADER, LZ4_UNCOMPRESSED, Compression, xerial
 
 GZIP_HEADER = b"\x1f\x8b\x08" + bytes(6) + b"\xff"
 GZIP_BLOCK_BYTES = 0xFFFF
-LZ4_HEADER = b"\x04\x22\x4d\x18\x60\x40\x82"
-"""Version 1 with independent blocks of up to 64 KB, and the checksum of these two bytes."""
-LZ4_BLOCK_BYTES = 64 * 1024
-LZ4_AS_IT_IS = 1 << 31
 ZSTD_HEADER = b"\x28\xb5\x2f\xfd\xa0"
 """One segment, whose size follows in four bytes."""
 ZSTD_BLOCK_BYTES = 128 * 1024
@@ -54,7 +50,7 @@ def lz4_frame(data: bytes) -> bytes:
     parts = [LZ4_HEADER]
     for block, _ in _blocks(data, LZ4_BLOCK_BYTES):
         if block:
-            parts += (struct.pack("<I", LZ4_AS_IT_IS | len(block)), block)
+            parts += (struct.pack("<I", LZ4_UNCOMPRESSED | len(block)), block)
     parts.append(bytes(4))
     return b"".join(parts)
 

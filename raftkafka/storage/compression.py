@@ -3,7 +3,7 @@
 Invariants
 - Nothing inflates to more than the given limit: a hostile batch costs at most that much memory.
 - What `compress` writes, the Java client and librdkafka read; what either of them writes, `decompress` reads.
-- The codecs' libraries are imported when first used: a broker hardly ever needs one, and they would cost it memory and start-up time.
+- cramjam is imported on first use, because it costs memory and startup time and many brokers never need it.
 
 Sources: the record batch format of the Kafka protocol guide (attributes bits 0-2); KIP-57 (LZ4 frames), KIP-110 (zstd), KIP-390 (levels);
 the snappy framing of snappy-java ("xerial"), which the Java client writes, while librdkafka writes raw snappy.
@@ -16,13 +16,20 @@ import gzip
 import struct
 import zlib
 from collections.abc import Callable
+from typing import Any
 
 from raftkafka.base.disk import Buffer
 from raftkafka.base.errors import CorruptRecord
 
 DEFAULT_LIMIT_BYTES = 512 * 1024 * 1024
-MIN_STEP_BYTES = 64 * 1024
 GZIP_MAGIC = b"\x1f\x8b"
+LZ4_MAGIC = b"\x04\x22\x4d\x18"
+LZ4_HEADER = LZ4_MAGIC + b"\x60\x40\x82"
+"""Version 1, independent blocks (the Java client rejects linked ones) of up to 64 KB, and the checksum of these two bytes."""
+LZ4_BLOCK_BYTES = 64 * 1024
+LZ4_UNCOMPRESSED = 1 << 31
+"""The bit of a block header that marks an uncompressed block."""
+LZ4_MIN_HIGH_COMPRESSION_LEVEL = 3
 XERIAL_MAGIC = b"\x82SNAPPY\x00"
 XERIAL_HEADER = XERIAL_MAGIC + struct.pack(">ii", 1, 1)
 XERIAL_BLOCK_BYTES = 32 * 1024
@@ -92,56 +99,65 @@ def _compress_gzip(data: bytes, level: int | None) -> bytes:
 
 
 def _compress_zstd(data: bytes, level: int | None) -> bytes:
-    import zstandard
+    from cramjam import zstd
 
-    return zstandard.ZstdCompressor(level=3 if level is None else level).compress(data)
+    return bytes(zstd.compress(data, level=3 if level is None else level))
+
+
+def _decompress_zstd(data: bytes, limit_bytes: int) -> bytes | None:
+    from cramjam import zstd
+
+    return _decompress_within_limit(zstd.decompress, data, limit_bytes) if data else b""
 
 
 def _compress_lz4(data: bytes, level: int | None) -> bytes:
-    from lz4 import frame
+    """Writes the frame that Kafka's clients write. The frame encoder of cramjam always adds block checksums, which they omit."""
+    from cramjam import lz4
 
-    packed: bytes = frame.compress(
-        data,
-        compression_level=level or 0,
-        block_size=frame.BLOCKSIZE_MAX64KB,
-        block_linked=False,  # the Java client refuses linked blocks
-        store_size=False,
-    )
-    return packed
-
-
-def _decompress_lz4(data: bytes, limit_bytes: int) -> bytes:
-    from lz4 import frame
-
-    inflater = frame.LZ4FrameDecompressor()
-    step = _step(data, limit_bytes)
-    parts = [inflater.decompress(data, step)]
-    room = limit_bytes - len(parts[0])
-    while room >= 0 and not inflater.eof:
-        if inflater.needs_input:
-            raise EOFError("truncated")
-        parts.append(inflater.decompress(b"", step))
-        room -= len(parts[-1])
+    is_high = level is not None and level >= LZ4_MIN_HIGH_COMPRESSION_LEVEL
+    parts = [LZ4_HEADER]
+    for start in range(0, len(data), LZ4_BLOCK_BYTES):
+        block = data[start : start + LZ4_BLOCK_BYTES]
+        packed = bytes(lz4.compress_block(block, mode="high_compression" if is_high else "default", compression=level, store_size=False))
+        if len(packed) < len(block):
+            parts += (struct.pack("<I", len(packed)), packed)
+        else:
+            parts += (struct.pack("<I", LZ4_UNCOMPRESSED | len(block)), block)
+    parts.append(bytes(4))
     return b"".join(parts)
 
 
-def _decompress_zstd(data: bytes, limit_bytes: int) -> bytes:
-    import zstandard
+def _decompress_lz4(data: bytes, limit_bytes: int) -> bytes | None:
+    from cramjam import lz4
 
-    # A frame that is cut off yields what was there, and the records' own lengths then tell.
-    reader = zstandard.ZstdDecompressor().stream_reader(data, read_across_frames=True)
-    step = _step(data, limit_bytes)
-    parts: list[bytes] = []
-    room = limit_bytes
-    while room >= 0 and (part := reader.read(step)):
-        parts.append(part)
-        room -= len(part)
-    return b"".join(parts)
+    return _decompress_within_limit(lz4.decompress, data[: _lz4_frame_size(data)], limit_bytes)
 
 
-def _step(data: bytes, limit_bytes: int) -> int:
-    """How much to inflate at once: the libraries set aside as much memory, which is slow when it is far more than is needed."""
-    return min(max(8 * len(data), MIN_STEP_BYTES), limit_bytes + 1)
+def _lz4_frame_size(data: bytes) -> int:
+    """Returns the size of the first frame. Java consumers ignore the bytes after it, so the broker must not find records there."""
+    if not data.startswith(LZ4_MAGIC):
+        raise ValueError("the data does not begin with an LZ4 frame")
+    flags = data[len(LZ4_MAGIC)]
+    content_size_bytes, dictionary_id_bytes = 8 * bool(flags & 0x08), 4 * bool(flags & 0x01)
+    block_checksum_bytes, content_checksum_bytes = 4 * bool(flags & 0x10), 4 * bool(flags & 0x04)
+    position = len(LZ4_HEADER) + content_size_bytes + dictionary_id_bytes
+    while position + 4 <= len(data):
+        (block_header,) = struct.unpack_from("<I", data, position)
+        position += 4
+        if block_header == 0:
+            return position + content_checksum_bytes
+        position += (block_header & ~LZ4_UNCOMPRESSED) + block_checksum_bytes
+    raise EOFError("truncated")
+
+
+def _decompress_within_limit(decode: Callable[..., Any], data: bytes, limit_bytes: int) -> bytes | None:
+    """Calls a decoder of cramjam. Returns None, without allocating more, if the output would exceed the limit."""
+    from cramjam import OutputLimitExceededError
+
+    try:
+        return bytes(decode(data, max_output_size=limit_bytes))
+    except OutputLimitExceededError:
+        return None
 
 
 def _compress_snappy(data: bytes, level: int | None) -> bytes:

@@ -9,7 +9,7 @@ from contextlib import closing
 import pytest
 from kafka import KafkaAdminClient, KafkaConsumer, KafkaProducer, TopicPartition
 from kafka.admin import NewTopic
-from kafka.codec import has_snappy
+from kafka.codec import has_lz4, has_snappy
 from kafka.errors import TopicAlreadyExistsError
 from kafka.structs import OffsetAndMetadata
 
@@ -62,7 +62,7 @@ def read(client: KafkaConsumer, count: int) -> list[object]:
     [
         None,
         "gzip",
-        "lz4",
+        pytest.param("lz4", marks=pytest.mark.skipif(not has_lz4(), reason="kafka-python needs lz4, which has no wheel for Python 3.15")),
         pytest.param("snappy", marks=pytest.mark.skipif(not has_snappy(), reason="kafka-python wants python-snappy")),
         "zstd",
     ],

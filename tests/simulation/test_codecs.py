@@ -5,9 +5,7 @@ from __future__ import annotations
 import hashlib
 
 import cramjam
-import lz4.frame
 import pytest
-import zstandard
 
 from raftkafka.simulation.codecs import FRAMES, same_everywhere, snappy_block
 from raftkafka.storage.compression import Compression, compress, decompress
@@ -26,8 +24,8 @@ def test_a_frame_is_read_back_by_the_broker(codec: Compression, size: int) -> No
 
 
 def test_others_read_them_too() -> None:
-    assert lz4.frame.decompress(FRAMES[Compression.LZ4](SAMPLE)) == SAMPLE
-    assert zstandard.decompress(FRAMES[Compression.ZSTD](SAMPLE)) == SAMPLE
+    assert bytes(cramjam.lz4.decompress(FRAMES[Compression.LZ4](SAMPLE))) == SAMPLE
+    assert bytes(cramjam.zstd.decompress(FRAMES[Compression.ZSTD](SAMPLE))) == SAMPLE
     assert bytes(cramjam.snappy.decompress_raw(snappy_block(SAMPLE))) == SAMPLE
     assert bytes(cramjam.gzip.decompress(FRAMES[Compression.GZIP](SAMPLE))) == SAMPLE
 

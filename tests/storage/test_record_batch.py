@@ -8,6 +8,7 @@ import struct
 import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
+from kafka.codec import has_lz4
 from kafka.record import MemoryRecords, MemoryRecordsBuilder  # type: ignore[import-untyped]
 
 from raftkafka.base.errors import CorruptRecord
@@ -33,7 +34,7 @@ TIMES = st.integers(0, 2**40)
 RECORDS = st.lists(
     st.builds(Record, st.just(0), TIMES, DATA, DATA, st.lists(st.tuples(st.text(max_size=5), DATA), max_size=3)), min_size=1, max_size=8
 )
-READABLE_BY_KAFKA_PYTHON = [Compression.NONE, Compression.GZIP, Compression.LZ4, Compression.ZSTD]
+READABLE_BY_KAFKA_PYTHON = [Compression.NONE, Compression.GZIP, Compression.ZSTD, *([Compression.LZ4] if has_lz4() else [])]
 
 
 @given(RECORDS, st.sampled_from(Compression), st.integers(0, 2**50))

@@ -1,17 +1,12 @@
-"""What the worker of the site tells the page, without a browser; and the stand-ins beside the packages that they stand for."""
+"""What the worker of the site tells the page, without a browser."""
 
 from __future__ import annotations
 
-import importlib.util
 import json
-from importlib import resources
-from types import ModuleType
 from typing import Any
 
 import attrs
-import lz4.frame
 import pytest
-import zstandard
 
 from raftkafka.simulation.profiles import DEFAULT, load_profile
 from raftkafka.simulation.run import run_seed
@@ -72,24 +67,3 @@ def test_what_cannot_run_is_refused_with_a_sentence(script: str) -> None:
 def test_refusals_are_told_in_korean() -> None:
     (no_lesson,) = heard("", lesson="13 0 ko")
     assert left_in_english([*map(refusal, WRONG), no_lesson["text"]]) == []
-
-
-def stand_in(name: str) -> ModuleType:
-    path = resources.files("raftkafka.teaching.site") / "stand_ins" / name
-    spec = importlib.util.spec_from_file_location("stand_in", str(path))
-    assert spec is not None
-    assert spec.loader is not None
-    module = importlib.util.module_from_spec(spec)
-    spec.loader.exec_module(module)
-    return module
-
-
-def test_stand_ins_read_what_the_packages_write() -> None:
-    data = b"records " * 50_000
-    inflater = stand_in("lz4/frame.py").LZ4FrameDecompressor()
-    parts = [inflater.decompress(lz4.frame.compress(data), 100_000)]
-    while not inflater.eof:
-        parts.append(inflater.decompress(b"", 100_000))
-    assert b"".join(parts) == data
-    reader = stand_in("zstandard.py").ZstdDecompressor().stream_reader(zstandard.compress(data), read_across_frames=True)
-    assert reader.read(10) + reader.read() == data

@@ -15,7 +15,7 @@ from types import CodeType, ModuleType
 COMPILED = {"msgpack": "msgpack._cmsgpack", "xxhash": "xxhash._xxhash"}
 """Packages, and their compiled parts."""
 PROGRAM = "raftkafka.teaching.site.tab"
-STAND_INS = ("crc32c", "lz4.frame", "zstandard")
+STAND_INS = ("crc32c",)
 
 _beginnings: dict[str, CodeType] = {}
 

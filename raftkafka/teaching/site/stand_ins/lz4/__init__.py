@@ -1,1 +1,0 @@
-"""As much of the package `lz4` as a broker reads batches with, on `cramjam`, which is built for browsers."""

@@ -174,6 +174,21 @@ def usable_cpu_count() -> int:
     return len(affinity(0)) if affinity is not None else os.cpu_count() or 1
 
 
+def process_usage() -> tuple[int, int] | None:
+    """The resident memory in bytes and the number of open file descriptors of this process, or None if they cannot be read."""
+    if is_linux():  # importing psutil would block the broker's event loop, and cost each broker memory
+        with contextlib.suppress(OSError):
+            resident_pages = int(Path("/proc/self/statm").read_text().split()[1])
+            return resident_pages * os.sysconf("SC_PAGE_SIZE"), len(os.listdir("/proc/self/fd"))
+    import psutil
+
+    try:
+        process = psutil.Process()
+        return process.memory_info().rss, process.num_fds()
+    except (psutil.Error, OSError):
+        return None
+
+
 def disk_io_bytes() -> tuple[int, int] | None:
     """The bytes that this process has read from and written to disks. Only Linux reports them; other systems give None."""
     try:

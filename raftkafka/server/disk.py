@@ -251,17 +251,12 @@ class PosixDisk:
         return found.f_blocks * found.f_frsize, found.f_bavail * found.f_frsize
 
     def persist(self, persist: Persist) -> None:
-        for write in persist.writes:
-            self.refuse_failing(write.path)
-            try:
-                self._replace(write.path, write.data)
-                with sync_batch() as sync:
-                    self._sync_directories(write.path, sync)
-            except OSError as error:
-                if write.unless_gone and not os.path.isdir(os.path.dirname(self.absolute(write.path))):
-                    continue
-                raise _disk_error(write.path, error) from error
+        path = ""
         try:
+            with sync_batch() as sync:
+                for write in persist.writes:
+                    path = write.path
+                    self._write(write, sync)
             with sync_batch() as sync:
                 for path in persist.syncs:
                     self.refuse_failing(path)
@@ -269,6 +264,15 @@ class PosixDisk:
                     self._sync_directories(path, sync)
         except OSError as error:
             raise _disk_error(path, error) from error
+
+    def _write(self, write: FileWrite, sync: Callable[[str], None]) -> None:
+        self.refuse_failing(write.path)
+        try:
+            self._replace(write.path, write.data)
+            self._sync_directories(write.path, sync)
+        except OSError:
+            if not write.unless_gone or os.path.isdir(os.path.dirname(self.absolute(write.path))):
+                raise
 
     def absolute(self, path: str) -> str:
         """The path as the kernel is told it."""

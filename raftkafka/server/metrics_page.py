@@ -3,10 +3,7 @@
 from __future__ import annotations
 
 import itertools
-import os
-import resource
 import time
-from pathlib import Path
 from urllib.parse import parse_qs
 
 import trio
@@ -14,6 +11,7 @@ import trio
 from raftkafka.broker.metrics.page import metrics_page
 from raftkafka.broker.metrics.text import Bits, chosen, family, gauge
 from raftkafka.broker.parts import Parts
+from raftkafka.operating_system import disk_io_bytes, open_file_limit, process_usage
 from raftkafka.server.http_door import Exchange, Route
 
 CONTENT_TYPE = "text/plain; version=0.0.4; charset=utf-8"
@@ -43,26 +41,15 @@ def metrics_route(parts: Parts) -> Route:
 
 
 def process_metrics() -> Bits:
-    """CPU, memory and files, under the names that all of Prometheus' client libraries use; memory and files where the system has /proc."""
+    """CPU, memory and files, under the names that all of Prometheus' client libraries use."""
     yield from family("process_cpu_seconds_total", "counter", "CPU time of the process.", [("", time.process_time())])
     yield from family("process_start_time_seconds", "gauge", "When the process started.", [("", STARTED_SECONDS)])
-    yield from family("process_max_fds", "gauge", "Files that it may open.", [("", resource.getrlimit(resource.RLIMIT_NOFILE)[0])])
-    try:
-        resident_pages = int(Path("/proc/self/statm").read_text().split()[1])
-        open_files = len(os.listdir("/proc/self/fd"))
-    except OSError:
-        return
-    yield from family("process_resident_memory_bytes", "gauge", "Its memory.", [("", resident_pages * resource.getpagesize())])
-    yield from family("process_open_fds", "gauge", "Files that it has open.", [("", open_files)])
-    yield from _disk_metrics()
-
-
-def _disk_metrics() -> Bits:
-    """What the process has made the disks read and write, where the system tells: under the names of Apache Kafka."""
-    try:
-        counts = dict(line.split(": ") for line in Path("/proc/self/io").read_text().splitlines())
-        read_bytes, written_bytes = int(counts["read_bytes"]), int(counts["write_bytes"])
-    except (OSError, KeyError, ValueError):
-        return
-    yield from gauge("server_kafkaserver_linux_disk_read_bytes", "Bytes read from disks.", read_bytes)
-    yield from gauge("server_kafkaserver_linux_disk_write_bytes", "Bytes written to disks.", written_bytes)
+    yield from family("process_max_fds", "gauge", "Files that it may open.", [("", open_file_limit())])
+    if (usage := process_usage()) is not None:
+        resident_bytes, open_files = usage
+        yield from family("process_resident_memory_bytes", "gauge", "Its memory.", [("", resident_bytes)])
+        yield from family("process_open_fds", "gauge", "Files that it has open.", [("", open_files)])
+    if (disk_io := disk_io_bytes()) is not None:
+        read_bytes, written_bytes = disk_io
+        yield from gauge("server_kafkaserver_linux_disk_read_bytes", "Bytes read from disks.", read_bytes)
+        yield from gauge("server_kafkaserver_linux_disk_write_bytes", "Bytes written to disks.", written_bytes)

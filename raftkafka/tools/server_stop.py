@@ -7,14 +7,14 @@ Sources: kafka-server-stop.sh of Apache Kafka 4.3.1: SIGTERM, `--process-role` a
 
 from __future__ import annotations
 
+import contextlib
 import os
-import re
 import signal
-import subprocess
 from collections.abc import Sequence
 from pathlib import Path
 
 import attrs
+import psutil
 
 from raftkafka.base.text_files import UnreadableText, read_text_file
 from raftkafka.tools.errors import ToolError
@@ -30,7 +30,7 @@ PARSER = OptionParser(
     ),
     help_when_empty=False,
 )
-_NODE_COMMAND = re.compile(r"(?:raftkafka\.cli\.main|/raftkafka) (?:broker|(?:kafka-)?server-start) (?P<arguments>.+)$")
+_NODE_COMMANDS = ("broker", "server-start", "kafka-server-start")
 
 
 @attrs.frozen(kw_only=True)
@@ -61,17 +61,23 @@ def main(arguments: Sequence[str]) -> int:
 
 def running_nodes() -> list[RunningNode]:
     """The nodes that run under this user."""
-    listed = subprocess.run(["ps", "-ww", "-U", str(os.getuid()), "-o", "pid=,args="], capture_output=True, text=True, check=False).stdout
     nodes = []
-    for line in listed.splitlines():
-        pid, _, command = line.strip().partition(" ")
-        found = _NODE_COMMAND.search(command)
-        if found is not None and int(pid) != os.getpid():
-            nodes.append(_described(int(pid), found["arguments"].split()))
+    for process in psutil.process_iter():
+        with contextlib.suppress(psutil.Error):  # the process has exited, or the system hides it
+            if process.pid != os.getpid() and process.uids().real == os.getuid() and (arguments := _node_arguments(process.cmdline())):
+                nodes.append(_described(process, arguments))
     return nodes
 
 
-def _described(pid: int, arguments: Sequence[str]) -> RunningNode:
+def _node_arguments(command: Sequence[str]) -> list[str]:
+    """The arguments of a command that runs a node, or an empty list for any other command."""
+    for index, word in enumerate(command[:-1]):
+        if (word == "raftkafka.cli.main" or word.endswith("/raftkafka")) and command[index + 1] in _NODE_COMMANDS:
+            return [argument for argument in command[index + 2 :] if argument]
+    return []
+
+
+def _described(process: psutil.Process, arguments: Sequence[str]) -> RunningNode:
     from raftkafka.broker.properties import PropertiesError, parse_properties
 
     settings: dict[str, str] = {}
@@ -85,12 +91,13 @@ def _described(pid: int, arguments: Sequence[str]) -> RunningNode:
             settings[key] = text
         elif not argument.startswith("-"):
             try:
-                path = Path(f"/proc/{pid}/cwd", argument)
+                path = Path(argument) if os.path.isabs(argument) else Path(process.cwd(), argument)
                 found = parse_properties(read_text_file(path, comment_marks="#!"), source=argument)
-            except (OSError, UnreadableText, PropertiesError):
+            except (OSError, psutil.Error, UnreadableText, PropertiesError):
                 continue
             settings = {entry.key: entry.value for entry in found} | settings
-    return RunningNode(pid=pid, node_id=settings.get("node.id", settings.get("broker.id", "")), roles=settings.get("process.roles", ""))
+    node_id = settings.get("node.id", settings.get("broker.id", ""))
+    return RunningNode(pid=process.pid, node_id=node_id, roles=settings.get("process.roles", ""))
 
 
 def _same_roles(has: str, wished: str) -> bool:

@@ -85,7 +85,7 @@ def _npm(package: str, cache: Path) -> Path:
     folder = cache / package
     if not folder.exists():
         if shutil.which("npm") is None:
-            raise BuildError("npm and node are needed to build the site: apt install npm")
+            raise BuildError("npm and node are needed to build the site. Install Node.js, which includes npm.")
         name = _run(["npm", "pack", "--silent", "--pack-destination", str(cache), package], f"npm could not fetch {package}").split()[-1]
         fresh = cache / f"{package}.new"
         shutil.rmtree(fresh, ignore_errors=True)

@@ -13,6 +13,8 @@ from collections.abc import Sequence
 from importlib import metadata
 
 import attrs
+
+from raftkafka.cluster import cuts
 from raftkafka.cluster.advertising import checked_host
 from raftkafka.cluster.console_process import start_console, stop_console
 from raftkafka.cluster.deletion import delete_cluster
@@ -51,8 +53,6 @@ from raftkafka.cluster.processes import (
 )
 from raftkafka.cluster.registry import clusters_json, clusters_table, forget, known_clusters, remember
 from raftkafka.cluster.securing import allow_user, is_secured, secure
-
-from raftkafka.cluster import cuts
 
 START_TIMEOUT_S = 60.0
 KILL_TIMEOUT_S = 5.0
@@ -263,6 +263,7 @@ def _wait_ready(layout: ClusterLayout, nodes: Sequence[NodeLayout]) -> None:
     A node that recovers large logs after a crash has all the time that it needs, as long as it goes on.
     """
     import trio
+
     from raftkafka.cluster.health import wait_until_ready
 
     running = [node for node in layout.nodes if process_state(node) is ProcessState.RUNNING]
@@ -287,6 +288,7 @@ def _wait_ready(layout: ClusterLayout, nodes: Sequence[NodeLayout]) -> None:
 
 def _show_welcome(layout: ClusterLayout, *, ready_s: float | None, console: str | None) -> None:
     import trio
+
     from raftkafka.cluster.health import all_views
     from raftkafka.cluster.screen import welcome
     from raftkafka.cluster.status import nodes_now

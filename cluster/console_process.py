@@ -20,12 +20,12 @@ import time
 from collections.abc import Sequence
 
 import attrs
-from raftkafka.cluster.layout import HOST, ClusterLayout
-from raftkafka.cluster.ports import is_shadowing
-from raftkafka.cluster.process_table import command_line_of
 
 from raftkafka.base.program import program
 from raftkafka.base.whole_files import write_whole
+from raftkafka.cluster.layout import HOST, ClusterLayout
+from raftkafka.cluster.ports import is_shadowing
+from raftkafka.cluster.process_table import command_line_of
 
 CONSOLE_FILE = "console.json"
 CONSOLE_LOG = "console.log"

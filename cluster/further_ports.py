@@ -10,11 +10,11 @@ import json
 from collections.abc import Iterable
 
 import attrs
+
 from raftkafka.cluster.layout import CLUSTER_FILE, ClusterLayout, NodeLayout, clusters_home
 from raftkafka.cluster.port_numbers import HIGHEST_PORT
 from raftkafka.cluster.ports import is_free
 from raftkafka.cluster.processes import ProcessState, process_state
-
 from raftkafka.operating_system import ephemeral_ports
 
 FIRST_PORT, LAST_PORT = 9404, 9999

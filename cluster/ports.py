@@ -10,7 +10,6 @@ from collections.abc import Sequence
 from raftkafka.cluster.hints import advise
 from raftkafka.cluster.layout import HOST, ClusterError, NodeLayout, controller_port_of
 from raftkafka.cluster.process_table import owner_of
-
 from raftkafka.operating_system import rejects_overlapping_binds
 
 

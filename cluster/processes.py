@@ -20,14 +20,13 @@ from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from typing import Protocol
 
+from raftkafka.base.program import program
+from raftkafka.base.whole_files import write_whole
 from raftkafka.cluster.advertising import listener_settings
 from raftkafka.cluster.hints import advise
 from raftkafka.cluster.layout import ClusterError, NodeLayout
 from raftkafka.cluster.node_files import HTTP_LISTENER_KEY, http_address, settings_of
 from raftkafka.cluster.process_table import command_line_of, is_paused, writes_output_to
-
-from raftkafka.base.program import program
-from raftkafka.base.whole_files import write_whole
 
 STOP_SILENCE_S = 30.0
 """A node that stops and says nothing for so long is taken for stuck; one that says how far it is has all the time that it needs."""

@@ -14,12 +14,12 @@ from collections.abc import Iterator
 from pathlib import Path
 
 import attrs
+
+from raftkafka.base.whole_files import write_whole
 from raftkafka.cluster.layout import CLUSTER_FILE, OWN_HOME, ClusterLayout, DamagedLayout, clusters_home, load_layout
 from raftkafka.cluster.process_table import own_command_lines
 from raftkafka.cluster.processes import ProcessState, process_state
 from raftkafka.cluster.table import table
-
-from raftkafka.base.whole_files import write_whole
 
 
 @attrs.frozen(kw_only=True)

@@ -22,12 +22,12 @@ from pathlib import Path
 import attrs
 import psutil
 from confluent_kafka import KafkaException
+
+from raftkafka.base.whole_files import write_whole
 from raftkafka.cluster.apache_kafka import KAFKA_VERSION, KafkaUnavailable, kafka_home
 from raftkafka.cluster.bench import balance, crowds, groups, measures, systems, transactions
 from raftkafka.cluster.bench.encrypted import connections_a_second, encrypted
 from raftkafka.cluster.bench.systems import System
-
-from raftkafka.base.whole_files import write_whole
 from raftkafka.operating_system import cpu_model, raise_open_file_limit
 
 PARTITIONS = 6

@@ -16,11 +16,11 @@ from typing import Protocol
 
 import attrs
 import psutil
-from raftkafka.cluster.apache_kafka import java_command
-from raftkafka.cluster.ports import unused_ports
 
 from raftkafka.base.ids import DirectoryId, NodeId, id_to_text, random_id
 from raftkafka.base.program import program
+from raftkafka.cluster.apache_kafka import java_command
+from raftkafka.cluster.ports import unused_ports
 from raftkafka.storage.meta_properties import META_PROPERTIES_FILE, MetaProperties, encode_meta_properties
 
 KAFKA_HEAP = (

@@ -21,6 +21,7 @@ from collections.abc import Callable, Iterable, Mapping
 
 import attrs
 import trio
+
 from raftkafka.cluster.process_table import has_connection
 
 HOST = "127.0.0.1"

@@ -26,8 +26,6 @@ import attrs
 from confluent_kafka import KafkaException
 from confluent_kafka.admin import AdminClient
 from confluent_kafka.cimpl import NewTopic
-from raftkafka.cluster.layout import ClusterError
-from raftkafka.cluster.processes import fault_signal_ignored
 
 from jepsen_like.chaos.busy_loops import busy_loops
 from jepsen_like.chaos.faults import DEFAULT_FAULTS, faults_named
@@ -48,6 +46,8 @@ from jepsen_like.chaos.workload import PlainWorker, final_reads
 from jepsen_like.checker import Outcome, check
 from jepsen_like.history import read_history
 from raftkafka.base.whole_files import write_whole
+from raftkafka.cluster.layout import ClusterError
+from raftkafka.cluster.processes import fault_signal_ignored
 from raftkafka.operating_system import raise_open_file_limit
 
 READY_TIMEOUT_S = 90.0

@@ -10,7 +10,6 @@ from pathlib import Path
 
 import pytest
 from click.testing import CliRunner
-from raftkafka.cluster.process_table import command_line_of
 
 from jepsen_like.chaos.busy_loops import busy_loops
 from jepsen_like.chaos.faults import faults_named
@@ -21,6 +20,7 @@ from jepsen_like.chaos.run import Done, Wishes, run_chaos
 from jepsen_like.chaos.worker import WorkloadSettings
 from jepsen_like.checker import Outcome, check
 from raftkafka.cli.chaos_commands import chaos
+from raftkafka.cluster.process_table import command_line_of
 from tests.cluster.real_cluster import eventually
 from tests.jepsen_like.build import Script
 

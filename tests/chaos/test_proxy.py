@@ -11,11 +11,11 @@ from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
-from raftkafka.cluster.bench.systems import System
 
 from jepsen_like.chaos import run
 from jepsen_like.chaos.proxy import Proxies, node_behind
 from jepsen_like.chaos.systems import Cluster
+from raftkafka.cluster.bench.systems import System
 
 SHORT_S = 0.15
 

@@ -12,12 +12,12 @@ from pathlib import Path
 
 import pytest
 from confluent_kafka import Producer
-from raftkafka.cluster.process_table import own_command_lines
-from raftkafka.cluster.processes import pid_of
 
 from jepsen_like.checker import check
 from jepsen_like.checker.operations import completions_of
 from jepsen_like.history import OpType, read_history
+from raftkafka.cluster.process_table import own_command_lines
+from raftkafka.cluster.processes import pid_of
 from tests.cluster.real_cluster import RealCluster
 from tests.java.apache_kafka import kafka_home, requires_java
 

@@ -16,6 +16,12 @@ from types import SimpleNamespace
 import attrs
 import pytest
 import trio
+
+from raftkafka.base.ids import NodeId, id_from_text
+from raftkafka.broker.config_loader import load_config
+from raftkafka.broker.formatting import required_identity
+from raftkafka.cli.main import main
+from raftkafka.cluster import commands, processes
 from raftkafka.cluster.advertising import advertised_address, checked_host, listening_host
 from raftkafka.cluster.elastic import commands as elastic
 from raftkafka.cluster.further_ports import with_further_ports
@@ -39,12 +45,6 @@ from raftkafka.cluster.processes import ProcessState, process_state, start_proce
 from raftkafka.cluster.registry import remember
 from raftkafka.cluster.screen import nodes_table
 from raftkafka.cluster.table import table
-
-from raftkafka.base.ids import NodeId, id_from_text
-from raftkafka.broker.config_loader import load_config
-from raftkafka.broker.formatting import required_identity
-from raftkafka.cli.main import main
-from raftkafka.cluster import commands, processes
 from raftkafka.operating_system import ephemeral_ports
 from raftkafka.raft.store import RaftStore
 from raftkafka.raft.voters import VoterSet

@@ -9,9 +9,9 @@ from typing import NoReturn
 
 import psutil
 import pytest
-from raftkafka.cluster.process_table import command_line_of, is_paused, owner_of
 
 from raftkafka.cluster import console_process, ports
+from raftkafka.cluster.process_table import command_line_of, is_paused, owner_of
 
 
 def denied(*_: object) -> NoReturn:

@@ -14,8 +14,8 @@ from pathlib import Path
 
 import pytest
 from confluent_kafka import Consumer, Producer
-from raftkafka.cluster.process_table import command_line_of
 
+from raftkafka.cluster.process_table import command_line_of
 from raftkafka.testing import Cluster, ClusterError
 from raftkafka.testing.plugin import Kafka
 

@@ -9,7 +9,7 @@ Invariants
 - A request has a head only. One that announces a body is answered, and its connection ends: nothing of a body is taken for a request.
 - A route runs in its own task: a client that does not read holds up nobody else, and is let go after `SEND_SECONDS`.
 
-Source: RFC 9112 (HTTP/1.1).
+h11 parses requests and frames responses (RFC 9112).
 """
 
 from __future__ import annotations
@@ -22,6 +22,7 @@ from collections.abc import Awaitable, Callable, Container, Iterable, Mapping, S
 from http import HTTPStatus
 
 import attrs
+import h11
 import trio
 
 from raftkafka.broker.listeners import HostPort
@@ -41,8 +42,8 @@ GONE = (trio.BrokenResourceError, trio.TooSlowError)
 """What is raised when the other side has gone, or does not take its answer."""
 TEXT = "text/plain; charset=utf-8"
 
-_REQUEST_LINE = re.compile(rb"([!#$%&'*+.^_`|~0-9A-Za-z-]+) (/[!-~]*) HTTP/1\.([01])")
-_HEADER = re.compile(rb"([!#$%&'*+.^_`|~0-9A-Za-z-]+):[ \t]*([^\x00\r\n]*?)[ \t]*")
+_END_OF_HEAD = re.compile(rb"\n\r?\n")
+_LONG_WHITESPACE = re.compile(rb"[ \t]{4,}")
 
 
 class BadRequest(Exception):
@@ -63,8 +64,6 @@ class Request:
     """What stands behind the `?`, as it came."""
     host: str | None
     authorization: str | None = None
-    knows_chunks: bool
-    """Whether an answer of unknown length can have an end of its own (HTTP/1.1)."""
     keeps_open: bool
     """Whether another request may follow on the connection."""
 
@@ -72,48 +71,48 @@ class Request:
 class Exchange:
     """One request and its answer. A route answers whole (`answer`), or begins and sends piece by piece (`begin`, `send`)."""
 
-    def __init__(self, stream: trio.SocketStream, request: Request) -> None:
+    def __init__(self, stream: trio.SocketStream, connection: h11.Connection, request: Request) -> None:
         self.path = request.path
         self.query = request.query
         self.begun = False
-        self.keeps_open = request.keeps_open
+        self._keeps_open = request.keeps_open
         self._stream = stream
+        self._connection = connection
         self._without_body = request.method == "HEAD"
-        self._knows_chunks = request.knows_chunks
-        self._in_chunks = False
 
-    async def answer(self, body: str, *, content_type: str = TEXT, status: HTTPStatus = HTTPStatus.OK, headers: Sequence[str] = ()) -> None:
-        """The whole answer at once."""
+    async def answer(
+        self, body: str, *, content_type: str = TEXT, status: HTTPStatus = HTTPStatus.OK, headers: Sequence[tuple[str, str]] = ()
+    ) -> None:
+        """Sends a complete response."""
         payload = body.encode()
-        head = self._head(status, content_type, f"Content-Length: {len(payload)}", *headers)
-        await self._write(head if self._without_body else head + payload)
+        await self._write(self._head(status, content_type, ("Content-Length", str(len(payload))), *headers), *self._body(payload))
 
     async def begin(self, *, content_type: str) -> None:
-        """The head of an answer of unknown length; `send` gives the rest, and the return of the route ends it."""
-        self._in_chunks = self._knows_chunks
-        self.keeps_open = self.keeps_open and self._in_chunks
-        await self._write(self._head(HTTPStatus.OK, content_type, *(["Transfer-Encoding: chunked"] if self._in_chunks else [])))
+        """Starts a response of unknown length. `send` adds to it, and it ends when the route returns."""
+        await self._write(self._head(HTTPStatus.OK, content_type))
 
     async def send(self, piece: str) -> None:
-        """A piece of the answer. Waits while the other side does not read; raises one of `GONE` when it has gone."""
-        if piece and not self._without_body:
-            data = piece.encode()
-            await self._write(b"%x\r\n%b\r\n" % (len(data), data) if self._in_chunks else data)
+        """Sends part of the body. Waits while the client does not read; raises one of `GONE` when it has disconnected."""
+        await self._write(*self._body(piece.encode()))
 
     async def end(self) -> None:
-        """Tells that nothing more comes."""
-        if self._in_chunks and not self._without_body:
-            await self._write(b"0\r\n\r\n")
+        """Ends the response."""
+        await self._write(h11.EndOfMessage())
 
-    def _head(self, status: HTTPStatus, content_type: str, *headers: str) -> bytes:
+    def _head(self, status: HTTPStatus, content_type: str, *headers: tuple[str, str]) -> h11.Response:
         self.begun = True
-        always = [f"Content-Type: {content_type}", "Cache-Control: no-store", "X-Content-Type-Options: nosniff"]
-        closing = [] if self.keeps_open else ["Connection: close"]
-        return "\r\n".join([f"HTTP/1.1 {status.value} {status.phrase}", *always, *headers, *closing, "\r\n"]).encode()
+        always = [("Content-Type", content_type), ("Cache-Control", "no-store"), ("X-Content-Type-Options", "nosniff")]
+        closing = [] if self._keeps_open else [("Connection", "close")]
+        return h11.Response(status_code=status.value, reason=status.phrase, headers=[*always, *headers, *closing])
 
-    async def _write(self, data: bytes) -> None:
-        with trio.fail_after(SEND_SECONDS):
-            await self._stream.send_all(data)
+    def _body(self, data: bytes) -> list[h11.Data]:
+        return [h11.Data(data=data)] if data and not self._without_body else []
+
+    async def _write(self, *events: h11.Event) -> None:
+        data = b"".join(self._connection.send(event) or b"" for event in events)
+        if data:
+            with trio.fail_after(SEND_SECONDS):
+                await self._stream.send_all(data)
 
 
 Route = Callable[[Exchange], Awaitable[None]]
@@ -172,18 +171,21 @@ class HttpDoor:
     async def _converse(self, stream: trio.SocketStream) -> None:
         received = bytearray()
         while True:
+            # Request bodies are never read, so nothing but `received` carries over from one request to the next.
+            connection = h11.Connection(h11.SERVER)
             try:
-                request = await _next_request(stream, received)
+                head = await _next_head(stream, received)
+                if head is None:
+                    return
+                request = read_head(connection, head)
             except BadRequest as error:
-                unread = Request(method="GET", path="", host=None, knows_chunks=False, keeps_open=False)
-                await Exchange(stream, unread).answer(f"{error}\n", status=error.status)
+                unread = Request(method="GET", path="", host=None, keeps_open=False)
+                await Exchange(stream, h11.Connection(h11.SERVER), unread).answer(f"{error}\n", status=error.status)
                 return
-            if request is None:
-                return
-            exchange = Exchange(stream, request)
+            exchange = Exchange(stream, connection, request)
             await self._answer(exchange, request)
             await exchange.end()
-            if not exchange.keeps_open:
+            if connection.our_state is not h11.DONE:
                 return
 
     async def _answer(self, exchange: Exchange, request: Request) -> None:
@@ -193,7 +195,7 @@ class HttpDoor:
         elif request.host is not None and not _is_own_name(request.host, self._names):
             await exchange.answer(f"{request.host!r} is not this node. Ask by its address.\n", status=HTTPStatus.MISDIRECTED_REQUEST)
         elif self._password is not None and not is_let_in(request.authorization, self._password):
-            challenge = f"WWW-Authenticate: {CHALLENGE}"
+            challenge = ("WWW-Authenticate", CHALLENGE)
             await exchange.answer("This node wants a password.\n", status=HTTPStatus.UNAUTHORIZED, headers=[challenge])
         elif route is None:
             await exchange.answer(f"Nothing is at {request.path}. There is: {' '.join(self._routes)}\n", status=HTTPStatus.NOT_FOUND)
@@ -215,52 +217,50 @@ class HttpDoor:
         await exchange.answer("".join(f"{path}\n" for path in self._routes))
 
 
-async def _next_request(stream: trio.SocketStream, received: bytearray) -> Request | None:
-    """The next request; None at the end of the connection. `received` keeps what came behind it."""
+async def _next_head(stream: trio.SocketStream, received: bytearray) -> bytes | None:
+    """Returns the head of the next request, or None at the end of the connection. `received` keeps the bytes after it."""
     if not received:
         with trio.move_on_after(IDLE_SECONDS):
             received += await stream.receive_some()
         if not received:
             return None
+    searched = 0
     with trio.fail_after(REQUEST_SECONDS):
-        while (end := received.find(b"\r\n\r\n")) < 0:
-            if len(received) > MAX_HEAD_BYTES:
+        while (end := _END_OF_HEAD.search(received, searched, MAX_HEAD_BYTES)) is None:
+            if len(received) >= MAX_HEAD_BYTES:
                 raise BadRequest(HTTPStatus.REQUEST_HEADER_FIELDS_TOO_LARGE, f"A request may have {MAX_HEAD_BYTES} bytes.")
+            searched = max(0, len(received) - 2)
             more = await stream.receive_some()
             if not more:
                 return None
             received += more
-    head = bytes(received[:end])
-    del received[: end + 4]
-    return read_head(head)
+    head = bytes(received[: end.end()])
+    del received[: len(head)]
+    return head
 
 
-def read_head(head: bytes) -> Request:
-    """Reads the lines of a request's head; raises `BadRequest`."""
-    first, *lines = head.split(b"\r\n")
-    request_line = _REQUEST_LINE.fullmatch(first)
-    if request_line is None:
-        raise BadRequest(HTTPStatus.BAD_REQUEST, "This is no HTTP/1.1 request.")
-    headers: dict[str, str] = {}
-    for line in lines:
-        header = _HEADER.fullmatch(line)
-        name = header[1].decode().lower() if header is not None else ""
-        if header is None or (name == "host" and name in headers):
-            raise BadRequest(HTTPStatus.BAD_REQUEST, "A header of the request cannot be read.")
-        headers[name] = header[2].decode("latin-1")
-    is_current = request_line[3] == b"1"
-    if is_current and "host" not in headers:
-        raise BadRequest(HTTPStatus.BAD_REQUEST, "An HTTP/1.1 request has a Host header.")
-    has_body = "transfer-encoding" in headers or headers.get("content-length", "0") != "0"
-    path, _, query = request_line[2].decode().partition("?")
+def read_head(connection: h11.Connection, head: bytes) -> Request:
+    """Parses a complete request head on a new connection; raises `BadRequest`."""
+    if b"\n " in head or b"\n\t" in head:
+        raise BadRequest(HTTPStatus.BAD_REQUEST, "A header must not continue on the next line.")
+    # The time that h11 takes to reject a header grows with the square of a run of whitespace. No header that we read depends on one.
+    connection.receive_data(_LONG_WHITESPACE.sub(b" ", head))
+    try:
+        request = connection.next_event()
+        has_body = not isinstance(connection.next_event(), h11.EndOfMessage)
+    except (h11.RemoteProtocolError, ValueError) as error:
+        raise BadRequest(HTTPStatus.BAD_REQUEST, f"This is not a valid HTTP request: {error!s:.200}") from None
+    if not isinstance(request, h11.Request) or request.http_version not in (b"1.0", b"1.1") or not request.target.startswith(b"/"):
+        raise BadRequest(HTTPStatus.BAD_REQUEST, "This is not an HTTP/1.0 or HTTP/1.1 request for a path.")
+    headers = {name: value.decode("latin-1") for name, value in request.headers}
+    path, _, query = request.target.decode().partition("?")
     return Request(
-        method=request_line[1].decode(),
+        method=request.method.decode(),
         path=path,
         query=query,
-        host=headers.get("host"),
-        authorization=headers.get("authorization"),
-        knows_chunks=is_current,
-        keeps_open=is_current and not has_body and "close" not in headers.get("connection", "").lower(),
+        host=headers.get(b"host"),
+        authorization=headers.get(b"authorization"),
+        keeps_open=not has_body,
     )
 
 

@@ -7,6 +7,7 @@ import socket
 from collections.abc import AsyncIterator, Mapping
 from functools import partial
 
+import h11
 import pytest
 import trio
 
@@ -103,6 +104,33 @@ async def test_what_is_not_there_or_not_http_is_refused() -> None:
         assert " 431 " in await ask(door, f"GET / HTTP/1.1\r\nHost: x\r\nX: {'x' * 20_000}")
         assert " 200 " in await ask(door, get("/"))
         assert log.reasons() == ["None"], "nothing to tell but where it listens"
+
+
+async def test_complete_head_beyond_the_limit_is_rejected() -> None:
+    async with opened() as (door, _):
+        assert " 431 " in await ask(door, f"GET / HTTP/1.1\r\nHost: localhost\r\nX: {'x' * http_door.MAX_HEAD_BYTES}\r\n\r\n")
+
+
+async def test_malformed_header_is_rejected_without_an_error_in_the_log() -> None:
+    headers = ["Accept:" + " " * 300 + "\nx", "Accept: \0", "Content-Length: " + "9" * 5_000, "Transfer-Encoding: gzip"]
+    async with opened() as (door, log):
+        for header in headers:
+            assert " 400 " in await ask(door, f"GET / HTTP/1.1\r\nHost: localhost\r\n{header}\r\n\r\n")
+        assert len(log.lines) == 1
+
+
+def test_long_whitespace_never_reaches_the_parser() -> None:
+    """h11 would take more than a second to reject this header."""
+    parsed: list[bytes] = []
+
+    class Recording(h11.Connection):
+        def receive_data(self, data: bytes) -> None:
+            parsed.append(data)
+            super().receive_data(data)
+
+    with pytest.raises(http_door.BadRequest):
+        http_door.read_head(Recording(h11.SERVER), b"GET / HTTP/1.1\r\nHost: x\r\nA:" + b" \t" * 8_000 + b"\0\r\n\r\n")
+    assert parsed == [b"GET / HTTP/1.1\r\nHost: x\r\nA: \0\r\n\r\n"]
 
 
 async def test_body_is_not_taken_for_a_request() -> None:

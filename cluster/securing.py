@@ -22,7 +22,6 @@ from typing import TYPE_CHECKING
 
 from raftkafka.base.text_files import read_text_file
 from raftkafka.broker.properties import parse_properties, path_value
-from raftkafka.security.basic import authorization
 
 if TYPE_CHECKING:
     from raftkafka.client.security import ClientSecurity
@@ -118,12 +117,6 @@ def http_password(directory: Path) -> str | None:
     One that is being closed has it already."""
     path = directory / FOLDER / ADMIN
     return _password(path) if path.exists() else None
-
-
-def authorization_header(directory: Path) -> str:
-    """The line that opens them, with its end; empty for an open cluster."""
-    password = http_password(directory)
-    return "" if password is None else f"Authorization: {authorization(ADMIN_NAME, password)}\r\n"
 
 
 async def allow_user(layout: ClusterLayout) -> None:

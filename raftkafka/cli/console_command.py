@@ -14,6 +14,8 @@ from raftkafka.cli.cluster_commands import name_option, reporting
 if TYPE_CHECKING:
     from raftkafka.client.security import ClientSecurity
 
+PASSWORD_VARIABLE = "RAFTKAFKA_CONSOLE_PASSWORD"
+
 
 @click.command("console")
 @name_option
@@ -49,6 +51,8 @@ def console(
     from raftkafka.console.target import Target
 
     if bootstrap is None:
+        if command_config is not None:
+            raise ClusterError("--command-config needs --bootstrap-server. A cluster selected by --name is opened as its administrator.")
         existing_layout(name)
     else:
         try:
@@ -60,6 +64,7 @@ def console(
         if bootstrap is None
         else Target(bootstrap=bootstrap, given=_security(command_config), given_file=command_config or "")
     )
+    target.own_password = os.environ.get(PASSWORD_VARIABLE) or target.own_password
     if listen_fd is not None:
         listener = socket.socket(fileno=listen_fd)
     else:
@@ -70,6 +75,8 @@ def console(
                 f"the console cannot listen on {host}{f':{port}' if port else ''}: {os.strerror(error.errno or 0)}."
             ) from None
         print(f"console  {address_of(listener)}   (Ctrl-C ends it)", flush=True)
+    if target.password() == target.own_password and not os.environ.get(PASSWORD_VARIABLE):
+        print(f"password {target.own_password}   (with any user name; set {PASSWORD_VARIABLE} to choose one)", flush=True)
     hosts = (*allowed_hosts, *([host] if host not in ("0.0.0.0", "::") else []))
     run(listener, Options(target=target, read_only=read_only, allowed_hosts=hosts))
     sys.exit(0)

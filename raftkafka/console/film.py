@@ -15,8 +15,8 @@ from starlette.responses import Response
 from starlette.routing import Route
 
 from raftkafka.cluster.node_files import http_address
-from raftkafka.cluster.securing import authorization_header
 from raftkafka.console.console import Console, event_stream
+from raftkafka.console.node_http import read_page
 from raftkafka.console.target import CLIENT_ID
 from raftkafka.console.watcher import Picture
 from raftkafka.film.messages import Kind
@@ -56,35 +56,28 @@ async def _takes(console: Console) -> AsyncIterator[str]:
     send, receive = trio.open_memory_channel[str](_WAITING)
     async with console.audience.member(), trio.open_nursery() as nursery:
         for address in doors.values():
-            nursery.start_soon(_follow, address, "" if layout is None else authorization_header(layout.directory), send.clone())
+            nursery.start_soon(_follow, address, console.target.password(), send.clone())
         nursery.start_soon(_see_machines, lambda: console.watcher.picture, send)
         async for line in receive:
             yield f"data: {line}\n\n"
 
 
-async def _follow(address: str, authorization: str, send: trio.MemorySendChannel[str]) -> None:
-    """The takes of one node, also after it was away."""
-    host, _, port = address.rpartition(":")
+async def _follow(address: str, password: str | None, send: trio.MemorySendChannel[str]) -> None:
+    """Forwards the trace of one node line by line, and reconnects when the node was down."""
+    received = bytearray()
+
+    async def receive(piece: bytes) -> None:
+        received.extend(piece)
+        if b"\n" in piece:
+            *lines, received[:] = received.split(b"\n")
+            for line in lines:
+                await send.send(line.decode(errors="replace"))
+        elif len(received) > _LINE_BYTES:
+            raise OSError(f"a line of the trace is longer than {_LINE_BYTES} bytes")
+
     while True:
-        try:
-            async with await trio.open_tcp_stream(host, int(port)) as stream:
-                request = f"GET /film?without={CLIENT_ID} HTTP/1.0\r\nHost: {address}\r\n{authorization}\r\n"
-                await stream.send_all(request.encode())
-                received, has_head = bytearray(), False
-                async for piece in stream:
-                    received += piece
-                    if not has_head:
-                        has_head = b"\r\n\r\n" in received
-                        del received[: received.find(b"\r\n\r\n") + 4 if has_head else 0]
-                    if has_head and b"\n" in piece:
-                        *lines, rest = received.split(b"\n")
-                        received = bytearray(rest)
-                        for line in lines:
-                            await send.send(line.decode())
-                    elif len(received) > _LINE_BYTES:
-                        break
-        except (OSError, trio.BrokenResourceError):
-            pass
+        received.clear()
+        await read_page(address, f"/film?without={CLIENT_ID}", password=password, receive=receive)
         await trio.sleep(AGAIN_S)
 
 

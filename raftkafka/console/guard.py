@@ -4,17 +4,21 @@ Invariants, for every request:
 - Its `Host` is a loopback name, or one that was configured: a foreign name that was made to lead here (DNS rebinding) gets nothing.
 - Its `Origin`, where there is one, is the console itself: no foreign page reads or writes.
 - Only POST changes anything, and only with the token that the console's own page was given; in read-only mode nothing does.
-- The console of a closed cluster shows nothing to who does not know its administrator's password.
+- A console that has credentials for its cluster requires a password. The password can appear or change at any time, so it is checked
+  again before each part of a request is read and each part of a response is sent. An open stream ends when the check fails.
 - A page loads and runs only what comes from here, and no other page shows it in a frame.
 """
 
 from __future__ import annotations
 
+import contextlib
 import hmac
 import json
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 
 import attrs
+import trio
+from starlette.requests import ClientDisconnect
 from starlette.types import ASGIApp, Message, Receive, Scope, Send
 
 from raftkafka.security.basic import CHALLENGE, is_let_in
@@ -26,6 +30,11 @@ CONTENT_SECURITY_POLICY = (
     "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self' data:; connect-src 'self'; "
     "frame-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'self'"
 )
+UNAUTHENTICATED = (
+    401,
+    "Authentication is required. Enter the password of the cluster's administrator, or the one that the console printed.",
+)
+_LAST_SEND_S = 5.0
 _HEADERS = (
     (b"content-security-policy", CONTENT_SECURITY_POLICY.encode()),
     (b"x-content-type-options", b"nosniff"),
@@ -43,7 +52,8 @@ class Rules:
     read_only: bool = False
     hosts: frozenset[str] = LOOPBACK_NAMES
     """Names without ports, IPv6 addresses in brackets, in lower case."""
-    password: str | None = attrs.field(default=None, repr=False)
+    password: Callable[[], str | None] = lambda: None
+    """Returns the password that is required now, or None."""
 
 
 class Guard:
@@ -60,22 +70,57 @@ class Guard:
         if scope["type"] != "http":
             await send({"type": "websocket.close", "code": 1008})
             return
-
-        async def send_guarded(message: Message) -> None:
-            if message["type"] == "http.response.start":
-                message["headers"] = [*message.get("headers", ()), *_HEADERS]
-            await send(message)
-
+        exchange = _Exchange(receive, send, is_authenticated=lambda: _is_authenticated(scope["headers"], self._rules))
         refusal = refusal_of(scope["method"], scope["headers"], self._rules)
-        if refusal is None:
-            await self._app(scope, receive, send_guarded)
+        if refusal is not None:
+            await exchange.reject(*refusal)
             return
-        status, sentence = refusal
+        with contextlib.suppress(ClientDisconnect):
+            await self._app(scope, exchange.receive, exchange.send)
+
+
+class _Exchange:
+    """One request and its response. Once the client is no longer authenticated, the application sees it as disconnected."""
+
+    def __init__(self, receive: Receive, send: Send, *, is_authenticated: Callable[[], bool]) -> None:
+        self._receive = receive
+        self._send = send
+        self._is_authenticated = is_authenticated
+        self._has_started = False
+        self._has_ended = False
+
+    async def receive(self) -> Message:
+        message = await self._receive()
+        return message if await self._may_continue() else {"type": "http.disconnect"}
+
+    async def send(self, message: Message) -> None:
+        if await self._may_continue():
+            await self._forward(message)
+
+    async def reject(self, status: int, sentence: str) -> None:
         headers = [(b"content-type", b"application/json"), (b"cache-control", b"no-store")]
         if status == 401:
             headers.append((b"www-authenticate", CHALLENGE.encode()))
-        await send_guarded({"type": "http.response.start", "status": status, "headers": headers})
-        await send_guarded({"type": "http.response.body", "body": json.dumps({"error": sentence}).encode()})
+        await self._forward({"type": "http.response.start", "status": status, "headers": headers})
+        await self._forward({"type": "http.response.body", "body": json.dumps({"error": sentence}).encode()})
+
+    async def _may_continue(self) -> bool:
+        """Ends the response if it may not."""
+        if not self._has_ended and not self._is_authenticated():
+            self._has_ended = True
+            # The disconnect that follows cancels a stream. That must happen inside its generator, which has tasks of its own.
+            with trio.move_on_after(_LAST_SEND_S) as last_send:
+                last_send.shield = True
+                await (self._forward({"type": "http.response.body"}) if self._has_started else self.reject(*UNAUTHENTICATED))
+        return not self._has_ended
+
+    async def _forward(self, message: Message) -> None:
+        if message["type"] == "http.response.start":
+            self._has_started = True
+            message["headers"] = [*message.get("headers", ()), *_HEADERS]
+        elif not message.get("more_body"):
+            self._has_ended = True
+        await self._send(message)
 
 
 def refusal_of(method: str, headers: Sequence[tuple[bytes, bytes]], rules: Rules) -> tuple[int, str] | None:
@@ -87,8 +132,8 @@ def refusal_of(method: str, headers: Sequence[tuple[bytes, bytes]], rules: Rules
     origins = _values(headers, "origin")
     if origins and origins != [f"http://{hosts[0]}"]:
         return 403, "This request comes from another page than the console's own."
-    if rules.password is not None and not is_let_in(next(iter(_values(headers, "authorization")), None), rules.password):
-        return 401, "This cluster is a closed one: log in as its administrator."
+    if not _is_authenticated(headers, rules):
+        return UNAUTHENTICATED
     if method in ("GET", "HEAD"):
         return None
     if method != "POST":
@@ -99,6 +144,11 @@ def refusal_of(method: str, headers: Sequence[tuple[bytes, bytes]], rules: Rules
     if len(tokens) != 1 or not hmac.compare_digest(tokens[0].encode(), rules.token.encode()):
         return 403, "The console was started anew since this page was loaded. Reload it."
     return None
+
+
+def _is_authenticated(headers: Sequence[tuple[bytes, bytes]], rules: Rules) -> bool:
+    password = rules.password()
+    return password is None or is_let_in(next(iter(_values(headers, "authorization")), None), password)
 
 
 def _values(headers: Sequence[tuple[bytes, bytes]], name: str) -> list[str]:

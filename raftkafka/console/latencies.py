@@ -13,8 +13,8 @@ from urllib.parse import urlencode
 import trio
 
 from raftkafka.cluster.node_files import http_address
-from raftkafka.cluster.securing import authorization_header
 from raftkafka.console.board import Board
+from raftkafka.console.node_http import read_page
 from raftkafka.console.target import Target
 
 INTERVAL_S = 5.0
@@ -44,7 +44,7 @@ class Latencies:
             pages: list[str] = []
             async with trio.open_nursery() as nursery:
                 for address in doors:
-                    nursery.start_soon(_ask, address, "" if layout is None else authorization_header(layout.directory), pages)
+                    nursery.start_soon(_ask, address, self._target.password(), pages)
             self._board.put("latencies", list(slowest(pages).items()))
             await trio.sleep(INTERVAL_S)
 
@@ -58,20 +58,13 @@ def slowest(pages: Iterable[str]) -> dict[str, Times]:
     return {request: times[request] for request in SHOWN if request in times}
 
 
-async def _ask(address: str, authorization: str, pages: list[str]) -> None:
-    """Adds what a node says; one that is away says nothing."""
-    host, _, port = address.rpartition(":")
+async def _ask(address: str, password: str | None, pages: list[str]) -> None:
+    """Adds the metrics of a node to `pages`, unless the node is down or slow."""
     page = bytearray()
+
+    async def receive(piece: bytes) -> None:
+        page.extend(piece[: _MAX_BYTES - len(page)])
+
     with trio.move_on_after(_TIMEOUT_S):
-        try:
-            async with await trio.open_tcp_stream(host, int(port)) as stream:
-                await stream.send_all(
-                    f"GET /metrics?{urlencode({'name[]': METRIC})} HTTP/1.0\r\nHost: {address}\r\n{authorization}\r\n".encode()
-                )
-                async for piece in stream:
-                    page += piece
-                    if len(page) > _MAX_BYTES:
-                        return
-        except (OSError, trio.BrokenResourceError):
-            return
-        pages.append(page.decode(errors="replace"))
+        if await read_page(address, f"/metrics?{urlencode({'name[]': METRIC})}", password=password, receive=receive):
+            pages.append(page.decode(errors="replace"))

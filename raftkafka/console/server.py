@@ -46,7 +46,7 @@ async def _serve(listener: socket.socket, options: Options) -> None:
     console = Console(options.target, read_only=options.read_only, token=options.token)
     hosts = LOOPBACK_NAMES | {host.lower() for host in options.allowed_hosts}
     app = Guard(
-        application(console), Rules(token=options.token, read_only=options.read_only, hosts=hosts, password=options.target.password())
+        application(console), Rules(token=options.token, read_only=options.read_only, hosts=hosts, password=options.target.password)
     )
     config = Config()
     config.bind = [f"fd://{listener.detach()}"]

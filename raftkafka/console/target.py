@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import secrets
 from collections.abc import AsyncIterator, Iterable
 from contextlib import asynccontextmanager
 
@@ -20,7 +21,7 @@ TIMEOUT_S = 12.0
 """How long a question to the cluster may take altogether: an election is over by then, and a person has not gone away."""
 
 
-@attrs.frozen(kw_only=True)
+@attrs.define(kw_only=True, eq=False)
 class Target:
     """A cluster by its name on this machine, or by `bootstrap`, its addresses."""
 
@@ -29,6 +30,9 @@ class Target:
     given: ClientSecurity = OPEN
     given_file: str = ""
     """The properties that it was read from."""
+    own_password: str = attrs.field(factory=lambda: secrets.token_urlsafe(18), repr=False)
+    """Protects a console whose credentials contain no password, such as a client certificate or a token."""
+    _last_password: str | None = attrs.field(default=None, init=False, repr=False)
 
     def layout(self) -> ClusterLayout | None:
         """What `make cluster` knows of it now; None for a cluster that is not ours, or is gone."""
@@ -59,9 +63,18 @@ class Target:
         return self.given_file if layout is None else administrators_file(layout.directory)
 
     def password(self) -> str | None:
-        """What the console asks who opens it: who sees a closed cluster through it could do all that it can."""
+        """The password that the console requires now. It is None only while the console connects to the cluster in plaintext and
+        anonymously, because a visitor can do everything that the console's credentials allow."""
+        if self.name is None:
+            is_anonymous = self.given.context is None and not self.given.mechanism
+            return None if is_anonymous else self.given.options.get("password") or self.own_password
         layout = self.layout()
-        return self.given.options.get("password") if layout is None else http_password(layout.directory)
+        if layout is not None:  # otherwise the last password still protects what the console remembers of the cluster
+            try:
+                self._last_password = http_password(layout.directory)
+            except (OSError, ValueError, KeyError):
+                self._last_password = self._last_password or self.own_password
+        return self._last_password
 
     @asynccontextmanager
     async def client(self, *, rather: Iterable[str] = ()) -> AsyncIterator[ClusterClient]:

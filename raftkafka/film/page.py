@@ -23,12 +23,13 @@ DATA = "{{data}}"
 
 def page(title: str, content: Mapping[str, Any]) -> str:
     """The page that shows what was filmed."""
-    data = json.dumps(content, separators=(",", ":"), ensure_ascii=False).replace("</", "<\\/")
-    return empty_page(title).replace(DATA, data)
+    data = json.dumps(content, separators=(",", ":"), ensure_ascii=False)
+    # Inside a script element, `</script`, `<!--` and `<script` all change where the element ends.
+    return empty_page(title).replace(DATA, data.replace("<", "\\u003c"))
 
 
 def empty_page(title: str) -> str:
-    """The page without its film, for who puts it in the place of `DATA`; `</` is written `<\\/` there."""
+    """The page without its film, for who puts it in the place of `DATA`; `<` must be written as `\\u003c` there."""
     program = "\n".join(map(viewer_file, PROGRAM))
     film = f'<script id="film" type="application/json">{DATA}</script>'
     return _page(title, style=f"<style>\n{viewer_file('page.css')}\n</style>", program=f"{film}\n<script>\n{program}\n</script>")
@@ -49,7 +50,8 @@ def hosted_page(title: str, *, scripts: Sequence[str], styles: Sequence[str] = (
 
 
 def _page(title: str, *, style: str, program: str) -> str:
-    parts = {"title": html.escape(title), "style": style, "program": program}
+    # A title must not be able to spell `DATA`, which would put the data outside its script element.
+    parts = {"title": html.escape(title).replace("{", "&#123;"), "style": style, "program": program}
     return re.sub(r"\{\{(title|style|program)\}\}", lambda found: parts[found[1]], viewer_file("page.html"))
 
 

@@ -105,8 +105,11 @@ def test_no_message_is_unreadable() -> None:
 
 def test_text_that_looks_like_markup_stays_inside_the_data() -> None:
     recorded, result = filmed()
-    strange = attrs.evolve(result, profile=attrs.evolve(PROFILE, name="</script><b>"))
-    assert "</script><b>" not in page_of(recorded, strange)
+    strange = attrs.evolve(result, profile=attrs.evolve(PROFILE, name="</script><b><!--<script>{{data}}"))
+    saved = page_of(recorded, strange)
+    assert "</script><b>" not in saved
+    assert "<!--<script>" not in saved
+    assert saved.count('"messages":') == 1
 
 
 def test_a_page_opens_after_the_fault() -> None:

@@ -122,7 +122,7 @@ class LiveFilm {
 /** The film as a page of its own, which needs no cluster and no network. */
 async function save(live) {
   const page = await (await fetch("empty")).text();
-  const data = JSON.stringify({ ...live.content(), live: false, verdict: "recorded", summary: new Date().toString() }).replaceAll("</", "<\\/");
+  const data = JSON.stringify({ ...live.content(), live: false, verdict: "recorded", summary: new Date().toString() }).replaceAll("<", "\\u003c");
   const link = document.createElement("a");
   link.href = URL.createObjectURL(new Blob([page.replace("{{data}}", () => data)], { type: "text/html" }));
   link.download = `${live.title.replaceAll(/[^\w-]+/g, "-")}.html`;

@@ -32,11 +32,15 @@ function told(text) {
   return translated.get(text);
 }
 
+/** Clients choose the names in a text, and patterns with several wildcards are slow on a long one. */
+const MAX_TRANSLATED_LENGTH = 1000;
+
 /** The phrase of the whole text; else those of its parts, at a colon or behind its first word: `n1: its disk is full`, `kill n2`. */
 function translate(text) {
   const phrases = TOLD[language];
   if (Object.hasOwn(phrases, text)) return phrases[text];
   if (text.includes("\n")) return text.split("\n").map((line) => told(line.trim())).join("\n");
+  if (text.length > MAX_TRANSLATED_LENGTH) return text;
   translate.patterns ??= patternsOf(phrases);
   for (const { pattern, names, other } of translate.patterns) {
     const found = pattern.exec(text);

@@ -178,12 +178,12 @@ class PeerLinks:
     def seen(self, connection: Connection, client_id: str) -> None:
         """A request has come; raises `PeerError`, which closes the connection, when there is a newer one of the same process."""
         process, _, number = client_id.rpartition("/")
-        if not number.isdigit():
+        if not number.isdecimal() or len(number) > 18:
             return
         newest = self._newest.get(process)
         if newest is not None and newest[0] > int(number):
             raise PeerError("this broker has opened another link since")
         connection.is_peer = True
         if newest is None or newest[1] is not connection:
-            self._newest = {name: each for name, each in self._newest.items() if not each[1].closed}
+            self._newest = {name: each for name, each in self._newest.items() if not each[1].closed and each[1] is not connection}
             self._newest[process] = (int(number), connection)

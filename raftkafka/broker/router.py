@@ -32,6 +32,7 @@ from raftkafka.broker.rights.table import pass_judge
 from raftkafka.broker.services import Services
 from raftkafka.protocol.framing import RequestHeader, encode_response, read_request_body, read_request_header
 from raftkafka.protocol.registry import APIS
+from raftkafka.security.authorizer import may_act_for_cluster
 
 PRODUCE_KEY = 0
 FETCH_KEY = 1
@@ -121,7 +122,7 @@ class Router:
         if len(frame) > MAX_REQUEST_BYTES:
             _check_size(header.api_key, len(frame))
         if header.client_id is not None and header.client_id.startswith(PEER_CLIENT_PREFIX):
-            self._services.peer_links.seen(context.connection, header.client_id)
+            self._note_peer_link(context.connection, header.client_id)
         is_behind_others = must_wait(context.connection)
         is_in_crowd = self._crowds.has_to_wait(header.api_key, context.now_ms)
         if is_behind_others or is_in_crowd:
@@ -164,6 +165,11 @@ class Router:
             self._crowds.wait(header.api_key, context.connection, lambda now_ms: begin(now_ms, now_ms + wall_offset_ms))
         else:
             begin(context.now_ms, context.wall_ms)
+
+    def _note_peer_link(self, connection: Connection, client_id: str) -> None:
+        """Any client can send a broker's client id, and a newer link ends the older ones, so the id counts only after authorization."""
+        if may_act_for_cluster(self._services.authorizer, connection.principal, connection.client_host):
+            self._services.peer_links.seen(connection, client_id)
 
     def _answer_unsupported(self, connection: Connection, header: RequestHeader, now_ms: int) -> None:
         key = header.api_key

@@ -12,6 +12,7 @@ from raftkafka.base.errors import DecodeError, ErrorCode, PeerError
 from raftkafka.base.ids import NodeId
 from raftkafka.broker.connection import Connection
 from raftkafka.broker.control import Forward, ForwardReply, Hello, decode_control, encode_control
+from raftkafka.broker.peer_requests import CLIENT_PREFIX
 from raftkafka.metadata.acls import AclResource, Operation, Permission
 from raftkafka.protocol.framing import encode_request, write_message
 from raftkafka.protocol.messages import alter_share_group_offsets, delete_share_group_offsets
@@ -345,3 +346,11 @@ def test_a_topic_whose_share_offsets_may_not_be_changed_is_named_with_its_error(
     request = delete.DeleteShareGroupOffsetsRequest(group_id="g", topics=[delete.DeleteShareGroupOffsetsRequestTopic(topic_name=TOPIC)])
     deleted = node.request(request, APIS[92].response, version=0, connection=bob)
     assert [(each.topic_name, each.error_code) for each in deleted.responses] == [(TOPIC, DENIED)]
+
+
+def test_a_client_cannot_end_a_link_between_brokers_by_using_its_client_id() -> None:
+    node = closed_node()
+    client, broker = connect(node, "alice"), node.connect()
+    node.send(client, encode_request(3, 9, 1, f"{CLIENT_PREFIX}2/a/99", MetadataRequest())[4:])
+    node.send(broker, encode_request(3, 9, 1, f"{CLIENT_PREFIX}2/a/1", MetadataRequest())[4:])
+    assert (client.is_peer, broker.is_peer) == (False, True)

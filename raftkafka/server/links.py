@@ -146,6 +146,11 @@ class Links:
                 sock = plain if self._tls is None and self._exchange_of is None else await self._let_in(plain, link, host)
         except OSError as error:
             return error.errno == errno.ECONNREFUSED
+        except (
+            Exception
+        ) as error:  # the address comes from another node or an administrator, and the responses from anything listening there
+            self._log.peer_trouble("link-closed", link=link.link_id, reason=f"cannot connect to {host}:{port}: {error!r}")
+            return False
         if sock is not None and link.abandoned:
             sock.close()
         elif sock is not None:

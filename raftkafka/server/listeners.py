@@ -351,6 +351,8 @@ class Listeners:
                 reason = f"ssl.principal.mapping.rules have none for {subject}"
         except HandshakeFailed as failure:
             reason = str(failure)
+        except Exception as error:  # OpenSSL accepts certificates that other parsers do not
+            reason = f"its certificate cannot be mapped to a principal: {error!r}"
         except BaseException:
             inbound.stream.close("the server stops")
             raise

@@ -38,6 +38,14 @@ async def test_a_link_says_whether_nobody_listens(tmp_path: Path) -> None:
         await eventually(lambda: server.node.calls[-1] == "link_closed control/2 refused=True")
 
 
+@pytest.mark.parametrize("host", ["empty..label\u00e9", "\u00e9" * 100], ids=["empty label", "long label"])
+async def test_a_link_to_a_malformed_host_fails_without_stopping_the_node(tmp_path: Path, host: str) -> None:
+    """These names fail before any lookup."""
+    async with served(tmp_path) as server:
+        await _ask_node(server, OpenLink(LINK, host, 9092))
+        await eventually(lambda: "link_closed control/2 refused=False" in server.node.calls)
+
+
 async def test_a_closed_link_says_nothing_more_and_may_be_opened_again(tmp_path: Path) -> None:
     async with served(tmp_path) as server:
         first = await _open_link(server)

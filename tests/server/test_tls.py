@@ -145,6 +145,20 @@ async def test_who_has_no_good_certificate_is_told_so_and_is_not_let_in(
         assert server.node.connections == []
 
 
+async def test_a_certificate_that_cannot_be_parsed_fails_only_its_connection(
+    tmp_path: Path, keys: dict[str, str], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def unparsable(_: TlsSocket) -> str:
+        raise ValueError("invalid ASN.1")
+
+    monkeypatch.setattr(TlsSocket, "subject", unparsable)
+    async with served(tmp_path, tls=tls({**keys, "ssl.client.auth": "required"})) as server:
+        client = await greeted(server, tmp_path=tmp_path, certificate=AUTHORITY.issue("alice"))
+        await eventually(lambda: "invalid ASN.1" in " ".join(server.log.reasons()))
+        assert server.node.connections == []
+        await trio.aclose_forcefully(client.stream)
+
+
 async def test_who_speaks_otherwise_is_closed_and_the_log_names_the_mistake(tmp_path: Path, keys: dict[str, str]) -> None:
     async with served(tmp_path, tls=tls(keys)) as server:
         plain = await server.connect()

@@ -260,7 +260,7 @@ def _check_match(pattern: str) -> None:
     name, equals, expression = pattern.partition("=")
     try:
         re.compile(expression)
-    except re.error:
+    except (re.error, RecursionError, OverflowError):
         equals = ""
     if not equals or name.strip() not in MATCHABLE:
         raise ApiError(ErrorCode.INVALID_CONFIG, f"Illegal client matching pattern: {pattern}")

@@ -203,7 +203,7 @@ def _parse_type(definition: ConfigDef, text: str) -> ConfigValue:
                 raise _invalid(definition, text, f"Not a number of type {definition.type.name}")
             return int(text)
         case ConfigType.DOUBLE:
-            if not re.fullmatch(r"[+-]?([0-9]+\.?[0-9]*|\.[0-9]+)([eE][+-]?[0-9]+)?", text):
+            if not re.fullmatch(r"[+-]?([0-9]++\.?[0-9]*+|\.[0-9]+)([eE][+-]?[0-9]+)?", text):
                 raise _invalid(definition, text, "Not a number of type DOUBLE")
             return float(text)
         case ConfigType.LIST:

@@ -71,6 +71,12 @@ def test_topics_may_have(configs: dict[str, str]) -> None:
     check_topic_configs(configs)
 
 
+def test_a_long_malformed_number_is_rejected_without_backtracking() -> None:
+    """A pattern that tries every split of the digits would take hours."""
+    with pytest.raises(ApiError, match="Not a number of type DOUBLE"):
+        check_topic_configs({"min.cleanable.dirty.ratio": "1" * 1_000_000 + "x"})
+
+
 def test_blanks_and_repetitions_are_not_kept() -> None:
     assert canonical_text(TOPIC_DEFS["retention.ms"], " 100 ") == "100"
     assert canonical_text(TOPIC_DEFS["cleanup.policy"], "compact, delete,compact") == "compact,delete"

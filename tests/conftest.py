@@ -11,6 +11,9 @@ from hypothesis import HealthCheck, settings
 
 from raftkafka.cluster.ports import unused_ports
 
+# Tests talk only to servers on this machine, which a proxy cannot reach.
+os.environ["no_proxy"] = ",".join(filter(None, ("127.0.0.1,localhost", os.environ.get("no_proxy") or os.environ.get("NO_PROXY"))))
+
 settings.register_profile(
     "default", derandomize=True, deadline=None, print_blob=True, suppress_health_check=[HealthCheck.too_slow, HealthCheck.data_too_large]
 )

@@ -32,6 +32,7 @@ from raftkafka.protocol.registry import APIS
 from raftkafka.security.exchange import LoginDeferred, LoginRefused, ServerExchange
 from raftkafka.security.oauth import TokenKeys
 from raftkafka.security.sasl import CredentialOf, SaslSettings
+from raftkafka.security.scram_decoys import Decoys
 
 HANDSHAKE, API_VERSIONS, AUTHENTICATE = 17, 18, 36
 MIN_REAUTH_MS = 1_000
@@ -88,7 +89,7 @@ class Logins:
         settings: Mapping[str, SaslSettings],
         controller_listener: str,
         credential_of: CredentialOf,
-        secret: bytes,
+        decoys_of: Callable[[str], Decoys],
         rng: random.Random,
         delay_ms: int,
         max_bytes: int,
@@ -103,7 +104,7 @@ class Logins:
         self.max_bytes = max_bytes
         self._controller_listener = controller_listener
         self._credential_of = credential_of
-        self._secret = secret
+        self._decoys_of = decoys_of
         self._rng = rng
         self._delay_ms = delay_ms
         self._emit = emit
@@ -213,7 +214,7 @@ class Logins:
             credential_of=self._credential_of,
             token_keys=login.token_keys,
             nonce=b"%048x" % self._rng.getrandbits(192),
-            secret=self._secret,
+            decoys_of=self._decoys_of,
         )
         self._answer(connection, header, SaslHandshakeResponse(mechanisms=enabled), now_ms)
 

@@ -11,6 +11,7 @@ from raftkafka.base.disk import Disk
 from raftkafka.base.errors import ApiError, ErrorCode
 from raftkafka.base.failures import Failures
 from raftkafka.base.ids import NodeId, TopicId, TopicPartition, random_id
+from raftkafka.base.randomness import child_rng
 from raftkafka.base.slices import Slices
 from raftkafka.broker.adaptive_timeout import AdaptiveTimeout
 from raftkafka.broker.channel import ControllerChannel
@@ -38,6 +39,7 @@ from raftkafka.broker.own_vote import OwnVote, OwnVoteSettings
 from raftkafka.broker.peer_requests import PeerRequests
 from raftkafka.broker.producer_ids import ProducerIds
 from raftkafka.broker.router import Router
+from raftkafka.broker.scram_users import ScramUsers
 from raftkafka.broker.services import Services
 from raftkafka.broker.session import ControllerSession
 from raftkafka.broker.stalls import Stalls
@@ -48,7 +50,6 @@ from raftkafka.group.coordinator import GroupCoordinator
 from raftkafka.group.settings import GroupSettings
 from raftkafka.metadata.image import MetadataImage
 from raftkafka.metadata.records import ScramRecord
-from raftkafka.metadata.scram import ScramUser
 from raftkafka.metadata.topic_config import TopicConfigResolver
 from raftkafka.metadata.topics import TopicsImage
 from raftkafka.raft.config import RaftConfig
@@ -61,7 +62,6 @@ from raftkafka.replication.values import ReplicaSettings, TopicReplicationConfig
 from raftkafka.security.authorizer import Authorizer, authorizer_of, may_act_for_cluster
 from raftkafka.security.listener_keys import keys_of_listener
 from raftkafka.security.sasl import sasl_settings
-from raftkafka.security.scram import MECHANISM_CODES, ScramCredential
 from raftkafka.storage.cleaner import CleanerSettings
 from raftkafka.storage.log_manager import LogManager, LogManagerSettings
 from raftkafka.storage.meta_properties import METADATA_DIRECTORY, MetaProperties
@@ -233,7 +233,7 @@ def assemble(
         topics=topics,
         slices=slices,
         settings=_group_settings(config),
-        rng=random.Random(rng.getrandbits(64)),
+        rng=child_rng(rng),
         consumer_settings=SettingsInEffect(consumer_group_settings, lambda: services.config, lambda: services.image),
         share_settings=SettingsInEffect(share_group_settings, lambda: services.config, lambda: services.image),
         session_lost=session_lost,
@@ -369,7 +369,7 @@ def _raft(config: BrokerConfig, disk: Disk, rng: random.Random, meta: MetaProper
             check_quorum_timeout_ms=silence_ms,
             disabled_rules=config.disabled_rules,
         ),
-        rng=random.Random(rng.getrandbits(64)),
+        rng=child_rng(rng),
     )
 
 
@@ -419,7 +419,7 @@ def _controller(
             initial_records=tuple(users),
             disabled_rules=config.disabled_rules,
         ),
-        rng=random.Random(rng.getrandbits(64)),
+        rng=child_rng(rng),
         failures=failures,
     )
 
@@ -444,17 +444,13 @@ def _logins(config: BrokerConfig, services: Services, rng: random.Random, ports:
     if not names:
         return None
     keys = config.security_keys
-
-    def credential_of(mechanism: str, user: str) -> ScramCredential | None:
-        secrets = services.image.scram.users.get(ScramUser(MECHANISM_CODES[mechanism], user))
-        return None if secrets is None else ScramCredential(*secrets)
-
+    users = ScramUsers(lambda: services.image)
     return Logins(
         settings={name: sasl_settings(keys_of_listener(name, keys)) for name in names},
         controller_listener=config.controller_listener_name,
-        credential_of=credential_of,
-        secret=services.cluster_id.encode(),
-        rng=random.Random(rng.getrandbits(64)),
+        credential_of=users.credential,
+        decoys_of=users.decoys,
+        rng=child_rng(rng),
         delay_ms=config.connection_failed_authentication_delay_ms,
         max_bytes=config.sasl_server_max_receive_size,
         emit=ports.emit,
@@ -533,7 +529,7 @@ def _logs(config: BrokerConfig, disk: Disk, topic_configs: TopicConfigResolver, 
         cleaner=cleaner_settings(config),
         disabled_rules=config.disabled_rules,
     )
-    logs = LogManager(disk=disk, log_dirs=config.log_dirs, settings=settings, rng=random.Random(rng.getrandbits(64)))
+    logs = LogManager(disk=disk, log_dirs=config.log_dirs, settings=settings, rng=child_rng(rng))
     logs.placement.cordon(config.cordoned_log_dirs)
     return logs
 
@@ -576,7 +572,7 @@ def _replicas(
             disabled_rules=config.disabled_rules,
         ),
         topic_config=topic_config,
-        rng=random.Random(rng.getrandbits(64)),
+        rng=child_rng(rng),
         slices=slices,
         failures=failures,
     )

@@ -50,7 +50,7 @@ from raftkafka.controller.producer_ids import decide_allocate_producer_ids
 from raftkafka.controller.quota_control import decide_alter_client_quotas
 from raftkafka.controller.reassignment import decide_alter_reassignments, list_reassignments
 from raftkafka.controller.requests import ControllerReply, ControllerRequest, refusal_reply
-from raftkafka.controller.scram_control import decide_alter_scram
+from raftkafka.controller.scram_control import decide_alter_scram, decide_decoy_key
 from raftkafka.controller.sessions import FAR_FUTURE_MS, BrokerSessions
 from raftkafka.controller.settings import ControllerSettings
 from raftkafka.controller.topic_control import decide_create_partitions, decide_create_topics
@@ -172,6 +172,8 @@ class QuorumController:
         self._observed.append(observed("controller-active", node=self._node_id, epoch=epoch, offset=image.offset))
         if not image.features:
             self._carry_out(_bootstrap(self._settings), now_ms)
+        if self._pending.scram.users:
+            self._carry_out(decide_decoy_key(self._pending, self._rng), now_ms)
         lost, self._lost = self._lost, {}
         for node_id, (incarnation_id, lost_ms) in lost.items():
             if now_ms < lost_ms + self._settings.broker_session_timeout_ms:
@@ -321,7 +323,7 @@ class QuorumController:
             case DeleteAclsRequest():
                 return decide_delete_acls(image, request)
             case AlterUserScramCredentialsRequest():
-                return decide_alter_scram(image, request)
+                return decide_alter_scram(image, request, self._rng)
             case UnregisterBrokerRequest():
                 records = unregister_records(image, NodeId(request.broker_id), settings)
                 reply = UnregisterBrokerResponse(error_code=0, error_message=None)

@@ -5,6 +5,7 @@ Sources: KIP-554; which changes are refused, and in which words, is Apache Kafka
 
 from __future__ import annotations
 
+import random
 from collections import Counter
 
 from raftkafka.base.errors import ApiError, ErrorCode
@@ -12,7 +13,7 @@ from raftkafka.base.observed import observed
 from raftkafka.controller.decision import Decision
 from raftkafka.metadata.image import MetadataImage
 from raftkafka.metadata.records import ScramRecord
-from raftkafka.metadata.scram import ScramUser
+from raftkafka.metadata.scram import ScramUser, decoy_key_records
 from raftkafka.protocol.messages.alter_user_scram_credentials import (
     AlterUserScramCredentialsRequest,
     AlterUserScramCredentialsResponse,
@@ -25,7 +26,12 @@ from raftkafka.security.scram import MAX_ITERATIONS, MECHANISM_CODES, MIN_ITERAT
 _MECHANISM_OF = {code: name for name, code in MECHANISM_CODES.items()}
 
 
-def decide_alter_scram(image: MetadataImage, request: AlterUserScramCredentialsRequest) -> Decision:
+def decide_decoy_key(image: MetadataImage, rng: random.Random) -> Decision:
+    """Creates the decoy key, or records it again: a node that took a snapshot while it ran an older version has lost it."""
+    return Decision(records=decoy_key_records(image.scram.decoy_key or rng.randbytes(32)))
+
+
+def decide_alter_scram(image: MetadataImage, request: AlterUserScramCredentialsRequest, rng: random.Random) -> Decision:
     """Each user on its own; one that is named twice is refused, with two mechanisms too."""
     changes = changes_of(request)
     times = Counter(change.name for change in changes)
@@ -49,6 +55,8 @@ def decide_alter_scram(image: MetadataImage, request: AlterUserScramCredentialsR
             code, message = refusal.code, refusal.message
         results[change.name] = AlterUserScramCredentialsResult(user=change.name, error_code=code, error_message=message)
     told = [observed("scram-changed", user=each.name, mechanism=_MECHANISM_OF[each.mechanism]) for each in records]
+    if records and not image.scram.decoy_key:
+        records += decoy_key_records(rng.randbytes(32))
     return Decision(reply=AlterUserScramCredentialsResponse(results=list(results.values())), records=records, observed=told)
 
 

@@ -47,7 +47,7 @@ from raftkafka.metadata.records import (
     join_records,
     read_batch,
 )
-from raftkafka.metadata.scram import ScramImage, ScramReplay
+from raftkafka.metadata.scram import ScramImage, ScramReplay, decoy_key_records
 from raftkafka.metadata.topics import PartitionRegistration, TopicImage, TopicsImage, TopicsReplay
 
 __all__ = [
@@ -295,5 +295,7 @@ def records_of(image: MetadataImage) -> Iterator[Record]:
         yield AclRecord(acl=acl)
     for user, secrets in image.scram.users.items():
         yield ScramRecord(mechanism=user.mechanism, name=user.name, secrets=(*secrets,))
+    if image.scram.decoy_key:
+        yield from decoy_key_records(image.scram.decoy_key)
     if image.next_producer_id:
         yield ProducerIdsRecord(node_id=NodeId(-1), broker_epoch=-1, next_producer_id=image.next_producer_id)

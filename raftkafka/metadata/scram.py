@@ -30,15 +30,27 @@ class ScramSecrets(NamedTuple):
 @attrs.frozen(kw_only=True)
 class ScramImage:
     users: Mapping[ScramUser, ScramSecrets] = attrs.field(factory=dict)
+    decoy_key: bytes = attrs.field(default=b"", repr=False)
+    """The secret from which all brokers derive the salts of unknown users (`security.scram_decoys`); empty before the first user."""
+
+
+_DECOY_KEY_HOLDER = ScramUser(0, "")
+
+
+def decoy_key_records(key: bytes) -> list[ScramRecord]:
+    """The records that set `decoy_key`. They add and remove a user that cannot exist, so older versions replay them without effect."""
+    mechanism, name = _DECOY_KEY_HOLDER
+    return [ScramRecord(mechanism=mechanism, name=name, secrets=secrets) for secrets in ((key, b"", b"", 0), None)]
 
 
 class ScramReplay:
     """Replays records onto a copy of what was there."""
 
-    __slots__ = ("_base", "_users")
+    __slots__ = ("_base", "_decoy_key", "_users")
 
     def __init__(self, base: ScramImage) -> None:
         self._base = base
+        self._decoy_key = base.decoy_key
         self._users: dict[ScramUser, ScramSecrets] | None = None
 
     def set(self, record: ScramRecord) -> None:
@@ -47,9 +59,11 @@ class ScramReplay:
         user = ScramUser(record.mechanism, record.name)
         if record.secrets is None:
             self._users.pop(user, None)
+        elif user == _DECOY_KEY_HOLDER:
+            self._decoy_key = record.secrets[0]
         else:
             self._users[user] = ScramSecrets(*record.secrets)
 
     def finish(self) -> ScramImage:
         """The new image; the same one when nothing was set."""
-        return self._base if self._users is None else ScramImage(users=self._users)
+        return self._base if self._users is None else ScramImage(users=self._users, decoy_key=self._decoy_key)

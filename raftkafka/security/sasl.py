@@ -15,6 +15,7 @@ from raftkafka.security.listener_keys import MECHANISMS
 from raftkafka.security.oauth import OAuthClient, OAuthServer, TokenKeys, TokenRules
 from raftkafka.security.plain import PlainClient, PlainServer
 from raftkafka.security.scram import ScramClient, ScramCredential, ScramServer
+from raftkafka.security.scram_decoys import Decoys
 
 SASL_KEYS = frozenset(
     (
@@ -57,13 +58,15 @@ class SaslSettings:
     max_reauth_ms: Mapping[str, int]
     """The longest session for each mechanism; 0 for no limit."""
 
-    def server(self, mechanism: str, *, credential_of: CredentialOf, token_keys: TokenKeys, nonce: bytes, secret: bytes) -> ServerExchange:
+    def server(
+        self, mechanism: str, *, credential_of: CredentialOf, token_keys: TokenKeys, nonce: bytes, decoys_of: Callable[[str], Decoys]
+    ) -> ServerExchange:
         """This side of a login by one of the mechanisms."""
         if mechanism == "PLAIN":
             return PlainServer(self.lines["PLAIN"].users)
         if mechanism == "OAUTHBEARER":
             return OAuthServer(token_keys, self.token_rules)
-        return ScramServer(mechanism, lambda user: credential_of(mechanism, user), nonce=nonce, secret=secret)
+        return ScramServer(mechanism, lambda user: credential_of(mechanism, user), nonce=nonce, decoys=decoys_of(mechanism))
 
     def client(self, mechanism: str, *, nonce: bytes) -> ClientExchange:
         """This node's own login at another one; raises `SaslError` when it has no name there."""

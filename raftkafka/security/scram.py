@@ -3,8 +3,8 @@
 Invariants
 - What is signed is built from the bytes that were sent, whatever extensions they hold.
 - The nonce of the last message is exactly the one of this login (CVE-2024-56128).
-- Who does not exist gets a salt too, the same each time, and fails with the last message like everybody with a wrong password: nobody finds
-  out who has an account. (Apache Kafka fails such a login at the first message.)
+- An unknown user gets a decoy salt (`scram_decoys`) and fails at the last message, like a user with a wrong password, so that a client
+  cannot find out which users exist. (Apache Kafka rejects an unknown user at the first message.)
 - A login costs the server three HMACs. The costly part, PBKDF2, is the client's.
 """
 
@@ -19,6 +19,7 @@ from collections.abc import Callable, Mapping
 import attrs
 
 from raftkafka.security.exchange import Known, LoginRefused
+from raftkafka.security.scram_decoys import Decoys
 
 MECHANISM_CODES: Mapping[str, int] = {"SCRAM-SHA-256": 1, "SCRAM-SHA-512": 2}
 MIN_ITERATIONS, MAX_ITERATIONS = 4_096, 16_384
@@ -50,13 +51,13 @@ def credential_from(mechanism: str, salted: bytes, salt: bytes, iterations: int)
 
 
 class ScramServer:
-    """One login. `credential_of` knows the users, `nonce` is fresh, and `secret` makes the salts of those who do not exist."""
+    """The server side of one authentication. `nonce` must be unpredictable."""
 
-    def __init__(self, mechanism: str, credential_of: Callable[[str], ScramCredential | None], *, nonce: bytes, secret: bytes) -> None:
+    def __init__(self, mechanism: str, credential_of: Callable[[str], ScramCredential | None], *, nonce: bytes, decoys: Decoys) -> None:
         self._mechanism = mechanism
         self._credential_of = credential_of
         self._nonce = nonce
-        self._secret = secret
+        self._decoys = decoys
         self._signed = b""
         self._user = ""
         self._credential: ScramCredential | None = None
@@ -73,12 +74,11 @@ class ScramServer:
         self._user = _unescaped(name)
         if authorization_id and _unescaped(authorization_id) != self._user:
             raise LoginRefused(f"{self._user!r} wants to be {_unescaped(authorization_id)!r}")
-        credential = self._credential_of(self._user)
-        self._exists = credential is not None
-        if credential is None:
-            salt = hmac.digest(self._secret, self._user.encode(), "sha256")[:20]
-            credential = ScramCredential(salt, bytes(hashlib.new(_HASHES[self._mechanism]).digest_size), b"nobody")
-        self._credential = credential
+        salt, iterations = self._decoys.of(self._user)  # also for a real user, so that both take the same time
+        no_key = bytes(hashlib.new(_HASHES[self._mechanism]).digest_size)
+        decoy, real = ScramCredential(salt, no_key, no_key, iterations), self._credential_of(self._user)
+        self._exists = real is not None
+        self._credential = credential = real or decoy
         self._nonce = nonce + self._nonce
         answer = b"r=%s,s=%s,i=%d" % (self._nonce, base64.b64encode(credential.salt), credential.iterations)
         self._signed = bare + b"," + answer
@@ -125,7 +125,13 @@ class ScramClient:
     def _prove(self, server_first: bytes) -> bytes:
         fields = dict(part.split(b"=", 1) for part in server_first.split(b",") if b"=" in part)
         nonce, salt, iterations = fields.get(b"r", b""), _decoded(fields.get(b"s", b"")), fields.get(b"i", b"")
-        if not nonce.startswith(self._nonce) or nonce == self._nonce or not iterations.isdigit() or int(iterations) < MIN_ITERATIONS:
+        if (
+            not nonce.startswith(self._nonce)
+            or nonce == self._nonce
+            or not iterations.isdigit()
+            or len(iterations) > 6
+            or int(iterations) < MIN_ITERATIONS
+        ):
             raise LoginRefused("the server's first message of SCRAM is none")
         salted = salted_password(self._mechanism, self._password, salt, int(iterations))
         unproved = b"c=%s,r=%s" % (_NO_CHANNEL, nonce)

@@ -18,6 +18,7 @@ from raftkafka.security.jaas import JaasError, parse_jaas
 from raftkafka.security.oauth import OAuthClient, OAuthServer, TokenKeys, TokenRules
 from raftkafka.security.plain import PlainClient, PlainServer
 from raftkafka.security.scram import ScramClient, ScramCredential, ScramServer, credential_from, salted_password
+from raftkafka.security.scram_decoys import Decoys
 
 NOW_MS = 1_700_000_000_000
 SALT = b"0123456789abcdef"
@@ -38,7 +39,7 @@ def credential(mechanism: str, password: str, iterations: int = 4096) -> ScramCr
 
 
 def scram_server(mechanism: str, users: dict[str, ScramCredential], nonce: bytes = b"server") -> ScramServer:
-    return ScramServer(mechanism, users.get, nonce=nonce, secret=b"cluster")
+    return ScramServer(mechanism, users.get, nonce=nonce, decoys=Decoys(key=b"secret", mechanism=mechanism, credentials=()))
 
 
 def test_scram_by_the_book() -> None:

@@ -163,7 +163,7 @@ site: $(VENV)/.runtime ## the cluster as a web page that needs no server: a fold
 
 # --- checks -----------------------------------------------------------------------------------------------------------------
 
-.PHONY: test computing-tests waiting-tests check format lint types layers fast-tests fast-tests-of-the-rest coverage bench
+.PHONY: test computing-tests waiting-tests check format lint types linux-types layers fast-tests fast-tests-of-the-rest coverage bench
 test: $(VENV)/.dev lint types layers ## everything that must be green: T=tests/raft for a part
 	@$(if $(filter tests,$(T)),$(MAKE) -j2 -k computing-tests waiting-tests,$(PY) -m pytest $(call setting,T))
 
@@ -178,7 +178,7 @@ waiting-tests: $(VENV)/.dev
 	@$(PY) -m pytest tests $(addprefix --ignore ,$(COMPUTING))
 
 check: $(VENV)/.dev ## format, lint, types, layer rules, fast tests: under a minute
-	@$(MAKE) -j2 lint layers types fast-tests fast-tests-of-the-rest
+	@$(MAKE) -j2 lint layers linux-types fast-tests fast-tests-of-the-rest
 
 format: $(VENV)/.dev ## write the code as the formatter wants it
 	@$(VENV)/bin/ruff format . && $(VENV)/bin/ruff check --fix .
@@ -187,8 +187,12 @@ lint: $(VENV)/.dev
 	@$(VENV)/bin/ruff format --check --quiet . || { echo "Some files are not formatted: run 'make format'."; exit 1; }
 	@$(VENV)/bin/ruff check --quiet .
 
-types: $(VENV)/.dev
-	@$(VENV)/bin/mypy
+# `make check` leaves out the run for macOS, which would double the time of type checking whenever the cache is cold.
+types: linux-types
+	@$(VENV)/bin/mypy --platform darwin --cache-dir .mypy_cache/darwin
+
+linux-types: $(VENV)/.dev
+	@$(VENV)/bin/mypy --platform linux
 
 layers: $(VENV)/.dev
 	@said=$$($(VENV)/bin/lint-imports 2>&1) || { echo "$$said"; exit 1; }

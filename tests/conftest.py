@@ -1,4 +1,4 @@
-"""What all tests share: repeatable Hypothesis profiles, free ports, processes that hear SIGINT, and nothing else."""
+"""What all tests share: repeatable Hypothesis profiles, free ports, processes that hear SIGINT, and the `linux` marker."""
 
 from __future__ import annotations
 
@@ -10,6 +10,7 @@ import pytest
 from hypothesis import HealthCheck, settings
 
 from raftkafka.cluster.ports import unused_ports
+from raftkafka.operating_system import is_linux, raise_open_file_limit
 
 # Tests talk only to servers on this machine, which a proxy cannot reach.
 os.environ["no_proxy"] = ",".join(filter(None, ("127.0.0.1,localhost", os.environ.get("no_proxy") or os.environ.get("NO_PROXY"))))
@@ -20,6 +21,13 @@ settings.register_profile(
 settings.register_profile("fast", settings.get_profile("default"), max_examples=10)
 settings.register_profile("thorough", settings.get_profile("default"), derandomize=False, max_examples=2000)
 settings.load_profile(os.environ.get("HYPOTHESIS_PROFILE", "default"))
+raise_open_file_limit()  # some tests open more than the 256 descriptors that macOS allows by default
+
+
+def pytest_runtest_setup(item: pytest.Item) -> None:
+    marker = item.get_closest_marker("linux")
+    if marker is not None and not is_linux():
+        pytest.skip(f"needs Linux: {marker.args[0]}")
 
 
 @pytest.fixture(scope="session", autouse=True)

@@ -55,7 +55,7 @@ class RealCluster:
     def __init__(self, directory: Path, *, node_count: int = 3, settings: Mapping[str, str] | None = None, secured: bool = False) -> None:
         self._home = directory
         with self._as_home():
-            self.layout: ClusterLayout = new_layout(name="test", node_count=node_count, first_port=_free_ports(node_count))
+            self.layout: ClusterLayout = new_layout(name="test", node_count=node_count, first_port=free_first_port(node_count))
             save_layout(self.layout)
         if secured:
             secure(self.layout)
@@ -267,7 +267,7 @@ class RealCluster:
                 os.environ["RAFTKAFKA_HOME"] = before
 
 
-def _free_ports(node_count: int) -> int:
+def free_first_port(node_count: int) -> int:
     """A first port with room for a cluster; where to look first is drawn, so that suites that run at the same time do not meet."""
     choices = list(range(13_000, 22_000, 10))
     random.SystemRandom().shuffle(choices)

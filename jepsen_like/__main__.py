@@ -8,10 +8,12 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from jepsen_like.command import BAD_INPUT, check_command
+from raftkafka.operating_system import exit_on_windows
 
 
 def main(arguments: Sequence[str] | None = None) -> int:
     """Runs the command; its exit code."""
+    exit_on_windows()
     parser = argparse.ArgumentParser(prog="python -m jepsen_like", description="Judge what clients of a log saw.")
     commands = parser.add_subparsers(required=True, metavar="COMMAND")
     checking = commands.add_parser("check", help="Judge a history. Exit code 0: valid, 1: invalid, 2: bad input, 3: unknown.")

@@ -21,6 +21,8 @@ from typing import TYPE_CHECKING
 if TYPE_CHECKING:
     import socket
 
+WINDOWS_MESSAGE = "raftkafka does not run on native Windows: install and run it in WSL (Windows Subsystem for Linux)."
+
 MAX_IO_BUFFERS = 1024
 """The most buffers that one `pwritev` or `sendmsg` call accepts (IOV_MAX) on both systems."""
 
@@ -44,6 +46,12 @@ def is_macos() -> bool:
 def is_windows() -> bool:
     """Whether this is native Windows, where a broker cannot run."""
     return sys.platform == "win32"
+
+
+def exit_on_windows() -> None:
+    """Exits with one sentence on native Windows. Every entry point calls this before it imports a module that Windows lacks."""
+    if is_windows():
+        sys.exit(WINDOWS_MESSAGE)
 
 
 # Files.
@@ -196,6 +204,32 @@ def disk_io_bytes() -> tuple[int, int] | None:
         return int(counts["read_bytes"]), int(counts["write_bytes"])
     except (OSError, KeyError, ValueError):
         return None
+
+
+def can_fork_brokers() -> bool:
+    """Whether a preloaded process may fork brokers, which is faster than starting each as a new program.
+
+    On macOS, system libraries may crash in a child that was forked without `exec`. A forked broker also needs `set_command_line`.
+    """
+    return is_linux() and bool(_command_line_memory())
+
+
+def set_command_line(command: Sequence[str]) -> None:
+    """Overwrites the command line that `ps` shows for this process, truncated to the length of the original. Needs `can_fork_brokers`."""
+    import ctypes
+
+    memory = _command_line_memory()
+    text = b"\0".join(map(os.fsencode, command))
+    ctypes.memmove(memory.start, text[: len(memory) - 1].ljust(len(memory), b"\0"), len(memory))
+
+
+def _command_line_memory() -> range:
+    """The addresses from `arg_start` to `arg_end` of proc_pid_stat(5). The range is empty if the kernel does not report them."""
+    try:
+        fields = Path("/proc/self/stat").read_bytes().rpartition(b")")[2].split()
+        return range(int(fields[45]), int(fields[46]))
+    except (OSError, IndexError):
+        return range(0)
 
 
 # The machine.

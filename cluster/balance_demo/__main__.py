@@ -7,8 +7,8 @@ from pathlib import Path
 
 import click
 
-from raftkafka.cluster.balance_demo.run import demonstrate
 from raftkafka.cluster.output_files import writable_file
+from raftkafka.operating_system import exit_on_windows
 
 
 @click.command()
@@ -18,10 +18,13 @@ from raftkafka.cluster.output_files import writable_file
 )
 def main(seconds: float, picture_path: Path | None) -> None:
     """Show how three brokers balance a skewed load: all leaders on one, then a load that shifts."""
+    from raftkafka.cluster.balance_demo.run import demonstrate  # This import fails on Windows.
+
     try:
         sys.exit(demonstrate(seconds=seconds, picture_path=picture_path))
     except KeyboardInterrupt:
         sys.exit(130)
 
 
+exit_on_windows()
 main()

@@ -9,7 +9,6 @@ Invariant: there is nothing here that a copy must not have: no thread, no loop, 
 
 from __future__ import annotations
 
-import ctypes
 import gc
 import importlib
 import json
@@ -22,8 +21,10 @@ from collections.abc import Sequence
 from raftkafka.base.program import program
 from raftkafka.cli.broker import LEASH
 from raftkafka.cli.main import main
+from raftkafka.operating_system import set_command_line
 
 LOADED = (
+    "ctypes",
     "raftkafka.broker.config_loader",
     "raftkafka.server.main",
     "raftkafka.server.film_route",
@@ -36,8 +37,6 @@ LOADED = (
 """What a node has loaded once it serves."""
 
 _LINE_BYTES = 64 * 1024
-_BEGIN, _END = 45, 46
-"""Of the fields after the name in proc_pid_stat(5): the addresses between which the command line of a process lies."""
 
 
 def serve(orders: socket.socket) -> list[str]:
@@ -65,11 +64,7 @@ def _become(arguments: Sequence[str], *, log: int) -> None:
     os.dup2(log, 1)
     os.dup2(log, 2)
     os.close(log)
-    command = b"\0".join(map(os.fsencode, program(*arguments)))
-    with open("/proc/self/stat", "rb") as file:
-        fields = file.read().rpartition(b")")[2].split()
-    begin, room = int(fields[_BEGIN]), int(fields[_END]) - int(fields[_BEGIN])
-    ctypes.memmove(begin, command[: room - 1].ljust(room, b"\0"), room)  # as PostgreSQL and nginx do it
+    set_command_line(program(*arguments))
 
 
 if __name__ == "__main__":

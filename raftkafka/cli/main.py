@@ -5,12 +5,15 @@ from __future__ import annotations
 import sys
 from collections.abc import Sequence
 
+from raftkafka.operating_system import exit_on_windows
+
 _OF_THE_TOOL_CLUSTER = frozenset({"cluster-id", "list-endpoints", "unregister"})
 """The commands of `raftkafka cluster` that are Apache's kafka-cluster; the others start and break a cluster on this machine."""
 
 
 def main(arguments: Sequence[str] | None = None) -> None:
     """Runs a command and exits: 0 good, 1 failure, 2 usage (of the tools: Apache's exit codes)."""
+    exit_on_windows()
     given = list(sys.argv[1:] if arguments is None else arguments)
     if given[:1] == ["broker"]:
         from raftkafka.cli.broker import run_broker_command

@@ -29,12 +29,7 @@ SYSTEM_NAMES = re.compile(
     r"|resource\.(setrlimit|prlimit)|select\.(epoll|kqueue)|socket\.(TCP_(?!NODELAY)\w+|MSG_NOSIGNAL|SO_PEERCRED)|fcntl\.F_FULLFSYNC)\b"
 )
 SYSTEM_TEXTS = re.compile(r"^/(proc|sys)(/|$)|\b127\.1\.|\bapt(-get)? install|\bss -[a-z]|^ps$")
-EXEMPT = {
-    "raftkafka/operating_system.py",
-    # Forking nodes is a Linux-only optimization. Elsewhere each node starts as a separate program.
-    "raftkafka/cli/fork_server.py",
-    "cluster/fork_server.py",
-}
+EXEMPT = {"raftkafka/operating_system.py"}
 
 
 def system_dependencies(source: str) -> Iterator[str]:

@@ -8,6 +8,7 @@ from __future__ import annotations
 import contextlib
 import os
 import signal
+import sys
 import time
 from collections.abc import Sequence
 from importlib import metadata
@@ -18,6 +19,7 @@ from raftkafka.cluster import cuts
 from raftkafka.cluster.advertising import checked_host
 from raftkafka.cluster.console_process import start_console, stop_console
 from raftkafka.cluster.deletion import delete_cluster
+from raftkafka.cluster.environment import environment_notices
 from raftkafka.cluster.fork_server import start_together
 from raftkafka.cluster.further_ports import with_further_ports
 from raftkafka.cluster.hints import advise
@@ -89,6 +91,8 @@ def up(
         stopped = [layout.node(node.node_id) for node in stopped]
         for node in stopped:
             write_node_files(layout, node)
+        for notice in environment_notices():
+            print(notice, file=sys.stderr)
         start_together(stopped)
         _wait_ready(layout, stopped)
         if not layout.formed:

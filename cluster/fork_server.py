@@ -1,22 +1,24 @@
 """Starts nodes as copies of a process that has loaded the program once: three are there in little more than the time of one.
 
 That process (`raftkafka.cli.fork_server`) is told over a socket which node to become, and ends when the socket is closed; its nodes go on.
-Where the system has no `/proc`, each node is started as a program of its own.
+Where forking is not safe (`can_fork_brokers`), as on macOS, each node starts as a separate program.
 """
 
 from __future__ import annotations
 
+import contextlib
 import importlib
 import json
-import os
 import socket
 import subprocess
 from collections.abc import Sequence
 from types import TracebackType
 
 from raftkafka.base.program import module, program
+from raftkafka.cluster.environment import development_environment
 from raftkafka.cluster.layout import NodeLayout
 from raftkafka.cluster.processes import fault_signal_ignored, launched, start_process
+from raftkafka.operating_system import can_fork_brokers
 
 ROOM_BYTES = 4096
 """The command line of a node takes the place of the server's own, which is made so long."""
@@ -31,13 +33,14 @@ class ForkServer:
         self._ours.settimeout(_ANSWER_TIMEOUT_S)
         self._process: subprocess.Popen[bytes] | None = None
         with theirs:
-            if os.path.isdir("/proc/self"):
+            if can_fork_brokers():
                 with fault_signal_ignored():
                     self._process = subprocess.Popen(
                         module("raftkafka.cli.fork_server", str(theirs.fileno()), " " * ROOM_BYTES),
                         stdin=subprocess.DEVNULL,
                         stdout=subprocess.DEVNULL,
                         stderr=subprocess.DEVNULL,
+                        env=development_environment(),
                         start_new_session=True,
                         pass_fds=(theirs.fileno(),),
                     )
@@ -46,7 +49,7 @@ class ForkServer:
         """See `Launch`. If the server is gone the node is started without it, and can say in its log what is wrong."""
         own = program()
         answer = b""
-        if list(command[: len(own)]) == own:
+        if self._process is not None and list(command[: len(own)]) == own:
             order = json.dumps(command[len(own) :]).encode() + b"\n"
             try:
                 socket.send_fds(self._ours, [order], [log] if leash is None else [log, leash])
@@ -57,6 +60,8 @@ class ForkServer:
 
     def close(self) -> None:
         """Lets the server end, and its nodes go on."""
+        with contextlib.suppress(OSError):
+            self._ours.shutdown(socket.SHUT_WR)  # Unlike `close`, this takes effect while a forked child holds the socket.
         self._ours.close()
         if self._process is not None:
             self._process.wait()

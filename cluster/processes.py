@@ -23,6 +23,7 @@ from typing import Protocol
 from raftkafka.base.program import program
 from raftkafka.base.whole_files import write_whole
 from raftkafka.cluster.advertising import listener_settings
+from raftkafka.cluster.environment import development_environment
 from raftkafka.cluster.hints import advise
 from raftkafka.cluster.layout import ClusterError, NodeLayout
 from raftkafka.cluster.node_files import HTTP_LISTENER_KEY, http_address, settings_of
@@ -80,6 +81,7 @@ def launched(command: Sequence[str], /, *, log: int, leash: int | None) -> int:
             stdin=subprocess.DEVNULL,
             stdout=log,
             stderr=subprocess.STDOUT,
+            env=development_environment(),
             start_new_session=True,
             pass_fds=() if leash is None else (leash,),
         )

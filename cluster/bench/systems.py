@@ -20,6 +20,7 @@ import psutil
 from raftkafka.base.ids import DirectoryId, NodeId, id_to_text, random_id
 from raftkafka.base.program import program
 from raftkafka.cluster.apache_kafka import java_command
+from raftkafka.cluster.environment import isolated_environment
 from raftkafka.cluster.ports import unused_ports
 from raftkafka.storage.meta_properties import META_PROPERTIES_FILE, MetaProperties, encode_meta_properties
 
@@ -106,6 +107,7 @@ class System:
                     stdin=subprocess.DEVNULL,
                     stdout=log,
                     stderr=log,
+                    env=isolated_environment(),
                     start_new_session=True,  # Ctrl-C is for the one who measures, who then ends the nodes
                 )
 

@@ -79,7 +79,7 @@ def write_certificate(layout: ClusterLayout, node: NodeLayout) -> None:
 def node_settings(layout: ClusterLayout, node: NodeLayout) -> str:
     """What stands in the `server.properties` of a node of a closed cluster besides its listeners."""
     folder = layout.directory / FOLDER
-    passwords = {name: _password(folder / file) for name, file in ((ADMIN_NAME, ADMIN), (USER_NAME, USER))}
+    passwords = {name: password_in(folder / file) for name, file in ((ADMIN_NAME, ADMIN), (USER_NAME, USER))}
     own = _node_password(folder / AUTHORITY)
     users = " ".join(f'user_{name}="{password}"' for name, password in {NODE: own, **passwords}.items())
     line = f'{_PLAIN} username="{NODE}" password="{own}" {users};'
@@ -116,7 +116,7 @@ def http_password(directory: Path) -> str | None:
     """What the HTTP doors of a closed cluster want to hear, and its console: the administrator's password; None for an open cluster.
     One that is being closed has it already."""
     path = directory / FOLDER / ADMIN
-    return _password(path) if path.exists() else None
+    return password_in(path) if path.exists() else None
 
 
 async def allow_user(layout: ClusterLayout) -> None:
@@ -143,7 +143,7 @@ async def allow_user(layout: ClusterLayout) -> None:
 def how_to_connect(layout: ClusterLayout) -> Sequence[str]:
     """What to tell the user's programs, for the screen."""
     folder = layout.directory / FOLDER
-    password = _password(folder / USER)
+    password = password_in(folder / USER)
     return (
         f"secured    {USER_NAME} may use all topics and groups, {ADMIN_NAME} may do everything, also in the console and at the metrics",
         f"java       --command-config {_short(folder / USER)}   (or {ADMIN}, which has {ADMIN_NAME}'s password)",
@@ -167,7 +167,8 @@ def _settings(path: Path) -> Mapping[str, str]:
     return {entry.key: entry.value for entry in parse_properties(read_text_file(path, comment_marks="#!"), source=str(path))}
 
 
-def _password(path: Path) -> str:
+def password_in(path: Path) -> str:
+    """The password in a client's properties file."""
     from raftkafka.security.jaas import parse_jaas
 
     return parse_jaas(_settings(path)[_JAAS], mechanism="PLAIN").options["password"]

@@ -6,10 +6,6 @@ from collections.abc import Callable
 from pathlib import Path
 from types import TracebackType
 
-from raftkafka.base.errors import ErrorCode
-from raftkafka.cluster.layout import ClusterError
-from raftkafka.protocol.registry import APIS
-
 
 class Purpose:
     """An order in force, until it was carried out as often as was asked, or is withdrawn; `with` withdraws it at the end."""
@@ -36,19 +32,3 @@ class Purpose:
 
     def __exit__(self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None) -> None:
         self.withdraw()
-
-
-def api_key(name: str) -> int:
-    """The key of an API by its name in Kafka's protocol, such as Produce."""
-    for api in APIS.values():
-        if api.name.lower() == name.lower():
-            return api.key
-    raise ClusterError(f"there is no API {name!r}. Those there are: {', '.join(api.name for api in APIS.values())}.")
-
-
-def error_code(name: str | int) -> int:
-    """The code of an error by its name in Kafka's protocol, such as NOT_LEADER_OR_FOLLOWER."""
-    try:
-        return int(ErrorCode[name] if isinstance(name, str) else ErrorCode(name))
-    except (KeyError, ValueError):
-        raise ClusterError(f"there is no error {name!r}. Write one of Kafka's protocol, such as NOT_LEADER_OR_FOLLOWER.") from None

@@ -4,10 +4,9 @@ from __future__ import annotations
 
 import asyncio
 import functools
+import sys
 from collections.abc import Awaitable, Callable
 from typing import Concatenate, ParamSpec, TypeVar
-
-import trio
 
 from raftkafka.testing.cluster import Cluster
 
@@ -16,17 +15,28 @@ T = TypeVar("T")
 
 
 async def in_thread(work: Callable[[], T]) -> T:
-    """Runs this in a thread, whichever loop runs here. It always comes to its end: who is cancelled waits for that."""
+    """Runs a function in a thread, under Trio or asyncio. A cancelled caller waits until the function has returned."""
+    if _is_in_trio():
+        import trio
+
+        return await trio.to_thread.run_sync(work)
+    running = asyncio.ensure_future(asyncio.to_thread(work))
     try:
-        trio.lowlevel.current_task()
+        return await asyncio.shield(running)
+    except asyncio.CancelledError:
+        await asyncio.wait([running])
+        raise
+
+
+def _is_in_trio() -> bool:
+    """Checks without importing Trio, which cannot be imported after gevent or eventlet has patched `select`."""
+    if "trio" not in sys.modules:
+        return False
+    try:
+        sys.modules["trio"].lowlevel.current_task()
     except RuntimeError:
-        running = asyncio.ensure_future(asyncio.to_thread(work))
-        try:
-            return await asyncio.shield(running)
-        except asyncio.CancelledError:
-            await asyncio.wait([running])
-            raise
-    return await trio.to_thread.run_sync(work)
+        return False
+    return True
 
 
 def _awaited(verb: Callable[Concatenate[Cluster, P], T]) -> Callable[Concatenate[AsyncCluster, P], Awaitable[T]]:
@@ -43,7 +53,13 @@ class AsyncCluster:
     def __init__(self, plain: Cluster) -> None:
         self.plain = plain
         self.bootstrap = plain.bootstrap
+        self.bootstrap_servers = plain.bootstrap_servers
         self.node_ids = plain.node_ids
+        self.confluent_config = plain.confluent_config
+        self.kafka_python_config = plain.kafka_python_config
+        self.aiokafka_config = plain.aiokafka_config
+        self.properties_file = plain.properties_file
+        self.log_path = plain.log_path
 
     create_topic = _awaited(Cluster.create_topic)
     delete_topic = _awaited(Cluster.delete_topic)

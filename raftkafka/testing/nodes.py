@@ -21,22 +21,18 @@ from raftkafka.cluster.layout import ClusterError, ClusterLayout, NodeLayout, co
 from raftkafka.cluster.node_files import write_node_files
 from raftkafka.cluster.ports import is_free
 from raftkafka.cluster.processes import ProcessState, process_state, send_signal, start_process, wait_until_gone, wait_until_stopped
+from raftkafka.testing.node_settings import SECOND_PORT_OFFSET, write_cluster_files
 from raftkafka.testing.scratch import NAME, Scratch
 
 KILL_TIMEOUT_S = 5.0
 ANSWER_TIMEOUT_S = 5.0
 _FIRST_PORTS = range(13_000, 22_000, 50)
-_HTTP_ABOVE = 25
-"""So far above a node's port is the one of its HTTP door: there are 25 nodes at most."""
-
-QUICK: Mapping[str, str] = {"offsets.topic.num.partitions": "5", "group.initial.rebalance.delay.ms": "0"}
-"""What differs from a cluster of `raftkafka cluster up`: a group of a test is there at once, and no broker waits for more members."""
 
 
 class Nodes:
     """The nodes of one cluster, in a folder of its own."""
 
-    def __init__(self, *, node_count: int, settings: Mapping[str, str]) -> None:
+    def __init__(self, *, node_count: int, settings: Mapping[str, str], secure: bool) -> None:
         self._server = ForkServer()  # first of all: it loads the program while the files are written
         self._scratch = Scratch()
         self._leashes: dict[int, socket.socket] = {}
@@ -44,13 +40,10 @@ class Nodes:
         home = self._scratch.path
         try:
             layout = new_layout(name=NAME, node_count=node_count, first_port=room_for(node_count), home=home)
-            nodes = tuple(attrs.evolve(node, http_port=node.port + _HTTP_ABOVE) for node in layout.nodes)
+            nodes = tuple(attrs.evolve(node, http_port=node.port + SECOND_PORT_OFFSET) for node in layout.nodes)
             self.layout: ClusterLayout = attrs.evolve(layout, nodes=nodes)
             save_layout(self.layout)
-            for node in nodes:
-                write_node_files(self.layout, node)
-                with node.properties_path.open("a") as file:
-                    file.writelines(f"{key}={value}\n" for key, value in {**QUICK, **settings}.items())
+            self.clients = write_cluster_files(self.layout, settings=settings, secure=secure)
         except BaseException:
             self._server.close()
             self._scratch.close()
@@ -124,6 +117,10 @@ class Nodes:
             for node in self.running():
                 self._tell(node.node_id, {"withdraw": number})
 
+    def withdraw_all(self) -> None:
+        for number in list(self._orders):
+            self.withdraw(number)
+
     def _tell(self, node_id: int, said: dict[str, Any]) -> None:
         leash = self._leashes[node_id]
         try:
@@ -167,7 +164,7 @@ def room_for(node_count: int) -> int:
     choices = list(_FIRST_PORTS)
     random.SystemRandom().shuffle(choices)
     for first in choices:
-        ports = range(first, first + node_count)
-        if all(is_free(each) for port in ports for each in (port, port + _HTTP_ABOVE, controller_port_of(port))):
+        ports = [each for port in range(first, first + node_count) for each in (port, controller_port_of(port))]
+        if all(is_free(port) and is_free(port + SECOND_PORT_OFFSET) for port in ports):
             return first
     raise ClusterError("there are no free ports for a cluster.")

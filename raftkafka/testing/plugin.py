@@ -1,67 +1,92 @@
-"""The pytest plugin: one cluster for all tests, topics and groups of its own for each, and what the brokers did beside a test that failed.
+"""The pytest plugin: fixtures for a cluster that all tests share, with separate topics and groups for each test.
 
-It is loaded by every pytest of an environment with raftkafka in it, so nothing is imported here that costs anything: the cluster starts
-when the first test asks for it.
+pytest loads this module in every run of an environment that has raftkafka installed, on any operating system. So it imports nothing else
+from raftkafka, and has no per-test hooks, until a test uses a fixture.
 """
 
 from __future__ import annotations
 
+import contextlib
 import itertools
-import re
 import sys
-import time
-from collections.abc import Generator, Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from importlib.machinery import ModuleSpec, PathFinder
-from pathlib import Path
 from types import ModuleType
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 import pytest
 
 if TYPE_CHECKING:
+    from pathlib import Path
+
     from raftkafka.testing import Cluster
 
-LINES_SHOWN = 20
-"""Of each broker's log, in the report of a failure."""
+
+class NoAssertionRewriting:
+    """Finds raftkafka's modules before pytest's import hook does. That hook would rewrite all their assertions, which is slow.
+
+    It must not inherit from `PathFinder`: `importlib.metadata` would then list every installed distribution twice.
+    """
+
+    @staticmethod
+    def find_spec(fullname: str, path: Sequence[str] | None = None, target: ModuleType | None = None) -> ModuleSpec | None:
+        return PathFinder.find_spec(fullname, path, target) if fullname.startswith("raftkafka.") else None
 
 
-class AsWritten(PathFinder):
-    """Finds the modules of raftkafka before pytest does, which would write every assertion of a plugin's whole distribution anew: that
-    takes longer than three brokers take to start."""
-
-    @classmethod
-    def find_spec(cls, fullname: str, path: Sequence[str] | None = None, target: ModuleType | None = None) -> ModuleSpec | None:
-        return super().find_spec(fullname, path, target) if fullname.startswith("raftkafka.") else None
-
-
-sys.meta_path.insert(0, AsWritten)
+sys.meta_path.insert(0, NoAssertionRewriting())
 
 
 class Kafka:
-    """The shared cluster as one test has it. Its topics and groups are nobody else's."""
+    """One test's view of the shared cluster. No other test uses its topic and group names."""
 
     def __init__(self, cluster: Cluster, numbers: Iterator[int]) -> None:
         self.cluster = cluster
         self._numbers = numbers
 
     @property
+    def bootstrap_servers(self) -> str:
+        """The value for a client's `bootstrap.servers`."""
+        return self.cluster.bootstrap_servers
+
+    @property
     def bootstrap(self) -> str:
-        """For a client's `bootstrap.servers`."""
-        return self.cluster.bootstrap
+        """The same as `bootstrap_servers`."""
+        return self.cluster.bootstrap_servers
+
+    def confluent_config(self, user: str | None = None) -> dict[str, Any]:
+        """See `Cluster.confluent_config`."""
+        return self.cluster.confluent_config(user)
+
+    def kafka_python_config(self, user: str | None = None) -> dict[str, Any]:
+        """See `Cluster.kafka_python_config`."""
+        return self.cluster.kafka_python_config(user)
+
+    def aiokafka_config(self, user: str | None = None) -> dict[str, Any]:
+        """See `Cluster.aiokafka_config`."""
+        return self.cluster.aiokafka_config(user)
+
+    def properties_file(self, user: str | None = None) -> Path:
+        """See `Cluster.properties_file`."""
+        return self.cluster.properties_file(user)
 
     def topic(
-        self, name: str = "topic", *, partitions: int = 1, replicas: int | None = None, config: Mapping[str, str] | None = None
+        self,
+        name: str = "topic",
+        *,
+        partitions: int = 1,
+        replication_factor: int | None = None,
+        replicas: int | None = None,
+        config: Mapping[str, str] | None = None,
     ) -> str:
-        """Creates a topic for this test, and returns its whole name."""
-        return self.cluster.create_topic(f"{name}-{next(self._numbers)}", partitions=partitions, replicas=replicas, config=config)
+        """Creates a topic for this test, and returns its full name. The arguments are those of `Cluster.create_topic`."""
+        name = f"{name}-{next(self._numbers)}"
+        return self.cluster.create_topic(
+            name, partitions=partitions, replication_factor=replication_factor, replicas=replicas, config=config
+        )
 
     def group(self, name: str = "group") -> str:
         """A name for a consumer group, or for a transactional id, that no other test has."""
         return f"{name}-{next(self._numbers)}"
-
-
-_CLUSTER = pytest.StashKey["Cluster"]()
-_BEGAN = pytest.StashKey[tuple[float, dict[int, int]]]()
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
@@ -86,13 +111,16 @@ def kafka_settings() -> Mapping[str, str]:
 
 @pytest.fixture(scope="session")
 def kafka_cluster(request: pytest.FixtureRequest, kafka_nodes: int, kafka_settings: Mapping[str, str]) -> Iterator[Cluster]:
-    """The shared cluster. A test may break it: before the next one everything is undone."""
-    from raftkafka.testing import Cluster
-
-    with Cluster(nodes=kafka_nodes, settings=kafka_settings, record=True) as cluster:
-        request.config.stash[_CLUSTER] = cluster
+    """The shared cluster. A test may inject faults: they are removed before the next test."""
+    with _shared_cluster(request, nodes=kafka_nodes, settings=kafka_settings, secure=False) as cluster:
         yield cluster
-        del request.config.stash[_CLUSTER]
+
+
+@pytest.fixture(scope="session")
+def secure_kafka_cluster(request: pytest.FixtureRequest, kafka_nodes: int, kafka_settings: Mapping[str, str]) -> Iterator[Cluster]:
+    """A second shared cluster, with TLS, SASL and ACLs."""
+    with _shared_cluster(request, nodes=kafka_nodes, settings=kafka_settings, secure=True) as cluster:
+        yield cluster
 
 
 @pytest.fixture(scope="session")
@@ -106,69 +134,16 @@ def kafka(kafka_cluster: Cluster, _kafka_numbers: Iterator[int]) -> Kafka:
     return Kafka(kafka_cluster, _kafka_numbers)
 
 
-@pytest.hookimpl(hookwrapper=True)
-def pytest_runtest_setup(item: pytest.Item) -> Generator[None, None, None]:
-    cluster = _cluster_of(item)
-    sizes = {node_id: cluster.log_path(node_id).stat().st_size for node_id in cluster.node_ids} if cluster is not None else {}
-    item.stash[_BEGAN] = (time.time(), sizes)
-    yield
+@pytest.fixture
+def secure_kafka(secure_kafka_cluster: Cluster, _kafka_numbers: Iterator[int]) -> Kafka:
+    """The shared secured cluster, with topics and groups for this test alone."""
+    return Kafka(secure_kafka_cluster, _kafka_numbers)
 
 
-@pytest.hookimpl(hookwrapper=True)
-def pytest_runtest_teardown(item: pytest.Item, nextitem: pytest.Item | None) -> Generator[None, None, None]:
-    yield
-    cluster = _cluster_of(item)
-    if cluster is not None and nextitem is not None:
-        cluster.restore()
+@contextlib.contextmanager
+def _shared_cluster(request: pytest.FixtureRequest, *, nodes: int, settings: Mapping[str, str], secure: bool) -> Iterator[Cluster]:
+    from raftkafka.testing.cluster import Cluster
+    from raftkafka.testing.plugin_hooks import installed_hooks
 
-
-@pytest.hookimpl(hookwrapper=True)
-def pytest_runtest_makereport(item: pytest.Item) -> Generator[None, pytest.Session, None]:
-    outcome = yield
-    report: pytest.TestReport = outcome.get_result()  # type: ignore[attr-defined]
-    cluster = _cluster_of(item)
-    if report.failed and cluster is not None:
-        report.sections.append(("Kafka", _what_happened(item, cluster)))
-
-
-def _cluster_of(item: pytest.Item) -> Cluster | None:
-    """The shared cluster, when it is there and the test has to do with it."""
-    return item.config.stash.get(_CLUSTER, None) if "kafka_cluster" in getattr(item, "fixturenames", ()) else None
-
-
-def _what_happened(item: pytest.Item, cluster: Cluster) -> str:
-    """Writes the logs of the test's time and its film; the end of each log, and where the files are."""
-    began_s, sizes = item.stash.get(_BEGAN, (0.0, {}))
-    folder = _folder(item)
-    shown = []
-    try:
-        for node_id in cluster.node_ids:
-            log = cluster.log_path(node_id).read_bytes()[sizes.get(node_id, 0) :]
-            (folder / f"node{node_id}.log").write_bytes(log)
-            lines = _told_once(log.decode(errors="replace").splitlines())
-            shown += [f"node {node_id}: {'the last lines of its log' if lines else 'nothing in its log'}", *lines[-LINES_SHOWN:]]
-        film = cluster.write_film(folder / "film.html", title=item.nodeid, since_s=began_s)
-        shown += ["", f"The recorded run: {film.as_uri()}", f"The whole logs:   {folder}"]
-    except Exception as error:  # a test that failed is not to fail for this
-        shown.append(f"What the brokers did cannot be told: {error!r}")
-    return "\n".join(shown)
-
-
-def _told_once(lines: list[str]) -> list[str]:
-    """Of lines about the same event that follow each other the last, with their number."""
-    told = []
-    for _, same in itertools.groupby(lines, key=lambda line: (line.split("] ", 1)[-1].split() or [""])[0]):
-        *before, last = same
-        told.append(f"{last}   (and {len(before)} before it)" if before else last)
-    return told
-
-
-def _folder(item: pytest.Item) -> Path:
-    """A folder for what is left of a test."""
-    chosen = item.config.getoption("--kafka-reports")
-    if chosen:
-        folder = Path(chosen).absolute() / re.sub(r"[^\w.-]+", "-", item.nodeid).strip("-")[-100:]
-        folder.mkdir(parents=True, exist_ok=True)
-        return folder
-    made: Path = item.config._tmp_path_factory.mktemp("kafka")  # type: ignore[attr-defined]
-    return made
+    with Cluster(nodes=nodes, settings=settings, secure=secure, record=True) as cluster, installed_hooks(request, cluster):
+        yield cluster

@@ -17,8 +17,9 @@ import trio
 
 from raftkafka.base.whole_files import write_whole
 from raftkafka.cluster.layout import ClusterLayout
-from raftkafka.cluster.node_files import http_address
+from raftkafka.cluster.node_files import http_address, settings_of
 from raftkafka.film.page import page
+from raftkafka.security.basic import authorization
 from raftkafka.testing.film import Fault, Joined
 
 KEPT_S = 300.0
@@ -44,7 +45,8 @@ class Recording:
         """Takes what the nodes tell until it is cancelled."""
         async with trio.open_nursery() as nursery:
             for node in self._layout.nodes:
-                nursery.start_soon(self._follow, http_address(node))
+                if address := http_address(node):
+                    nursery.start_soon(self._follow, address, settings_of(node).get("http.listener.password"))
 
     def machines(self, node_ids: Sequence[int], state: str) -> None:
         """These nodes are `up`, `paused` or `down` from now on."""
@@ -68,13 +70,14 @@ class Recording:
         write_whole(path, page(title, joined.content(title=title, faults=self._faults, machines=self._machines)))
         return path
 
-    async def _follow(self, address: str) -> None:
+    async def _follow(self, address: str, password: str | None) -> None:
         """The takes of one node, also after it was away."""
         host, _, port = address.rpartition(":")
+        credentials = f"Authorization: {authorization('admin', password)}\r\n" if password else ""
         while True:
             try:
                 async with await trio.open_tcp_stream(host, int(port)) as stream:
-                    await stream.send_all(f"GET /film HTTP/1.0\r\nHost: {address}\r\n\r\n".encode())
+                    await stream.send_all(f"GET /film HTTP/1.0\r\nHost: {address}\r\n{credentials}\r\n".encode())
                     received = bytearray()
                     async for piece in stream:
                         received += piece

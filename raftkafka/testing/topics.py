@@ -3,13 +3,15 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
+from contextlib import AbstractAsyncContextManager
 from typing import Any
 
 from raftkafka.base.errors import ErrorCode
 from raftkafka.base.ids import TopicPartition
-from raftkafka.client.cluster import open_cluster
-from raftkafka.cluster.layout import ClusterError
+from raftkafka.client.cluster import ClusterClient, open_cluster
+from raftkafka.cluster.layout import ClusterError, ClusterLayout
 from raftkafka.cluster.leading import make_leader
+from raftkafka.cluster.securing import security_of
 from raftkafka.protocol.messages.create_topics import CreatableTopic, CreatableTopicConfig, CreateTopicsRequest
 from raftkafka.protocol.messages.delete_topics import DeleteTopicsRequest, DeleteTopicState
 
@@ -17,7 +19,7 @@ CLIENT_ID = "raftkafka-testing"
 TIMEOUT_S = 30.0
 
 
-async def create(bootstrap: str, name: str, *, partitions: int, replicas: int, config: Mapping[str, str]) -> None:
+async def create(layout: ClusterLayout, name: str, *, partitions: int, replicas: int, config: Mapping[str, str]) -> None:
     """Creates a topic. The controller answers when every live broker knows it."""
     topic = CreatableTopic(
         name=name,
@@ -25,23 +27,27 @@ async def create(bootstrap: str, name: str, *, partitions: int, replicas: int, c
         replication_factor=replicas,
         configs=[CreatableTopicConfig(name=key, value=value) for key, value in config.items()],
     )
-    await _ask(bootstrap, CreateTopicsRequest(topics=[topic], timeout_ms=int(TIMEOUT_S * 1000)), what=f"topic {name} was not created")
+    await _ask(layout, CreateTopicsRequest(topics=[topic], timeout_ms=int(TIMEOUT_S * 1000)), what=f"topic {name} was not created")
 
 
-async def delete(bootstrap: str, name: str) -> None:
+async def delete(layout: ClusterLayout, name: str) -> None:
     """Deletes a topic."""
     request = DeleteTopicsRequest(topics=[DeleteTopicState(name=name)], topic_names=[name], timeout_ms=int(TIMEOUT_S * 1000))
-    await _ask(bootstrap, request, what=f"topic {name} was not deleted")
+    await _ask(layout, request, what=f"topic {name} was not deleted")
 
 
-async def lead(bootstrap: str, node_id: int, topic: str, partition: int) -> None:
+async def lead(layout: ClusterLayout, node_id: int, topic: str, partition: int) -> None:
     """Makes a node the leader of a partition."""
-    async with open_cluster(bootstrap, client_id=CLIENT_ID, timeout_s=TIMEOUT_S) as client:
+    async with _admin_client(layout) as client:
         await make_leader(client, TopicPartition(topic, partition), node_id)
 
 
-async def _ask(bootstrap: str, request: object, *, what: str) -> None:
-    async with open_cluster(bootstrap, client_id=CLIENT_ID, timeout_s=TIMEOUT_S) as client:
+def _admin_client(layout: ClusterLayout) -> AbstractAsyncContextManager[ClusterClient]:
+    return open_cluster(layout.bootstrap, client_id=CLIENT_ID, timeout_s=TIMEOUT_S, security=security_of(layout.directory))
+
+
+async def _ask(layout: ClusterLayout, request: object, *, what: str) -> None:
+    async with _admin_client(layout) as client:
         response = await client.ask_controller(request)
     results: Sequence[Any] = getattr(response, "topics", None) or getattr(response, "responses", ())
     for result in results:

@@ -39,7 +39,7 @@ OF_THE_MAKEFILE_ALONE = {
     "WSL_DISTRO_NAME",
     "WSL_INTEROP",
 }
-FIXTURES = sorted(name for name in vars(plugin) if name.startswith("kafka"))
+FIXTURES = sorted(name for name in vars(plugin) if name.startswith(("kafka", "secure_kafka")))
 JSON_OF = {
     "cluster status --json": (("cluster", "well", "view"), NodeView, QuorumView, PartitionView),
     "cluster list --json": (("bootstrap", "home", "name", "nodes", "running"),),

@@ -3,19 +3,19 @@
 from __future__ import annotations
 
 import asyncio
-import os
-import signal
-import subprocess
-import sys
+import re
 import tempfile
+import threading
 import time
 from collections.abc import Callable
 from pathlib import Path
 
+import psutil
 import pytest
 from confluent_kafka import Consumer, Producer
 
 from raftkafka.cluster.process_table import command_line_of
+from raftkafka.operating_system import can_fork_brokers
 from raftkafka.testing import Cluster, ClusterError
 from raftkafka.testing.plugin import Kafka
 
@@ -27,6 +27,10 @@ def eventually(condition: Callable[[], bool], *, timeout_s: float = 10.0) -> Non
     while not condition():
         assert time.monotonic() < deadline, f"it did not happen in {timeout_s} s"
         time.sleep(0.02)
+
+
+def pid_of(cluster: Cluster, node_id: int) -> int:
+    return int(cluster.log_path(node_id).with_name("pid").read_text())
 
 
 def send(bootstrap: str, topic: str, *values: str, client: str = "test", **settings: object) -> list[int]:
@@ -98,7 +102,7 @@ def test_new_producers_begin_while_a_leader_is_cut_off(kafka: Kafka) -> None:
 
 def test_what_was_done_is_undone_before_the_next_test(kafka: Kafka) -> None:
     """The test before has left a leader cut off."""
-    assert not list(kafka.cluster._own.layout.directory.glob("node*/data/faults.json"))
+    assert not list(kafka.cluster.log_path(1).parents[1].glob("node*/data/faults.json"))
     kafka.cluster.wait_until_well(timeout_s=1)
 
 
@@ -141,7 +145,7 @@ async def test_the_verbs_are_awaited_in_trio() -> None:
         assert await cluster.leader_of("orders") == 1
         await cluster.restart(1)
         assert await cluster.controller() == 1
-        directory = cluster.plain._own.layout.directory
+        directory = cluster.log_path(1).parents[1]
         assert "num.partitions=3" in (directory / "node1" / "server.properties").read_text()
     assert not directory.exists()
 
@@ -167,48 +171,61 @@ def test_the_verbs_are_awaited_in_asyncio() -> None:
     assert asyncio.run(work()) > 5, "the loop stood still"
 
 
-def test_nothing_outlives_a_test_process_that_is_killed() -> None:
-    """Its nodes notice, all but a frozen one; that one and the files go when the next cluster starts."""
-    code = (
-        "import sys, time; from raftkafka.testing import Cluster\n"
-        "with Cluster(nodes=2) as cluster:\n"
-        "    nodes = cluster._own.layout.nodes; cluster.pause(2)\n"
-        "    print(nodes[0].directory.parents[1], *(node.pid_path.read_text().strip() for node in nodes), flush=True); time.sleep(60)\n"
-    )
-    with subprocess.Popen([sys.executable, "-c", code], stdout=subprocess.PIPE, text=True) as process:
-        assert process.stdout is not None
-        home, running, frozen = process.stdout.readline().split()
-        process.send_signal(signal.SIGKILL)
-        process.wait()
-    eventually(lambda: not command_line_of(int(running)))
-    assert command_line_of(int(frozen))
-    assert Path(home).exists()
+def wait_for_ever(cluster: Cluster) -> None:
+    while True:
+        cluster.wait_until_well(timeout_s=600)
+
+
+def test_the_next_cluster_cleans_up_after_a_supervisor_that_was_killed() -> None:
+    """Running brokers notice and exit. A paused broker and the files stay until the next cluster starts."""
+    with Cluster(nodes=2) as cluster:
+        home, running, paused = cluster.log_path(1).parents[2], pid_of(cluster, 1), pid_of(cluster, 2)
+        cluster.pause(2)
+        assert cluster._supervisor is not None
+        threading.Timer(0.1, cluster._supervisor._process.kill).start()
+        for _ in ("during the call", "before the call"):
+            with pytest.raises(ClusterError, match="supervisor process failed"):
+                wait_for_ever(cluster)
+    eventually(lambda: not command_line_of(running))
     with Cluster(nodes=1):
-        assert not Path(home).exists()
-        assert not command_line_of(int(frozen))
+        eventually(lambda: not home.exists())
+        assert not command_line_of(paused)
 
 
+@pytest.mark.skipif(not can_fork_brokers(), reason="brokers start as separate programs on this system")
 def test_the_program_is_loaded_once_for_all_nodes_and_each_has_its_own_command_line(kafka: Kafka) -> None:
-    nodes = kafka.cluster._own.layout.nodes
-    server = kafka.cluster._own._server._process
-    assert server is not None
-    for node in nodes:
-        pid = int(node.pid_path.read_text())
-        assert f"PPid:\t{server.pid}\n" in Path(f"/proc/{pid}/status").read_text()
-        assert [each for each in nodes if str(each.properties_path) in command_line_of(pid)] == [node]
+    cluster = kafka.cluster
+    for node_id in cluster.node_ids:
+        process = psutil.Process(pid_of(cluster, node_id))
+        assert "raftkafka.cli.fork_server" in command_line_of(process.ppid())
+        assert [each for each in cluster.node_ids if str(cluster.log_path(each).parent) in command_line_of(process.pid)] == [node_id]
 
 
+@pytest.mark.skipif(not can_fork_brokers(), reason="brokers start as separate programs on this system")
 def test_nodes_start_also_when_what_forks_them_is_gone() -> None:
     with Cluster(nodes=1) as cluster:
-        server = cluster._own._server._process
-        assert server is not None
-        server.kill()
+        psutil.Process(psutil.Process(pid_of(cluster, 1)).ppid()).kill()
         cluster.restart(1)
         assert cluster.controller() == 1
 
 
-def test_a_node_that_cannot_start_says_why() -> None:
-    before = set(os.listdir(tempfile.gettempdir()))
-    with pytest.raises(ClusterError, match=r"no\.such\.key"), Cluster(nodes=1, settings={"no.such.key": "1"}):
+def test_the_names_that_people_type_first_are_accepted(kafka: Kafka) -> None:
+    assert kafka.bootstrap_servers == kafka.cluster.bootstrap_servers == kafka.bootstrap
+    assert kafka.confluent_config() == {"bootstrap.servers": kafka.bootstrap}
+    assert kafka.kafka_python_config() == kafka.aiokafka_config() == {"bootstrap_servers": kafka.bootstrap}
+    assert len(kafka.cluster.isr_of(kafka.topic(replication_factor=2))) == 2
+    assert len(kafka.cluster.isr_of(kafka.topic(replicas=1))) == 1
+    with pytest.raises(ClusterError, match="replication_factor=2 contradicts replicas=3"):
+        kafka.topic(replication_factor=2, replicas=3)
+    with pytest.raises(ClusterError, match=r"Write Cluster\(secure=True\)"):
+        kafka.confluent_config("admin")
+
+
+def test_a_node_that_cannot_start_says_why(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(tempfile, "tempdir", str(tmp_path))
+    with (
+        pytest.raises(ClusterError, match=rf"(?s){re.escape(tmp_path.name)}.*no\.such\.key"),
+        Cluster(nodes=1, settings={"no.such.key": "1"}),
+    ):
         pass
-    assert not [name for name in set(os.listdir(tempfile.gettempdir())) - before if name.startswith("raftkafka-test-")]
+    assert not list(tmp_path.iterdir())

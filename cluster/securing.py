@@ -20,12 +20,13 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from raftkafka.base.text_files import read_text_file
+from raftkafka.base.java_properties import read_properties_text
 from raftkafka.broker.properties import parse_properties, path_value
 
 if TYPE_CHECKING:
-    from raftkafka.client.security import ClientSecurity
     from raftkafka.cluster.layout import ClusterLayout, NodeLayout
+
+    from raftkafka.client.security import ClientSecurity
 
 FOLDER = "security"
 AUTHORITY, TRUSTED, ADMIN, USER = "authority.pem", "ca.pem", "admin.properties", "client.properties"
@@ -164,7 +165,7 @@ ssl.truststore.location={path_value(str(layout.directory / FOLDER / TRUSTED))}
 
 
 def _settings(path: Path) -> Mapping[str, str]:
-    return {entry.key: entry.value for entry in parse_properties(read_text_file(path, comment_marks="#!"), source=str(path))}
+    return {entry.key: entry.value for entry in parse_properties(read_properties_text(path), source=str(path))}
 
 
 def password_in(path: Path) -> str:

@@ -1,23 +1,18 @@
-"""Java properties files, as `server.properties` is one: text to entries, with the line each came from.
+"""A broker's config entries from `server.properties`, environment variables and overrides, each with the place where it was set.
 
-Sources: java.util.Properties.load (comments with # and !, continuation by a trailing backslash, the first unescaped =, : or blank ends
-the key, \\uXXXX escapes); the environment mapping of the apache/kafka image (`.` to `_`, `_` to `__`, `-` to `___`).
+Source: the environment mapping of the apache/kafka image (`.` to `_`, `_` to `__`, `-` to `___`).
 """
 
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator, Mapping
+from collections.abc import Mapping
 
 import attrs
 
-_SIMPLE_ESCAPES = {"t": "\t", "n": "\n", "r": "\r", "f": "\f"}
-_ESCAPE = re.compile(r"\\(u[0-9a-fA-F]{4}|.)", re.DOTALL)
-_KEY = re.compile(r"((?:\\.|[^\\=:\s])*)\s*[=:]?\s*", re.DOTALL)
-
-
-class PropertiesError(ValueError):
-    """The text is not a properties file; the message names the line."""
+from raftkafka.base.java_properties import PropertiesError as PropertiesError
+from raftkafka.base.java_properties import numbered_properties
+from raftkafka.base.java_text import trim_value
 
 
 @attrs.frozen
@@ -32,16 +27,16 @@ class PropertyEntry:
 def parse_properties(text: str, *, source: str) -> list[PropertyEntry]:
     """The entries of a properties file in order, duplicates included; `source` is its name for messages."""
     entries = []
-    for number, line in _logical_lines(text):
-        match = _KEY.match(line)
-        assert match is not None, "the key pattern matches the empty string"
+    for number, key, value in numbered_properties(text, source=source):
         origin = f"{source}:{number}"
-        key, value = _unescape(match[1], origin), _unescape(line[match.end() :], origin)
+        key, value = key.strip(), trim_value(key, value)
+        if not key and not value:
+            continue
         if not key:
             raise PropertiesError(
                 f"{origin}: there is no key before the = sign. Write key=value, or begin the line with # to comment it out."
             )
-        entries.append(PropertyEntry(key, value.strip(), origin))
+        entries.append(PropertyEntry(key, value, origin))
     return entries
 
 
@@ -89,37 +84,3 @@ def path_value(path: str) -> str:
     for character, escape in (("\\", "\\\\"), ("\n", "\\n"), ("\r", "\\r"), ("\t", "\\t"), ("\f", "\\f")):
         listed = listed.replace(character, escape)
     return listed
-
-
-def _logical_lines(text: str) -> Iterator[tuple[int, str]]:
-    """Lines joined over trailing backslashes, without comments and blank lines, each with the number of its first line."""
-    pending, first_number = "", 0
-    for number, raw in enumerate(re.split(r"\r\n|\r|\n", text), start=1):
-        line = raw.lstrip(" \t\f")
-        if not pending:
-            if not line.strip() or line[0] in "#!":
-                continue
-            first_number = number
-        backslashes = len(line) - len(line.rstrip("\\"))
-        if backslashes % 2:
-            pending += line[:-1]
-            continue
-        yield first_number, pending + line
-        pending = ""
-    if pending:
-        yield first_number, pending
-
-
-def _unescape(text: str, origin: str) -> str:
-    if "\\" not in text:
-        return text
-    if re.search(r"(?<!\\)(\\\\)*\\u(?![0-9a-fA-F]{4})", text):
-        raise PropertiesError(f"{origin}: \\u must be followed by four hexadecimal digits.")
-    return _ESCAPE.sub(_replace_escape, text)
-
-
-def _replace_escape(match: re.Match[str]) -> str:
-    escaped = match[1]
-    if len(escaped) == 5:
-        return chr(int(escaped[1:], 16))
-    return _SIMPLE_ESCAPES.get(escaped, escaped)

@@ -11,7 +11,7 @@ from raftkafka.base.disk import Disk
 from raftkafka.base.errors import CorruptRecord
 from raftkafka.base.formats import require_known_format
 from raftkafka.base.ids import DirectoryId, NodeId, id_from_text, id_to_text
-from raftkafka.base.text_files import decode_text
+from raftkafka.base.java_properties import decode_properties, load_properties
 
 META_PROPERTIES_FILE = "meta.properties"
 METADATA_DIRECTORY = "__cluster_metadata-0"
@@ -41,12 +41,8 @@ def encode_meta_properties(meta: MetaProperties) -> bytes:
 
 def decode_meta_properties(data: bytes) -> MetaProperties:
     """What the file says; `CorruptRecord` when a line is missing or makes no sense, `NewerFormat` when a newer version has written it."""
-    fields: dict[str, str] = {}
     try:
-        for line in decode_text(data, comment_marks="#!").split("\n"):
-            if line.strip() and not line.lstrip().startswith(("#", "!")):
-                name, _, value = line.partition("=")
-                fields[name.strip()] = value.strip()
+        fields = {key: value.strip() for key, value in load_properties(decode_properties(data), source="line").items()}
         require_known_format(META_PROPERTIES_FILE, fields["version"], newest=VERSION)
         if int(fields["version"]) < VERSION:
             raise ValueError(f"version {fields['version']} is not known")

@@ -16,7 +16,8 @@ from pathlib import Path
 import attrs
 import psutil
 
-from raftkafka.base.text_files import UnreadableText, read_text_file
+from raftkafka.base.java_properties import read_properties_text
+from raftkafka.base.text_files import UnreadableText
 from raftkafka.tools.errors import ToolError
 from raftkafka.tools.options import OptionParser, value
 
@@ -92,7 +93,7 @@ def _described(process: psutil.Process, arguments: Sequence[str]) -> RunningNode
         elif not argument.startswith("-"):
             try:
                 path = Path(argument) if os.path.isabs(argument) else Path(process.cwd(), argument)
-                found = parse_properties(read_text_file(path, comment_marks="#!"), source=argument)
+                found = parse_properties(read_properties_text(path), source=argument)
             except (OSError, psutil.Error, UnreadableText, PropertiesError):
                 continue
             settings = {entry.key: entry.value for entry in found} | settings

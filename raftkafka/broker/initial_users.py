@@ -6,17 +6,20 @@ They lie in a file beside the identity of the metadata directory, as records; th
 from __future__ import annotations
 
 import base64
-import binascii
 import re
 import secrets
 
 from raftkafka.base.disk import Disk
+from raftkafka.base.java_text import trim
 from raftkafka.broker.config import BrokerConfig
+from raftkafka.metadata.config_defs import nearest_names
 from raftkafka.metadata.records import ScramRecord, decode_batch
 from raftkafka.security.scram import MAX_ITERATIONS, MECHANISM_CODES, MIN_ITERATIONS, credential_from, salted_password
 
 INITIAL_USERS_FILE = "initial-users"
-_GIVEN = re.compile(r"\s*(SCRAM-SHA-256|SCRAM-SHA-512)=\[(.*)\]\s*")
+_GIVEN = re.compile(r"(SCRAM-SHA-256|SCRAM-SHA-512)=\[(.*)\]", re.DOTALL)
+_FIELDS = ("name", "password", "salt", "saltedpassword", "iterations")
+_BASE64 = re.compile(r"(?:[A-Za-z0-9+/]{4})*(?:[A-Za-z0-9+/]{2}(?:==)?|[A-Za-z0-9+/]{3}=?)?")
 _SALT_BYTES = 32
 
 
@@ -33,30 +36,48 @@ def read_initial_users(disk: Disk, config: BrokerConfig) -> list[ScramRecord]:
 
 
 def parse_user(text: str) -> ScramRecord:
-    """`SCRAM-SHA-256=[name=admin,password=secret]`, with `iterations=`, and `salt=` and `saltedpassword=` in base64; raises `BadUser`."""
-    found = _GIVEN.fullmatch(text)
+    """Parses `SCRAM-SHA-256=[name="admin",password="secret"]` as Kafka does. Raises `BadUser`, which never quotes the text.
+
+    The quotes are optional. Further fields are `iterations`, and `salt` and `saltedpassword` in base64.
+    """
+    found = _GIVEN.fullmatch(trim(text))
     if found is None:
         raise BadUser("A user is given as 'SCRAM-SHA-256=[name=alice,password=alice-secret]' (or SCRAM-SHA-512).")
-    mechanism, fields = found[1], dict(part.strip().partition("=")[::2] for part in found[2].split(",") if part.strip())
-    unknown = [name for name in fields if name not in ("name", "password", "salt", "saltedpassword", "iterations")]
-    if unknown:
-        raise BadUser(f"Unknown field {unknown[0]} of a SCRAM user.")
+    mechanism, fields = found[1], _fields(found[2])
     if not fields.get("name"):
         raise BadUser("You must supply 'name' to add-scram")
-    if ("password" in fields) == ("saltedpassword" in fields):
+    if not fields.get("password", fields.get("saltedpassword")):
         raise BadUser("You must supply one of 'password' or 'saltedpassword' to add-scram")
-    if "saltedpassword" in fields and "salt" not in fields:
+    if "password" not in fields and "salt" not in fields:
         raise BadUser("You must supply 'salt' with 'saltedpassword' to add-scram")
-    iterations = int(fields["iterations"]) if fields.get("iterations", "").isdecimal() else MIN_ITERATIONS
-    if not MIN_ITERATIONS <= iterations <= MAX_ITERATIONS:
+    count = re.fullmatch(r"\+?0*+([0-9]{1,9})", fields.get("iterations", str(MIN_ITERATIONS)))
+    if count is None or not MIN_ITERATIONS <= (iterations := int(count[1])) <= MAX_ITERATIONS:
         raise BadUser(f"The 'iterations' value must be from {MIN_ITERATIONS} to {MAX_ITERATIONS}.")
-    try:
-        salt = base64.b64decode(fields["salt"], validate=True) if "salt" in fields else secrets.token_bytes(_SALT_BYTES)
-        salted = base64.b64decode(fields["saltedpassword"], validate=True) if "saltedpassword" in fields else None
-    except binascii.Error:
-        raise BadUser("'salt' and 'saltedpassword' are base64.") from None
-    if salted is None:
+    salt = _from_base64(fields, "salt") if "salt" in fields else secrets.token_bytes(_SALT_BYTES)
+    if "password" in fields:
         salted = salted_password(mechanism, fields["password"], salt, iterations)
+    else:
+        salted = _from_base64(fields, "saltedpassword")
     credential = credential_from(mechanism, salted, salt, iterations)
     kept = (credential.salt, credential.stored_key, credential.server_key, credential.iterations)
     return ScramRecord(mechanism=MECHANISM_CODES[mechanism], name=fields["name"], secrets=kept)
+
+
+def _fields(text: str) -> dict[str, str]:
+    fields = {}
+    for part in filter(trim, text.split(",")):
+        name, equals, value = part.lstrip().partition("=")
+        if not equals or name not in _FIELDS:
+            # After a comma in a password, the name is the rest of that password. So it is shown only if it looks like a typo.
+            typo = f" {name}" if equals and nearest_names(name, _FIELDS) else ""
+            raise BadUser(f"Unknown field{typo} of a SCRAM user. The fields are {', '.join(_FIELDS)}. A value cannot contain a comma.")
+        is_quoted = len(value) >= 2 and value[0] == value[-1] == '"'
+        fields[name] = value[1:-1] if is_quoted else value
+    return fields
+
+
+def _from_base64(fields: dict[str, str], name: str) -> bytes:
+    """Decodes a field. As in Java, the padding is optional."""
+    if not _BASE64.fullmatch(fields[name]):
+        raise BadUser(f"The '{name}' value must be base64.")
+    return base64.b64decode(fields[name] + "==")

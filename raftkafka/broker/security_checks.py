@@ -51,7 +51,6 @@ _BUILT_IN_VALUES: Mapping[tuple[str, str], tuple[str, ...]] = {
     ("", "ssl.allow.dn.changes"): ("true",),
     ("", "ssl.allow.san.changes"): ("true",),
     ("", "ssl.keymanager.algorithm"): ("SunX509", "PKIX"),
-    ("", "ssl.protocol"): ("TLSv1.3", "TLS"),
     ("PLAIN", _SERVER_HANDLER): (f"{_PACKAGE}plain.internals.PlainServerCallbackHandler",),
     ("SCRAM-SHA-256", _SERVER_HANDLER): (_SCRAM_HANDLER,),
     ("SCRAM-SHA-512", _SERVER_HANDLER): (_SCRAM_HANDLER,),
@@ -61,7 +60,6 @@ _BUILT_IN_VALUES: Mapping[tuple[str, str], tuple[str, ...]] = {
 """For keys that are not implemented, by mechanism and name: the values that describe this broker, if not just Kafka's default."""
 _REPLACEMENTS: Mapping[str, str] = {
     "principal.builder.class": "ssl.principal.mapping.rules",
-    "ssl.protocol": "ssl.enabled.protocols",
 }
 _RESERVED_KEY = f"{prefix_of('advertised')}plain.{JAAS_CONFIG}"
 """`raftkafka cluster up --secure` writes this key in advance, for the listener that `--advertise` adds."""

@@ -1,14 +1,19 @@
-"""The one line of JAAS that a login has in Kafka's settings: a module, a flag, and options.
+"""Parses `sasl.jaas.config`: one login module, a control flag, and options.
 
     org.apache.kafka.common.security.plain.PlainLoginModule required username="admin" password="a" user_alice="b";
 
-It is read as data: nothing is loaded by its name, and only Kafka's three modules are known (CVE-2025-27818).
+Invariants
+- The text is only data. No class is loaded by its name, and only Kafka's three login modules are accepted (CVE-2025-27818).
+- An error gives a position and never quotes the text, because a misplaced quote turns part of a password into an option name.
+
+Source: Kafka splits the text with java.io.StreamTokenizer, whose documentation defines the words, strings and comments used here.
 """
 
 from __future__ import annotations
 
 import re
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
+from typing import NamedTuple
 
 import attrs
 
@@ -18,51 +23,88 @@ MECHANISMS_OF_MODULE: Mapping[str, tuple[str, ...]] = {
     f"{_SECURITY}scram.ScramLoginModule": ("SCRAM-SHA-256", "SCRAM-SHA-512"),
     f"{_SECURITY}oauthbearer.OAuthBearerLoginModule": ("OAUTHBEARER",),
 }
-_FLAGS = ("required", "requisite", "sufficient", "optional")
+_FLAGS = ("REQUIRED", "REQUISITE", "SUFFICIENT", "OPTIONAL")
 _USER = "user_"
-_SKIPPED = r"(?:\s|//[^\n]*(?:\n|$)|/\*.*?\*/)*"
-_WORD = re.compile(_SKIPPED + r"([\w.$-]+)", re.DOTALL)
-_OPTION = re.compile(_SKIPPED + r"""([\w.-]+)\s*=\s*(?:"((?:\\.|[^"\\])*)"|'((?:\\.|[^'\\])*)')""", re.DOTALL)
-_END = re.compile(_SKIPPED + ";" + _SKIPPED + r"\Z", re.DOTALL)
+_TOKEN = re.compile(
+    r"""
+      (?P<skipped> [\x00-\x20]+ | /\*.*?(?:\*/|\Z) | /[^\r\n]* )
+    | (?P<word> (?:[A-Za-z_$]|[^\x00-\x9f]) (?:[A-Za-z0-9_$.-]|[^\x00-\x9f])*+ )
+    | " (?P<double> (?:\\.|[^"\\\r\n])*+ ) "?
+    | ' (?P<single> (?:\\.|[^'\\\r\n])*+ ) '?
+    | .
+    """,
+    re.VERBOSE | re.DOTALL,
+)
+_ESCAPE = re.compile(r"\\(?:([0-3][0-7]{0,2}|[4-7][0-7]?)|(.))", re.DOTALL)
+_ESCAPED = {"a": "\a", "b": "\b", "f": "\f", "n": "\n", "r": "\r", "t": "\t", "v": "\v"}
 
 
 class JaasError(ValueError):
-    """The line cannot be used; the text never holds an option's value."""
+    """The JAAS config is invalid. The message never contains an option."""
 
 
 @attrs.frozen
 class JaasLine:
-    """The module and its options."""
+    """A login module and its options."""
 
     module: str
     options: Mapping[str, str] = attrs.field(repr=False)
 
     @property
     def users(self) -> dict[str, str]:
-        """The passwords of those that a broker lets in with PLAIN (`user_<name>`)."""
+        """The passwords of the users that a broker accepts with PLAIN (`user_<name>`)."""
         return {key.removeprefix(_USER): value for key, value in self.options.items() if key.startswith(_USER)}
 
 
-def parse_jaas(text: str, *, mechanism: str) -> JaasLine:
-    """The line, checked to be of this mechanism; raises `JaasError`."""
-    module = _WORD.match(text)
-    flag = _WORD.match(text, module.end()) if module is not None else None
-    if module is None or flag is None or flag[1].lower() not in _FLAGS:
-        raise JaasError(f"it begins with a module and a flag, for example: {module_of(mechanism)} required ...;")
-    if mechanism not in MECHANISMS_OF_MODULE.get(module[1], ()):
-        raise JaasError(f"{module[1]} is not the module of {mechanism}. Write {module_of(mechanism)}.")
+class _Token(NamedTuple):
+    position: int
+    text: str | None = None
+    """A word, or the content of a quoted string."""
+    symbol: str | None = None
+
+
+def parse_jaas(text: str, *, mechanism: str, is_client: bool = False) -> JaasLine:
+    """Parses a JAAS config and checks that its login module supports the mechanism. Raises `JaasError`."""
+    tokens, end = _tokens(text), _Token(len(text))
+    module, flag = next(tokens, end).text, next(tokens, end).text
+    if module is None or flag is None or flag.upper() not in _FLAGS:
+        raise JaasError(f"it must begin with a module and a flag, for example: {module_of(mechanism)} required ...;")
+    # Java has a built-in PLAIN client, which also works with the credentials of the SCRAM module.
+    lends_credentials = is_client and mechanism == "PLAIN" and module == module_of("SCRAM-SHA-256")
+    if mechanism not in MECHANISMS_OF_MODULE.get(module, ()) and not lends_credentials:
+        named = module if module.endswith("LoginModule") else "the first word"
+        raise JaasError(f"{named} is not the module of {mechanism}. Write {module_of(mechanism)}.")
     options: dict[str, str] = {}
-    position = flag.end()
-    while found := _OPTION.match(text, position):
-        name, double, single = found.groups()
-        options[name] = re.sub(r"\\(.)", r"\1", double if double is not None else single, flags=re.DOTALL)
-        position = found.end()
-    if _END.match(text, position) is None:
-        after = f"behind {list(options)[-1]}" if options else "behind the flag"
-        raise JaasError(f'{after} comes neither name="value", in quotes, nor the ; at the end.')
-    return JaasLine(module[1], options)
+    while (name := next(tokens, end)).symbol != ";":
+        if name is end:
+            raise JaasError("the ; at the end is missing. Check also that every quote is closed.")
+        equals, value = next(tokens, end), next(tokens, end)
+        if name.text is None or equals.symbol != "=" or value.text is None:
+            raise JaasError(
+                f'expected name="value" at character {name.position + 1}. Put the value in quotes, '
+                "and the name too if it has characters other than letters, digits and _ . - $."
+            )
+        options[name.text] = value.text
+    if (extra := next(tokens, None)) is not None:
+        raise JaasError(f"unexpected text after the ; at character {extra.position + 1}. Only one login module is allowed.")
+    return JaasLine(module, options)
 
 
 def module_of(mechanism: str) -> str:
-    """The login module of a mechanism."""
+    """Returns the login module of a mechanism."""
     return next((module for module, mechanisms in MECHANISMS_OF_MODULE.items() if mechanism in mechanisms), "")
+
+
+def _tokens(text: str) -> Iterator[_Token]:
+    for match in _TOKEN.finditer(text):
+        if match.lastgroup == "word":
+            yield _Token(match.start(), text=match[0])
+        elif match.lastgroup in ("double", "single"):
+            yield _Token(match.start(), text=_ESCAPE.sub(_unescape, match[match.lastgroup]))
+        elif match.lastgroup is None:
+            yield _Token(match.start(), symbol=match[0])
+
+
+def _unescape(match: re.Match[str]) -> str:
+    octal, character = match.groups()
+    return chr(int(octal, 8)) if octal else _ESCAPED.get(character, character)

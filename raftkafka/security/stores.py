@@ -21,7 +21,9 @@ PEM, PKCS12, JKS = "PEM", "PKCS12", "JKS"
 STORE_TYPES = (JKS, PKCS12, PEM)
 
 _JKS_MAGIC = b"\xfe\xed\xfe\xed"
-_PEM_BLOCK = re.compile(r"-----BEGIN ([A-Z0-9 ]+)-----(.*?)-----END \1-----", re.DOTALL)
+_PEM_BLOCK = re.compile(r"-----BEGIN\s++([A-Z0-9\s]++)-----([^-]*+)-----END\s")
+_PEM_LINE_BREAK = re.compile(r"\\[rn]|[\\\s]")
+"""Real line breaks, and those that an environment variable still has in the escaped form of a properties file."""
 
 
 class StoreError(ValueError):
@@ -48,8 +50,7 @@ def load_key(context: ssl.SSLContext, store: Store) -> None:
         if store.type == PEM and store.location:
             context.load_cert_chain(store.location, password=store.password or "")
             return
-        pem = _from_inline(store.inline) if store.type == PEM else _key_of_pkcs12(store)
-        with _private_file(pem) as path:
+        with _private_file(key_pem(store).encode()) as path:
             context.load_cert_chain(path, password=store.password or "")
 
 
@@ -61,6 +62,12 @@ def load_trusted(context: ssl.SSLContext, store: Store) -> None:
             context.load_verify_locations(cafile=store.location)
         else:
             context.load_verify_locations(cadata=trusted_pem(store))
+
+
+def key_pem(store: Store) -> str:
+    """Returns the key and certificate chain of an inline or PKCS12 key store. An encrypted key needs `store.password`."""
+    with _reading(store):
+        return (_from_inline(store.inline) if store.type == PEM else _key_of_pkcs12(store)).decode("ascii")
 
 
 def trusted_pem(store: Store) -> str:
@@ -96,12 +103,12 @@ def _from_inline(text: str) -> bytes:
     """PEM with its line ends again, which a value in a properties file may have lost."""
     blocks: list[str] = []
     for kind, body in _PEM_BLOCK.findall(text):
-        data = "".join(body.split())
+        kind, data = " ".join(kind.split()), _PEM_LINE_BREAK.sub("", body)
         lines = [data[start : start + 64] for start in range(0, len(data), 64)]
         blocks += [f"-----BEGIN {kind}-----", *lines, f"-----END {kind}-----", ""]
     if not blocks:
         raise StoreError("the PEM text in the properties has no -----BEGIN ...----- in it.")
-    return "\n".join(blocks).encode("ascii")
+    return "\n".join(blocks).encode("ascii", "replace")
 
 
 @contextlib.contextmanager

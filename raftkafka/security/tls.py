@@ -16,6 +16,7 @@ import attrs
 
 from raftkafka.security.principal_rules import PrincipalRules, RuleError
 from raftkafka.security.stores import JKS, PEM, STORE_TYPES, Store, StoreError, load_key, load_trusted
+from raftkafka.security.tls_versions import TlsVersions, VersionError, tls_versions
 
 _CLIENT_AUTH = {"none": ssl.CERT_NONE, "requested": ssl.CERT_OPTIONAL, "required": ssl.CERT_REQUIRED}
 TLS_KEYS = frozenset(
@@ -32,6 +33,7 @@ TLS_KEYS = frozenset(
         "keystore.password",
         "keystore.type",
         "principal.mapping.rules",
+        "protocol",
         "truststore.certificates",
         "truststore.location",
         "truststore.password",
@@ -39,7 +41,7 @@ TLS_KEYS = frozenset(
     )
 )
 """The keys that are read here."""
-_VERSIONS = {"TLSV1.2": ssl.TLSVersion.TLSv1_2, "TLSV1.3": ssl.TLSVersion.TLSv1_3}
+_CHECKS_HOST_NAME = {"https": True, "ldaps": True, "ldap": True, "": False, "none": False}
 
 
 class TlsError(ValueError):
@@ -53,8 +55,7 @@ class TlsSettings:
     key: Store | None
     trusted: Store | None
     client_auth: ssl.VerifyMode
-    versions: tuple[ssl.TLSVersion, ...]
-    ciphers: tuple[str, ...]
+    versions: TlsVersions
     check_host_name: bool
     rules: PrincipalRules
 
@@ -73,13 +74,21 @@ def tls_settings(keys: Mapping[str, str]) -> TlsSettings:
         rules = PrincipalRules.parse(keys.get("ssl.principal.mapping.rules") or "DEFAULT")
     except RuleError as error:
         raise TlsError(f"ssl.principal.mapping.rules: {error}") from None
+    try:
+        versions = tls_versions(keys)
+    except VersionError as error:
+        raise TlsError(str(error)) from None
+    algorithm = keys.get("ssl.endpoint.identification.algorithm", "https").strip()
+    if algorithm.lower() not in _CHECKS_HOST_NAME:
+        raise TlsError(
+            f"ssl.endpoint.identification.algorithm: {algorithm!r} is unknown. Write https, or leave it empty to skip the check."
+        )
     return TlsSettings(
         key=_store(keys, "keystore", inline=("ssl.keystore.key", "ssl.keystore.certificate.chain")),
         trusted=_store(keys, "truststore", inline=("ssl.truststore.certificates",)),
         client_auth=_CLIENT_AUTH[client_auth],
-        versions=_versions(keys.get("ssl.enabled.protocols") or "TLSv1.2,TLSv1.3"),
-        ciphers=tuple(name.strip() for name in (keys.get("ssl.cipher.suites") or "").split(",") if name.strip()),
-        check_host_name=(keys.get("ssl.endpoint.identification.algorithm", "https")).strip().lower() == "https",
+        versions=versions,
+        check_host_name=_CHECKS_HOST_NAME[algorithm.lower()],
         rules=rules,
     )
 
@@ -132,19 +141,13 @@ def check_trusts_itself(settings: TlsSettings) -> None:
 
 def _complete(context: ssl.SSLContext, settings: TlsSettings) -> None:
     context.options |= ssl.OP_NO_RENEGOTIATION
-    context.minimum_version, context.maximum_version = min(settings.versions), max(settings.versions)
-    older = ":".join(_openssl_name(name) for name in settings.ciphers if not _is_of_1_3(name))
-    if older:
-        try:
-            context.set_ciphers(older)
-        except ssl.SSLError:
-            raise TlsError(f"ssl.cipher.suites: none of {', '.join(settings.ciphers)} is known here.") from None
     try:
+        settings.versions.restrict(context)
         if settings.key is not None:
             load_key(context, settings.key)
         if settings.trusted is not None:
             load_trusted(context, settings.trusted)
-    except StoreError as error:
+    except (StoreError, VersionError) as error:
         raise TlsError(str(error)) from None
 
 
@@ -163,6 +166,10 @@ def _store(keys: Mapping[str, str], what: str, *, inline: tuple[str, ...]) -> St
             raise TlsError(f"{given[0]}: text in the properties is PEM. Write {type_key}=PEM.")
         if not password and what == "keystore":
             raise TlsError(f"{password_key}: a store of type {kind} has a password.")
+        if what == "keystore" and (keys.get("ssl.key.password") or password) != password:
+            raise TlsError(
+                f"ssl.key.password: in a PKCS12 store, the key must have the store's password. Remove it, or use {password_key}'s value."
+            )
         return Store(type=kind, location=location, password=password)
     if location and given:
         raise TlsError(f"{given[0]}: {location_key} is set too. Only one of them can count.")
@@ -173,26 +180,3 @@ def _store(keys: Mapping[str, str], what: str, *, inline: tuple[str, ...]) -> St
         raise TlsError(f"{given[0]}: a key and its certificates go together. Set {' and '.join(inline)}.")
     key_password = keys.get("ssl.key.password") if what == "keystore" else None
     return Store(type=PEM, location=location, inline="\n".join(keys[key] for key in given), password=key_password)
-
-
-def _versions(text: str) -> tuple[ssl.TLSVersion, ...]:
-    names = [name.strip() for name in text.split(",") if name.strip()]
-    unknown = [name for name in names if name.upper() not in _VERSIONS]
-    if unknown or not names:
-        raise TlsError(f"ssl.enabled.protocols: {', '.join(unknown) or 'nothing'} is not served. Choose from TLSv1.2 and TLSv1.3.")
-    return tuple(_VERSIONS[name.upper()] for name in names)
-
-
-def _is_of_1_3(name: str) -> bool:
-    """Those suites name no key exchange, and OpenSSL has all of them on."""
-    return name.startswith("TLS_") and "_WITH_" not in name
-
-
-def _openssl_name(name: str) -> str:
-    """IANA's name of a suite of TLS 1.2, as Kafka's settings have it, in OpenSSL's words; one in these words stays."""
-    if not name.startswith("TLS_"):
-        return name
-    words = name.removeprefix("TLS_").replace("_WITH_", "_").replace("_", "-")
-    for long, short in (("AES-", "AES"), ("-CBC-", "-"), ("POLY1305-SHA256", "POLY1305")):
-        words = words.replace(long, short)
-    return words.removeprefix("RSA-")

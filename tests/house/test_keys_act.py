@@ -48,8 +48,8 @@ def test_broker_key_changes_the_settings_of_topics(key: str) -> None:
 
 
 def test_keys_without_effect_are_named_once_with_the_reason() -> None:
-    notices = no_effect_notices(["num.io.threads", "ssl.protocol", "num.network.threads", "num.partitions"], acting=ACTING_KEYS)
+    notices = no_effect_notices(["num.io.threads", "ssl.provider", "num.network.threads", "num.partitions"], acting=ACTING_KEYS)
     assert notices == [
         "accepted, but without effect here, since one event loop does all work: num.io.threads, num.network.threads",
-        "accepted, but without effect here, since Python's OpenSSL does TLS here: ssl.protocol",
+        "accepted, but without effect here, since Python's OpenSSL does TLS here: ssl.provider",
     ]

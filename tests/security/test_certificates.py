@@ -11,8 +11,8 @@ from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.hazmat.primitives.serialization import pkcs12
 from cryptography.x509.oid import NameOID
-
 from raftkafka.cluster.certificates import ON_THIS_MACHINE, Authority
+
 from raftkafka.security.certificate_names import subject_of
 from raftkafka.security.principal_rules import PrincipalRules, RuleError
 from raftkafka.security.tls import TlsError, client_context, server_context, tls_settings
@@ -85,7 +85,7 @@ def _shake_hands(server: ssl.SSLContext, client: ssl.SSLContext) -> None:
         ({"ssl.keystore.location": "/x"}, "a store of type JKS has a password"),
         ({"ssl.keystore.type": "ZIP"}, "is none of JKS, PKCS12, PEM"),
         ({"ssl.client.auth": "maybe"}, "is none of none, requested, required"),
-        ({"ssl.enabled.protocols": "TLSv1"}, "TLSv1 is not served"),
+        ({"ssl.enabled.protocols": "TLSv1"}, "TLSv1 is not supported"),
         ({"ssl.principal.mapping.rules": "RULE:("}, "is neither DEFAULT nor RULE"),
         ({}, "a listener with TLS needs a key"),
         ({"ssl.keystore.type": "PEM", "ssl.keystore.location": "/nowhere"}, "/nowhere cannot be read: No such file"),
@@ -135,4 +135,4 @@ def test_rules_make_principals() -> None:
     assert rules.principal_of("O=x") is None
     assert PrincipalRules.parse("DEFAULT").principal_of("CN=a") == "CN=a"
     with pytest.raises(RuleError, match="a group that"):
-        PrincipalRules.parse("RULE:CN=(.*)/$2/")
+        PrincipalRules.parse("RULE:CN=.*/$2/")

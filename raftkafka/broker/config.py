@@ -239,5 +239,7 @@ _TOPIC_FALLBACK_KEYS = frozenset(
 )
 SECURITY_KEYS = frozenset((*TLS_KEYS, *SASL_KEYS, AUTHORIZER_KEY))
 """Those of `BrokerConfig.security_keys` that Kafka has for all listeners together."""
-ACTING_KEYS: frozenset[str] = frozenset((*DERIVED_KEYS, *SECURITY_KEYS, *ATTRIBUTE_OF_KEY, *_TOPIC_FALLBACK_KEYS, BROKEN_RULES_KEY))
+ACTING_KEYS: frozenset[str] = frozenset(
+    (*DERIVED_KEYS, *SECURITY_KEYS, *ATTRIBUTE_OF_KEY, *_TOPIC_FALLBACK_KEYS, BROKEN_RULES_KEY, "config.providers")
+)
 """The broker keys that change what the node does."""

@@ -17,9 +17,11 @@ from typing import Any, TypeVar
 import attrs
 
 from raftkafka.base.ids import NodeId
+from raftkafka.base.java_properties import read_properties_text
 from raftkafka.base.rules import BROKEN_RULES_KEY, NO_RULES, Rules, UnknownRule, names_of, rules_named
-from raftkafka.base.text_files import UnreadableText, read_text_file
+from raftkafka.base.text_files import UnreadableText
 from raftkafka.broker.config import ACTING_KEYS, ATTRIBUTE_OF_KEY, BrokerConfig
+from raftkafka.broker.config_providers import ProviderError, resolve_entries
 from raftkafka.broker.environment import read_variables, variable_of
 from raftkafka.broker.group_settings import faults_of_group_settings
 from raftkafka.broker.idle_keys import no_effect_notices
@@ -64,7 +66,7 @@ def load_config(path: Path | str, *, overrides: Sequence[str] = (), environ: Map
     """Reads a properties file; `KAFKA_...` variables of `environ` win over it, and `overrides` ("key=value") over both."""
     path = Path(path)
     try:
-        text = read_text_file(path, comment_marks="#!")
+        text = read_properties_text(path)
         entries = parse_properties(text, source=str(path))
         chosen = [parse_override(item) for item in overrides]
     except FileNotFoundError:
@@ -84,9 +86,10 @@ def load_config(path: Path | str, *, overrides: Sequence[str] = (), environ: Map
     if variables.problems:
         raise ConfigError(variables.problems)
     try:
-        return config_from_entries(
-            [*entries, *variables.entries, *chosen], notices=variables.notices, java_options=environ.get(JAVA_OPTIONS, "")
-        )
+        merged = resolve_entries([*entries, *variables.entries, *chosen], environ or None)
+        return config_from_entries(merged, notices=variables.notices, java_options=environ.get(JAVA_OPTIONS, ""))
+    except ProviderError as error:
+        raise ConfigError([str(error)]) from None
     except ConfigError as error:
         raise ConfigError([_with_variable_name(problem) for problem in error.problems]) from None
 

@@ -45,7 +45,6 @@ _REASONS: tuple[tuple[str, tuple[str, ...]], ...] = (
         (
             "ssl.engine.factory.class",
             "ssl.keymanager.algorithm",
-            "ssl.protocol",
             "ssl.provider",
             "ssl.secure.random.implementation",
             "ssl.trustmanager.algorithm",
@@ -77,7 +76,7 @@ _REASONS: tuple[tuple[str, tuple[str, ...]], ...] = (
     (_NO_JAVA, ("sasl.server.callback.handler.class", "sasl.oauthbearer.jwt.validator.class", "principal.builder.class")),
     ("there are no delegation tokens", ("delegation.token.*",)),
     ("no listener serves clients before the ACLs are loaded", ("early.start.listeners",)),
-    (_NO_JAVA, ("alter.config.policy.class.name", "client.quota.callback.class", "config.providers")),
+    (_NO_JAVA, ("alter.config.policy.class.name", "client.quota.callback.class")),
     (_NO_JAVA, ("create.topic.policy.class.name", "group.share.persister.class.name")),
     (_NO_TIERS, ("remote.*", "log.local.retention.bytes", "log.local.retention.ms", "follower.fetch.last.tiered.offset.enable")),
     (_NO_TWO_PHASES, ("transaction.two.phase.commit.enable",)),

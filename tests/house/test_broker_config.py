@@ -258,11 +258,10 @@ def test_file_is_read_as_editors_save_it(tmp_path: Path, encoding: str, line_end
     assert load_config(path).node_id == 1
 
 
-def test_value_in_another_encoding_is_refused_with_its_line(tmp_path: Path) -> None:
+def test_value_in_latin_1_is_read_as_java_reads_it(tmp_path: Path) -> None:
     path = tmp_path / "server.properties"
     path.write_bytes("".join(f"{key}={value}\n" for key, value in GOOD.items()).encode() + "broker.rack=Köln\n".encode("latin-1"))
-    with pytest.raises(ConfigError, match="line 7 is not text in UTF-8"):
-        load_config(path)
+    assert load_config(path).static["broker.rack"] == "Köln"
 
 
 @pytest.mark.parametrize("name", ["a,b", "a\\b", "a\\,b", "a b", "a,", "\\", "a\tb", "ä#b=c:d!", "a\\\\,,b"])

@@ -20,7 +20,7 @@ import trio
 
 from raftkafka.base.errors import DecodeError, ErrorCode, PeerError
 from raftkafka.client.login import log_in
-from raftkafka.client.security import OPEN, ClientSecurity
+from raftkafka.client.security import OPEN, ClientSecurity, SecurityError
 from raftkafka.protocol.framing import encode_request, read_message, read_response_header
 from raftkafka.protocol.messages.api_versions import ApiVersionsRequest, ApiVersionsResponse
 from raftkafka.protocol.registry import APIS, FIRST_PRIVATE_KEY, Api
@@ -80,8 +80,11 @@ class BrokerConnection:
             return await self._receive_frame()
 
         try:
+            exchange = await security.exchange()
             with trio.fail_after(self._timeout_s):
-                await log_in(ask, mechanism=security.mechanism, exchange=security.exchange(), client_id=self._client_id)
+                await log_in(ask, mechanism=security.mechanism, exchange=exchange, client_id=self._client_id)
+        except SecurityError as error:
+            raise NotLetIn(str(error).rstrip(".")) from None
         except trio.TooSlowError:
             raise RequestFailed(f"{self.address} did not let us in within {self._timeout_s:g} s", definite=True) from None
         except (trio.BrokenResourceError, trio.ClosedResourceError):

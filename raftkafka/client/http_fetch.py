@@ -8,10 +8,12 @@ Invariants
 
 from __future__ import annotations
 
+import functools
 import http.client
 import io
 import ipaddress
 import socket
+import ssl
 import time
 import urllib.request
 from collections.abc import Callable
@@ -25,7 +27,7 @@ class FetchError(Exception):
     """The document could not be fetched; the message says why."""
 
 
-def fetch(request: urllib.request.Request | str, *, max_bytes: int, timeout_s: float) -> bytes:
+def fetch(request: urllib.request.Request | str, *, max_bytes: int, timeout_s: float, context: ssl.SSLContext | None = None) -> bytes:
     """Returns the body at a `file:`, `http:` or `https:` URL; raises `FetchError`.
 
     No read starts after `timeout_s`, and no read takes longer than that.
@@ -34,7 +36,7 @@ def fetch(request: urllib.request.Request | str, *, max_bytes: int, timeout_s: f
     opener = urllib.request.OpenerDirector()
     for handler in (
         _Proxies(urllib.request.getproxies_environment()),
-        _LimitedHttp(budget),
+        _LimitedHttp(budget, context),
         _Redirects(),
         urllib.request.FileHandler(),
         urllib.request.UnknownHandler(),
@@ -100,15 +102,16 @@ class _LimitedReader(io.RawIOBase):
 class _LimitedHttp(urllib.request.AbstractHTTPHandler):
     http_request = https_request = urllib.request.AbstractHTTPHandler.do_request_
 
-    def __init__(self, budget: _Budget) -> None:
+    def __init__(self, budget: _Budget, context: ssl.SSLContext | None) -> None:
         super().__init__()
+        self._context = context
         self._budget = budget
 
     def http_open(self, request: urllib.request.Request) -> http.client.HTTPResponse:
         return self._open(http.client.HTTPConnection, request)
 
     def https_open(self, request: urllib.request.Request) -> http.client.HTTPResponse:
-        return self._open(http.client.HTTPSConnection, request)
+        return self._open(functools.partial(http.client.HTTPSConnection, context=self._context), request)
 
     def _open(self, kind: Callable[..., Any], request: urllib.request.Request) -> http.client.HTTPResponse:
         def connect(host: str, *arguments: Any, **options: Any) -> Any:

@@ -1,7 +1,4 @@
-"""How a client gets in: the security keys of Java's clients, as a `client.properties` has them, for the client of this program's own tools.
-
-Also those by which librdkafka names PEM files (`ssl.ca.location`, `ssl.certificate.location`).
-"""
+"""A client's security settings, parsed and checked. Every tool and the console get TLS and SASL from here."""
 
 from __future__ import annotations
 
@@ -11,69 +8,74 @@ from collections.abc import Mapping
 
 import attrs
 
+from raftkafka.broker.config_providers import ProviderError, resolve_settings
+from raftkafka.client.oauth_tokens import TokenError, TokenSource, token_source
+from raftkafka.client.security_keys import SecurityError as SecurityError
+from raftkafka.client.security_keys import security_keys
 from raftkafka.security.exchange import ClientExchange
 from raftkafka.security.jaas import JaasError, parse_jaas
+from raftkafka.security.listener_keys import MECHANISMS
+from raftkafka.security.oauth import OAuthClient
 from raftkafka.security.sasl import SaslError, client_exchange
-from raftkafka.security.tls import TlsError, client_context, tls_settings
+from raftkafka.security.tls import TlsError, TlsSettings, client_context, tls_settings
 
 PROTOCOLS = ("PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL")
 
 
-class SecurityError(ValueError):
-    """The settings of a client cannot be used; the text begins with the key."""
-
-
 @attrs.frozen(kw_only=True)
 class ClientSecurity:
-    """What belongs to `security.protocol`."""
+    """`security.protocol` and the settings that it uses."""
 
+    tls: TlsSettings | None = None
     context: ssl.SSLContext | None = None
     mechanism: str = ""
     options: Mapping[str, str] = attrs.field(factory=dict, repr=False)
+    tokens: TokenSource | None = None
 
     @classmethod
     def of(cls, settings: Mapping[str, str]) -> ClientSecurity:
-        """From the keys of a client; raises `SecurityError`."""
-        protocol = settings.get("security.protocol", "PLAINTEXT").strip().upper()
-        if protocol not in PROTOCOLS:
-            raise SecurityError(f"security.protocol: {protocol!r} is none of {', '.join(PROTOCOLS)}.")
+        """Parses a client's settings and loads its stores. Raises `SecurityError`."""
         try:
-            context = client_context(tls_settings(_in_javas_words(settings))) if protocol.endswith("SSL") else None
-            if not protocol.startswith("SASL"):
-                return cls(context=context)
-            mechanism = (settings.get("sasl.mechanism") or settings.get("sasl.mechanisms") or "GSSAPI").strip().upper()
-            security = cls(context=context, mechanism=mechanism, options=_options(settings, mechanism))
-            security.exchange()  # what is missing is told now
-        except (TlsError, SaslError) as error:
+            keys = security_keys(resolve_settings(settings))
+            protocol = keys.get("security.protocol", "PLAINTEXT").upper()
+            if protocol not in PROTOCOLS:
+                raise SecurityError(f"security.protocol: {protocol!r} is none of {', '.join(PROTOCOLS)}.")
+            tls = tls_settings(keys) if protocol.endswith("SSL") else None
+            security = cls(tls=tls, context=None if tls is None else client_context(tls))
+            return _with_sasl(security, keys) if protocol.startswith("SASL") else security
+        except (ProviderError, TlsError, SaslError) as error:
             raise SecurityError(str(error)) from None
         except JaasError as error:
             raise SecurityError(f"sasl.jaas.config: {error}") from None
-        return security
 
-    def exchange(self) -> ClientExchange:
-        """A login, which begins."""
-        return client_exchange(self.mechanism, self.options, nonce=secrets.token_hex(16).encode())
+    async def exchange(self) -> ClientExchange:
+        """Begins an authentication. Raises `SecurityError` when no OAUTHBEARER token can be obtained."""
+        if self.tokens is None:
+            return client_exchange(self.mechanism, self.options, nonce=secrets.token_hex(16).encode())
+        import trio
+
+        try:
+            token = await trio.to_thread.run_sync(self.tokens.token, abandon_on_cancel=True)
+        except TokenError as error:
+            raise SecurityError(str(error)) from None
+        return OAuthClient(token.value, self.tokens.extensions)
 
 
 OPEN = ClientSecurity()
 """PLAINTEXT."""
 
 
-def _options(settings: Mapping[str, str], mechanism: str) -> Mapping[str, str]:
-    if settings.get("sasl.jaas.config"):
-        return parse_jaas(settings["sasl.jaas.config"], mechanism=mechanism).options
-    names = {"username": "sasl.username", "password": "sasl.password"}
-    return {option: settings[key] for option, key in names.items() if settings.get(key)}
-
-
-def _in_javas_words(settings: Mapping[str, str]) -> dict[str, str]:
-    keys = dict(settings)
-    if keys.get("ssl.ca.location"):
-        keys |= {"ssl.truststore.type": "PEM", "ssl.truststore.location": keys["ssl.ca.location"]}
-    if keys.get("ssl.certificate.location"):
-        if keys.get("ssl.key.location", keys["ssl.certificate.location"]) != keys["ssl.certificate.location"]:
-            raise TlsError("ssl.key.location: here the key lies in the file of ssl.certificate.location.")
-        keys |= {"ssl.keystore.type": "PEM", "ssl.keystore.location": keys["ssl.certificate.location"]}
-    if keys.get("ssl.endpoint.identification.algorithm") == "none":
-        keys["ssl.endpoint.identification.algorithm"] = ""
-    return keys
+def _with_sasl(security: ClientSecurity, keys: Mapping[str, str]) -> ClientSecurity:
+    mechanism = (keys.get("sasl.mechanism") or "GSSAPI").upper()
+    if mechanism not in MECHANISMS:
+        raise SecurityError(f"sasl.mechanism: {mechanism} is not supported. Set it to one of {', '.join(MECHANISMS)}.")
+    if keys.get("sasl.jaas.config"):
+        options = parse_jaas(keys["sasl.jaas.config"], mechanism=mechanism, is_client=True).options
+    else:
+        options = {name: keys[f"sasl.{name}"] for name in ("username", "password") if keys.get(f"sasl.{name}")}
+    if mechanism == "OAUTHBEARER":
+        return attrs.evolve(security, mechanism=mechanism, tokens=token_source(keys, options))
+    if options.get("tokenauth", "").lower() == "true":
+        raise SecurityError("sasl.jaas.config: tokenauth selects delegation tokens, which are not supported.")
+    client_exchange(mechanism, options, nonce=b"")  # reports missing credentials before any connection is made
+    return attrs.evolve(security, mechanism=mechanism, options=options)

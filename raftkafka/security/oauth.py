@@ -173,12 +173,12 @@ class OAuthServer:
 
 
 class OAuthClient:
-    """Shows a token."""
+    """Sends a bearer token and SASL extensions (KIP-342)."""
 
-    def __init__(self, token: str) -> None:
-        self._token = token
+    def __init__(self, token: str, extensions: Mapping[str, str] | None = None) -> None:
+        self._pairs = {"auth": f"Bearer {token}", **(extensions or {})}
 
     def step(self, token: bytes | None) -> bytes | None:
         if token is None:
-            return b"n,,\x01auth=Bearer " + self._token.encode() + b"\x01\x01"
+            return "".join(["n,,\x01", *(f"{name}={value}\x01" for name, value in self._pairs.items()), "\x01"]).encode()
         return b"\x01" if token else None

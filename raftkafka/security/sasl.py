@@ -12,7 +12,7 @@ import attrs
 from raftkafka.security.exchange import ClientExchange, ServerExchange
 from raftkafka.security.jaas import JaasError, JaasLine, module_of, parse_jaas
 from raftkafka.security.listener_keys import MECHANISMS
-from raftkafka.security.oauth import OAuthClient, OAuthServer, TokenKeys, TokenRules
+from raftkafka.security.oauth import OAuthServer, TokenKeys, TokenRules
 from raftkafka.security.plain import PlainClient, PlainServer
 from raftkafka.security.scram import ScramClient, ScramCredential, ScramServer
 from raftkafka.security.scram_decoys import Decoys
@@ -79,12 +79,7 @@ class SaslSettings:
 
 
 def client_exchange(mechanism: str, options: Mapping[str, str], *, nonce: bytes) -> ClientExchange:
-    """A login with what a JAAS line holds; raises `SaslError` when that is not enough, or the mechanism is not known."""
-    if mechanism == "OAUTHBEARER":
-        token = options.get("token")
-        if not token:
-            raise SaslError('sasl.jaas.config: for OAUTHBEARER it needs token="..." here.')
-        return OAuthClient(token)
+    """Begins a PLAIN or SCRAM authentication with the options of a JAAS config. Raises `SaslError`."""
     user, password = options.get("username"), options.get("password")
     if not user or not password:
         raise SaslError('sasl.jaas.config: it needs username="..." and password="...".')
@@ -92,7 +87,7 @@ def client_exchange(mechanism: str, options: Mapping[str, str], *, nonce: bytes)
         return PlainClient(user, password)
     if mechanism in SCRAM:
         return ScramClient(mechanism, user, password, nonce=nonce)
-    raise SaslError(f"sasl.mechanism: {mechanism!r} is none of {', '.join(MECHANISMS)}.")
+    raise SaslError(f"sasl.mechanism: {mechanism} cannot authenticate with a password. Choose from PLAIN, {', '.join(SCRAM)}.")
 
 
 def enabled_mechanisms(keys: Mapping[str, str]) -> tuple[str, ...]:

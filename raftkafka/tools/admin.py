@@ -19,7 +19,7 @@ from raftkafka.client.cluster import ClusterClient, open_cluster
 from raftkafka.client.security import ClientSecurity
 from raftkafka.tools.errors import ToolError, UsageError
 from raftkafka.tools.java_errors import log_time
-from raftkafka.tools.properties_file import read_properties
+from raftkafka.tools.properties_file import read_properties, resolved
 
 T = TypeVar("T")
 
@@ -32,7 +32,7 @@ def run_admin(bootstrap: str, settings: Mapping[str, str] | None, work: Callable
 
     While no broker can be reached it tries on, and says so once on stderr.
     """
-    given = settings or {}
+    given = resolved(settings or {})
     try:
         parse_bootstrap(bootstrap)
         security = ClientSecurity.of(given)

@@ -25,7 +25,7 @@ from raftkafka.client.bootstrap import parse_bootstrap
 from raftkafka.tools.errors import ToolError, UsageError
 from raftkafka.tools.java_errors import PACKAGE, default_message, exception_name
 from raftkafka.tools.java_settings import check_producer, check_values, may_be_idempotent
-from raftkafka.tools.properties_file import librdkafka_settings
+from raftkafka.tools.properties_file import librdkafka_settings, resolved
 
 if TYPE_CHECKING:
     from raftkafka.client.cluster import ClusterClient
@@ -79,6 +79,7 @@ def open_producer(
     settings: Mapping[str, str], *, only_failures: bool = False, on_statistics: Callable[[str], None] | None = None
 ) -> Producer:
     """A producer; `ToolError` in librdkafka's words when it does not accept a setting. With `only_failures` no delivery is told of."""
+    settings = resolved(settings)
     check_producer(settings)
     wanted = _wanted(settings, on_statistics)
     if only_failures:
@@ -97,6 +98,7 @@ def open_producer(
 
 def open_consumer(settings: Mapping[str, str], *, on_statistics: Callable[[str], None] | None = None) -> Consumer:
     """A consumer that remembers for a commit only what `store_offsets` is told; `ToolError` as in `open_producer`."""
+    settings = resolved(settings)
     check_values(settings)
     wanted = _wanted(settings, on_statistics)
     wanted.setdefault("isolation.level", "read_uncommitted")
@@ -109,6 +111,7 @@ def open_consumer(settings: Mapping[str, str], *, on_statistics: Callable[[str],
 
 def open_share_consumer(settings: Mapping[str, str], *, on_statistics: Callable[[str], None] | None = None) -> ShareConsumer:
     """A member of a share group; `ToolError` as in `open_producer`."""
+    settings = resolved(settings)
     check_values(settings)
     its_own = {key: settings[key] for key in ("share.acknowledgement.mode", "max.poll.records") if key in settings}
     return _open(ShareConsumer, _wanted(settings, on_statistics) | its_own)
@@ -169,7 +172,7 @@ def unreachable_warning(client_id: str) -> Callable[[KafkaError], None]:
 
 
 def _wanted(settings: Mapping[str, str], on_statistics: Callable[[str], None] | None) -> dict[str, Any]:
-    wanted: dict[str, Any] = dict(librdkafka_settings(settings))
+    wanted: dict[str, Any] = librdkafka_settings(settings)
     for key in ("socket.send.buffer.bytes", "socket.receive.buffer.bytes"):
         if wanted.get(key) == "-1":
             wanted[key] = "0"  # both mean that the system decides

@@ -19,7 +19,7 @@ from raftkafka.tools.console_consumer.errors import FormatError
 from raftkafka.tools.console_consumer.formatters import DEFAULT_FORMATTER, Formatter, make_formatter
 from raftkafka.tools.errors import UsageError
 from raftkafka.tools.options import OptionParser, Options, flag, value
-from raftkafka.tools.properties_file import parse_settings, read_properties
+from raftkafka.tools.properties_file import parse_settings, read_properties, read_untrimmed_properties, resolved
 
 WAKE_S = 0.1
 DEFAULT_GROUP = "console-share-consumer"
@@ -168,12 +168,12 @@ def _settings(options: Options) -> dict[str, str]:
     settings["bootstrap.servers"] = options.required("bootstrap-server")
     settings["share.acknowledgement.mode"] = "explicit"
     settings.setdefault("client.id", "console-share-consumer")
-    return settings
+    return resolved(settings)
 
 
 def _formatter_properties(options: Options) -> dict[str, str]:
     path = options.text("formatter-config")
-    properties = read_properties(path) if path is not None else {}
+    properties = read_untrimmed_properties(path) if path is not None else {}
     for option, key in (("key-deserializer", "key.deserializer"), ("value-deserializer", "value.deserializer")):
         if options.text(option):
             properties[key] = options.text(option) or ""

@@ -22,7 +22,7 @@ from raftkafka.tools.errors import ToolError, UsageError
 from raftkafka.tools.metrics_table import LastStatistics
 from raftkafka.tools.options import OptionParser, Options, flag, value
 from raftkafka.tools.progress import progress
-from raftkafka.tools.properties_file import parse_settings, read_properties
+from raftkafka.tools.properties_file import parse_settings, read_properties, resolved
 from raftkafka.tools.topic_pattern import subscription_of
 
 BATCH_RECORDS = 10_000
@@ -238,7 +238,7 @@ def _settings(options: Options) -> dict[str, str]:
     settings.setdefault("enable.auto.offset.store", "true")
     settings.setdefault("queued.min.messages", str(PREFETCHED_RECORDS))
     settings.setdefault("queued.max.messages.kbytes", str(PREFETCHED_KIBIBYTES))
-    return settings
+    return resolved(settings)
 
 
 _DATE_LETTERS = {"y": "%Y", "M": "%m", "d": "%d", "H": "%H", "h": "%I", "m": "%M", "s": "%S", "a": "%p", "E": "%a", "Z": "%z", "D": "%j"}

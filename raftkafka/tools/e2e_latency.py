@@ -16,7 +16,7 @@ from confluent_kafka import OFFSET_END, Consumer, KafkaError, KafkaException, Me
 from raftkafka.tools.clients import check_bootstrap, java_error, open_consumer, open_producer
 from raftkafka.tools.errors import ToolError, UsageError
 from raftkafka.tools.options import OptionParser, Options, value
-from raftkafka.tools.properties_file import librdkafka_settings, read_properties
+from raftkafka.tools.properties_file import librdkafka_settings, read_properties, resolved
 
 POLL_TIMEOUT_S = 60.0
 REPORT_EVERY = 1000
@@ -223,7 +223,7 @@ def _wishes(options: Options) -> Wishes:
         header_count=options.number("num-headers") or 0,
         header_key_size=options.number("record-header-key-size") or 0,
         header_value_size=options.number("record-header-size") or 0,
-        settings=read_properties(path) if path is not None else {},
+        settings=resolved(read_properties(path)) if path is not None else {},
     )
     if wishes.num_records <= 0:
         raise UsageError("Value for --num-records must be a positive integer.")

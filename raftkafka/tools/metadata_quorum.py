@@ -37,8 +37,6 @@ from raftkafka.tools.tables import aligned
 _METADATA_TOPIC = "__cluster_metadata"
 _TIMEOUT_MS = 30_000
 _ID_CHARACTERS = 24
-_CLIENT_KEYS = ("client.id", "default.api.timeout.ms", "request.timeout.ms", "security.protocol")
-"""What of a controller's properties is meant for the client."""
 _EXAMPLES = (
     "kafka-metadata-quorum.sh --bootstrap-server localhost:9092 describe --status",
     "kafka-metadata-quorum.sh --bootstrap-server localhost:9092 describe --replication --human-readable",
@@ -255,4 +253,4 @@ def _change_voters(bootstrap: str, settings: dict[str, str], request: AddRaftVot
         raise_refusal(response.error_code, response.error_message)
 
     with errors_by_name():
-        run_admin(bootstrap, {key: settings[key] for key in _CLIENT_KEYS if key in settings}, work)
+        run_admin(bootstrap, settings, work)

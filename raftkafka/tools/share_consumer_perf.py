@@ -17,7 +17,7 @@ from raftkafka.tools.consumer_perf import date_format
 from raftkafka.tools.errors import ToolError, UsageError
 from raftkafka.tools.metrics_table import LastStatistics
 from raftkafka.tools.options import OptionParser, Options, flag, value
-from raftkafka.tools.properties_file import parse_settings, read_properties
+from raftkafka.tools.properties_file import parse_settings, read_properties, resolved
 
 POLL_S = 0.1
 DEFAULT_GROUP = "perf-share-consumer"
@@ -168,7 +168,7 @@ def _settings(options: Options) -> dict[str, str]:
     settings["max.partition.fetch.bytes"] = str(options.number("fetch-size"))
     settings["check.crcs"] = "false"
     settings.setdefault("client.id", "perf-share-consumer-client")
-    return settings
+    return resolved(settings)
 
 
 def _row(show_time: Callable[[float], str], start: float, end: float, total: _Amount, new: _Amount) -> str:

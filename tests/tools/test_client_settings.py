@@ -32,13 +32,12 @@ def test_a_file_that_an_editor_has_saved_is_the_same(tmp_path: Path, encoding: s
     assert read_properties(str(path)) == {"client.id": "größe", "acks": "1"}
 
 
-def test_a_setting_in_another_encoding_is_refused_with_its_line(tmp_path: Path) -> None:
+def test_a_file_in_latin_1_is_read_as_java_reads_it(tmp_path: Path) -> None:
     path = tmp_path / "client.properties"
     path.write_bytes("# Größe\nacks=1\n".encode("latin-1"))
     assert read_properties(str(path)) == {"acks": "1"}
     path.write_bytes("acks=1\nclient.id=größe\n".encode("latin-1"))
-    with pytest.raises(ToolError, match="line 2 is not text in UTF-8"):
-        read_properties(str(path))
+    assert read_properties(str(path)) == {"acks": "1", "client.id": "größe"}
 
 
 def test_single_settings() -> None:
@@ -55,6 +54,8 @@ def test_settings_of_java_that_librdkafka_has_by_another_name(capsys: pytest.Cap
         "compression.type": "LZ4",
         "key.serializer": "org.apache.kafka.common.serialization.StringSerializer",
         "partition.assignment.strategy": "org.apache.kafka.clients.consumer.CooperativeStickyAssignor",
+        "security.protocol": "SASL_PLAINTEXT",
+        "sasl.mechanism": "PLAIN",
         "sasl.jaas.config": 'org.apache.kafka.common.security.plain.PlainLoginModule required username="a" password="b c";',
     }
     assert librdkafka_settings(given) == {
@@ -63,6 +64,8 @@ def test_settings_of_java_that_librdkafka_has_by_another_name(capsys: pytest.Cap
         "fetch.wait.max.ms": "100",
         "compression.type": "lz4",
         "partition.assignment.strategy": "cooperative-sticky",
+        "security.protocol": "SASL_PLAINTEXT",
+        "sasl.mechanism": "PLAIN",
         "sasl.username": "a",
         "sasl.password": "b c",
     }
@@ -70,8 +73,8 @@ def test_settings_of_java_that_librdkafka_has_by_another_name(capsys: pytest.Cap
 
 
 def test_a_setting_that_librdkafka_lacks_is_warned_of(capsys: pytest.CaptureFixture[str]) -> None:
-    assert librdkafka_settings({"ssl.trustmanager.algorithm": "PKIX"}) == {}
-    assert "ssl.trustmanager.algorithm is ignored" in capsys.readouterr().err
+    assert librdkafka_settings({"compression.gzip.level": "3"}) == {}
+    assert "compression.gzip.level is ignored" in capsys.readouterr().err
 
 
 def test_librdkafka_takes_what_it_is_given() -> None:

@@ -25,10 +25,11 @@ from raftkafka.tools.configs.key_list import key_list
 from raftkafka.tools.configs.options import PARSER, check
 from raftkafka.tools.configs.quotas import alter_quotas, describe_quotas
 from raftkafka.tools.configs.resources import alter_resource, describe_resources
-from raftkafka.tools.configs.settings_text import Change, change_of, without_secrets
+from raftkafka.tools.configs.settings_text import Change, change_of
 from raftkafka.tools.configs.user_credentials import alter_credentials, changes_credentials, describe_credentials
 from raftkafka.tools.errors import ToolError
 from raftkafka.tools.java_errors import JavaError, as_java_error
+from raftkafka.tools.properties_file import without_secrets
 
 
 def main(arguments: Sequence[str]) -> int:

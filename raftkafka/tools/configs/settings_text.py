@@ -67,8 +67,3 @@ def _file(path: str) -> dict[str, str]:
         if "no such file" in str(error):
             raise JavaError("java.nio.file.NoSuchFileException", path) from None
         raise
-
-
-def without_secrets(text: str) -> str:
-    """Also without what follows the first: where a mistyped one ends nobody knows."""
-    return re.sub(r"((?:password|secret|jaas\.config|keystore\.key)\s*=).*", r"\1[hidden]", text, flags=re.DOTALL)

@@ -21,7 +21,7 @@ from raftkafka.protocol.messages.alter_user_scram_credentials import (
 from raftkafka.protocol.messages.describe_user_scram_credentials import DescribeUserScramCredentialsRequest, UserName
 from raftkafka.security.scram import MECHANISM_CODES, MIN_ITERATIONS, salted_password
 from raftkafka.tools.configs.entities import CLIENTS, IPS, USERS, Entities
-from raftkafka.tools.configs.settings_text import Change, without_secrets
+from raftkafka.tools.configs.settings_text import Change
 from raftkafka.tools.errors import ToolError
 from raftkafka.tools.java_errors import raise_refusal
 
@@ -89,7 +89,9 @@ async def alter_credentials(cluster: ClusterClient, user: str, change: Change) -
 def _credential(user: str, mechanism: str, text: str) -> ScramCredentialUpsertion:
     match = _CREDENTIAL.fullmatch(text)
     if match is None:
-        raise ToolError(f"Invalid credential property {mechanism.replace('-', '_')}={without_secrets(text)}")
+        raise ToolError(
+            f"Invalid credential property {mechanism.replace('-', '_')}=[hidden]. Write [password=...] or [iterations=8192,password=...]."
+        )
     iterations = MIN_ITERATIONS if match[1] in (None, "", "-1") else int(match[1])
     if iterations < MIN_ITERATIONS:
         raise ToolError(f"Iterations {iterations} is less than the minimum {MIN_ITERATIONS} required for {mechanism}")

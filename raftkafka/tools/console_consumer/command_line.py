@@ -10,7 +10,7 @@ from confluent_kafka import OFFSET_BEGINNING, OFFSET_END
 from raftkafka.tools.console_consumer.formatters import DEFAULT_FORMATTER
 from raftkafka.tools.errors import ToolError, UsageError
 from raftkafka.tools.options import OptionParser, Options, flag, value
-from raftkafka.tools.properties_file import parse_settings, read_properties
+from raftkafka.tools.properties_file import parse_settings, read_properties, read_untrimmed_properties, resolved
 
 FORMATTER_PROPERTIES = """A property of the formatter, key=value. There are:
  print.timestamp, print.key, print.offset, print.epoch, print.partition, print.headers, print.value: true or false
@@ -136,7 +136,7 @@ def _consumer_settings(options: Options) -> dict[str, str]:
         group = f"console-consumer-{random.SystemRandom().randrange(100_000)}"
         settings.setdefault("enable.auto.commit", "false")
     settings["group.id"] = group
-    return settings
+    return resolved(settings)
 
 
 def _group(options: Options, from_file: dict[str, str], given: dict[str, str]) -> str | None:
@@ -182,7 +182,7 @@ def _formatter_properties(options: Options) -> dict[str, str]:
     if options.has("property"):
         print("Option --property is deprecated and will be removed in a future version. Use --formatter-property instead.")
     path = options.text("formatter-config")
-    properties = read_properties(path) if path is not None else {}
+    properties = read_untrimmed_properties(path) if path is not None else {}
     for option, key in (("key-deserializer", "key.deserializer"), ("value-deserializer", "value.deserializer")):
         if options.text(option):
             properties[key] = options.text(option) or ""

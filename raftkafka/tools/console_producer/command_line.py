@@ -6,7 +6,7 @@ import attrs
 
 from raftkafka.tools.errors import UsageError
 from raftkafka.tools.options import OptionParser, Options, flag, value
-from raftkafka.tools.properties_file import parse_settings, read_properties
+from raftkafka.tools.properties_file import parse_settings, read_properties, read_untrimmed_properties, resolved
 
 LINE_READER = "org.apache.kafka.tools.LineMessageReader"
 
@@ -139,10 +139,10 @@ def _producer_settings(options: Options, bootstrap: str) -> dict[str, str]:
     for setting, option, bits in _MERGED:
         if options.has(option) or setting not in settings:
             settings[setting] = str(options.number(option, bits=bits))
-    return settings
+    return resolved(settings)
 
 
 def _reader_properties(options: Options) -> dict[str, str]:
     path = options.text("reader-config")
-    properties = read_properties(path) if path is not None else {}
+    properties = read_untrimmed_properties(path) if path is not None else {}
     return properties | parse_settings([*options.texts("property"), *options.texts("reader-property")])

@@ -12,7 +12,7 @@ import attrs
 
 from raftkafka.base.text_files import UnreadableText, read_text_file
 from raftkafka.tools.errors import ToolError, UsageError
-from raftkafka.tools.properties_file import read_properties
+from raftkafka.tools.properties_file import read_properties, resolved, without_secrets
 from raftkafka.tools.subcommands import CommandParser
 
 SCRIPT = "kafka-producer-perf-test"
@@ -140,12 +140,12 @@ def _settings(given: argparse.Namespace) -> dict[str, str]:
     for pair in given.command_property or given.producer_props or ():
         key, _, value = pair.partition("=")
         if not key or not value or "=" in value:
-            raise ToolError(f"Invalid property: {pair}")
+            raise ToolError(f"Invalid property: {without_secrets(pair)}")
         settings[key] = value
     if given.bootstrap_server is not None:
         settings["bootstrap.servers"] = given.bootstrap_server
     settings.setdefault("client.id", "perf-producer-client")
-    return settings
+    return resolved(settings)
 
 
 def _read_payloads(path: str, delimiter: str) -> tuple[bytes, ...]:

@@ -7,7 +7,8 @@ from typing import Any
 
 from raftkafka.base.ids import NodeId
 from raftkafka.broker.connection import Connection
-from raftkafka.protocol.framing import encode_request
+from raftkafka.broker.peer_identity import NODE_CLIENT_ID
+from raftkafka.protocol.framing import encode_request, start_request
 from raftkafka.protocol.messages.metadata import MetadataRequest
 from raftkafka.server.camera import GROWTH_EVERY, Camera, Filmed, key_of
 from raftkafka.server.sampling import MOST
@@ -78,6 +79,17 @@ def test_the_answer_to_another_node_is_told_where_it_is_made_and_its_request_whe
     take = camera.take()
     assert [row[1] for row in take["arrived"]] == ["n2"]
     assert [(row[1], row[2], row[5], row[7]) for row in take["messages"] if row[7] == "Metadata"] == [("n1", "n2", True, "Metadata")]
+
+
+def test_a_node_that_authenticates_first_is_shown_by_its_id() -> None:
+    _, _, camera = filmed()
+    other = Connection(listener="PLAINTEXT", peer="127.0.0.1:5000")
+    camera.received(other, memoryview(start_request(17, 1, 1, NODE_CLIENT_ID))[4:])
+    other.node_id = NodeId(2)
+    camera.received(other, request(1))
+    take = camera.take()
+    assert [row[1] for row in take["arrived"]] == ["n2"]
+    assert take["messages"] == []
 
 
 def test_a_busy_node_tells_now_and_then_how_its_logs_grow_and_at_once_what_else_becomes_of_them() -> None:

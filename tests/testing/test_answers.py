@@ -25,6 +25,14 @@ def test_the_next_three_are_refused_whichever_broker_they_come_to(kafka: Kafka) 
         assert send(kafka.bootstrap, topic, "c", client="billing") == [2]
 
 
+def test_injected_errors_do_not_reach_followers(kafka: Kafka) -> None:
+    topic = kafka.topic()
+    follower = min(set(kafka.cluster.node_ids) - {kafka.cluster.leader_of(topic)})
+    with kafka.cluster.refuse("Fetch", "NOT_LEADER_OR_FOLLOWER", client=f"broker-{follower}-fetcher") as refused:
+        assert send(kafka.bootstrap, topic, "a", "b", acks="all") == [0, 1]
+        assert refused.count == 0
+
+
 def test_an_answer_is_lost_after_the_request_was_carried_out(kafka: Kafka) -> None:
     """What every author of a producer has to think of: without idempotence the record is there twice."""
     topic = kafka.topic()

@@ -29,7 +29,7 @@ SYSTEM_NAMES = re.compile(
     r"|resource\.(setrlimit|prlimit)|select\.(epoll|kqueue)|socket\.(TCP_(?!NODELAY)\w+|MSG_NOSIGNAL|SO_PEERCRED)|fcntl\.F_FULLFSYNC)\b"
 )
 SYSTEM_TEXTS = re.compile(r"^/(proc|sys)(/|$)|\b127\.1\.|\bapt(-get)? install|\bss -[a-z]|^ps$")
-EXEMPT = {"raftkafka/operating_system.py"}
+MODULE = "raftkafka/operating_system.py"
 
 
 def system_dependencies(source: str) -> Iterator[str]:
@@ -53,9 +53,9 @@ def test_no_other_module_depends_on_one_system() -> None:
     found = {
         name: dependencies
         for path in paths
-        if (name := path.relative_to(ROOT).as_posix()) not in EXEMPT and (dependencies := list(system_dependencies(path.read_text())))
+        if (name := path.relative_to(ROOT).as_posix()) != MODULE and (dependencies := list(system_dependencies(path.read_text())))
     }
-    assert not found, "move these into raftkafka/operating_system.py"
+    assert not found, f"move these into {MODULE}"
 
 
 @pytest.mark.parametrize("source", ["os.fdatasync(1)", "from sys import platform", "open(f'/proc/{pid}/stat')", "x = 'apt install npm'"])

@@ -28,7 +28,17 @@ def checked_host(host: str) -> str:
         raise ClusterError(f"{host!r} is no host. Name the one by which clients reach this machine, such as 192.168.1.5.") from None
     if found in ("0.0.0.0", "::"):
         raise ClusterError(f"no client can connect to {found}. Name the host by which clients reach this machine, such as 192.168.1.5.")
+    if _is_loopback(found) and listening_host(found) != found:
+        # Otherwise the nodes would listen on all addresses, for clients that cannot reach them. macOS has only 127.0.0.1 and ::1.
+        raise ClusterError(f"this machine does not have the loopback address {found}. Advertise localhost or 127.0.0.1 instead.")
     return found
+
+
+def _is_loopback(host: str) -> bool:
+    try:
+        return ipaddress.ip_address(host).is_loopback
+    except ValueError:
+        return False
 
 
 def listener_settings(advertised: str, settings: Mapping[str, str]) -> dict[str, str]:

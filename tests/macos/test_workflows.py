@@ -118,6 +118,14 @@ def test_owner_of_a_taken_port_is_named(mac: Mac, cluster: RealCluster) -> None:
     assert f"(pid {pid_of(node)}), and node 1 needs it" in mac.make("cluster", "NAME=second", f"PORT={node.port}", exit_code=2)
 
 
+def test_missing_loopback_address_is_not_advertised(mac: Mac) -> None:
+    try:
+        said = mac.make("cluster", "NAME=second", f"PORT={free_first_port(3)}", "ADVERTISE=127.0.0.2", exit_code=2)
+    finally:
+        mac.make("cluster-clean", "NAME=second")
+    assert "does not have the loopback address 127.0.0.2" in said
+
+
 @pytest.mark.parametrize(
     ("fault", "repair"),
     [("kill NODE={}", "start NODE={}"), ("pause NODE={}", "resume NODE={}"), ("partition A={}", "heal")],

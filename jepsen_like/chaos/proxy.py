@@ -94,7 +94,11 @@ class Proxies:
         port: int = listener.socket.getsockname()[1]
 
         async def connected(stream: trio.SocketStream) -> None:
-            peer_port = stream.socket.getpeername()[1]
+            try:
+                peer_port = stream.socket.getpeername()[1]
+            except OSError:  # the node has reset the connection already, for example because it was killed
+                await stream.aclose()
+                return
             from_id = node_behind(peer_port=peer_port, local_port=port, pids=self._pids())
             if from_id is not None:
                 self._identified.add(from_id)

@@ -4,8 +4,10 @@ from __future__ import annotations
 
 import os
 import socket
+import struct
 import subprocess
 import sys
+import threading
 import time
 from collections.abc import Iterator
 from pathlib import Path
@@ -102,6 +104,28 @@ def test_a_new_connection_reaches_nobody_while_the_way_is_cut() -> None:
             proxies.shape(cuts=(), delays_ms={})
             listener.settimeout(5)
             listener.accept()[0].close()
+    proxies.close()
+
+
+def test_proxy_survives_a_connection_that_was_reset_before_it_was_accepted() -> None:
+    busy, released = threading.Event(), threading.Event()
+
+    def pids() -> dict[int, int]:
+        busy.set()
+        released.wait(30)
+        return {}
+
+    proxies = Proxies(pids=pids)
+    with socket.create_server(("127.0.0.1", 0)) as listener:
+        listener.settimeout(30)
+        address = ("127.0.0.1", proxies.add(node_id=2, target_port=listener.getsockname()[1]))
+        with socket.create_connection(address):
+            assert busy.wait(30)
+            with socket.create_connection(address) as reset:
+                reset.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
+            released.set()
+            with listener.accept()[0], socket.create_connection(address):
+                listener.accept()[0].close()
     proxies.close()
 
 

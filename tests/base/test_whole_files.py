@@ -10,6 +10,7 @@ from pathlib import Path
 import pytest
 
 from raftkafka.base.whole_files import write_whole
+from tests.sync_calls import before_each_sync, path_of
 
 
 def test_a_file_keeps_its_content_when_there_is_no_room_for_the_new_one(tmp_path: Path) -> None:
@@ -46,8 +47,8 @@ def test_what_is_no_regular_file_is_written_to(tmp_path: Path) -> None:
 
 def test_the_content_is_stable_before_it_takes_the_name(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     done: list[str] = []
-    fsync, replace = os.fsync, Path.replace
-    monkeypatch.setattr(os, "fsync", lambda descriptor: (done.append(os.readlink(f"/proc/self/fd/{descriptor}")), fsync(descriptor)))
+    replace = Path.replace
+    before_each_sync(monkeypatch, lambda descriptor: done.append(path_of(descriptor, tmp_path)))
     monkeypatch.setattr(Path, "replace", lambda path, target: (done.append("replace"), replace(path, target))[1])
     write_whole(tmp_path / "file", "new")
-    assert [name.rpartition("/")[2] for name in done] == [f".file.{os.getpid()}.new", "replace", tmp_path.name]
+    assert done == [f".file.{os.getpid()}.new", "replace", "."]

@@ -15,7 +15,7 @@ from raftkafka.testing.nodes import room_for
 pytestmark = pytest.mark.cluster
 
 
-@pytest.mark.parametrize("host", ["localhost", "127.0.0.2"])
+@pytest.mark.parametrize("host", ["localhost", pytest.param("127.0.0.2", marks=pytest.mark.linux("macOS has one loopback address"))])
 def test_a_client_is_served_by_the_advertised_host_alone(host: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("RAFTKAFKA_HOME", str(tmp_path))
     try:

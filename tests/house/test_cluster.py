@@ -652,6 +652,7 @@ def test_every_cluster_of_a_user_is_listed(
     assert len(list((Path(os.environ["XDG_STATE_HOME"]) / "raftkafka" / "clusters").iterdir())) == 1
 
 
+@pytest.mark.linux("macOS has one loopback address")
 def test_an_advertised_cluster_listens_for_others_beside_its_own_address(layout: ClusterLayout) -> None:
     node = with_further_ports(attrs.evolve(layout, advertised_host="127.0.0.2")).nodes[0]
     usual = next(port for port in range(node.port + 20_000, 1 << 16) if port not in ephemeral_ports())
@@ -673,6 +674,7 @@ def test_an_address_that_a_person_advertises_is_the_one_that_is_shown() -> None:
     assert advertised_address("build-17:29092", {}) == "build-17:29092"
 
 
+@pytest.mark.linux("macOS has one loopback address")
 def test_who_is_told_a_name_is_listened_to_everywhere() -> None:
     """To others the name may mean another address than to this machine."""
     assert [listening_host(host) for host in ("localhost", "127.0.0.3", "192.0.2.7", "build-17", "::1")] == [

@@ -90,10 +90,10 @@ def watched(*options: str, until: str, times: int) -> tuple[str, int]:
             while seen.count(until.encode()) < times:
                 seen += os.read(screen, 1 << 16)
             process.send_signal(signal.SIGINT)
-            code = process.wait(timeout=10)
             with contextlib.suppress(OSError):  # the end, on Linux
                 while more := os.read(screen, 1 << 16):
                     seen += more
+            code = process.wait(timeout=10)  # on macOS a process cannot exit until its terminal output has been read
         finally:
             process.kill()
             os.close(screen)

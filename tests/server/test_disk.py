@@ -9,12 +9,14 @@ import resource
 from collections.abc import Iterator
 from pathlib import Path
 
+import psutil
 import pytest
 
 from raftkafka.base.disk import Disk, FileWrite, Persist
 from raftkafka.base.errors import DiskError
 from raftkafka.server import disk as disk_module
 from raftkafka.server.disk import REPLACING_SUFFIX, PosixDisk
+from tests.sync_calls import before_each_sync, path_of
 
 
 @pytest.fixture
@@ -42,7 +44,7 @@ def test_files_behave_like_bytearrays_when_descriptors_are_few(tmp_path: Path) -
             position, length = rng.randint(0, len(expected) + 5), rng.randrange(50)
             assert file.read(position, length) == expected[position : position + length]
         assert file.size_bytes == len(expected)
-    assert len(os.listdir("/proc/self/fd")) < 100
+    assert len([file for file in psutil.Process().open_files() if Path(file.path).parent == tmp_path]) == 3
 
 
 def test_append_finishes_a_short_write(disk: PosixDisk, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -166,9 +168,7 @@ def test_a_replaced_file_never_shows_its_temporary(disk: PosixDisk, tmp_path: Pa
 
 def test_persist_syncs_the_file_and_every_new_directory_entry_above_it_once(disk: PosixDisk, monkeypatch: pytest.MonkeyPatch) -> None:
     synced: list[str] = []
-    monkeypatch.setattr(
-        disk_module.os, "fdatasync", lambda fd: synced.append(os.path.relpath(os.readlink(f"/proc/self/fd/{fd}"), disk.root))
-    )
+    before_each_sync(monkeypatch, lambda descriptor: synced.append(path_of(descriptor, Path(disk.root))))
     disk.make_dir("a/b")
     disk.open("a/b/log", create=True).append([b"x"])
     disk.persist(Persist(1, syncs=("a/b/log",)))
@@ -188,7 +188,7 @@ def test_a_failed_sync_is_a_disk_error(disk: PosixDisk, monkeypatch: pytest.Monk
     def fail(descriptor: int) -> None:
         raise OSError(5, "Input/output error")
 
-    monkeypatch.setattr(disk_module.os, "fdatasync", fail)
+    before_each_sync(monkeypatch, fail)
     with pytest.raises(DiskError, match=r"log: Input/output error"):
         disk.persist(Persist(1, syncs=("log",)))
 

@@ -15,6 +15,7 @@ from raftkafka.server.disk import PosixDisk
 from raftkafka.storage.log_manager import LogManager, LogManagerSettings
 from raftkafka.storage.partition_log import PartitionLog
 from tests.storage.log_world import KEY, SMALL, produced
+from tests.sync_calls import before_each_sync
 
 CONFIG = attrs.evolve(SMALL, retention_ms=1_000)
 DAY_MS = 86_400_000
@@ -26,9 +27,8 @@ class SyncedFiles:
     def __init__(self, monkeypatch: pytest.MonkeyPatch) -> None:
         self._synced: set[tuple[int, int]] = set()
         self.renamed_too_early: list[str] = []
-        fsync, fdatasync, replace = os.fsync, os.fdatasync, os.replace
-        monkeypatch.setattr(disk_module.os, "fsync", lambda descriptor: (fsync(descriptor), self._note(descriptor)))
-        monkeypatch.setattr(disk_module.os, "fdatasync", lambda descriptor: (fdatasync(descriptor), self._note(descriptor)))
+        replace = os.replace
+        before_each_sync(monkeypatch, self._note)
 
         def watched(source: str, target: str) -> None:
             if os.path.exists(target) and source not in self:

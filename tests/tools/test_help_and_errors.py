@@ -126,6 +126,7 @@ def test_a_settings_file_that_does_not_exist_is_named(subcommand: str, tmp_path:
     assert "client.properties" in said.err + said.out
 
 
+@pytest.mark.linux("it writes to /dev/full")
 def test_output_that_cannot_be_written_is_one_sentence() -> None:
     command = [sys.executable, "-m", "raftkafka.cli.main", "storage", "version-mapping"]
     with Path("/dev/full").open("w") as full:

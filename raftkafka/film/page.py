@@ -29,7 +29,7 @@ def page(title: str, content: Mapping[str, Any]) -> str:
 
 
 def empty_page(title: str) -> str:
-    """The page without its film, for who puts it in the place of `DATA`; `<` must be written as `\\u003c` there."""
+    """The page without its trace. The caller puts JSON in place of `DATA`; `<` must be written as `\\u003c` there."""
     program = "\n".join(map(viewer_file, PROGRAM))
     film = f'<script id="film" type="application/json">{DATA}</script>'
     return _page(title, style=f"<style>\n{viewer_file('page.css')}\n</style>", program=f"{film}\n<script>\n{program}\n</script>")

@@ -166,7 +166,7 @@ class OAuthServer:
                 keys.wanted = self._has_waited = True
                 if keys.can_refresh:
                     raise LoginDeferred("the JWKS is being fetched again", lambda: key_id in keys.by_id or not keys.can_refresh)
-            raise LoginRefused(f"nobody here knows the key {key_id!r:.100} of a token")
+            raise LoginRefused(f"the JWKS does not contain the key {key_id!r:.100} of a token")
         if algorithm not in keys.by_id[key_id]:
             raise LoginRefused(f"a token is refused: the key {key_id!r:.100} is not for {algorithm}")
         return keys.by_id[key_id][algorithm]

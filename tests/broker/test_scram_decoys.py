@@ -21,7 +21,7 @@ from tests.broker.one_node import OneNode
 from tests.broker.test_logins import closed_node, log_in
 
 MECHANISM = "SCRAM-SHA-512"
-NAMES = [f"nobody{number}" for number in range(30)]
+NAMES = [f"unknown{number}" for number in range(30)]
 JAVA_SALT = b"1d4lz0x9q7w2ykp5c8vnb3m6tr"
 
 

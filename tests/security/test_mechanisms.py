@@ -159,7 +159,7 @@ def test_a_signed_token_names_its_bearer() -> None:
         ({"aud": "others"}, "[Aa]udience"),
         ({"sub": None}, "sub"),
         ({"exp": None}, "exp"),
-        ({"kid": "two"}, "nobody here knows the key"),
+        ({"kid": "two"}, "does not contain the key"),
         ({"key": ec.generate_private_key(ec.SECP256R1())}, "[Ss]ignature"),
         ({"key": "a shared secret that is long enough", "algorithm": "HS256"}, "proves nothing here"),
         ({"key": rsa.generate_private_key(65537, 2048), "algorithm": "RS256"}, "refused"),

@@ -212,6 +212,7 @@ class BrokerConfig:
 
 
 DERIVED_KEYS = (
+    "config.providers",
     "node.id",
     "broker.id",
     "process.roles",
@@ -239,7 +240,5 @@ _TOPIC_FALLBACK_KEYS = frozenset(
 )
 SECURITY_KEYS = frozenset((*TLS_KEYS, *SASL_KEYS, AUTHORIZER_KEY))
 """Those of `BrokerConfig.security_keys` that Kafka has for all listeners together."""
-ACTING_KEYS: frozenset[str] = frozenset(
-    (*DERIVED_KEYS, *SECURITY_KEYS, *ATTRIBUTE_OF_KEY, *_TOPIC_FALLBACK_KEYS, BROKEN_RULES_KEY, "config.providers")
-)
+ACTING_KEYS: frozenset[str] = frozenset((*DERIVED_KEYS, *SECURITY_KEYS, *ATTRIBUTE_OF_KEY, *_TOPIC_FALLBACK_KEYS, BROKEN_RULES_KEY))
 """The broker keys that change what the node does."""

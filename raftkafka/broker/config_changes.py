@@ -114,9 +114,9 @@ def _check_broker(services: Services, resource_name: str, changes: Sequence[Conf
     layers = broker_layers(services)
     _check_listeners(after, layers)
     altered = {name: value for name, value in after.items() if before.get(name) != value}
-    _check_security(services, altered)
     if resource_name != CLUSTER_DEFAULT:
         _check_tls(services, after, [change.name for change in changes])
+    _check_security(services, altered)
     check_thread_counts(altered, lambda name: int(effective_broker_value(name, layers) or 0))
 
 

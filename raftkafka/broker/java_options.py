@@ -23,7 +23,7 @@ JAVA_OPTIONS = "KAFKA_OPTS"
 _JAAS_OPTION = "-Djava.security.auth.login.config"
 _TLS_OPTIONS = ("-Djavax.net.ssl.", "-Djdk.tls.", "-Dcom.sun.net.ssl.", "-Djava.security.properties")
 _SECTION = "KafkaServer"
-_TOKEN = re.compile(r"""(//[^\n]*|/\*.*?(?:\*/|\Z))|"(?:\\.|[^"\\\n])*"|'(?:\\.|[^'\\\n])*'|[^"'/{};]+|.""", re.DOTALL)
+_TOKEN = re.compile(r"""(//[^\n]*|/\*.*?(?:\*/|\Z))|"(?:\\.|[^"\\\n])*"?|'(?:\\.|[^'\\\n])*'?|[^"'/{};]+|.""", re.DOTALL)
 """A comment (group 1), a quoted string, or other text. Braces and semicolons are tokens of their own."""
 
 

@@ -1,0 +1,222 @@
+"""`KAFKA_...` variables mean the same as the keys of `server.properties`, and those of the apache/kafka image work too."""
+
+from collections.abc import Mapping
+from pathlib import Path
+
+import pytest
+from click.testing import CliRunner
+
+from raftkafka.broker import environment
+from raftkafka.broker.config import BrokerConfig
+from raftkafka.broker.config_loader import ConfigError, config_from_properties, load_config
+from raftkafka.broker.environment import read_variables, variable_of
+from raftkafka.metadata.config_defs import BROKER_DEFS
+from raftkafka.security.jaas import module_of
+from raftkafka.security.listener_keys import AUTHORIZER_KEYS, LISTENER_KEYS, keys_of_listener, prefix_of
+from raftkafka.security.sasl import sasl_settings
+
+SECRET = "s3cret"
+PLAIN, SCRAM = module_of("PLAIN"), module_of("SCRAM-SHA-256")
+STORES = {"ssl.keystore.type": "PEM", "ssl.keystore.location": "/node.pem"}
+
+
+def node(**protocols: str) -> dict[str, str]:
+    """The keys of a node with these listeners, and plaintext ones between nodes."""
+    protocols = {"INTERNAL": "PLAINTEXT", "CONTROLLER": "PLAINTEXT", **protocols}
+    return {
+        "node.id": "1",
+        "process.roles": "broker,controller",
+        "controller.listener.names": "CONTROLLER",
+        "controller.quorum.voters": "1@127.0.0.1:9001",
+        "listeners": ",".join(f"{name}://127.0.0.1:{9000 + index}" for index, name in enumerate(protocols)),
+        "listener.security.protocol.map": ",".join(f"{name}:{protocol}" for name, protocol in protocols.items()),
+    }
+
+
+def load(folder: Path, keys: Mapping[str, str], **variables: str) -> BrokerConfig:
+    path = folder / "server.properties"
+    path.write_text("".join(f"{key}={value}\n" for key, value in keys.items()))
+    return load_config(path, environ=variables)
+
+
+def error_of(folder: Path, keys: Mapping[str, str], **variables: str) -> str:
+    with pytest.raises(ConfigError) as raised:
+        load(folder, keys, **variables)
+    assert SECRET not in str(raised.value)
+    return str(raised.value)
+
+
+@pytest.mark.slow
+def test_every_key_has_a_variable() -> None:
+    keys = [*BROKER_DEFS, *AUTHORIZER_KEYS, *(prefix_of("SASL_SSL-2") + key for key in LISTENER_KEYS)]
+    values = {key: (BROKER_DEFS[key].default if key in BROKER_DEFS else None) or "1" for key in keys} | {"listeners": "SASL_SSL-2://:1"}
+    found = read_variables({variable_of(key): value for key, value in values.items()}, others=[])
+    assert {entry.key: entry.value for entry in found.entries} == values
+
+
+@pytest.mark.parametrize("listener", ["SASL__SSL", "SASL_SSL"])
+@pytest.mark.parametrize("mechanism", ["SCRAM___SHA___256", "SCRAM-SHA-256", "SCRAM_SHA_256"])
+def test_separators_in_a_per_listener_variable_may_be_written_in_any_way(tmp_path: Path, listener: str, mechanism: str) -> None:
+    keys = node(SASL="SASL_SSL", SASL_SSL="SASL_SSL") | STORES | {"sasl.enabled.mechanisms": "SCRAM-SHA-256"}
+    config = load(tmp_path, keys, **{f"KAFKA_LISTENER_NAME_{listener}_{mechanism}_CONNECTIONS_MAX_REAUTH_MS": "5"})
+    assert [key for key, value in config.security_keys.items() if value == "5"] == [
+        "listener.name.sasl_ssl.scram-sha-256.connections.max.reauth.ms"
+    ]
+
+
+@pytest.mark.parametrize(
+    ("variable", "says"),
+    [
+        ("KAFKA_SSL_KEYSTORE_PASWORD", "Did you mean ssl.keystore.password? Its variable is KAFKA_SSL_KEYSTORE_PASSWORD."),
+        ("KAFKA_SSL_CLIENT_AUTHENTICATION", "KAFKA_SSL_CLIENT_AUTH."),
+        ("KAFKA_SSL_SOMETHING_ELSE", "unknown key"),
+        ("KAFKA_SLL_CLIENT_AUTH", "KAFKA_SSL_CLIENT_AUTH."),
+        ("KAFKA_TLS_CLIENT_AUTH", "KAFKA_SSL_CLIENT_AUTH."),
+        ("KAFKA_CFG_SSL_CLIENT_AUTH", "KAFKA_SSL_CLIENT_AUTH."),
+        ("KAKFA_SSL_CLIENT_AUTH", "KAFKA_SSL_CLIENT_AUTH?"),
+        ("KAFKA_SASL_ENABLED_MECHANISM", "KAFKA_SASL_ENABLED_MECHANISMS."),
+        ("KAFKA_SASL_JASS_CONFIG", "KAFKA_SASL_JAAS_CONFIG."),
+        ("KAFKA_SUPERUSERS", "KAFKA_SUPER_USERS."),
+        ("KAFKA_AUTHORISER_CLASS_NAME", "KAFKA_AUTHORIZER_CLASS_NAME."),
+        ("KAFKA_ALLOW_EVERYONE_IF_NO_ACLS", "KAFKA_ALLOW_EVERYONE_IF_NO_ACL_FOUND."),
+        ("KAFKA_LISTENER_NAME_OUT_SIDE_SSL_KEY_PASWORD", "KAFKA_LISTENER_NAME_OUT__SIDE_SSL_KEY_PASSWORD."),
+        ("KAFKA_LISTENER_NAME_OUTSIDE_SSL_KEY_PASSWORD", "this node has no listener OUTSIDE"),
+        ("KAFKA_LISTENERS_NAME_OUT__SIDE_SSL_KEY_PASSWORD", "unknown key"),
+        ("KAFKA_OUT__SIDE_SSL_CLIENT_AUTH", "unknown key"),
+    ],
+)
+def test_mistyped_security_variable_is_rejected_without_its_value(tmp_path: Path, variable: str, says: str) -> None:
+    error = error_of(tmp_path, node(OUT_SIDE="SSL") | STORES, **{variable: SECRET})
+    assert error.startswith(f"${variable}: ")
+    assert says in error
+
+
+@pytest.mark.slow
+def test_variables_of_applications_and_kubernetes_do_not_stop_a_secured_node(tmp_path: Path) -> None:
+    names = (
+        *("HOME", "BOOTSTRAP_SERVERS", "TOPIC", "USERNAME", "PASSWORD", "CLIENT_ID", "SSL", "SSL_ENABLED", "LISTENER_CONCURRENCY"),
+        *("SECURITY_PROTOCOL", "SASL_MECHANISM", "SASL_USERNAME", "SASL_PASSWORD", "SSL_CAFILE", "SSL_KEY_LOCATION"),
+        *("PRODUCER_SSL_KEYSTORE_PASSWORD", "KEYSTORE_PASSWORD", "SSL_SERVICE_HOST", "SSL_SERVICE_PORT_TLS", "SASL_PORT_9094_TCP_ADDR"),
+    )
+    variables = {f"KAFKA_{name}": SECRET for name in names} | {"KAFKA_PORT": "tcp://10.0.0.1:9092", "KAFKA_SSL_PORT": "tcp://10.0.0.1:9093"}
+    config = load(tmp_path, node(OUT="SSL") | STORES, **variables)
+    assert config.security_keys == STORES
+    assert SECRET not in "".join(config.notices)
+
+
+@pytest.mark.slow
+def test_config_check_reads_variables(tmp_path: Path) -> None:
+    from raftkafka.cli.commands import config_check
+
+    load(tmp_path, node())
+    result = CliRunner().invoke(config_check, [str(tmp_path / "server.properties")], env={"KAFKA_SSL_CLIENT_AUT": "required"})
+    assert result.exit_code == 1
+    assert "$KAFKA_SSL_CLIENT_AUT" in result.output
+
+
+@pytest.fixture
+def secrets(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
+    monkeypatch.setattr(environment, "SECRETS_DIRECTORY", tmp_path)
+    return tmp_path
+
+
+def test_store_and_password_files_of_the_image_are_found_in_the_secrets_directory(secrets: Path) -> None:
+    for name, text in {"node.jks": "", "trust.jks": "", "one": "first\n", "two": "second\n"}.items():
+        (secrets / name).write_text(text)
+    config = load(
+        secrets,
+        node(SSL="SSL"),
+        KAFKA_SSL_KEYSTORE_FILENAME="node.jks",
+        KAFKA_SSL_KEYSTORE_CREDENTIALS="one",
+        KAFKA_SSL_KEY_CREDENTIALS="one",
+        KAFKA_SSL_TRUSTSTORE_FILENAME="trust.jks",
+        KAFKA_SSL_TRUSTSTORE_CREDENTIALS="two",
+        KAFKA_SSL_TRUSTSTORE_LOCATION="/overridden",
+    )
+    assert config.security_keys == {
+        "ssl.keystore.location": str(secrets / "node.jks"),
+        "ssl.keystore.password": "first",
+        "ssl.key.password": "first",
+        "ssl.truststore.location": str(secrets / "trust.jks"),
+        "ssl.truststore.password": "second",
+    }
+
+
+@pytest.mark.parametrize(
+    ("variable", "replacement"),
+    [("KAFKA_SSL_KEYSTORE_FILENAME", "KAFKA_SSL_KEYSTORE_LOCATION"), ("KAFKA_SSL_KEY_CREDENTIALS", "KAFKA_SSL_KEY_PASSWORD")],
+)
+def test_missing_secret_file_is_reported_with_the_variable_and_its_replacement(secrets: Path, variable: str, replacement: str) -> None:
+    error = error_of(secrets, node(SSL="SSL"), **{variable: SECRET})
+    assert variable in error and replacement in error
+
+
+def with_jaas_file(folder: Path, text: str) -> dict[str, str]:
+    (folder / "jaas.conf").write_text(text)
+    return {"KAFKA_OPTS": f"-Xss1m -Djava.security.auth.login.config={folder}/jaas.conf", "KAFKA_SASL_ENABLED_MECHANISMS": "PLAIN"}
+
+
+def test_jaas_file_supplies_the_users_of_listeners_that_have_none_of_their_own(tmp_path: Path) -> None:
+    text = f"""// A comment; with {{ punctuation and an apostrophe's quote
+        Client {{ org.apache.zookeeper.server.auth.DigestLoginModule required; }};
+        KafkaServer {{
+            {SCRAM} required;
+            {PLAIN} required /* user_old="x"; */
+                user_all="a;}}//b";
+        }};
+        two_b.KafkaServer {{ {PLAIN} required user_two="2"; }};
+    """
+    keys = node(ONE="SASL_PLAINTEXT", TWO_B="SASL_PLAINTEXT", THREE="SASL_PLAINTEXT")
+    keys["listener.name.three.plain.sasl.jaas.config"] = f'{PLAIN} required user_three="3";'
+    config = load(tmp_path, keys, **with_jaas_file(tmp_path, text))
+    users = [sasl_settings(keys_of_listener(name, config.security_keys)).lines["PLAIN"].users for name in ("ONE", "TWO_B", "THREE")]
+    assert users == [{"all": "a;}//b"}, {"two": "2"}, {"three": "3"}]
+
+
+@pytest.mark.parametrize(
+    ("text", "says"),
+    [
+        (f'KafkaServer {{ {PLAIN} required user_a="{SECRET}" }};', "is not a JAAS file"),
+        (f'KafkaServer {{ {PLAIN} required user_a="{SECRET}";', "is not a JAAS file"),
+        (f'{PLAIN} required user_a="{SECRET}";', "is not a JAAS file"),
+        (f'KafkaServer {{ example.LdapLoginModule required key="{SECRET}"; }};', "only these login modules are supported"),
+        (f'KafkaServer {{ {PLAIN} required user_a="{SECRET}"; {PLAIN} required; }};', "appears more than once"),
+        (f'KafkaServer {{ {PLAIN} always user_a="{SECRET}"; }};', "section KafkaServer"),
+    ],
+)
+def test_unusable_jaas_file_is_rejected(tmp_path: Path, text: str, says: str) -> None:
+    error = error_of(tmp_path, node(ONE="SASL_PLAINTEXT"), **with_jaas_file(tmp_path, text))
+    assert error.startswith("$KAFKA_OPTS")
+    assert says in error
+
+
+def test_java_options_matter_only_to_a_node_that_would_depend_on_them(tmp_path: Path) -> None:
+    options = "-Djava.security.auth.login.config=/nowhere -Djdk.tls.disabledAlgorithms=TLSv1.2"
+    assert load(tmp_path, node(), KAFKA_OPTS=options).notices == ()
+    assert "KAFKA_SSL_ENABLED_PROTOCOLS" in error_of(tmp_path, node(OUT="SSL") | STORES, KAFKA_OPTS=options)
+    assert "/nowhere cannot be read" in error_of(tmp_path, node(OUT="SASL_PLAINTEXT"), KAFKA_OPTS=options)
+
+
+@pytest.mark.parametrize(
+    ("keys", "says"),
+    [
+        ({"ssl.client.auth": "required"}, "no listener uses TLS"),
+        ({"super.users": "User:admin"}, "without an authorizer"),
+        ({"allow.everyone.if.no.acl.found": "false"}, "without an authorizer"),
+        ({"listener.security.protocol.map": "INTERNAL:PLAINTEXT,CONTROLER:SSL"}, "Did you mean CONTROLLER?"),
+    ],
+)
+def test_restriction_that_nothing_would_enforce_is_rejected(tmp_path: Path, keys: dict[str, str], says: str) -> None:
+    assert says in error_of(tmp_path, node() | keys)
+
+
+def test_settings_of_a_disabled_feature_are_named_in_a_notice() -> None:
+    assert config_from_properties(node() | STORES).notices == (
+        "accepted, but without effect here, since no listener uses TLS: ssl.keystore.location, ssl.keystore.type",
+    )
+
+
+def test_dedicated_controller_may_share_the_listener_settings_of_brokers() -> None:
+    keys = node(OUT="SSL") | {"process.roles": "controller", "listeners": "CONTROLLER://127.0.0.1:9001"}
+    (notice,) = config_from_properties(keys | {"listener.name.out.ssl.client.auth": "required"}).notices
+    assert "this controller does not open the listener OUT" in notice

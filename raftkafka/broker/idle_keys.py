@@ -68,10 +68,6 @@ _REASONS: tuple[tuple[str, tuple[str, ...]], ...] = (
             "sasl.oauthbearer.token.*",
         ),
     ),
-    (
-        "who is asked for the keys of tokens is asked again at the next login that needs one",
-        ("sasl.oauthbearer.jwks.endpoint.retry.*",),
-    ),
     ("the scope of a token is not used", ("sasl.oauthbearer.scope.claim.name",)),
     (_NO_JAVA, ("sasl.server.callback.handler.class", "sasl.oauthbearer.jwt.validator.class", "principal.builder.class")),
     ("there are no delegation tokens", ("delegation.token.*",)),

@@ -29,6 +29,8 @@ SASL_KEYS = frozenset(
         "sasl.oauthbearer.expected.audience",
         "sasl.oauthbearer.expected.issuer",
         "sasl.oauthbearer.jwks.endpoint.refresh.ms",
+        "sasl.oauthbearer.jwks.endpoint.retry.backoff.max.ms",
+        "sasl.oauthbearer.jwks.endpoint.retry.backoff.ms",
         "sasl.oauthbearer.jwks.endpoint.url",
         "sasl.oauthbearer.sub.claim.name",
         "sasl.server.max.receive.size",
@@ -55,6 +57,8 @@ class SaslSettings:
     token_rules: TokenRules
     token_keys_url: str
     token_keys_refresh_ms: int
+    token_keys_backoff_ms: int
+    token_keys_backoff_max_ms: int
     max_reauth_ms: Mapping[str, int]
     """The longest session for each mechanism; 0 for no limit."""
 
@@ -111,10 +115,15 @@ def sasl_settings(keys: Mapping[str, str], *, serves: bool = True) -> SaslSettin
                 raise SaslError(f"{key}: {error}") from None
     if serves and "PLAIN" in mechanisms and not (lines.get("PLAIN") and lines["PLAIN"].users):
         example = f'{module_of("PLAIN")} required user_alice="<password>";'
-        raise SaslError(f"plain.sasl.jaas.config: who may log in with PLAIN? Write for this listener {example}")
+        raise SaslError(f"plain.sasl.jaas.config: PLAIN is enabled but has no users. Set this key for the listener to {example}")
+    if "OAUTHBEARER" in lines and any(option.startswith("unsecuredValidator") for option in lines["OAUTHBEARER"].options):
+        raise SaslError(
+            "oauthbearer.sasl.jaas.config: the unsecuredValidator options are for unsigned tokens, which are never accepted. "
+            "Use sasl.oauthbearer.expected.audience and sasl.oauthbearer.sub.claim.name instead."
+        )
     url = (keys.get("sasl.oauthbearer.jwks.endpoint.url") or "").strip()
     if serves and "OAUTHBEARER" in mechanisms and not url.startswith(("file:", "http://", "https://")):
-        raise SaslError("sasl.oauthbearer.jwks.endpoint.url: it names the keys of who signs tokens, with file:, http: or https:.")
+        raise SaslError("sasl.oauthbearer.jwks.endpoint.url: OAUTHBEARER needs the issuer's JWKS, as a file:, http: or https: URL.")
     max_reauth_ms = _number(keys, "connections.max.reauth.ms", 0)
     return SaslSettings(
         mechanisms=mechanisms,
@@ -127,6 +136,8 @@ def sasl_settings(keys: Mapping[str, str], *, serves: bool = True) -> SaslSettin
         ),
         token_keys_url=url,
         token_keys_refresh_ms=_number(keys, "sasl.oauthbearer.jwks.endpoint.refresh.ms", 3_600_000),
+        token_keys_backoff_ms=_number(keys, "sasl.oauthbearer.jwks.endpoint.retry.backoff.ms", 100),
+        token_keys_backoff_max_ms=_number(keys, "sasl.oauthbearer.jwks.endpoint.retry.backoff.max.ms", 10_000),
         max_reauth_ms={name: _number(keys, f"{name.lower()}.connections.max.reauth.ms", max_reauth_ms) for name in mechanisms},
     )
 

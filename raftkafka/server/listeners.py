@@ -340,6 +340,7 @@ class Listeners:
         connection, reason = inbound.connection, f"the TLS handshake took more than {HANDSHAKE_SECONDS} s"
         try:
             with trio.move_on_after(HANDSHAKE_SECONDS):
+                await self._tls.wait_until_ready(connection.listener)
                 await secured.handshake()
                 subject = secured.subject()
                 if subject is None:

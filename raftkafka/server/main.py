@@ -194,8 +194,19 @@ def _tls(config: BrokerConfig, node: BrokerNode, log: ServerLog, clock: NodeCloc
         return None
     from raftkafka.server.tls import ListenerTls
 
+    services, lifecycle = node.parts.services, node.parts.lifecycle
+
+    def dynamic_keys() -> Mapping[str, str]:
+        return services.image.configs.get(ResourceType.BROKER, str(config.node_id))
+
+    def is_ready(listener: str) -> bool:
+        """Whether the metadata has caught up with this broker's registration. The controller listener is needed to get there."""
+        if lifecycle is None or listener == config.controller_listener_name:
+            return True
+        return services.has_roles or 0 <= lifecycle.broker_epoch <= services.image.offset
+
     def settings_of(listener: str, dynamic: Mapping[str, str] | None = None) -> TlsSettings:
-        changed = node.parts.services.image.configs.get(ResourceType.BROKER, str(config.node_id)) if dynamic is None else dynamic
+        changed = dynamic_keys() if dynamic is None else dynamic
         return tls_settings(tls_keys_of_listener(listener, config.protocols[listener], {**config.security_keys, **changed}))
 
     own = [each.name for each in config.listeners if each.name in secured]
@@ -208,8 +219,10 @@ def _tls(config: BrokerConfig, node: BrokerNode, log: ServerLog, clock: NodeCloc
         now_ms=clock.now_ms,
         optional=[config.controller_listener_name] if config.controller_listener_tls_optional else [],
         between_nodes=(config.controller_listener_name, config.inter_broker_listener_name),
+        dynamic_keys=dynamic_keys,
+        is_ready=is_ready,
     )
-    node.parts.services.check_tls = tls.check
+    services.check_tls = tls.check
     return tls
 
 
@@ -254,7 +267,15 @@ def _keep_token_keys(node: BrokerNode, log: ServerLog) -> Callable[[], Awaitable
     async def refresh_all() -> None:
         async with trio.open_nursery() as nursery:
             for keys, each in listeners:
-                nursery.start_soon(partial(keep_token_keys, keys, url=each.token_keys_url, refresh_ms=each.token_keys_refresh_ms, log=log))
+                refresh = partial(
+                    keep_token_keys,
+                    url=each.token_keys_url,
+                    refresh_ms=each.token_keys_refresh_ms,
+                    retry_backoff_ms=each.token_keys_backoff_ms,
+                    retry_backoff_max_ms=each.token_keys_backoff_max_ms,
+                    log=log,
+                )
+                nursery.start_soon(refresh, keys)
 
     return refresh_all
 

@@ -5,6 +5,7 @@ Invariants
   while the stream waits for the socket to become readable.
 - A write that OpenSSL could not finish begins with the same bytes when it is tried again: the stream keeps what was not taken, in order.
 - A certificate that was renewed counts for the next connection. One that cannot be read changes nothing, and the log says so.
+- A restarted broker completes no handshake on a client listener before it knows its dynamic settings, which may be stricter than its file.
 
 Source: OpenSSL's SSL_write(3), about partial and repeated writes.
 """
@@ -33,6 +34,7 @@ from raftkafka.server.log import ServerLog
 RECORD_BYTES = 16 * 1024
 """The most that one record of TLS carries: smaller buffers are joined up to this."""
 LOOK_AGAIN_MS = 1_000
+READY_POLL_SECONDS = 0.02
 _HELLO = b"\x16"
 """How TLS begins. No frame does: it would have 369 MB."""
 _PLAIN_SPEECH = ("HTTP_REQUEST", "WRONG_VERSION_NUMBER", "HTTPS_PROXY_REQUEST", "UNKNOWN_PROTOCOL", "PACKET_LENGTH_TOO_LONG")
@@ -182,6 +184,7 @@ class _Contexts:
     server: ssl.SSLContext | None
     client: ssl.SSLContext
     looked_ms: int = 0
+    dynamic_keys: Mapping[str, str] = attrs.field(factory=dict, repr=False)
 
 
 class SettingsOf(Protocol):
@@ -204,10 +207,17 @@ class ListenerTls:
         now_ms: Callable[[], int],
         optional: Collection[str] = (),
         between_nodes: Collection[str] = (),
+        dynamic_keys: Callable[[], Mapping[str, str]] = dict,
+        is_ready: Callable[[str], bool] = lambda listener: True,
     ) -> None:
         """`own`: the listeners of this node that have TLS; `others`: those that it only connects to; `listener_of` says which of them a
         link leads to; at the `optional` ones both sides may be without; nodes meet at those `between_nodes`. Raises `TlsError` when one
-        cannot have TLS as it is configured."""
+        cannot have TLS as it is configured.
+
+        `dynamic_keys` returns this broker's dynamic settings, and `is_ready` says whether they are recent enough to serve a listener.
+        """
+        self._dynamic_keys = dynamic_keys
+        self._is_ready = is_ready
         self._settings_of = settings_of
         self._listener_of = listener_of
         self._log = log
@@ -232,14 +242,14 @@ class ListenerTls:
 
     def accepted(self, sock: socket.socket, listener: str) -> TlsSocket | None:
         """A connection that came in, before its handshake; None when this listener has no TLS."""
-        contexts = self._current(listener)
-        if contexts is None or contexts.server is None:
+        if listener not in self._contexts or self._contexts[listener].server is None:
             return None
-        return TlsSocket(
-            sock,
-            partial(contexts.server.wrap_socket, server_side=True, do_handshake_on_connect=False),
-            may_be_plain=listener in self._optional,
-        )
+        return TlsSocket(sock, partial(self._wrap_accepted, listener), may_be_plain=listener in self._optional)
+
+    async def wait_until_ready(self, listener: str) -> None:
+        """Returns when a handshake on this listener would use the dynamic settings."""
+        while not self._is_ready(listener):  # noqa: ASYNC110 (only at startup, and the node has no event for it)
+            await trio.sleep(READY_POLL_SECONDS)
 
     def connected(self, sock: socket.socket, link_id: LinkId, host: str) -> TlsSocket | None:
         """A link to another node, before its handshake; None when the listener that it leads to has no TLS."""
@@ -259,11 +269,16 @@ class ListenerTls:
         """Who comes with a certificate of this name; None when the listener's rules take it for nobody's."""
         return self._contexts[listener].settings.rules.principal_of(subject)
 
+    def _wrap_accepted(self, listener: str, sock: socket.socket) -> ssl.SSLSocket:
+        contexts = self._current(listener)
+        assert contexts is not None and contexts.server is not None
+        return contexts.server.wrap_socket(sock, server_side=True, do_handshake_on_connect=False)
+
     def _current(self, listener: str) -> _Contexts | None:
-        contexts = self._contexts.get(listener)
-        if contexts is None or self._now_ms() - contexts.looked_ms < LOOK_AGAIN_MS:
+        contexts, dynamic_keys = self._contexts.get(listener), self._dynamic_keys()
+        if contexts is None or (self._now_ms() - contexts.looked_ms < LOOK_AGAIN_MS and dynamic_keys == contexts.dynamic_keys):
             return contexts
-        contexts.looked_ms = self._now_ms()
+        contexts.looked_ms, contexts.dynamic_keys = self._now_ms(), dynamic_keys
         try:
             settings = self._settings_of(listener)
             stamps = _stamps(settings)

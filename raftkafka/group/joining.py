@@ -39,6 +39,12 @@ def join_error(member_id: str, code: ErrorCode) -> JoinGroupResponse:
     return JoinGroupResponse(error_code=code, member_id=member_id, protocol_name="")
 
 
+def new_member_id(table: GroupTable, prefix: str) -> str:
+    """Returns the prefix followed by a random UUID. A long prefix is truncated so that the id fits into a protocol string."""
+    suffix = f"-{uuid.UUID(bytes=table.rng.randbytes(16), version=4)}"
+    return shortened(prefix, MAX_STRING_BYTES - len(suffix)) + suffix
+
+
 def validate_join(request: JoinGroupRequest, settings: GroupSettings) -> None:
     """What can be refused without looking at any group."""
     if not request.group_id:
@@ -110,8 +116,7 @@ def _join_unknown(table: GroupTable, group: ClassicGroup, joining: _Join) -> Non
     """A client without a member id."""
     instance_id = joining.request.group_instance_id
     prefix = joining.context.client_id or "" if instance_id is None else instance_id
-    suffix = f"-{uuid.UUID(bytes=table.rng.randbytes(16), version=4)}"
-    member_id = shortened(prefix, MAX_STRING_BYTES - len(suffix)) + suffix
+    member_id = new_member_id(table, prefix)
     if instance_id is not None:
         old_member_id = group.static_members.get(instance_id)
         if old_member_id is None:

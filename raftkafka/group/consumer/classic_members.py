@@ -9,7 +9,6 @@ Sources: KIP-848; Apache Kafka's GroupMetadataManager.
 
 from __future__ import annotations
 
-import uuid
 from collections.abc import Callable
 
 import attrs
@@ -28,6 +27,7 @@ from raftkafka.group.consumer.watch import member_sync_key, newcomer_key, watch_
 from raftkafka.group.consumer_protocol import CONSUMER_PROTOCOL_TYPE, read_subscription, write_assignment
 from raftkafka.group.context import RequestContext, TopicResolver
 from raftkafka.group.group_table import GroupTable
+from raftkafka.group.joining import new_member_id
 from raftkafka.group.settings import MigrationPolicy
 from raftkafka.protocol.messages.consumer_protocol import ConsumerProtocolSubscription
 from raftkafka.protocol.messages.heartbeat import HeartbeatRequest
@@ -48,9 +48,7 @@ def join(
 ) -> None:
     """Handles JoinGroup. Raises `ApiError` for a refusal."""
     protocols = tuple((protocol.name, bytes(protocol.metadata)) for protocol in request.protocols)
-    member_id = (
-        request.member_id or f"{request.group_instance_id or context.client_id or ''}-{uuid.UUID(bytes=table.rng.randbytes(16), version=4)}"
-    )
+    member_id = request.member_id or new_member_id(table, request.group_instance_id or context.client_id or "")
     subscription = _accepted(table, group, member_id, request, protocols)
     owned, newcomer = _owned(subscription, table.topics), newcomer_key(group.group_id, member_id)
     if not request.member_id and request.group_instance_id is None and context.api_version >= _FIRST_VERSION_REQUIRING_MEMBER_ID:

@@ -17,6 +17,7 @@ from raftkafka.protocol.messages.delete_groups import DeleteGroupsRequest
 from raftkafka.protocol.messages.leave_group import MemberIdentity
 from raftkafka.protocol.messages.list_groups import ListGroupsRequest
 from raftkafka.protocol.messages.offset_fetch import OffsetFetchRequest, OffsetFetchRequestGroup
+from raftkafka.protocol.primitives import MAX_STRING_BYTES
 from raftkafka.security.authorizer import Authorizer, Client
 from tests.coordinator.fake_log import FakeLog
 from tests.group.cluster import World
@@ -192,6 +193,11 @@ def test_a_stored_group_that_started_at_epoch_0_keeps_its_epochs(world: World, m
     b.join()
     settle(a, b)
     assert (a.epoch, a.has, b.epoch, b.has) == (2, orders(0, 1), 2, orders(2, 3))
+
+
+def test_a_classic_member_with_the_longest_client_id_gets_a_member_id_that_fits(world: World) -> None:
+    Member(world, "A").join()
+    assert len(world.join(client_id="c" * MAX_STRING_BYTES).value.member_id) == MAX_STRING_BYTES
 
 
 # --- what is refused

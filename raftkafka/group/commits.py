@@ -184,10 +184,14 @@ def _refuse_unstable(
             if partition in missing:
                 del missing[partition]
                 topic.partitions[index] = no_offset(answer.partition_index, ErrorCode.UNSTABLE_OFFSET_COMMIT)
+    by_name = {topic.name: topic for topic in response.topics}
     for partition in missing if asks_for_all else ():
         topic_id = topics.id_of(partition.topic) or NO_TOPIC_ID
         refused = no_offset(partition.partition, ErrorCode.UNSTABLE_OFFSET_COMMIT)
-        response.topics.append(OffsetFetchResponseTopics(name=partition.topic, topic_id=topic_id, partitions=[refused]))
+        if partition.topic not in by_name:
+            by_name[partition.topic] = OffsetFetchResponseTopics(name=partition.topic, topic_id=topic_id)
+            response.topics.append(by_name[partition.topic])
+        by_name[partition.topic].partitions.append(refused)
 
 
 def _fetch(table: GroupTable, request: OffsetFetchRequestGroup, api_version: int, topics: TopicResolver) -> OffsetFetchResponseGroup:
@@ -196,15 +200,19 @@ def _fetch(table: GroupTable, request: OffsetFetchRequestGroup, api_version: int
     if request.topics is None:
         response.topics = _all_offsets(table, request.group_id, topics, by_id=by_id)
         return response
+    unknown = []
     for topic in request.topics:
         name = topics.name_of(TopicId(bytes(topic.topic_id))) if by_id else topic.name
         answer = OffsetFetchResponseTopics(name=topic.name, topic_id=topic.topic_id)
-        response.topics.append(answer)
-        for partition in topic.partition_indexes:
-            if name is None:
-                answer.partitions.append(no_offset(partition, ErrorCode.UNKNOWN_TOPIC_ID))
-            else:
-                answer.partitions.append(_offset_of(table, request.group_id, TopicPartition(name, partition), topics))
+        if name is None:
+            answer.partitions = [no_offset(partition, ErrorCode.UNKNOWN_TOPIC_ID) for partition in topic.partition_indexes]
+            unknown.append(answer)
+        else:
+            answer.partitions = [
+                _offset_of(table, request.group_id, TopicPartition(name, each), topics) for each in topic.partition_indexes
+            ]
+            response.topics.append(answer)
+    response.topics += unknown  # Kafka lists the topics with errors last
     return response
 
 

@@ -277,8 +277,7 @@ class GroupCoordinator:
         """Heartbeat 0 to 4."""
         code = ErrorCode.NONE
         try:
-            if not request.group_id:
-                raise ApiError(ErrorCode.INVALID_GROUP_ID)
+            _require_group_id(request.group_id)
             instant = Instant(now_ms, wall_ms)
             self._operate(request.group_id, lambda table: syncing.heartbeat(table, request, instant), instant)
         except ApiError as error:
@@ -291,10 +290,10 @@ class GroupCoordinator:
     ) -> None:
         """LeaveGroup 0 to 5."""
         try:
-            if not request.group_id:
-                raise ApiError(ErrorCode.INVALID_GROUP_ID)
+            _require_group_id(request.group_id)
             instant = Instant(now_ms, wall_ms)
-            self._operate(request.group_id, lambda table: leaving.leave(table, request, context.api_version, done, instant), instant)
+            partition = self._partition_of(request.group_id)
+            self._runtime.operate(partition, lambda shard: leaving.leave(shard.table, request, context.api_version, done, instant), instant)
         except ApiError as error:
             done(LeaveGroupResponse(error_code=client_error(error)))
 
@@ -373,8 +372,8 @@ class GroupCoordinator:
         now_ms: int,
         wall_ms: int,
     ) -> None:
-        """TxnOffsetCommit 0 to 5."""
-        response, wanted = transactional_commits.resolve(request, self._topics)
+        """TxnOffsetCommit 0 to 6."""
+        response, wanted = transactional_commits.resolve(request, context.api_version, self._topics)
         adds = context.api_version >= _FIRST_VERSION_WITH_OWN_EPOCH
 
         def refuse(code: ErrorCode) -> None:
@@ -385,7 +384,9 @@ class GroupCoordinator:
             try:
                 self._operate(
                     request.group_id,
-                    lambda table: transactional_commits.commit(table, request, wanted, guard, lambda: done(response), instant),
+                    lambda table: transactional_commits.commit(
+                        table, request, context.api_version, wanted, guard, lambda: done(response), instant
+                    ),
                     instant,
                 )
             except ApiError as error:
@@ -396,8 +397,7 @@ class GroupCoordinator:
             return
         instant = Instant(now_ms, wall_ms)
         try:
-            if not request.group_id:
-                raise ApiError(ErrorCode.INVALID_GROUP_ID)
+            _require_group_id(request.group_id)
             self._runtime.look_at_session(instant)
             partition = self._partition_of(request.group_id)
             guard = transactional_commits.must_ask(self._runtime.shard(partition).table, request)
@@ -587,6 +587,7 @@ class GroupCoordinator:
         member_count = 0
         for group_id in request.group_ids:
             try:
+                _require_group_id(group_id)
                 described = yield from describe(self.table(group_id), group_id)
             except ApiError as error:
                 described = refused(group_id=group_id, error_code=client_error(error))
@@ -645,6 +646,7 @@ class GroupCoordinator:
 
         instant = Instant(now_ms, wall_ms)
         try:
+            _require_group_id(request.group_id)
             partition = self._partition_of(request.group_id)
             self._runtime.operate(partition, lambda shard: offsets.alter(shard.table, request, done, instant), instant)
         except ApiError as error:
@@ -663,6 +665,7 @@ class GroupCoordinator:
 
         instant = Instant(now_ms, wall_ms)
         try:
+            _require_group_id(request.group_id)
             partition = self._partition_of(request.group_id)
             self._runtime.operate(partition, lambda shard: offsets.delete(shard.table, request, done, instant), instant)
         except ApiError as error:
@@ -735,12 +738,17 @@ class GroupCoordinator:
     ) -> None:
         """OffsetDelete 0."""
         try:
-            if not request.group_id:
-                raise ApiError(ErrorCode.INVALID_GROUP_ID)
+            _require_group_id(request.group_id)
             instant = Instant(now_ms, wall_ms)
             self._operate(request.group_id, lambda table: removal.delete_offsets(table, request, self._topics, done, instant), instant)
         except ApiError as error:
             done(OffsetDeleteResponse(error_code=client_error(error)))
+
+
+def _require_group_id(group_id: str) -> None:
+    """Raises INVALID_GROUP_ID for an empty id. Like Kafka, the APIs that old consumers use for offsets accept one, and do not call this."""
+    if not group_id:
+        raise ApiError(ErrorCode.INVALID_GROUP_ID)
 
 
 def _delete_groups(group_ids: list[str], done: Callable[[list[DeletableGroupResult]], None], instant: Instant, shard: GroupShard) -> None:

@@ -5,7 +5,7 @@ Invariants
   whether they count (rule T6). An answer that is older than a marker is worth nothing.
 - Who commits for a group is a member of its current generation, if it says that it is a member at all (C2, KIP-447).
 
-Sources: KIP-98, KIP-447 (members and generations), KIP-890 (verification).
+Sources: KIP-98, KIP-447 (members and generations), KIP-890 (verification), KIP-1319 (topic ids).
 """
 
 from __future__ import annotations
@@ -14,12 +14,13 @@ from collections.abc import Callable
 from typing import TYPE_CHECKING
 
 from raftkafka.base.errors import ApiError, ErrorCode
-from raftkafka.base.ids import NO_TOPIC_ID, PartitionKey, TopicPartition
+from raftkafka.base.ids import NO_TOPIC_ID, PartitionKey, TopicId, TopicPartition
 from raftkafka.base.rules import Rule
 from raftkafka.coordinator.records import NO_PRODUCER, BatchProducer
 from raftkafka.coordinator.refusals import client_error
 from raftkafka.coordinator.timers import Instant
 from raftkafka.coordinator.verification import Guard
+from raftkafka.group.classic_group import ClassicGroupState
 from raftkafka.group.commits import TransactionalCommit, commit_records
 from raftkafka.group.context import TopicResolver
 from raftkafka.group.group_table import GroupTable
@@ -36,21 +37,26 @@ if TYPE_CHECKING:
 
 _FIRST_VERSION_WITH_LOAD_IN_PROGRESS = 2
 _FIRST_VERSION_WITH_ABORTABLE = 4
+_FIRST_VERSION_WITH_TOPIC_IDS = _FIRST_VERSION_WITH_GROUP_ERRORS = 6
 
 
-def resolve(request: TxnOffsetCommitRequest, topics: TopicResolver) -> tuple[TxnOffsetCommitResponse, list[TransactionalCommit]]:
-    """The answer with the code of every partition that does not exist, and the others, whose codes are still open."""
+def resolve(
+    request: TxnOffsetCommitRequest, api_version: int, topics: TopicResolver
+) -> tuple[TxnOffsetCommitResponse, list[TransactionalCommit]]:
+    """Returns the response, with an error for each unknown partition, and the commits of the partitions that exist."""
     response = TxnOffsetCommitResponse()
     commits: list[TransactionalCommit] = []
     for topic in request.topics:
-        answer = TxnOffsetCommitResponseTopic(name=topic.name)
+        name = topics.name_of(TopicId(bytes(topic.topic_id))) if api_version >= _FIRST_VERSION_WITH_TOPIC_IDS else topic.name
+        answer = TxnOffsetCommitResponseTopic(name=topic.name, topic_id=topic.topic_id)
         response.topics.append(answer)
         for partition in topic.partitions:
             result = TxnOffsetCommitResponsePartition(partition_index=partition.partition_index)
             answer.partitions.append(result)
-            if 0 <= partition.partition_index < topics.partition_count(topic.name):
-                place = TopicPartition(topic.name, partition.partition_index)
-                commits.append((place, topics.id_of(topic.name) or NO_TOPIC_ID, partition, result))
+            if name is None:
+                result.error_code = ErrorCode.UNKNOWN_TOPIC_ID
+            elif 0 <= partition.partition_index < topics.partition_count(name):
+                commits.append((TopicPartition(name, partition.partition_index), topics.id_of(name) or NO_TOPIC_ID, partition, result))
             else:
                 result.error_code = ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
     return response, commits
@@ -71,6 +77,8 @@ def error_for_version(code: ErrorCode, api_version: int) -> ErrorCode:
         return ErrorCode.INVALID_TXN_STATE
     if code is ErrorCode.COORDINATOR_LOAD_IN_PROGRESS and api_version < _FIRST_VERSION_WITH_LOAD_IN_PROGRESS:
         return ErrorCode.COORDINATOR_NOT_AVAILABLE  # KAFKA-7296
+    if code is ErrorCode.STALE_MEMBER_EPOCH and api_version < _FIRST_VERSION_WITH_GROUP_ERRORS:
+        return ErrorCode.ILLEGAL_GENERATION
     return code
 
 
@@ -92,6 +100,7 @@ def must_ask(table: GroupTable, request: TxnOffsetCommitRequest) -> Guard | None
 def commit(
     table: GroupTable,
     request: TxnOffsetCommitRequest,
+    api_version: int,
     commits: list[TransactionalCommit],
     guard: Guard | None,
     done: Callable[[], None],
@@ -101,7 +110,7 @@ def commit(
     producer = producer_of(request)
     if guard is not None and table.guards.get(request.producer_id) is not guard and not table.has_open_transaction(producer):
         raise ApiError(ErrorCode.INVALID_TXN_STATE, "the transaction has ended while its coordinator was asked")
-    _validate(table, request, commits, instant)
+    _validate(table, request, api_version, commits, instant)
     records = list(commit_records(table, request.group_id, commits, instant))
     if not records:
         done()
@@ -117,7 +126,9 @@ def commit(
     table.guards.pop(request.producer_id, None)
 
 
-def _validate(table: GroupTable, request: TxnOffsetCommitRequest, commits: list[TransactionalCommit], instant: Instant) -> None:
+def _validate(
+    table: GroupTable, request: TxnOffsetCommitRequest, api_version: int, commits: list[TransactionalCommit], instant: Instant
+) -> None:
     """Raises `ApiError` unless the committer may: also while the group is in a rebalance, as long as its generation is the current one."""
     consumer_group = table.consumers.get(request.group_id)
     if consumer_group is not None:
@@ -126,12 +137,16 @@ def _validate(table: GroupTable, request: TxnOffsetCommitRequest, commits: list[
     group = table.find(request.group_id)
     if group is None:
         if request.generation_id >= 0:
-            raise ApiError(ErrorCode.ILLEGAL_GENERATION)
+            raise ApiError(
+                ErrorCode.GROUP_ID_NOT_FOUND if api_version >= _FIRST_VERSION_WITH_GROUP_ERRORS else ErrorCode.ILLEGAL_GENERATION
+            )
         return
     if not table.settings.applies(Rule.FENCE_STALE_GENERATIONS):
         return
     if request.generation_id < 0 and not request.member_id and request.group_instance_id is None:
         return  # clients of before KIP-447 do not say who they are
+    if request.generation_id < 0 and group.state is ClassicGroupState.EMPTY:
+        return  # a consumer that assigns partitions to itself may still have a group.instance.id
     member = group.validate_member(request.member_id, request.group_instance_id)
     if request.generation_id != group.generation:
         raise ApiError(ErrorCode.ILLEGAL_GENERATION)
@@ -141,13 +156,10 @@ def _validate(table: GroupTable, request: TxnOffsetCommitRequest, commits: list[
 def _validate_in_consumer_group(
     table: GroupTable, group: ConsumerGroup, request: TxnOffsetCommitRequest, commits: list[TransactionalCommit]
 ) -> None:
-    """As for commits without a transaction; but producers know of generations only, and old ones do not say who they are."""
+    """Validates the member as OffsetCommit does, unless the producer names no member, as those from before KIP-447 cannot."""
     from raftkafka.group.consumer import offsets  # only who has such groups loads it
 
     if request.generation_id < 0 and not request.member_id and request.group_instance_id is None:
         return
     partitions = [PartitionKey(topic_id, partition.partition) for partition, topic_id, _, _ in commits]
-    try:
-        offsets.validate_commit(table, group, request.member_id, epoch=request.generation_id, partitions=partitions)
-    except ApiError as error:
-        raise ApiError(ErrorCode.ILLEGAL_GENERATION) if error.code is ErrorCode.STALE_MEMBER_EPOCH else error from None
+    offsets.validate_commit(table, group, request.member_id, epoch=request.generation_id, partitions=partitions)

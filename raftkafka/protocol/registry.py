@@ -81,7 +81,7 @@ _DECLARED = (
     Api(25, "AddOffsetsToTxn", 0, 4, 3),
     Api(26, "EndTxn", 0, 5, 3),
     Api(27, "WriteTxnMarkers", 1, 2, 1),
-    Api(28, "TxnOffsetCommit", 0, 5, 3),
+    Api(28, "TxnOffsetCommit", 0, 6, 3),
     Api(29, "DescribeAcls", 1, 3, 2),
     Api(30, "CreateAcls", 1, 3, 2),
     Api(31, "DeleteAcls", 1, 3, 2),

@@ -7,6 +7,7 @@ from typing import Any
 import pytest
 
 from raftkafka.base.errors import ApiError, ErrorCode
+from raftkafka.base.ids import TopicId
 from raftkafka.protocol.messages.offset_fetch import (
     OffsetFetchRequest,
     OffsetFetchRequestGroup,
@@ -209,3 +210,12 @@ def test_fetch_of_several_groups_of_several_coordinators() -> None:
             assert group.topics[0].partitions[0].committed_offset == number
     empty = world.call(world.coordinator.offset_fetch, OffsetFetchRequest(), 8).value
     assert empty.groups == []
+
+
+def test_fetch_by_id_keeps_the_order_of_the_request_but_lists_unknown_ids_last() -> None:
+    world = World()
+    for name in ("a", "z"):
+        world.topics.change(name, 1)
+    (group,) = world.fetch_offsets({"unknown": [0], "z": [0], "orders": [2, 1], "a": [0]}, version=10).value.groups
+    assert [world.topics.name_of(TopicId(topic.topic_id)) for topic in group.topics] == ["z", "orders", "a", None]
+    assert [partition.partition_index for partition in group.topics[1].partitions] == [2, 1]

@@ -23,18 +23,23 @@ from raftkafka.protocol.messages.txn_offset_commit import (
     TxnOffsetCommitRequestTopic,
 )
 from tests.group.cluster import Answer, Context, World
+from tests.group.consumer.members import Member
 
 ORDERS = TopicPartition("orders", 0)
 
 
-def send_commit(world: World, offset: int, *, epoch: int = 0, version: int = 5, **who: Any) -> Answer[Any]:
+def send_commit(world: World, offset: int, *, epoch: int = 0, version: int = 5, topic: str = "orders", **who: Any) -> Answer[Any]:
     partition = TxnOffsetCommitRequestPartition(partition_index=0, committed_offset=offset)
     request = TxnOffsetCommitRequest(
         transactional_id="t",
         group_id="g",
         producer_id=7,
         producer_epoch=epoch,
-        topics=[TxnOffsetCommitRequestTopic(name="orders", partitions=[partition])],
+        topics=[
+            TxnOffsetCommitRequestTopic(
+                name=topic if version < 6 else "", topic_id=world.topics.id_of(topic) or bytes(16), partitions=[partition]
+            )
+        ],
         **who,
     )
     answer: Answer[Any] = Answer(version)
@@ -86,6 +91,40 @@ def test_offsets_count_when_their_transaction_is_committed() -> None:
     assert fetch(world) == (10, 0)
 
 
+def test_kip_1319_version_6_names_topics_by_id() -> None:
+    world = World()
+    assert commit(world, 10, version=6, topic="unknown") == [ErrorCode.UNKNOWN_TOPIC_ID]
+    (topic,) = send_commit(world, 10, version=6).value.topics
+    assert (topic.topic_id, topic.partitions[0].error_code) == (world.topics.id_of("orders"), ErrorCode.NONE)
+    end(world, commits=True)
+    assert fetch(world) == (10, 0)
+
+
+@pytest.mark.parametrize(
+    ("version", "no_group", "stale"),
+    [(5, ErrorCode.ILLEGAL_GENERATION, ErrorCode.ILLEGAL_GENERATION), (6, ErrorCode.GROUP_ID_NOT_FOUND, ErrorCode.STALE_MEMBER_EPOCH)],
+)
+def test_kip_1319_version_6_has_the_errors_of_offset_commit(version: int, no_group: ErrorCode, stale: ErrorCode) -> None:
+    world = World()
+    assert commit(world, 10, version=version, member_id="A", generation_id=1) == [no_group]
+    Member(world, "A").join()
+    assert commit(world, 10, version=version, member_id="A", generation_id=1) == [stale]
+
+
+def test_a_consumer_with_an_instance_id_but_no_generation_commits_for_an_empty_group() -> None:
+    world = World()
+    world.commit_offset(1)
+    assert commit(world, 10, group_instance_id="i") == [ErrorCode.NONE]
+
+
+def test_a_topic_with_only_staged_offsets_in_some_partitions_is_listed_once() -> None:
+    world = World()
+    world.commit_offset(1, partition=1)
+    commit(world, 10)
+    (topic,) = world.fetch_offsets(None, require_stable=True).value.groups[0].topics
+    assert {each.partition_index: each.error_code for each in topic.partitions} == {1: 0, 0: ErrorCode.UNSTABLE_OFFSET_COMMIT}
+
+
 def test_a_successor_knows_what_is_staged() -> None:
     world = World()
     commit(world, 10)
@@ -128,7 +167,7 @@ def test_kip_890_the_first_offsets_wait_until_the_transaction_knows_of_the_group
     assert commit(world, 11) == [0], "it is known now"
 
 
-@pytest.mark.parametrize("version", range(6))
+@pytest.mark.parametrize("version", range(7))
 def test_errors_of_the_transaction_coordinator_are_translated_for_the_version(version: int) -> None:
     world = World()
     world.coordinator.ask = asker = Asker()

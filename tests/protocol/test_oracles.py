@@ -130,7 +130,8 @@ def test_oracles_read_and_write_the_same_bytes(cls: type, version: int, data: st
 
 def test_only_versions_newer_than_the_oracles_have_none() -> None:
     without = {(cls.__name__, version) for cls, version in CASES if not any(oracles(cls, version)) and KEYS[cls] < FIRST_PRIVATE_KEY}
-    assert without == {("ApiVersionsRequest", 5), ("ApiVersionsResponse", 5), ("DeleteGroupsRequest", 3), ("DeleteGroupsResponse", 3)}
+    newer = {"ApiVersions": 5, "DeleteGroups": 3, "TxnOffsetCommit": 6}
+    assert without == {(api + kind, version) for api, version in newer.items() for kind in ("Request", "Response")}
 
 
 def test_all_but_these_apis_have_both_oracles() -> None:

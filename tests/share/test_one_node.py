@@ -24,6 +24,7 @@ from raftkafka.protocol.messages.delete_share_group_offsets import DeleteShareGr
 from raftkafka.protocol.messages.describe_share_group_offsets import (
     DescribeShareGroupOffsetsRequest,
     DescribeShareGroupOffsetsRequestGroup,
+    DescribeShareGroupOffsetsRequestTopic,
     DescribeShareGroupOffsetsResponse,
 )
 from raftkafka.protocol.messages.find_coordinator import FindCoordinatorRequest, FindCoordinatorResponse
@@ -323,3 +324,14 @@ def test_a_group_whose_deletion_had_to_be_repeated_can_be_made_again(
     monkeypatch.undo()
     assert delete() == ErrorCode.NONE
     assert Member(node, topic_id, "a").join("jobs") == [0]
+
+
+def test_described_offsets_keep_the_order_of_the_request_and_an_unknown_topic_has_none(node: OneNode, topic_id: bytes) -> None:
+    node.create_topic("more")
+    Member(node, topic_id, "a").join("jobs")
+    for names in (["jobs", "more"], ["more", "jobs"]):
+        topics = [DescribeShareGroupOffsetsRequestTopic(topic_name=name, partitions=[0]) for name in ("unknown", *names)]
+        request = DescribeShareGroupOffsetsRequest(groups=[DescribeShareGroupOffsetsRequestGroup(group_id="workers", topics=topics)])
+        (group,) = node.request(request, DescribeShareGroupOffsetsResponse, version=1).groups
+        assert [topic.topic_name for topic in group.topics] == [*names, "unknown"]
+        assert [(each.start_offset, each.error_code) for each in group.topics[-1].partitions] == [(-1, ErrorCode.NONE)]

@@ -1,6 +1,7 @@
 """OffsetFetch (9), versions 1 to 10: the committed offsets of a group.
 
 - From version 8 of several groups; version 10 names topics by id.
+- Groups and topics are in the order of the request, except that unknown topic ids and unauthorized topics come last, as in Kafka.
 - `require_stable` changes nothing as long as there are no transactions.
 """
 

@@ -1,8 +1,9 @@
-"""TxnOffsetCommit (28), versions 0 to 5: offsets of a group that count when their transaction is committed (KIP-98).
+"""TxnOffsetCommit (28), versions 0 to 6: offsets of a group that count when their transaction is committed (KIP-98).
 
 - The group's coordinator asks that of the transaction before the first offset: whether the group was added to it, or, from version 5 on, to
   add it (KIP-890).
 - The answer leaves when the offsets are replicated. Who asks for stable offsets waits for the end of the transaction (KIP-447).
+- Version 6 names topics by id, and returns GROUP_ID_NOT_FOUND and STALE_MEMBER_EPOCH instead of ILLEGAL_GENERATION (KIP-1319).
 """
 
 from __future__ import annotations
@@ -32,6 +33,7 @@ def refuse(request: TxnOffsetCommitRequest, error: ApiError, version: int) -> Tx
         topics=[
             TxnOffsetCommitResponseTopic(
                 name=topic.name,
+                topic_id=topic.topic_id,
                 partitions=[
                     TxnOffsetCommitResponsePartition(partition_index=partition.partition_index, error_code=error.code)
                     for partition in topic.partitions

@@ -10,11 +10,10 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping
 
 from raftkafka.base.errors import ApiError, ErrorCode
-from raftkafka.base.ids import NO_TOPIC_ID, PartitionKey
+from raftkafka.base.ids import NO_TOPIC_ID, PartitionKey, TopicId
 from raftkafka.coordinator.refusals import client_error
 from raftkafka.coordinator.share_states import NO_START_OFFSET, StateAnswer, StateApi, StateQuestion
 from raftkafka.coordinator.timers import Instant
-from raftkafka.group.consumer.changes import by_topic
 from raftkafka.group.group_table import GroupTable
 from raftkafka.group.share import partition_states
 from raftkafka.group.share.share_group import ShareGroup
@@ -58,17 +57,20 @@ def describe(
         if topic_id is not None:
             keys += [PartitionKey(topic_id, number) for number in topic.partitions]
             continue
+        # Like OffsetFetch, this API reports an unknown topic as one without offsets, and not as an error.
         unknown = [
-            DescribeShareGroupOffsetsResponsePartition(partition_index=number, error_code=ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)
-            for number in topic.partitions
+            DescribeShareGroupOffsetsResponsePartition(partition_index=number, start_offset=NO_START_OFFSET) for number in topic.partitions
         ]
         response.topics.append(DescribeShareGroupOffsetsResponseTopic(topic_name=topic.topic_name, partitions=unknown))
 
     def answer(answers: Mapping[PartitionKey, StateAnswer], end_offsets: Mapping[PartitionKey, int]) -> None:
-        for topic_id, numbers in by_topic(answers).items():
-            partitions = [_described(PartitionKey(topic_id, number), answers, end_offsets) for number in numbers]
-            name = table.topics.name_of(topic_id) or ""
-            response.topics.append(DescribeShareGroupOffsetsResponseTopic(topic_id=topic_id, topic_name=name, partitions=partitions))
+        known: dict[TopicId, DescribeShareGroupOffsetsResponseTopic] = {}
+        for key in dict.fromkeys(keys):
+            if key.topic_id not in known:
+                name = table.topics.name_of(key.topic_id) or ""
+                known[key.topic_id] = DescribeShareGroupOffsetsResponseTopic(topic_id=key.topic_id, topic_name=name)
+            known[key.topic_id].partitions.append(_described(key, answers, end_offsets))
+        response.topics = [*known.values(), *response.topics]  # Kafka lists unknown topics last
         done(response)
 
     def summarized(_: GroupTable, answers: Mapping[PartitionKey, StateAnswer], __: Instant) -> None:

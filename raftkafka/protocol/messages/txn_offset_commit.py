@@ -1,8 +1,8 @@
-"""TxnOffsetCommit (key 28), versions 0 to 5."""
+"""TxnOffsetCommit (key 28), versions 0 to 6."""
 
 from __future__ import annotations
 
-from raftkafka.protocol.schema import INT16, INT32, INT64, STRING, array, field, message, struct
+from raftkafka.protocol.schema import INT16, INT32, INT64, STRING, UUID, array, field, message, struct
 
 
 @struct
@@ -15,11 +15,12 @@ class TxnOffsetCommitRequestPartition:
 
 @struct
 class TxnOffsetCommitRequestTopic:
-    name: str = field(STRING, "0+")
+    name: str = field(STRING, "0-5")
+    topic_id: bytes = field(UUID, "6+")
     partitions: list[TxnOffsetCommitRequestPartition] = field(array(TxnOffsetCommitRequestPartition), "0+")
 
 
-@message("0-5", flexible="3+")
+@message("0-6", flexible="3+")
 class TxnOffsetCommitRequest:
     transactional_id: str = field(STRING, "0+")
     group_id: str = field(STRING, "0+")
@@ -39,11 +40,12 @@ class TxnOffsetCommitResponsePartition:
 
 @struct
 class TxnOffsetCommitResponseTopic:
-    name: str = field(STRING, "0+")
+    name: str = field(STRING, "0-5")
+    topic_id: bytes = field(UUID, "6+")
     partitions: list[TxnOffsetCommitResponsePartition] = field(array(TxnOffsetCommitResponsePartition), "0+")
 
 
-@message("0-5", flexible="3+")
+@message("0-6", flexible="3+")
 class TxnOffsetCommitResponse:
     throttle_time_ms: int = field(INT32, "0+")
     topics: list[TxnOffsetCommitResponseTopic] = field(array(TxnOffsetCommitResponseTopic), "0+")

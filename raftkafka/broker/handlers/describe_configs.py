@@ -3,7 +3,7 @@
 - Resource types: TOPIC (2); BROKER (4): the broker itself answers for its own file, an empty name means the cluster-wide defaults;
   BROKER_LOGGER (8): the levels of this broker's loggers; CLIENT_METRICS (16) and GROUP (32): all keys, whether anything was set or not.
 - No names of keys, or an empty list, mean all. Values of sensitive keys, and of keys that nobody knows, are null.
-Not implemented: documentation texts are null.
+- From version 3 on, a client can request documentation. It is null for configs that have no effect here.
 """
 
 from __future__ import annotations
@@ -46,6 +46,8 @@ def handle(services: Services, request: DescribeConfigsRequest, context: Request
         try:
             described = _describe(services, resource)
             configs = [_config(config, synonyms=request.include_synonyms) for config in described]
+            if request.include_documentation:
+                _add_documentation(resource.resource_type, configs)
             results.append(_result(resource, configs=configs))
         except ApiError as error:
             results.append(_result(resource, error=error))
@@ -119,6 +121,13 @@ def _config(config: DescribedConfig, *, synonyms: bool) -> DescribeConfigsResour
         config_type=config.type,
         documentation=None,
     )
+
+
+def _add_documentation(resource_type: int, configs: list[DescribeConfigsResourceResult]) -> None:
+    from raftkafka.metadata.config_docs import documentation  # few clients request it, so it is not loaded at startup
+
+    for config in configs:
+        config.documentation = documentation(resource_type, config.name)
 
 
 def _result(

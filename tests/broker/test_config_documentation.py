@@ -1,0 +1,45 @@
+"""DescribeConfigs documents every config that has an effect."""
+
+from __future__ import annotations
+
+import re
+
+import pytest
+
+from raftkafka.broker.config import ACTING_KEYS
+from raftkafka.metadata.config_defs import BROKER_DEFS, DYNAMIC_ONLY_DEFS, GROUP_DEFS, TOPIC_DEFS
+from raftkafka.metadata.config_docs import BROKER_DOCS, GROUP_DOCS, TOPIC_DOCS, documentation
+from raftkafka.metadata.configs import ResourceType
+from raftkafka.protocol.messages.describe_configs import DescribeConfigsRequest, DescribeConfigsResource, DescribeConfigsResponse
+from tests.broker.one_node import OneNode
+
+
+def test_every_config_with_an_effect_has_a_sentence() -> None:
+    assert sorted({*(ACTING_KEYS & BROKER_DEFS.keys()), *DYNAMIC_ONLY_DEFS} - BROKER_DOCS.keys()) == []
+    assert TOPIC_DOCS.keys() == {name for name in TOPIC_DEFS if not name.startswith(("remote.", "local.", "preallocate"))}
+    assert GROUP_DOCS.keys() == {name for name in GROUP_DEFS if not name.startswith("streams.")}
+
+
+def test_each_text_is_one_sentence_about_a_config_that_exists() -> None:
+    assert BROKER_DOCS.keys() <= {*BROKER_DEFS, *DYNAMIC_ONLY_DEFS}
+    for text in (*BROKER_DOCS.values(), *TOPIC_DOCS.values(), *GROUP_DOCS.values()):
+        assert re.fullmatch(r"[A-Z].*\.", text) and ". " not in text, text
+
+
+def test_a_config_of_one_listener_has_the_sentence_of_the_plain_config() -> None:
+    assert documentation(ResourceType.BROKER, "listener.name.external.ssl.client.auth") == BROKER_DOCS["ssl.client.auth"]
+
+
+@pytest.mark.parametrize("is_requested", [True, False])
+def test_documentation_is_returned_only_on_request(is_requested: bool) -> None:
+    node = OneNode()
+    node.create_topic("orders")
+    resources = [
+        DescribeConfigsResource(resource_type=ResourceType.TOPIC, resource_name="orders", configuration_keys=["retention.ms"]),
+        DescribeConfigsResource(resource_type=ResourceType.GROUP, resource_name="g", configuration_keys=["share.isolation.level"]),
+        DescribeConfigsResource(resource_type=ResourceType.BROKER, resource_name="1", configuration_keys=["node.id", "num.io.threads"]),
+    ]
+    request = DescribeConfigsRequest(resources=resources, include_documentation=is_requested)
+    results = node.request(request, DescribeConfigsResponse, version=4).results
+    expected = [TOPIC_DOCS["retention.ms"], GROUP_DOCS["share.isolation.level"], BROKER_DOCS["node.id"], None]
+    assert [config.documentation for result in results for config in result.configs] == (expected if is_requested else [None] * 4)

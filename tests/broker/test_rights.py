@@ -13,6 +13,7 @@ from raftkafka.base.ids import NodeId
 from raftkafka.broker.connection import Connection
 from raftkafka.broker.control import Forward, ForwardReply, Hello, decode_control, encode_control
 from raftkafka.broker.peer_requests import CLIENT_PREFIX
+from raftkafka.client.connection import api_of
 from raftkafka.metadata.acls import AclResource, Operation, Permission
 from raftkafka.protocol.framing import encode_request, write_message
 from raftkafka.protocol.messages import alter_share_group_offsets, delete_share_group_offsets
@@ -31,7 +32,7 @@ from raftkafka.protocol.messages.incremental_alter_configs import (
 )
 from raftkafka.protocol.messages.metadata import MetadataRequest, MetadataRequestTopic, MetadataResponse
 from raftkafka.protocol.messages.offset_delete import OffsetDeleteRequestTopic
-from raftkafka.protocol.messages.offset_fetch import OffsetFetchRequestTopic
+from raftkafka.protocol.messages.offset_fetch import OffsetFetchRequest, OffsetFetchRequestGroup, OffsetFetchRequestTopic
 from raftkafka.protocol.messages.produce import PartitionProduceData, ProduceRequest, ProduceResponse, TopicProduceData
 from raftkafka.protocol.messages.share_fetch import ShareFetchRequest, ShareFetchResponse
 from raftkafka.protocol.messages.write_txn_markers import (
@@ -43,7 +44,7 @@ from raftkafka.protocol.messages.write_txn_markers import (
 from raftkafka.protocol.registry import APIS
 from raftkafka.security.authorizer import STANDARD_AUTHORIZER
 from raftkafka.security.tls import TlsError
-from raftkafka.storage.record_batch import build_batch
+from raftkafka.storage.record_batch import CRC_START, TRANSACTIONAL_FLAG, build_batch
 from tests.broker.one_node import CLUSTER_ID, OneNode
 from tests.broker.records import produce, record
 from tests.share.test_one_node import ACCEPT, Member
@@ -354,3 +355,41 @@ def test_a_client_cannot_end_a_link_between_brokers_by_using_its_client_id() -> 
     node.send(client, encode_request(3, 9, 1, f"{CLIENT_PREFIX}2/a/99", MetadataRequest())[4:])
     node.send(broker, encode_request(3, 9, 1, f"{CLIENT_PREFIX}2/a/1", MetadataRequest())[4:])
     assert (client.is_peer, broker.is_peer) == (False, True)
+
+
+@pytest.mark.parametrize("name", [None, "", TOPIC])
+def test_a_metadata_request_by_id_is_authorized_by_the_id_whatever_its_name_says(name: str | None) -> None:
+    node = closed_node()
+    hidden_id = node.create_topic("hidden")
+    allow(node, "alice", Operation.DESCRIBE)
+    request = MetadataRequest(topics=[MetadataRequestTopic(topic_id=hidden_id, name=name)])
+    (topic,) = node.request(request, MetadataResponse, version=13, connection=connect(node, "alice")).topics
+    assert (topic.error_code, topic.name, topic.topic_id, topic.partitions) == (DENIED, None, hidden_id, [])
+
+
+@pytest.mark.parametrize(("is_transactional", "code"), [(False, ErrorCode.NONE), (True, ErrorCode.TRANSACTIONAL_ID_AUTHORIZATION_FAILED)])
+def test_an_empty_transactional_id_in_a_produce_request_means_none(is_transactional: bool, code: ErrorCode) -> None:
+    node = closed_node()
+    allow(node, "alice", Operation.WRITE)
+    batch = bytearray(build_batch([record(b"v")]))
+    batch[CRC_START + 1] |= TRANSACTIONAL_FLAG if is_transactional else 0
+    data = [TopicProduceData(name=TOPIC, partition_data=[PartitionProduceData(index=0, records=bytes(batch))])]
+    request = ProduceRequest(transactional_id="", acks=1, timeout_ms=1_000, topic_data=data)
+    response = node.request(request, ProduceResponse, version=9, connection=connect(node, "alice"))
+    assert response.responses[0].partition_responses[0].error_code == code
+
+
+def test_unauthorized_groups_and_resources_keep_their_place_in_the_response() -> None:
+    node = closed_node()
+    allow(node, "alice", Operation.DESCRIBE, "open", AclResource.GROUP)
+    allow(node, "alice", Operation.ALTER_CONFIGS)
+    names = ["hidden", "open"]
+
+    def ask(request: Any, version: int) -> Any:
+        return node.request(request, api_of(request).response, version=version, connection=connect(node, "alice"))
+
+    fetched = ask(OffsetFetchRequest(groups=[OffsetFetchRequestGroup(group_id=name) for name in names]), 10)
+    assert [group.group_id for group in fetched.groups] == names
+    assert [found.key for found in ask(FindCoordinatorRequest(coordinator_keys=names), 4).coordinators] == names
+    resources = [AlterConfigsResource(resource_type=2, resource_name=name) for name in ("hidden", TOPIC)]
+    assert [each.resource_name for each in ask(IncrementalAlterConfigsRequest(resources=resources), 1).responses] == ["hidden", TOPIC]

@@ -2,6 +2,7 @@
 
 - Version 0: an empty list asks for all topics; from version 1 null asks for all and an empty list for none.
 - Topics can be asked for by id only from version 12; versions 10 and 11 carry an id that must be null (KAFKA-10774).
+  The names in a request that contains an id are ignored.
 - An unknown topic is created when `auto.create.topics.enable` and the client allow it; the answer waits until the topic is usable.
 - An answer that would name a leader whose connection to this broker has just ended waits a moment for the election (`broker.suspects`).
 - A partition without a leader carries LEADER_NOT_AVAILABLE, one whose leader lacks this listener LISTENER_NOT_FOUND (before version 6 the
@@ -22,6 +23,7 @@ from raftkafka.base.ids import NO_NODE, NO_TOPIC_ID, NodeId, PartitionKey, Topic
 from raftkafka.broker.authorized_operations import cluster_operations, topic_operations
 from raftkafka.broker.context import RequestContext
 from raftkafka.broker.handlers.responder import Respond
+from raftkafka.broker.requested_topics import FIRST_VERSION_WITH_TOPIC_IDS, normalize_topics
 from raftkafka.broker.services import Services
 from raftkafka.broker.topic_creation import code_of_missing, create_topics, is_internal
 from raftkafka.metadata.brokers import BrokerRegistration
@@ -40,7 +42,9 @@ API_KEY = 3
 
 def handle(services: Services, request: MetadataRequest, context: RequestContext, respond: Respond) -> None:
     """Answers at once, or after the topics that had to be created exist."""
-    if context.api_version < 12 and any(asked.name is None or asked.topic_id != NO_TOPIC_ID for asked in request.topics or []):
+    request = normalize_topics(request, context.api_version)
+    has_ids = any(asked.name is None or asked.topic_id != NO_TOPIC_ID for asked in request.topics or [])
+    if has_ids and context.api_version < FIRST_VERSION_WITH_TOPIC_IDS:
         raise ApiError(ErrorCode.INVALID_REQUEST, "topics can be asked for by id only from version 12")
     missing = _topics_to_create(services, request, context)
 
@@ -98,7 +102,7 @@ def _topics_to_create(services: Services, request: MetadataRequest, context: Req
     if not request.topics or not request.allow_auto_topic_creation or not services.config.auto_create_topics_enable:
         return []
     by_name = services.image.topics.by_name
-    return list(dict.fromkeys(topic.name for topic in request.topics if topic.name is not None and topic.name not in by_name))
+    return [topic.name for topic in request.topics if topic.name is not None and topic.name not in by_name]
 
 
 def _describe(services: Services, request: MetadataRequest, context: RequestContext, errors: dict[str, ApiError]) -> MetadataResponse:
@@ -145,8 +149,7 @@ def _topics(
     if wants_all:
         listed = [_topic(services, topic, reachable, context.api_version) for _, topic in sorted(topics.by_name.items())]
     else:
-        asked_once = {(asked.name, asked.topic_id): asked for asked in request.topics or []}.values()
-        listed = [_asked_topic(services, asked, errors, reachable, context.api_version) for asked in asked_once]
+        listed = [_asked_topic(services, asked, errors, reachable, context.api_version) for asked in request.topics or []]
     for topic in listed:
         if topic.error_code == ErrorCode.NONE:
             topic.topic_authorized_operations = topic_operations(request.include_topic_authorized_operations)

@@ -57,6 +57,7 @@ def handle_frame(services: Services, context: RequestContext, frame: memoryview,
     """Appends at once; answers at once or when the replicas have it."""
     request = decode_produce_request(frame, offset, context.api_version)
     connection = context.connection
+    request.transactional_id = request.transactional_id or None  # "" is never a valid id, and needs no ACL
     unwritable = [] if services.authorizer is None else take_out_unwritable(services, context, request)
     problem = _problem(request)
     if problem is None:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Hashable, Iterable, Sequence
 from typing import Any
 
 import attrs
@@ -153,6 +153,12 @@ def any_of(first: Judge, otherwise: Judge) -> Judge:
             return otherwise(question)
 
     return judge
+
+
+def sort_like(results: list[Any], result_key: Callable[[Any], Hashable], requested: Iterable[Hashable]) -> None:
+    """Sorts `results` into the order of the `requested` keys."""
+    positions = {key: position for position, key in enumerate(dict.fromkeys(requested))}
+    results.sort(key=lambda result: positions.get(result_key(result), len(positions)))
 
 
 def join(response: Any, part: Any) -> None:

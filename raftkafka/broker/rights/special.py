@@ -7,6 +7,7 @@ from typing import Any
 import attrs
 
 from raftkafka.base.errors import ApiError, ErrorCode
+from raftkafka.broker.requested_topics import normalize_topics
 from raftkafka.broker.rights.judging import Question, Verdict, refusal, split
 from raftkafka.metadata.acls import AclResource, Operation
 from raftkafka.metadata.configs import ResourceType
@@ -18,7 +19,7 @@ _TRANSACTIONAL_KEY, _SHARE_KEY = 1, 2
 
 def metadata(question: Question) -> Verdict:
     """Named topics are refused, also one that the client would create and may not; of "all" it gets those that it may know."""
-    client, request = question.client, question.request
+    client, request = question.client, normalize_topics(question.request, question.version)
     if request.topics is None or (question.version == 0 and not request.topics):
 
         def finish(response: Any) -> None:
@@ -37,11 +38,8 @@ def metadata(question: Question) -> Verdict:
         return exists or not creates or client.may(Operation.CREATE, AclResource.TOPIC, name)
 
     verdict = split(request, "topics", may, refusal(AclResource.TOPIC))
-    for part, _ in verdict.refused:
-        # Who asks by an id learns no name, and who asks by a name no id.
-        part.topics = [attrs.evolve(topic, name=topic.name if topic.name else None) for topic in part.topics]
     if verdict.request is None and question.version > 0:
-        verdict.request = attrs.evolve(request, topics=[])  # the brokers are for everybody
+        verdict.request = attrs.evolve(question.request, topics=[])  # the brokers are for everybody
     return verdict
 
 

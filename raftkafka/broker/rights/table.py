@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
+from operator import attrgetter
 from typing import Any
 
 from raftkafka.base.errors import ApiError, ErrorCode
@@ -20,6 +21,7 @@ from raftkafka.broker.rights.judging import (
     join,
     of_cluster,
     refusal,
+    sort_like,
     whole,
 )
 from raftkafka.metadata.acls import AclResource, Operation
@@ -143,6 +145,8 @@ def pass_judge(chosen: Any, services: Any, request: Any, context: Any, respond: 
             verdict.finish(response)
         for part in refused:
             join(response, part)
+        if refused:
+            _restore_order(context.api_key, request, response)
 
     if verdict.request is None:
         first = refused.pop(0)
@@ -152,6 +156,18 @@ def pass_judge(chosen: Any, services: Any, request: Any, context: Any, respond: 
         return
     respond.finish = finish
     chosen.handle(services, verdict.request, context, respond)
+
+
+def _restore_order(api_key: int, request: Any, response: Any) -> None:
+    """Moves unauthorized entries from the end of the response to their place in the request, for the APIs where Kafka keeps that order."""
+    match api_key:
+        case 9 | 90:  # OffsetFetch, DescribeShareGroupOffsets
+            sort_like(response.groups, attrgetter("group_id"), (group.group_id for group in request.groups))
+        case 10:  # FindCoordinator
+            sort_like(response.coordinators, attrgetter("key"), request.coordinator_keys)
+        case 33 | 44:  # AlterConfigs, IncrementalAlterConfigs
+            resource = attrgetter("resource_type", "resource_name")
+            sort_like(response.responses, resource, map(resource, request.resources))
 
 
 def check_forwarded(client: Client, api_key: int, request: Any, version: int, image: MetadataImage) -> None:

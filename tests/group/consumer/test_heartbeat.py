@@ -195,9 +195,9 @@ def test_a_stored_group_that_started_at_epoch_0_keeps_its_epochs(world: World, m
     assert (a.epoch, a.has, b.epoch, b.has) == (2, orders(0, 1), 2, orders(2, 3))
 
 
-def test_a_classic_member_with_the_longest_client_id_gets_a_member_id_that_fits(world: World) -> None:
+def test_a_classic_member_with_the_longest_instance_id_gets_a_member_id_that_fits(world: World) -> None:
     Member(world, "A").join()
-    assert len(world.join(client_id="c" * MAX_STRING_BYTES).value.member_id) == MAX_STRING_BYTES
+    assert len(world.join(instance="i" * MAX_STRING_BYTES).value.member_id) == MAX_STRING_BYTES
 
 
 # --- what is refused

@@ -103,6 +103,7 @@ _BROKER_ONLY_DOCS: Mapping[str, str] = {
     "broker.session.timeout.ms": (
         "The minimum time without heartbeats after which the controller fences a broker, which grows on a slow machine."
     ),
+    "config.providers": "The names of the config providers that replace placeholders such as ${env:NAME} in config values.",
     "connection.failed.authentication.delay.ms": "How long the broker waits before it closes a connection that failed to authenticate.",
     "connections.max.idle.ms": "How long a connection may be idle before the broker closes it.",
     "connections.max.reauth.ms": "How long a SASL session lasts before the client must authenticate again, or 0 for no limit.",
@@ -253,6 +254,7 @@ _BROKER_ONLY_DOCS: Mapping[str, str] = {
     "ssl.keystore.password": "The password of the key store file.",
     "ssl.keystore.type": "The format of the key store.",
     "ssl.principal.mapping.rules": "The rules that turn the distinguished name of a client certificate into a principal name.",
+    "ssl.protocol": "The newest TLS version that this node offers when it connects to another node.",
     "ssl.truststore.certificates": "The certificates of the trusted certificate authorities as PEM text.",
     "ssl.truststore.location": "The file that contains the certificates of the trusted certificate authorities.",
     "ssl.truststore.password": "The password of the trust store file.",

@@ -39,7 +39,7 @@ def metadata(question: Question) -> Verdict:
 
     verdict = split(request, "topics", may, refusal(AclResource.TOPIC))
     if verdict.request is None and question.version > 0:
-        verdict.request = attrs.evolve(question.request, topics=[])  # the brokers are for everybody
+        verdict.request = attrs.evolve(question.request, topics=[])  # every client may list the brokers
     return verdict
 
 

@@ -1,8 +1,8 @@
-"""A lane: the effects of one machine, executed strictly in order, where a `Persist` holds back all that follow it.
+"""A queue that runs the effects of one state machine strictly in order. A `Persist` blocks every effect that follows it.
 
-Each machine has a lane of its own (the Raft node, each coordinator ...), so an fsync of the metadata log never delays a produce.
+Each state machine (the Raft node, each coordinator) has its own queue, so an fsync of the metadata log never delays a produce request.
 
-Invariant: an effect pushed after a `Persist` is released only after `persisted(token)` for that `Persist`.
+Invariant: an effect pushed after a `Persist` is released only after `persisted(token)` was called for that `Persist`.
 """
 
 from __future__ import annotations
@@ -16,7 +16,9 @@ Effect = TypeVar("Effect")
 
 
 class Lane(Generic[Effect]):
-    """`push` effects in order; `take` those that may run now. A taken `Persist` blocks the lane until `persisted` is told its token."""
+    """Callers `push` effects in order and `take` those that may run now. Once a `Persist` is taken, the queue is blocked until `persisted`
+    is called with its token.
+    """
 
     def __init__(self) -> None:
         self._queue: deque[Effect | Persist] = deque()
@@ -27,7 +29,7 @@ class Lane(Generic[Effect]):
         self._queue.append(effect)
 
     def take(self) -> list[Effect | Persist]:
-        """The effects that may run now, in order; ends with a `Persist` when one is reached."""
+        """Returns the effects that may run now, in order, up to and including the next `Persist`."""
         taken: list[Effect | Persist] = []
         while self._queue and self._waiting_for is None:
             effect = self._queue.popleft()
@@ -37,6 +39,6 @@ class Lane(Generic[Effect]):
         return taken
 
     def persisted(self, token: int) -> None:
-        """The `Persist` with this token is stable: what follows it may run."""
+        """Records that the `Persist` with this token is durable, which releases the effects that follow it."""
         assert token == self._waiting_for, f"persisted {token}, but the lane waits for {self._waiting_for}"
         self._waiting_for = None

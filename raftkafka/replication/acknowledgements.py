@@ -1,20 +1,22 @@
-"""The answers that producers are owed: what was appended here, and is not yet held by all who must hold it.
+"""Produce requests that wait for their records to be committed. Apache Kafka calls this the produce purgatory.
 
-An answer outlives the leadership. A leader that is replaced goes on waiting as a follower: it fetches from the new leader, and so learns
-what became of the records. Refused at once, they would be sent again, though the new leader may have them: a producer without sequence
-numbers would find them twice.
+A request keeps waiting when its broker loses the leadership. The former leader fetches from the new leader, and so learns whether the
+records survived. If it rejected the request immediately, the producer would retry although the new leader may have the records, and a
+non-idempotent producer would write duplicates.
 
 Invariants
-- Records are committed when the high watermark of this replica has passed them. A follower takes that only from a leader whose log begins
-  as its own does (`follower`), so the records are the same.
-- What is cut off the log is refused, with the new leader's name, when no replica can bring it back: when others are committed in its
-  place, or when every in-sync replica has followed the new leader (`Leader.agreed`). One that has not yet may be the next leader, and have
-  the records: then they are in this log again, known by their leader epoch and offset.
-- What was never cut is answered in the order of the offsets.
-- A lapse of the broker's session changes nothing here. When the session expires, idempotent batches get REQUEST_TIMED_OUT: their outcome is
-  unknown, and their producers can safely retry them at the new leader. Other batches wait on, because a retry could duplicate them.
-- The appends of coordinators do not wait here: an offset that is committed again, or a group that forms again, doubles nothing, so they are
-  refused when the leadership goes and ask the next coordinator.
+- Records are committed when this replica's high watermark has passed them. A follower accepts a high watermark only from a leader whose log
+  matches its own (see `follower.py`), so both replicas hold the same records below it.
+- A request whose records were truncated fails, with a leader hint, only when no replica can restore the records. That is the case when
+  other records are committed at those offsets, or when every ISR member has fetched from the new leader
+  (`Leader.all_isr_fetched_in_epoch`). Until then, an ISR member that still has the records may become the leader. They then return to this
+  log, where their leader epoch and offset identify them.
+- Waiters whose records were never truncated complete in offset order.
+- A short lapse of the broker's session changes nothing here. When the session expires, idempotent batches get REQUEST_TIMED_OUT: their
+  outcome is unknown, and their producers can safely retry them at the new leader. Other batches keep waiting, because a retry could
+  duplicate them.
+- Coordinator appends do not wait here. Repeating an offset commit or a rebalance is harmless, so these operations fail when the leadership
+  moves, and the client retries them at the next coordinator.
 """
 
 from __future__ import annotations
@@ -30,7 +32,7 @@ from raftkafka.replication.replicas import Replicas
 
 
 class Acknowledgements:
-    """Answers what waits in `Partition.acks`, `disk_acks` and `cut_acks`."""
+    """Completes the waiters in `Partition.acks`, `disk_acks` and `truncated_waiters`."""
 
     def __init__(self, replicas: Replicas) -> None:
         self._replicas = replicas
@@ -38,22 +40,25 @@ class Acknowledgements:
         self.deadlines: Deadlines[PendingProduce] = Deadlines(granularity_ms=16)
 
     def wait(self, pending: PendingProduce, deadline_ms: int, *, for_all: bool) -> None:
-        """Answers the request when all its `waiters` are complete, or when the time is up. They wait `for_all` replicas, or for the disk of
-        this one."""
+        """Holds the request until all its `waiters` are complete or the deadline passes.
+
+        With `for_all` they wait for the high watermark. Otherwise they wait only for the flush of the local log.
+        """
         pending.remaining = len(pending.waiters)
         for waiter in pending.waiters:
             acks = waiter.partition.acks if for_all else waiter.partition.disk_acks
             if acks and acks[-1].required_offset > waiter.required_offset:
-                waiter.required_offset = acks[-1].required_offset  # a duplicate of earlier records: behind the others, which keeps order
+                # A retried duplicate waits at the tail, so that the queue stays sorted by offset.
+                waiter.required_offset = acks[-1].required_offset
             acks.append(waiter)
         self.deadlines.set(pending, deadline_ms)
 
     def waiting(self) -> list[Partition]:
-        """The partitions that somebody waits for, each once."""
+        """Returns the partitions that have waiting requests, each partition once."""
         return list({waiter.partition: None for request in self.deadlines for waiter in request.waiters if waiter.request is not None})
 
     def settle(self, partition: Partition) -> None:
-        """Answers what is committed, and refuses what certainly never will be."""
+        """Completes the waiters whose records are committed, and fails those whose records can never be committed."""
         if partition.cut_acks:
             self._settle_cut(partition)
         if partition.acks:
@@ -74,7 +79,7 @@ class Acknowledgements:
         gone: list[AckWaiter] = []
         for waiter in partition.cut_acks:
             offset = waiter.required_offset
-            if waiter.header:  # this broker may be the leader again before the producer has heard of the truncation
+            if waiter.header:  # This broker may become the leader again before the producer learns of the truncation.
                 self._replicas.gaps.rejected(*partition.key, waiter.header, ErrorCode.NOT_LEADER_OR_FOLLOWER)
             is_back = offset <= log.log_end_offset and log.epochs.epoch_at(offset - 1) == waiter.leader_epoch
             if is_back and offset <= high_watermark:
@@ -87,7 +92,7 @@ class Acknowledgements:
         self._refuse(partition, gone)
 
     def session_expired(self) -> None:
-        """Another broker may be the leader without this one knowing. Producers that can retry safely stop waiting here."""
+        """Times out the idempotent waiters, which can retry safely. Another broker may have become the leader without this one knowing."""
         for partition in self._replicas.by_key.values():
             if partition.owes_answers and self._replicas.may_be_replaced(partition):
                 waiting = (*partition.cut_acks, *partition.acks, *partition.disk_acks)
@@ -95,17 +100,19 @@ class Acknowledgements:
                 self._replicas.touched[partition] = None
 
     def leadership_lost(self, partition: Partition) -> None:
-        """Another broker leads, or none: what waits waits on, and learns from the next leader what became of it."""
+        """Handles the loss of the leadership. The waiters stay, and fetching from the next leader reveals the outcome of their appends."""
         if not self._outlive:
             self._refuse(partition, self._take(partition))
 
     def removed(self, partition: Partition) -> None:
-        """The partition is deleted, with all that was appended here."""
+        """Fails all waiters of a partition that was deleted."""
         self._refuse(partition, self._take(partition))
 
     def _give_up(self, partition: Partition) -> None:
-        """This broker will not learn what becomes of the records. They may still be committed, so the answer is that of a time-out: clients
-        take any other for a promise that nothing was stored."""
+        """Times out all waiters, because this broker cannot learn the outcome of their appends.
+
+        The records may still be committed, and clients take any other error as a promise that nothing was stored.
+        """
         self._time_out(self._take(partition))
 
     def _time_out(self, waiters: Iterable[AckWaiter]) -> None:
@@ -140,7 +147,7 @@ class Acknowledgements:
             request.done(request.results)
 
     def tick(self, now_ms: int) -> None:
-        """Answers the requests whose time is up."""
+        """Fails the requests whose deadline has passed."""
         for request in self.deadlines.expire(now_ms):
             for waiter in request.waiters:
                 if waiter.request is not None:

@@ -1,7 +1,6 @@
-"""Deadlines of many waiting things, most of which are done long before: adding and discarding are O(1).
+"""A timer set for many waiters, most of which complete long before their deadline. Adding and removing a waiter are O(1).
 
-Deadlines are rounded up to buckets of `granularity_ms`; a bucket is a dictionary, so what completes leaves nothing behind but an empty
-bucket.
+Deadlines are rounded up to buckets of `granularity_ms`. Each bucket is a dictionary, so a completed waiter leaves at most an empty bucket.
 """
 
 from __future__ import annotations
@@ -18,7 +17,7 @@ Waiter = TypeVar("Waiter", bound=Hashable)
 
 
 class Deadlines(Generic[Waiter]):
-    """Things that wait, by when they give up."""
+    """A set of waiters, ordered by deadline."""
 
     __slots__ = ("_buckets", "_due", "_granularity_ms", "_heap", "earliest_ms")
 
@@ -28,17 +27,19 @@ class Deadlines(Generic[Waiter]):
         self._due: dict[Waiter, int] = {}
         self._heap: list[int] = []
         self.earliest_ms = FAR_FUTURE_MS
-        """The earliest deadline, rounded up; far in the future when nothing waits. It is read much more often than it changes."""
+        """The earliest deadline, rounded up, or the far future if the set is empty. It is cached because it is read far more often than it
+        changes.
+        """
 
     def __len__(self) -> int:
         return len(self._due)
 
     def __iter__(self) -> Iterator[Waiter]:
-        """Whoever waits, in the order in which they began."""
+        """Iterates over the waiters in the order in which they were added."""
         return iter(self._due)
 
     def set(self, waiter: Waiter, deadline_ms: int) -> None:
-        """Adds the waiter, or moves it to another deadline."""
+        """Adds the waiter, or changes its deadline."""
         if waiter in self._due:
             self.discard(waiter)
         due = -(-deadline_ms // self._granularity_ms)
@@ -51,7 +52,7 @@ class Deadlines(Generic[Waiter]):
         self._due[waiter] = due
 
     def discard(self, waiter: Waiter) -> None:
-        """Forgets the waiter; nothing happens when it is not there."""
+        """Removes the waiter if it is present."""
         due = self._due.pop(waiter, None)
         if due is not None:
             bucket = self._buckets[due]
@@ -60,7 +61,7 @@ class Deadlines(Generic[Waiter]):
                 self._drop_empty_front()
 
     def due_ms(self, waiter: Waiter) -> int:
-        """When this waiter gives up; far in the future when it is not there."""
+        """Returns the waiter's deadline, or the far future if the waiter is not present."""
         due = self._due.get(waiter)
         return FAR_FUTURE_MS if due is None else due * self._granularity_ms
 
@@ -71,7 +72,7 @@ class Deadlines(Generic[Waiter]):
         self.earliest_ms = heap[0] * self._granularity_ms if heap else FAR_FUTURE_MS
 
     def expire(self, now_ms: int, *, at_most: int = sys.maxsize) -> list[Waiter]:
-        """Removes and returns, in the order of their deadlines, those whose time is up; the others of them stay when they are too many."""
+        """Removes and returns up to `at_most` expired waiters, in deadline order."""
         expired: list[Waiter] = []
         while len(expired) < at_most and self.earliest_ms <= now_ms:
             bucket = self._buckets[self._heap[0]]

@@ -1,10 +1,11 @@
-"""DeleteRecords: moving the start of a partition's log, and the requests that wait until every live replica has moved its own.
+"""The DeleteRecords API: advances the log start offset, then waits until every live replica has done the same.
 
 Invariants
-- The leader moves its log start in the call; nothing at or above its high watermark is ever deleted.
-- A request is answered when the *low watermark*, the lowest log start of the replicas whose broker is alive, has reached what it asked for:
-  whatever replica leads next, the records stay deleted. A replica that is down is not waited for; it learns when it returns.
-- A request whose time is up, or whose leader is deposed, may still have deleted the records.
+- The leader advances its log start offset during the call. It never deletes records at or above its high watermark.
+- A request completes when the *low watermark* reaches the requested offset. The low watermark is the lowest log start offset among the
+  replicas on live brokers, so the records stay deleted whichever of them leads next. The leader does not wait for a replica that is down.
+  That replica learns the new log start offset when it returns.
+- A request that times out, or whose leader loses the leadership, may still have deleted the records.
 
 Source: KIP-107.
 """
@@ -28,7 +29,7 @@ UNKNOWN_LOW_WATERMARK = -1
 
 @attrs.define
 class DeletedRecords:
-    """The answer for one partition."""
+    """The result for one partition."""
 
     low_watermark: int = UNKNOWN_LOW_WATERMARK
     error_code: int = 0
@@ -39,7 +40,7 @@ DeleteDone = Callable[[list[DeletedRecords]], None]
 
 @attrs.define(eq=False)
 class _Waiter:
-    """One partition of a pending request; `request` is None when it is over."""
+    """One partition of a pending request. `request` is None once the waiter is complete."""
 
     leader: Leader
     offset: int
@@ -56,16 +57,18 @@ class _Pending:
 
 
 class DeleteRecordsService:
-    """Moves log starts as leader and keeps the requests that wait for the followers."""
+    """Advances log start offsets on the leader, and holds the requests that wait for the followers."""
 
     def __init__(self, replicas: Replicas) -> None:
         self._replicas = replicas
         self.waiting: dict[Partition, list[_Waiter]] = {}
-        """What waits for followers, by partition."""
+        """The waiters of each partition."""
         self.deadlines: Deadlines[_Pending] = Deadlines(granularity_ms=16)
 
     def delete(self, entries: Sequence[tuple[PartitionKey, int]], *, timeout_ms: int, now_ms: int, done: DeleteDone) -> None:
-        """Deletes, in each partition, what is before the offset (-1: before the high watermark); `done` gets one result an entry."""
+        """Deletes the records below the given offset in each partition (-1 means the high watermark). Calls `done` with one result per
+        entry.
+        """
         pending = _Pending([], done)
         for key, offset in entries:
             result = DeletedRecords()
@@ -88,7 +91,7 @@ class DeleteRecordsService:
         self.deadlines.set(pending, now_ms + timeout_ms)
 
     def _move_start(self, leader: Leader, offset: int) -> int:
-        """Moves the leader's log start; returns the offset that was meant."""
+        """Advances the leader's log start offset. Returns the requested offset, with -1 resolved to the high watermark."""
         partition = leader.partition
         config = partition.log.config
         if config.compact and not config.delete:
@@ -101,12 +104,12 @@ class DeleteRecordsService:
             )
         if partition.log.advance_log_start(offset):
             self._replicas.log_starts_moved = True
-            partition.state_changed = True  # the followers' fetches are answered with it
+            partition.state_changed = True  # Wakes the followers' fetches, whose responses carry the new offset.
             self._replicas.touched[partition] = None
         return offset
 
     def low_watermark_moved(self, leader: Leader) -> None:
-        """A follower told where its log starts, or one that was waited for is gone: answers what that completes."""
+        """Completes the waiters that the low watermark has reached. Called when a follower reports its log start offset or goes down."""
         waiters = self.waiting.get(leader.partition)
         if waiters is None:
             return
@@ -120,19 +123,19 @@ class DeleteRecordsService:
                 self._complete(waiter)
 
     def brokers_changed(self) -> None:
-        """Who is alive may have changed, and with it who is waited for."""
+        """Rechecks all waiters, because the set of live brokers may have changed."""
         for partition in list(self.waiting):
             if partition.leader is not None:
                 self.low_watermark_moved(partition.leader)
 
     def leadership_lost(self, partition: Partition) -> None:
-        """Nobody tells this broker any more where the followers' logs start."""
+        """Fails the partition's waiters. Followers no longer report their log start offsets to this broker."""
         for waiter in self.waiting.pop(partition, ()):
             waiter.result.error_code = int(ErrorCode.NOT_LEADER_OR_FOLLOWER)
             self._complete(waiter)
 
     def tick(self, now_ms: int) -> None:
-        """Answers the requests whose time is up."""
+        """Fails the requests whose deadline has passed."""
         for request in self.deadlines.expire(now_ms):
             for waiter in request.waiters:
                 if waiter.request is not None:

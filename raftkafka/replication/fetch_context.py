@@ -1,14 +1,14 @@
-"""What a fetch wants, kept between its requests: incremental fetch sessions (KIP-227), and the one request of a client without a session.
+"""The state of a fetch on the serving broker: an incremental fetch session (KIP-227), or a single request without a session.
 
-A session costs nothing for partitions that are idle: a partition *touches* the sessions that watch it, and only what is `dirty` is looked
-at.
+Idle partitions cost a session nothing. When a partition changes, it is marked `dirty` in the sessions that watch it, and a fetch reads only
+the dirty partitions.
 
 Invariants
-- A partition is dirty from the moment it may have something to say until a response said it; one that returned records stays dirty until
-  the client moves on, so that what was lost on the way is sent again.
-- A session's epoch goes 0 (creation), 1, 2 ... and wraps to 1; any other is INVALID_FETCH_SESSION_EPOCH.
-- A context has at most one request that waits. A newer request of the same session answers the older one at once, which lets a follower
-  add a partition without waiting for its long poll to end.
+- A partition is dirty from the moment it may have changed until a response has reported the change. A partition that returned records stays
+  dirty until the client advances its fetch offset, so that the records of a lost response are sent again.
+- A session's epoch starts at 0 (creation), counts 1, 2, ... and wraps to 1. Any unexpected epoch gets INVALID_FETCH_SESSION_EPOCH.
+- A context has at most one waiting request. A newer request in the same session completes the older one immediately, so a follower can add
+  a partition without waiting for its long poll to end.
 """
 
 from __future__ import annotations
@@ -29,14 +29,17 @@ FINAL_EPOCH = -1
 EVICTION_AGE_MS = 120_000
 LAST_EPOCH = 2**31 - 1
 MAX_PARTITIONS = 200_000
-"""In the sessions of all clients together; half a kilobyte of memory each."""
+"""The limit on partitions in all consumer sessions together. Each partition takes about half a kilobyte of memory."""
 MAX_PARTITIONS_OF_ONE = 50_000
 
 FetchedId = tuple[str | bytes | None, int]
 
 
 class FetchedPartition:
-    """A partition in a context: what is wanted, and what the client was told last. `partition` is where it is registered for news."""
+    """One partition in a fetch context: the client's fetch parameters and the offsets last sent to it.
+
+    `partition` is the hosted replica that this entry watches for changes.
+    """
 
     __slots__ = (
         "context",
@@ -53,7 +56,7 @@ class FetchedPartition:
         self.context = context
         self.identity = identity
         self.key = PartitionKey(TopicId(request.topic_id or NO_TOPIC_ID), request.partition)
-        """Of a context that names topics by id."""
+        """The partition key. It is valid only if the context identifies topics by id."""
         self.request = request
         self.partition: Partition | None = None
         self.told_high_watermark = -1
@@ -61,7 +64,7 @@ class FetchedPartition:
         self.told_log_start_offset = -1
 
     def watch(self, partition: Partition | None) -> None:
-        """Registers for the news of this hosted partition in place of the one before."""
+        """Watches the given partition for changes, and stops watching the previous one."""
         if partition is self.partition:
             return
         if self.partition is not None:
@@ -71,7 +74,10 @@ class FetchedPartition:
         self.partition = partition
 
     def has_news(self, result: FetchPartitionResult) -> bool:
-        """Whether an incremental response must hold this result; else a consumer would stall, or a follower keep an old high watermark."""
+        """Returns whether an incremental response must include this result.
+
+        Omitting it would stall a consumer or leave a follower with a stale high watermark.
+        """
         return (
             result.records_size > 0
             or result.error_code != 0
@@ -83,7 +89,7 @@ class FetchedPartition:
         )
 
     def told(self, result: FetchPartitionResult) -> None:
-        """Remembers what the client knows now; after an error it knows nothing."""
+        """Records the offsets that the client now knows. After an error, the next response must include the partition again."""
         failed = result.error_code != 0 or result.diverging_epoch is not None
         self.told_high_watermark = -1 if failed else result.high_watermark
         self.told_last_stable_offset = result.last_stable_offset
@@ -91,7 +97,7 @@ class FetchedPartition:
 
 
 class FetchContext:
-    """The partitions of one client, and its waiting request if it has one (`done` is set)."""
+    """The partitions that one client fetches, and its waiting request. `done` is set while a request is waiting."""
 
     __slots__ = (
         "allow_follower",
@@ -124,9 +130,9 @@ class FetchContext:
         self.full = True
         self.done: FetchDone | None = None
         self.room: Callable[[], int] | None = None
-        """How many bytes of records the answer may hold at the moment; None for no bound but the request's."""
+        """Returns how many bytes of records the response may hold right now. None means that only the request's own limits apply."""
         self.may_read: Callable[[str], bool] | None = None
-        """Whether the client of the waiting request has a right to a topic; None when it has to all."""
+        """Returns whether the client of the waiting request is authorized to read a topic. None means that it may read all topics."""
         self.deadline_ms = 0
         self.last_used_ms = 0
         self.replica_id = request.replica_id
@@ -141,7 +147,7 @@ class FetchContext:
         return self.replica_id >= 0
 
     def update(self, request: FetchRequestData) -> list[FetchedPartition]:
-        """Takes over limits, added, changed and forgotten partitions; returns those that the request names."""
+        """Applies the request's limits and its added, changed and forgotten partitions. Returns the partitions that the request lists."""
         self.replica_epoch = request.replica_epoch
         self.isolation_level = request.isolation_level
         self.rack_id = request.rack_id
@@ -158,7 +164,8 @@ class FetchContext:
             else:
                 fetched.request = wanted
             if wanted.high_watermark != UNKNOWN_HIGH_WATERMARK:
-                fetched.told_high_watermark = wanted.high_watermark  # what the follower made of it: it may have dropped our answer
+                # Trust the follower's own value: it may have discarded our last response.
+                fetched.told_high_watermark = wanted.high_watermark
             self.dirty[fetched] = None
             named.append(fetched)
         for topic, topic_id, index in request.forgotten:
@@ -169,7 +176,7 @@ class FetchContext:
         return named
 
     def close(self) -> None:
-        """Stops watching."""
+        """Stops watching all partitions."""
         for fetched in self.partitions.values():
             fetched.watch(None)
         self.partitions.clear()
@@ -177,27 +184,31 @@ class FetchContext:
 
 
 class FetchSessions:
-    """The sessions of a broker, at most `slots`; the longest unused of a client gives way when it is old enough, a follower's never."""
+    """The broker's fetch session cache, with at most `slots` sessions.
+
+    When the cache is full, the least recently used consumer session is evicted if it is old enough. Follower sessions are never evicted.
+    """
 
     def __init__(self, *, slots: int, rng: random.Random) -> None:
         self._slots = slots
         self._rng = rng
         self._sessions: OrderedDict[int, FetchContext] = OrderedDict()
         self.evicted_count = 0
-        """How many had to give way, since this broker started."""
+        """The number of sessions evicted since this broker started."""
 
     def __len__(self) -> int:
         return len(self._sessions)
 
     @property
     def partition_count(self) -> int:
-        """How many partitions all sessions remember."""
+        """The total number of partitions in all sessions."""
         return sum(len(context.partitions) for context in self._sessions.values())
 
     def find(self, request: FetchRequestData, *, version: int) -> FetchContext:
-        """The session of an incremental request, its epoch advanced; raises `ApiError` with one of the fetch session errors."""
+        """Returns the session of an incremental request and advances its epoch. Raises `ApiError` with a fetch session error."""
         context = self._sessions.get(request.session_id)
-        if context is None or (context.replica_id >= 0 and context.replica_id != request.replica_id):  # nobody speaks for a follower
+        # Only the follower that created a session may use it.
+        if context is None or (context.replica_id >= 0 and context.replica_id != request.replica_id):
             raise ApiError(ErrorCode.FETCH_SESSION_ID_NOT_FOUND, f"no fetch session {request.session_id}")
         if context.epoch != request.session_epoch:
             raise ApiError(ErrorCode.INVALID_FETCH_SESSION_EPOCH, f"expected epoch {context.epoch}, got {request.session_epoch}")
@@ -212,7 +223,7 @@ class FetchSessions:
         return context
 
     def create(self, request: FetchRequestData, *, version: int, now_ms: int) -> FetchContext:
-        """A context for a full request: of a new session when one is asked for and there is room, else of this request alone."""
+        """Returns a context for a full request. It is a new session if the client asks for one and the cache has room."""
         session_id = NO_SESSION
         wants_session = request.session_epoch == INITIAL_EPOCH and request.partitions and version >= 7
         if wants_session and self._has_memory(request) and self._make_room(now_ms):
@@ -224,20 +235,22 @@ class FetchSessions:
         return context
 
     def of_follower(self, replica_id: int) -> list[FetchContext]:
-        """The sessions that a follower has here; it uses one at a time, so those of its earlier links are dead."""
+        """Returns the sessions of a follower. A follower uses one session at a time, so those of its earlier connections are dead."""
         return [context for context in self._sessions.values() if context.replica_id == replica_id] if replica_id >= 0 else []
 
     def remove(self, session_id: int) -> FetchContext | None:
-        """Takes a session out; its waiting request is the caller's to answer."""
+        """Removes and returns a session. The caller must complete its waiting request."""
         return self._sessions.pop(session_id, None)
 
     def expire(self, now_ms: int) -> None:
-        """Ends the sessions of clients that are silent for long: each append to what they watch pays for them. They may open another."""
+        """Closes consumer sessions that have long been idle, because they slow every append to their partitions. A client can open a new
+        one.
+        """
         for context in [context for context in self._sessions.values() if self._may_give_way(context, now_ms)]:
             self._end(context)
 
     def _has_memory(self, request: FetchRequestData) -> bool:
-        """Whether the partitions of one more session may be remembered. A client without one names all of them each time."""
+        """Returns whether the partitions of a new session fit within the limits. A client without a session lists them in every request."""
         if request.replica_id >= 0:
             return True
         held = sum(len(context.partitions) for context in self._sessions.values() if not context.is_follower)

@@ -1,11 +1,14 @@
-"""Reading one partition for one fetch: fencing, divergence, bounds, records.
+"""Serves one partition of a fetch request: checks the leader epoch, divergence and offset range, then reads records.
 
 Rules
-- KIP-320: a request of another leader epoch is fenced; KIP-595: (fetch offset, last fetched epoch) must be a point of this log, else
-  the answer is the diverging epoch, no records, and the follower's progress is not touched.
-- A follower reads up to the log end and only from the leader; a consumer up to the high watermark or the last stable offset.
-- A leader that is cut off from the controller serves what is committed here, and sends on who has all of that.
-- KIP-392: a follower serves consumers up to its own high watermark; above it the answer is OFFSET_NOT_AVAILABLE, since the leader may
+- A request with a different leader epoch is fenced (KIP-320).
+- The pair (fetch offset, last fetched epoch) must match this log (KIP-595). Otherwise the response carries the diverging epoch and no
+  records, and the leader does not update the follower's progress.
+- A follower reads up to the log end offset, and only from the leader. A consumer reads up to the high watermark, or up to the last stable
+  offset with read_committed.
+- A leader whose session with the controller has expired still serves its committed records. It redirects a consumer that has read them all,
+  because a new leader may have more.
+- A follower serves consumers up to its own high watermark (KIP-392). Above it the response is OFFSET_NOT_AVAILABLE, because the leader may
   have more.
 """
 
@@ -25,7 +28,7 @@ CUT_OFF = "this broker is cut off from the controller, and others may have more"
 
 
 def find_partition(replicas: Replicas, fetched: FetchedPartition) -> Partition:
-    """The hosted partition that a fetch names by id or by name; refuses when there is none."""
+    """Returns the hosted partition that a fetch identifies by topic id or name. Raises `ApiError` if there is none."""
     if fetched.context.uses_topic_ids:
         partition = replicas.by_key.get(fetched.key)
         return partition if partition is not None else replicas.find(fetched.key)
@@ -34,7 +37,10 @@ def find_partition(replicas: Replicas, fetched: FetchedPartition) -> Partition:
 
 
 def acknowledge(replicas: Replicas, fetched: FetchedPartition, now_ms: int) -> Leader | None:
-    """A follower's fetch tells what it has: updates its progress, unless the request is refused or its log diverges. Returns the leader."""
+    """Records a follower's progress from its fetch offset, and returns the leader state.
+
+    Returns None and records nothing if the fetch is rejected or the follower's log diverges.
+    """
     context, wanted = fetched.context, fetched.request
     try:
         partition = find_partition(replicas, fetched)
@@ -56,7 +62,9 @@ def acknowledge(replicas: Replicas, fetched: FetchedPartition, now_ms: int) -> L
 
 
 def has_all(fetched: FetchedPartition) -> bool:
-    """Whether a follower whose fetch was acknowledged has the log from its start to its end, so that reading it would find nothing new."""
+    """Returns whether the follower already has the whole log, so that a read would find nothing new. Its progress must have
+    been recorded.
+    """
     partition, wanted = fetched.partition, fetched.request
     return (
         partition is not None
@@ -66,7 +74,7 @@ def has_all(fetched: FetchedPartition) -> bool:
 
 
 def read(replicas: Replicas, fetched: FetchedPartition, *, max_bytes: int, at_least_one_batch: bool) -> FetchPartitionResult:
-    """What this partition answers: at most `max_bytes` of records, or one larger batch when `at_least_one_batch`."""
+    """Returns the result for one partition: at most `max_bytes` of records, or one larger batch if `at_least_one_batch` is set."""
     context, wanted = fetched.context, fetched.request
     result = FetchPartitionResult(wanted.topic, wanted.topic_id, wanted.partition)
     partition: Partition | None = None
@@ -95,7 +103,7 @@ def _read(
     log, offset = partition.log, wanted.fetch_offset
     high_watermark = partition.high_watermark
     is_cut_off = replicas.has_lost_session and context.replica_id < 0 and leader is not None and replicas.may_be_replaced(partition)
-    if is_cut_off and offset > log.log_end_offset:  # told that it is out of range, a consumer would give up its place
+    if is_cut_off and offset > log.log_end_offset:  # OFFSET_OUT_OF_RANGE would make the consumer reset its position.
         raise ApiError(ErrorCode.NOT_LEADER_OR_FOLLOWER, CUT_OFF)
     diverging = diverging_epoch(partition, wanted) if replicas.checks_divergence else None
     if diverging is None:
@@ -147,22 +155,22 @@ def _read(
 
 
 def _redirects_idle_consumer(replicas: Replicas) -> bool:
-    """Whether a leader without a session makes a consumer at the end of the log refresh its metadata.
+    """Returns whether a leader without a session makes a consumer at the end of the log refresh its metadata.
 
-    A broker that seems to be the last survivor mostly responds as usual, so that consumers can tell that they have read everything. But it
-    may only be behind a firewall, so for one second in four it sends them to look for another leader all the same.
+    A broker that seems to be the last survivor usually responds normally, so that consumers can tell that they have read everything. But it
+    may only be behind a firewall, so for one second in four it still sends them to look for another leader.
     """
     return not replicas.quorum_seems_down or replicas.throttle.now_ms // 1_000 % 4 == 0
 
 
 def is_throttled(replicas: Replicas, partition: Partition, replica_id: int) -> bool:
-    """Whether what this follower reads here counts against the leader's throttle: it is not in sync, and the topic asks for it."""
+    """Returns whether the leader's throttle applies to this follower: the follower is outside the ISR and the replica is throttled."""
     leader = partition.leader
     return leader is not None and replica_id not in leader.isr and replicas.throttle.covers_leader(partition.topic, partition.key.partition)
 
 
 def _check(partition: Partition, context: FetchContext, wanted: FetchPartition) -> Leader | None:
-    """Fences the fetch; the leader's state, or None when this broker serves it as a follower."""
+    """Checks the leader epoch and this broker's role. Returns the leader state, or None if this broker serves a consumer as a follower."""
     if partition.log.offline_reason is not None or wanted.current_leader_epoch != partition.leader_epoch:
         partition.require_online()
         partition.check_leader_epoch(wanted.current_leader_epoch)
@@ -179,7 +187,11 @@ def _check(partition: Partition, context: FetchContext, wanted: FetchPartition) 
 
 
 def diverging_epoch(partition: Partition, wanted: FetchPartition) -> tuple[int, int] | None:
-    """None when the fetcher's log is a prefix of this one; else (epoch, end offset) of the largest epoch here not above its last."""
+    """Returns None if the fetcher's log is a prefix of this log.
+
+    Otherwise returns (epoch, end offset) for the largest epoch in this log that is not above the fetcher's last fetched epoch. The fetcher
+    uses that pair to find its truncation point.
+    """
     last_fetched_epoch = wanted.last_fetched_epoch
     log = partition.log
     if last_fetched_epoch < 0 or (last_fetched_epoch == log.epochs.latest_epoch and wanted.fetch_offset <= log.log_end_offset):
@@ -211,7 +223,7 @@ def _refuse(
     result.error_code = int(code)
     result.high_watermark = result.last_stable_offset = result.log_start_offset = -1
     if partition is not None and code is ErrorCode.OFFSET_OUT_OF_RANGE and context.is_follower:
-        result.log_start_offset = partition.log.log_start_offset  # where a follower that has fallen out of the log begins again
+        result.log_start_offset = partition.log.log_start_offset  # A follower that is out of range restarts its log here.
     if code in LEADER_HINT_ERRORS:
         topic_id = TopicId(wanted.topic_id or NO_TOPIC_ID) if context.uses_topic_ids else replicas.topic_id(wanted.topic or "")
         result.current_leader = replicas.leader_hint(PartitionKey(topic_id, wanted.partition))

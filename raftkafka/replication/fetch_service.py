@@ -1,12 +1,12 @@
-"""Serving fetches of consumers and followers, and keeping those that wait for data.
+"""Serves the fetch requests of consumers and followers, and holds those that wait for data (long polling).
 
 Invariants
-- A fetch is answered when it has `min_bytes`, an error, a diverging epoch, a preferred replica or (to a follower) a later log start to
-  tell, or when its time is up. News of a high watermark alone answers a follower after a short linger, so that it usually travels with
-  data (KIP-1166).
-- A follower's progress is taken from the request before anything is read for it, so the answer carries the newest high watermark.
-- The cost of a request in a session is that of its changed partitions and of those with news, never of the idle ones.
-- A partition that cannot be read, for whatever reason, costs its own result alone.
+- A fetch completes when it has `min_bytes`, an error, a diverging epoch, a preferred read replica or (for a follower) a new log start
+  offset to return, or when `max_wait_ms` has passed. If only the high watermark has changed, a follower's fetch completes after a short
+  linger, so that the new high watermark usually travels together with data (KIP-1166).
+- The leader records a follower's progress before it reads for that follower, so the response carries the newest high watermark.
+- The cost of a request in a session depends only on the partitions that the request changes or that have changed, never on idle ones.
+- A partition that cannot be read, for any reason, fails only its own result.
 """
 
 from __future__ import annotations
@@ -26,16 +26,16 @@ from raftkafka.replication.replicas import Replicas
 from raftkafka.replication.values import FAR_FUTURE_MS, FetchDone, FetchReply, ReplicaSettings
 
 MIN_BYTES_RECHECK_MS = 5
-"""A consumer that wants more than one byte is looked at again at most this often, however often the high watermark moves."""
+"""The shortest interval between checks of a consumer fetch with `min_bytes` above 1, however often the high watermark advances."""
 
 AT_ONCE = 50
-"""So many fetches are answered in one step when the time of hundreds is up together."""
+"""The most expired fetches to complete in one step, because hundreds may expire together."""
 
 Collected = list[tuple[FetchedPartition, FetchPartitionResult]]
 
 
 class FetchService:
-    """Answers fetches; `acknowledged` is called with a leader whose follower told what it has."""
+    """Serves fetch requests. Calls `acknowledged` with the leader state each time a follower reports its progress."""
 
     def __init__(
         self, replicas: Replicas, settings: ReplicaSettings, rng: random.Random, *, acknowledged: Callable[[Leader, NodeId, int], None]
@@ -45,7 +45,7 @@ class FetchService:
         self._acknowledged = acknowledged
         self._ready: dict[FetchContext, None] = {}
         self._collected_bytes = 0
-        """How many bytes of records the last `_collect` has found."""
+        """The number of record bytes that the last `_collect` call read."""
         self.sessions = FetchSessions(slots=settings.fetch_session_slots, rng=rng)
         self.deadlines: Deadlines[FetchContext] = Deadlines(granularity_ms=1)
 
@@ -59,7 +59,7 @@ class FetchService:
         room: Callable[[], int] | None = None,
         may_read: Callable[[str], bool] | None = None,
     ) -> None:
-        """Answers the request now or when it has something to say; sessions are opened and checked here (KIP-227)."""
+        """Responds to the request now, or when it has enough to return. Also creates and validates fetch sessions (KIP-227)."""
         try:
             context = self._context(request, version, now_ms)
         except ApiError as error:
@@ -85,7 +85,7 @@ class FetchService:
             and context.min_bytes > 0
             and request.max_wait_ms > 0
         ):
-            self._park(context, now_ms)  # the usual fetch of a follower that keeps up: nothing need be read
+            self._park(context, now_ms)  # The usual fetch of a caught-up follower: there is nothing to read.
             return
         collected, is_enough = self._collect(context)
         if is_enough or request.max_wait_ms <= 0 or not context.partitions:
@@ -106,12 +106,12 @@ class FetchService:
         return self.sessions.create(request, version=version, now_ms=now_ms)
 
     def _answer_early(self, context: FetchContext) -> None:
-        """The client does not want to wait any longer: it has sent another request."""
+        """Completes the waiting request immediately, because the client has sent a newer one."""
         if context.done is not None:
             self._answer(context, self._collect(context)[0])
 
     def _collect(self, context: FetchContext) -> tuple[Collected, bool]:
-        """Reads what may have news, and whether that is enough to answer at once."""
+        """Reads the partitions that may have changed. Returns the results, and whether they are enough to respond immediately."""
         collected: Collected = []
         size = 0
         is_enough = False
@@ -125,7 +125,7 @@ class FetchService:
             room = context.room()
             has_room = room > 0
             left = min(left, room)
-            min_bytes = min(min_bytes, room // 4)  # one that gets less than it wants need not wait for more
+            min_bytes = min(min_bytes, room // 4)  # A response that memory limits keep small need not wait for more data.
         wanted = list(context.partitions.values()) if context.full else list(context.dirty)
         if context.may_read is not None:
             denied = {fetched: None for fetched in context.partitions.values() if not self._may_read(fetched, context.may_read)}
@@ -142,12 +142,12 @@ class FetchService:
             if result.error_code or result.diverging_epoch is not None or result.preferred_read_replica != -1:
                 is_enough = True
             elif context.replica_id >= 0 and 0 <= fetched.told_log_start_offset < result.log_start_offset:
-                is_enough = True  # somebody may wait for the followers to delete records
+                is_enough = True  # A DeleteRecords request may be waiting for the followers.
         self._collected_bytes = size
         return collected, is_enough or (size > 0 and size >= min_bytes) or context.min_bytes <= 0
 
     def _may_read(self, fetched: FetchedPartition, may_read: Callable[[str], bool]) -> bool:
-        """By the name of its topic. An id that neither a log nor the metadata knows is answered as unknown."""
+        """Checks authorization by topic name. An unknown topic id passes, so that the read reports it as unknown."""
         if fetched.request.topic is not None:
             return may_read(fetched.request.topic)
         partition = self._replicas.by_key.get(fetched.key)
@@ -157,7 +157,7 @@ class FetchService:
         return topic is None or may_read(topic.name)
 
     def _failed(self, fetched: FetchedPartition, error: Exception) -> FetchPartitionResult:
-        """What a fetch is told of a partition whose reading failed for a reason that nobody foresaw."""
+        """Returns the error result for a partition whose read raised an unexpected exception."""
         wanted = fetched.request
         refusal = self._replicas.failures.refusal(error, part="fetch", partition=str(fetched.partition))
         return FetchPartitionResult(wanted.topic, wanted.topic_id, wanted.partition, error_code=int(refusal.code))
@@ -185,7 +185,9 @@ class FetchService:
         done(FetchReply(session_id=context.session_id, results=results))
 
     def _spend(self, context: FetchContext, collected: Collected) -> None:
-        """What a throttled follower gets is spent when it is sent: it may have been read before, and not been enough to answer."""
+        """Charges the throttle when the response is sent. An earlier read may have been discarded because it was too small
+        to respond with.
+        """
         throttle = self._replicas.throttle
         for fetched, result in collected:
             if (
@@ -196,7 +198,10 @@ class FetchService:
                 throttle.leader.spend(result.records_size, throttle.now_ms)
 
     def _tell(self, context: FetchContext, collected: Collected) -> list[FetchPartitionResult]:
-        """The results with news, or all in a full response; what returned records goes behind the others, what was told is clean."""
+        """Returns the changed results, or all results for a full response, and updates the session.
+
+        Partitions that returned records move to the end of the session, for fairness. Partitions with nothing left to send become clean.
+        """
         results: list[FetchPartitionResult] = []
         dirty = context.dirty
         for fetched, result in collected:
@@ -212,7 +217,7 @@ class FetchService:
         return results
 
     def _has_unread_data(self, context: FetchContext, fetched: FetchedPartition) -> bool:
-        """There was data, but the response had no room for it."""
+        """Returns whether the partition has data that did not fit in the response."""
         partition = fetched.partition
         if partition is None:
             return True
@@ -220,7 +225,7 @@ class FetchService:
         return fetched.request.fetch_offset < end_offset
 
     def _park(self, context: FetchContext, now_ms: int) -> None:
-        """Waits: for the deadline, or shorter when a follower is owed news of a high watermark."""
+        """Holds the fetch until its deadline. A follower waits less if it lacks the latest high watermark or its throttle ends sooner."""
         deadline_ms = context.deadline_ms
         if context.replica_id >= 0 and any(map(_owes_high_watermark, context.dirty)):
             deadline_ms = min(deadline_ms, now_ms + self._settings.high_watermark_linger_ms)
@@ -229,7 +234,7 @@ class FetchService:
         self.deadlines.set(context, deadline_ms)
 
     def _throttled_until_ms(self, context: FetchContext, now_ms: int) -> int:
-        """When a follower that the throttle keeps from its data may get more; far in the future when it is not kept from any."""
+        """Returns when the throttle next allows this follower to get data, or the far future if the throttle is withholding nothing."""
         for fetched in context.dirty:
             partition = fetched.partition
             if partition is not None and not has_all(fetched) and is_throttled(self._replicas, partition, context.replica_id):
@@ -239,7 +244,7 @@ class FetchService:
     def partition_changed(
         self, partition: Partition, *, end_moved: bool, high_watermark_moved: bool, state_changed: bool, now_ms: int
     ) -> None:
-        """Marks the fetches that want to hear of it; `settle` answers them."""
+        """Marks the partition dirty in the fetches that watch it. `process_pending` then completes them."""
         for fetched in partition.fetches:
             context = fetched.context
             context.dirty[fetched] = None
@@ -259,7 +264,7 @@ class FetchService:
             self.deadlines.set(context, wake_ms)
 
     def settle(self) -> None:
-        """Answers the waiting fetches that now have enough."""
+        """Completes the waiting fetches that now have enough data."""
         while self._ready:
             context = next(iter(self._ready))
             del self._ready[context]
@@ -268,8 +273,9 @@ class FetchService:
                 self._answer(context, collected)
 
     def tick(self, now_ms: int) -> None:
-        """Answers the fetches whose time is up, with what there is; looks again at those that lingered. A few at a time: others have their
-        turn before the next."""
+        """Completes expired fetches with the data available, and rechecks lingering ones. Handles a limited number, so that other work can
+        run.
+        """
         for context in self.deadlines.expire(now_ms, at_most=AT_ONCE):
             collected, is_enough = self._collect(context)
             if is_enough or context.replica_id >= 0 or now_ms >= context.deadline_ms:
@@ -284,7 +290,9 @@ def _denial(fetched: FetchedPartition) -> FetchPartitionResult:
 
 
 def _owes_high_watermark(fetched: FetchedPartition) -> bool:
-    """Whether the leader's high watermark is above what the follower knows; one that does not say (before version 18) is not owed."""
+    """Returns whether the leader's high watermark is above the follower's. Always false before Fetch v18, where followers do
+    not report it.
+    """
     partition = fetched.partition
     if partition is None or fetched.request.high_watermark == UNKNOWN_HIGH_WATERMARK:
         return False

@@ -1,13 +1,14 @@
-"""Fetching from leaders: one link to each broker that leads something followed here, and an incremental fetch session on it.
+"""The follower's replica fetchers: one connection (link) and one incremental fetch session for each leader broker.
 
 Invariants
-- A partition is in at most one fetcher (D13), that of its leader in the newest metadata.
-- Usually one request is in flight on a link. A second one is sent when a partition joins while the first waits at the leader, who then
-  answers the first at once: a failover does not wait for a long poll to end. (The request that opens a session does not wait at all.)
-- An answer is used for a partition only if it is to the last request that named it, or to a later one, and the log still ends where that
-  asked from: never the answer of an older leader epoch (KIP-320).
-- After an answer the next request leaves in the same step: the leader learns at once what was appended. Where a topic asks for the disk
-  (`flush.messages`) it is asked for more only when that has it, since a request says that all before its offset is held here.
+- A partition is in at most one fetcher (D13): the fetcher for its leader in the newest metadata.
+- A link usually has one request in flight. If a partition is added while that request waits at the leader, the fetcher sends a second
+  request, and the leader then completes the first immediately. So a failover does not wait for a long poll to end. (The request that opens
+  a session does not wait at all.)
+- The fetcher applies a partition's result only if it belongs to the last request that listed the partition, or to a later request, and the
+  log still ends at the requested offset. So it never applies a response from an older leader epoch (KIP-320).
+- The fetcher sends the next request in the same step as it handles a response, so the leader learns immediately what was appended. If the
+  topic sets `flush.messages`, the fetcher waits for the flush first, because a fetch acknowledges all records below its offset.
 """
 
 from __future__ import annotations
@@ -29,15 +30,18 @@ NO_SESSION = 0
 NEVER_ASKED = 2**62
 INITIAL_EPOCH = 0
 WANTS_NEWS = -1
-"""The high watermark that a follower tells whose producers wait to hear what was cut off: below any, so that the leader answers soon, also
-when there is nothing new (KIP-1166)."""
+"""The high watermark that a follower reports while it has `truncated_waiters`. It is below any real value, so the leader responds soon even
+without new data (KIP-1166).
+"""
 FIRST_BACKOFF_MS = 5
-"""The first pause after a failure, doubled up to `fetch_backoff_ms`: a leader that has not heard of its election is asked again soon."""
+"""The first backoff after a failure, which doubles up to `fetch_backoff_ms`. It is short because a new leader may not yet know of its
+election.
+"""
 LAST_SESSION_EPOCH = 2**31 - 1
 
 
 class FetchTarget:
-    """A partition that is followed, and what the leader was last asked for."""
+    """A followed partition and the state of the last fetch request for it."""
 
     __slots__ = ("asked_by", "asked_offset", "awaits_flush", "backoff_ms", "delayed_until_ms", "in_session", "partition")
 
@@ -47,12 +51,12 @@ class FetchTarget:
         self.asked_by = NEVER_ASKED
         self.asked_offset = -1
         self.backoff_ms = FIRST_BACKOFF_MS
-        self.delayed_until_ms = 0  # FAR_FUTURE_MS: until the metadata changes, or until the log was flushed
+        self.delayed_until_ms = 0  # FAR_FUTURE_MS means until the metadata changes or the log is flushed.
         self.awaits_flush = False
 
 
 class LeaderFetcher:
-    """The link to one leader and the session on it."""
+    """The link to one leader broker and the fetch session on it."""
 
     __slots__ = (
         "_backoff_ms",
@@ -88,7 +92,7 @@ class LeaderFetcher:
         self._forgotten: dict[PartitionKey, None] = {}
         self._delayed: dict[PartitionKey, None] = {}
         self._next_delay_end_ms = FAR_FUTURE_MS
-        self._in_flight: deque[tuple[int, int]] = deque()  # generation of the session, number of the request
+        self._in_flight: deque[tuple[int, int]] = deque()  # (session generation, request number)
         self._next_request = 0
         self._generation = 0
         self._link_open = False
@@ -104,7 +108,7 @@ class LeaderFetcher:
         self._tells_epoch = replicas.applies(Rule.TRUNCATE_BY_EPOCH)
 
     def add(self, partition: Partition) -> None:
-        """Follows the partition from here on, from its log end; also called when its leader epoch changes."""
+        """Starts fetching the partition from its log end offset. Also called when its leader epoch changes."""
         old = self.targets.get(partition.key)
         target = FetchTarget(partition)
         if old is not None:
@@ -116,7 +120,7 @@ class LeaderFetcher:
         self._urgent = True
 
     def remove(self, key: PartitionKey) -> None:
-        """Follows it no longer."""
+        """Stops fetching the partition."""
         target = self.targets.pop(key, None)
         if target is not None:
             self._changed.pop(key, None)
@@ -133,7 +137,7 @@ class LeaderFetcher:
         self.send(now_ms)
 
     def failed(self, now_ms: int) -> None:
-        """The link is closed or could not be opened: all that was in flight is lost. It is tried again after a pause."""
+        """Handles a link that closed or failed to open. All requests in flight are lost, and the fetcher reconnects after a backoff."""
         self._link_open = self._link_wanted = False
         self._in_flight.clear()
         self._response_deadline_ms = FAR_FUTURE_MS
@@ -153,7 +157,7 @@ class LeaderFetcher:
                 self._changed[key] = None
 
     def send(self, now_ms: int) -> None:
-        """Opens the link, or sends the next request, if it is time for it."""
+        """Opens the link or sends the next request, if either is due."""
         if not self.targets:
             self._close_unused()
             return
@@ -228,9 +232,9 @@ class LeaderFetcher:
         )
 
     def response(self, response: FetchResponseData, now_ms: int) -> None:
-        """Takes over an answer and sends the next request."""
+        """Applies a fetch response and sends the next request."""
         if not self._in_flight:
-            return  # of a link that was given up
+            return  # The response belongs to an abandoned link.
         generation, number = self._in_flight.popleft()
         self._backoff_ms = FIRST_BACKOFF_MS
         self._response_deadline_ms = (
@@ -246,12 +250,12 @@ class LeaderFetcher:
                 for result in response.partitions:
                     self._apply(result, number, now_ms)
                 if self._session_id == NO_SESSION:
-                    self._reset_session()  # the leader keeps no session for us: every request names all
+                    self._reset_session()  # The leader did not create a session, so every request lists all partitions.
                     self._sessions_refused = True
         self.send(now_ms)
 
     def _session_refused(self, error_code: int, now_ms: int) -> None:
-        """The leader knows the session no more: start another. Refusing a full request is not expected; that waits."""
+        """Starts a new session because the leader rejected the old one. Backs off if it rejected a full request, which is unexpected."""
         if self._session_id == NO_SESSION:
             for key in self.targets:
                 self._delay(key, now_ms + self._settings.fetch_backoff_ms)
@@ -262,11 +266,11 @@ class LeaderFetcher:
         key = PartitionKey(TopicId(result.topic_id or b""), result.partition)
         target = self.targets.get(key)
         if target is None or key in self._delayed or number < target.asked_by:
-            return  # followed no longer, or asked anew since, perhaps in another leader epoch
+            return  # The partition was removed, or was requested again since, perhaps in another leader epoch.
         partition = target.partition
         partition.leader_high_watermark = result.high_watermark
         if target.asked_offset != partition.log.log_end_offset:
-            self._changed[key] = None  # sent twice, because a partition joined before we could say that we had it
+            self._changed[key] = None  # A duplicate: a second request was sent before we could acknowledge these records.
             return
         try:
             verdict = apply_fetched(self._replicas, partition, result)
@@ -307,7 +311,7 @@ class LeaderFetcher:
             self._forgotten[key] = None
 
     def flushed(self, key: PartitionKey) -> None:
-        """The log was made stable: the leader may be told what it holds."""
+        """Resumes fetching a partition that was waiting for its log to be flushed."""
         target = self.targets.get(key)
         if target is not None and target.awaits_flush and target.partition.is_held:
             target.awaits_flush = False
@@ -317,7 +321,7 @@ class LeaderFetcher:
             self._urgent = True
 
     def _delay_throttled(self, now_ms: int) -> None:
-        """What may have nothing now is taken out of the session: the leader would send a batch of it for every request."""
+        """Removes throttled partitions from the session for now. Otherwise the leader would send one batch for every request."""
         for key, target in self.targets.items():
             if key not in self._delayed:
                 until_ms = self._throttle.ready_ms(target.partition, now_ms)
@@ -326,12 +330,12 @@ class LeaderFetcher:
 
     @property
     def request_count(self) -> int:
-        """How many fetches it has sent."""
+        """The number of fetch requests sent."""
         return self._next_request
 
     @property
     def stuck_count(self) -> int:
-        """How many partitions it asks for no more until the metadata changes: their log, or the leader, has refused."""
+        """The number of partitions paused until the metadata changes, because the log is offline or the leader fenced the fetch."""
         return sum(self.targets[key].delayed_until_ms == FAR_FUTURE_MS and not self.targets[key].awaits_flush for key in self._delayed)
 
     def next_deadline_ms(self) -> int:
@@ -341,7 +345,7 @@ class LeaderFetcher:
         return deadline_ms if deadline_ms < self._next_delay_end_ms else self._next_delay_end_ms
 
     def tick(self, now_ms: int) -> None:
-        """Gives up a leader that does not answer, asks again for what was delayed, opens the link again."""
+        """Closes the link if the leader has not responded in time, resumes delayed partitions, and reconnects."""
         if now_ms >= self._response_deadline_ms:
             self._replicas.outputs.append(CloseLeaderLink(self.leader_id))
             self.failed(now_ms)
@@ -365,24 +369,24 @@ class LeaderFetcher:
 
 
 class FetcherPool:
-    """The fetchers by leader; `assign` and `unassign` keep each followed partition in exactly one."""
+    """The fetchers, one per leader broker. `assign` and `unassign` keep each followed partition in exactly one of them."""
 
     def __init__(self, replicas: Replicas, settings: ReplicaSettings) -> None:
         self._replicas = replicas
         self._settings = settings
         self._fetchers: dict[NodeId, LeaderFetcher] = {}
         self._leader_of: dict[PartitionKey, NodeId] = {}
-        self._deadline_ms: int | None = FAR_FUTURE_MS  # None: a fetcher was called since
+        self._deadline_ms: int | None = FAR_FUTURE_MS  # None means that the deadline must be recomputed.
 
     def assign(self, partition: Partition, leader_id: NodeId) -> None:
-        """Fetches the partition from this leader."""
+        """Starts fetching the partition from this leader."""
         if self._leader_of.get(partition.key, leader_id) != leader_id:
             self.unassign(partition.key)
         self._leader_of[partition.key] = leader_id
         self._fetcher(leader_id).add(partition)
 
     def unassign(self, key: PartitionKey) -> None:
-        """Fetches it no longer."""
+        """Stops fetching the partition."""
         leader_id = self._leader_of.pop(key, None)
         if leader_id is not None:
             self._fetcher(leader_id).remove(key)
@@ -395,19 +399,19 @@ class FetcherPool:
         return fetcher
 
     def fetched_from(self, key: PartitionKey) -> list[NodeId]:
-        """All leaders whose fetchers have it: one at most."""
+        """Returns the leaders whose fetchers contain the partition. There should be at most one."""
         return [leader_id for leader_id, fetcher in self._fetchers.items() if key in fetcher.targets]
 
     def at_work(self) -> list[LeaderFetcher]:
-        """Those that fetch something."""
+        """Returns the fetchers that have at least one partition."""
         return [fetcher for fetcher in self._fetchers.values() if fetcher.targets]
 
     def leader_of(self, key: PartitionKey) -> NodeId | None:
-        """The broker that this partition is fetched from."""
+        """Returns the broker that the partition is fetched from."""
         return self._leader_of.get(key)
 
     def send_all(self, now_ms: int) -> None:
-        """After assignments: opens links and sends what can be sent."""
+        """Opens links and sends any requests that are due. Call it after changing assignments."""
         self._deadline_ms = None
         for fetcher in self._fetchers.values():
             fetcher.send(now_ms)
@@ -425,7 +429,7 @@ class FetcherPool:
             self._fetcher(leader_id).response(response, now_ms)
 
     def flushed(self, key: PartitionKey) -> None:
-        """The log of this partition was made stable."""
+        """Notifies the partition's fetcher that the log was flushed."""
         leader_id = self._leader_of.get(key)
         if leader_id is not None:
             self._fetcher(leader_id).flushed(key)

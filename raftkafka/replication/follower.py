@@ -1,11 +1,13 @@
-"""What a follower does with a leader's answer: append, truncate where the logs part, start over when it has fallen out of the log.
+"""How a follower handles a fetch response: it appends, truncates where its log diverges, or restarts its log if it is out of range.
 
 Invariants
-- Only an answer to the last request for this partition, in the current leader epoch, is used; an older leader's never (KIP-320).
-- Truncation goes by epochs (KIP-101, KIP-279, KIP-595): to the smaller of both ends of the largest epoch that both logs have. It never
-  goes by the high watermark, which lags.
-- The high watermark is the leader's, bounded by the own log end. It is not taken back when a new leader's still lags: what was committed
-  stays so.
+- The follower applies only a response to its last request for the partition, in the current leader epoch. It never applies the response of
+  an older leader (KIP-320).
+- The follower truncates by leader epoch (KIP-101, KIP-279, KIP-595). It finds the largest epoch that both logs contain, and truncates to
+  the smaller of the two end offsets of that epoch. It does not truncate to its high watermark, which lags behind the leader's and could
+  discard committed records.
+- The follower's high watermark is the leader's, capped at the follower's log end offset. It does not move back when a new leader's high
+  watermark is still lower, because committed records stay committed.
 """
 
 from __future__ import annotations
@@ -25,16 +27,19 @@ UNKNOWN_EPOCH = -1
 
 
 class Verdict(enum.Enum):
-    """What to do with the partition next."""
+    """The fetcher's next action for a partition."""
 
-    MOVED = "moved"  # the log changed: ask at once for what follows, which tells the leader
-    IDLE = "idle"  # nothing to do until there is news
-    RETRY = "retry"  # ask again after a pause
-    WAIT_FOR_METADATA = "wait-for-metadata"  # this broker's view is old: ask no more until it has changed
+    MOVED = "moved"  # The log changed. Fetch again immediately, which acknowledges the change.
+    IDLE = "idle"  # Nothing changed. Keep waiting for new data.
+    RETRY = "retry"  # Fetch again after a backoff.
+    WAIT_FOR_METADATA = "wait-for-metadata"  # This broker's metadata is stale. Stop fetching until it changes.
 
 
 def apply_fetched(replicas: Replicas, partition: Partition, result: FetchPartitionResult) -> Verdict:
-    """Takes over one partition's answer; raises `CorruptRecord` when the records do not fit, `ApiError` when the log fails."""
+    """Applies one partition's fetch result to the local log, and returns the fetcher's next action.
+
+    Raises `CorruptRecord` if the records are damaged or do not continue the log, and `ApiError` if the log fails.
+    """
     if result.error_code:
         return _refused(replicas, partition, result)
     if result.diverging_epoch is not None:
@@ -65,8 +70,11 @@ def apply_fetched(replicas: Replicas, partition: Partition, result: FetchPartiti
 
 
 def become_follower(replicas: Replicas, partition: Partition) -> None:
-    """A log without any epoch cannot be compared with the leader's: only what is committed is sure. Nor can one with an epoch that has not
-    begun yet, which is damage that no checksum covers."""
+    """Prepares a log for following. Normally it truncates nothing, because the first fetch finds any divergence.
+
+    There are two exceptions. A leader epoch that has not started yet is corruption (the batch checksum does not cover the epoch), so those
+    records are removed. A log without any epochs cannot be compared with the leader's, so only its committed records are kept.
+    """
     log = partition.log
     if log.latest_epoch() > partition.leader_epoch:
         _, offset = log.epochs.end_offset_for(partition.leader_epoch)
@@ -86,7 +94,10 @@ def _refused(replicas: Replicas, partition: Partition, result: FetchPartitionRes
 
 
 def _start_over(replicas: Replicas, partition: Partition, leader_log_start_offset: int) -> Verdict:
-    """The leader has not what comes next here, and no epoch tells where the logs part: begin again where the leader's log begins."""
+    """Empties the log and restarts it at the leader's log start offset.
+
+    Used when the leader no longer has the next records and no epoch shows where the logs diverge.
+    """
     if leader_log_start_offset < 0:
         return Verdict.RETRY
     log = partition.log
@@ -100,8 +111,11 @@ def _start_over(replicas: Replicas, partition: Partition, leader_log_start_offse
 
 
 def _begin_where_batch_does(partition: Partition, records: Buffer) -> None:
-    """The leader's log may begin within a batch, after DeleteRecords, and sends that as a whole. A log that has nothing yet takes it as a
-    whole, too, and then begins where the leader's does."""
+    """Moves the start of an empty log back to the base offset of the first fetched batch.
+
+    After DeleteRecords, the leader's log start offset may be in the middle of a batch, and the leader sends that whole batch. The follower
+    appends the whole batch too, and then advances its log start offset to the leader's.
+    """
     log = partition.log
     _, first = next(batches(records), (0, None))
     if first is not None and first.base_offset < log.log_end_offset <= first.last_offset:
@@ -110,9 +124,9 @@ def _begin_where_batch_does(partition: Partition, records: Buffer) -> None:
 
 
 def _is_unsure_and_deleted(partition: Partition, leader_log_start_offset: int) -> bool:
-    """Whether the end of this log may be of a history that was lost, and the leader cannot tell: it has deleted all there is to compare.
+    """Returns whether the tail of this log may have diverged while the leader has deleted all the records needed to check it.
 
-    Nobody would read those records any more; but what they say of producers would be believed if this replica came to lead.
+    No consumer would read that tail, but its producer state would be trusted if this replica became the leader.
     """
     log = partition.log
     return (
@@ -122,13 +136,17 @@ def _is_unsure_and_deleted(partition: Partition, leader_log_start_offset: int) -
 
 
 def _truncate_where_logs_part(replicas: Replicas, partition: Partition, leader_epoch: int, leader_end_offset: int) -> None:
-    """`leader_epoch` is the largest of the leader's epochs not above our last one, `leader_end_offset` its end there (KIP-279)."""
+    """Truncates the log to the point where it diverges from the leader's (KIP-279).
+
+    `leader_epoch` is the leader's largest epoch that is not above this log's last epoch, and `leader_end_offset` is where that epoch ends
+    in the leader's log.
+    """
     log = partition.log
     epoch, end_offset = log.epochs.end_offset_for(leader_epoch)
     if epoch < 0:
         offset = leader_end_offset
     elif epoch != leader_epoch:
-        offset = end_offset  # the leader's epoch is unknown here: all of ours above it goes, and the next fetch compares again
+        offset = end_offset  # This log lacks that epoch. Remove all later epochs, and compare again on the next fetch.
     else:
         offset = min(end_offset, leader_end_offset)
     _truncate(replicas, partition, max(log.log_start_offset, min(offset, log.log_end_offset)), reason="diverged")

@@ -1,4 +1,4 @@
-"""The follower's end of the replication throttle: how much to ask for, and when, while this replica is not in sync."""
+"""The follower side of the replication throttle. It limits the size and timing of fetches for replicas outside the ISR."""
 
 from __future__ import annotations
 
@@ -6,11 +6,11 @@ from raftkafka.replication.partition import Partition
 from raftkafka.replication.replicas import Replicas
 
 RECHECK_MS = 1_000
-"""How long a follower waits at most before it looks at the throttle again: it may have been lifted."""
+"""The longest time that a follower waits before it rechecks the throttle, which may have been lifted."""
 
 
 class FollowerThrottle:
-    """Asked for each partition; answers at once when no throttle is set."""
+    """Applies the follower throttle to one fetcher's partitions. Every method returns immediately when no throttle is set."""
 
     __slots__ = ("_asked_bytes", "_replicas", "_throttle")
 
@@ -20,15 +20,15 @@ class FollowerThrottle:
         self._asked_bytes = 0
 
     def is_exhausted(self, now_ms: int) -> bool:
-        """Whether what is throttled may have nothing now."""
+        """Returns whether the throttle currently allows no more bytes."""
         return self._throttle.limits_follower and self._throttle.follower.available(now_ms) <= 0
 
     def begin_request(self) -> None:
-        """What is asked for from here on is one request: all its partitions together get no more than is available now."""
+        """Starts a new request. Its throttled partitions together may ask for no more than the bytes available now."""
         self._asked_bytes = 0
 
     def max_bytes(self, partition: Partition, most: int, now_ms: int) -> int:
-        """How many bytes to ask for at once, at most `most`, at least 1: then the leader sends one batch."""
+        """Returns how many bytes to request, between 1 and `most`. With a limit of 1, the leader still sends one batch."""
         if not self._throttle.limits_follower or not self._holds(partition):
             return most
         wanted = max(1, min(most, self._throttle.follower.available(now_ms) - self._asked_bytes))
@@ -36,18 +36,18 @@ class FollowerThrottle:
         return wanted
 
     def spend(self, partition: Partition, size_bytes: int, now_ms: int) -> None:
-        """So many bytes of records have come."""
+        """Charges the received record bytes to the throttle."""
         if self._throttle.limits_follower and self._holds(partition):
             self._throttle.follower.spend(size_bytes, now_ms)
 
     def ready_ms(self, partition: Partition, now_ms: int) -> int:
-        """When to ask again: now, or a little later."""
+        """Returns the earliest time at which the partition may be fetched again."""
         if not self._throttle.limits_follower or not self._holds(partition):
             return now_ms
         return min(self._throttle.follower.ready_ms(now_ms), now_ms + RECHECK_MS)
 
     def _holds(self, partition: Partition) -> bool:
-        """Whether the topic asks for it and this replica is not in sync, as far as the metadata knows."""
+        """Returns whether the topic throttles this replica and the metadata shows it outside the ISR."""
         if not self._throttle.covers_follower(partition.topic, partition.key.partition):
             return False
         registration = self._replicas.image.partition(partition.key)

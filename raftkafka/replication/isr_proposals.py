@@ -1,12 +1,14 @@
-"""Asking the controller for new ISRs: one AlterPartition at a time for the whole broker, with all proposals that came up meanwhile in the
-next.
+"""Sends the leaders' ISR changes to the controller.
 
-What an error means (KIP-497)
-- INELIGIBLE_REPLICA, OPERATION_NOT_ATTEMPTED: certainly not applied. Back to the committed ISR; the expansion is tried again a little
-  later.
-- FENCED_LEADER_EPOCH, INVALID_UPDATE_VERSION, UNKNOWN_TOPIC_OR_PARTITION, UNKNOWN_TOPIC_ID, INVALID_REQUEST, NEW_LEADER_ELECTED: perhaps
-  an earlier attempt was applied. The proposal stays pending, and its members count, until newer metadata arrives.
-- Anything else, or no answer: the same proposal again.
+The broker has at most one AlterPartition request in flight. Proposals that arise meanwhile are batched into the next request.
+
+Error handling (KIP-497)
+- INELIGIBLE_REPLICA, OPERATION_NOT_ATTEMPTED: the controller did not apply the proposal. The leader reverts to the committed ISR and
+  retries the expansion after a short pause.
+- FENCED_LEADER_EPOCH, INVALID_UPDATE_VERSION, UNKNOWN_TOPIC_OR_PARTITION, UNKNOWN_TOPIC_ID, INVALID_REQUEST, NEW_LEADER_ELECTED: the
+  controller may have applied an earlier attempt. The proposal stays pending, and the high watermark waits for its members, until newer
+  metadata arrives.
+- Any other error, or no response: the broker sends the same proposal again.
 """
 
 from __future__ import annotations
@@ -38,7 +40,7 @@ Proposed = dict[PartitionKey, tuple[Leader, IsrProposal]]
 
 
 class IsrProposals:
-    """The proposals that wait to be sent, and those that are under way."""
+    """The ISR proposals that are queued or in flight."""
 
     def __init__(self, replicas: Replicas) -> None:
         self._replicas = replicas
@@ -56,7 +58,7 @@ class IsrProposals:
         self._queued[leader.partition.key] = (leader, proposal)
 
     def send(self, now_ms: int) -> None:
-        """Sends what is queued, if nothing is under way."""
+        """Sends the queued proposals, unless a request is already in flight."""
         if not self._queued or self._in_flight is not None or now_ms < self._send_after_ms:
             return
         current = {key: entry for key, entry in self._queued.items() if entry[0].pending is entry[1]}
@@ -69,7 +71,7 @@ class IsrProposals:
         self._replicas.outputs.append(SendAlterPartition(request))
 
     def reply(self, reply: AlterPartitionReply | None, now_ms: int) -> list[Leader]:
-        """Takes over the controller's answer; returns the leaders whose ISR or proposal it settled."""
+        """Applies the controller's response. Returns the leaders whose proposals were committed or reverted."""
         in_flight, self._in_flight = self._in_flight or {}, None
         results: dict[PartitionKey, AlterPartitionResult] = {}
         if reply is not None and reply.error is ErrorCode.NONE:
@@ -77,7 +79,7 @@ class IsrProposals:
         settled: list[Leader] = []
         for key, (leader, proposal) in in_flight.items():
             if leader.pending is not proposal or leader.partition.leader is not leader:
-                continue  # newer metadata has settled it
+                continue  # Newer metadata has already resolved this proposal.
             result = results.get(key)
             if result is None:
                 self._again(leader, proposal, now_ms)
@@ -89,7 +91,7 @@ class IsrProposals:
         partition = leader.partition
         if result.error is ErrorCode.NONE:
             if result.leader_epoch != leader.epoch or result.partition_epoch <= partition.partition_epoch:
-                return False  # the metadata will tell
+                return False  # The response is stale. The metadata will resolve the proposal.
             partition.partition_epoch = result.partition_epoch
             leader.commit_isr(result.isr)
             self._replicas.outputs.append(observed("isr-changed", partition=str(partition), isr=list(result.isr)))
@@ -117,7 +119,7 @@ class IsrProposals:
         return min(deadline_ms, min(self._paused.values(), default=FAR_FUTURE_MS))
 
     def tick(self, now_ms: int) -> list[Leader]:
-        """Sends again; returns the leaders that may try to expand again."""
+        """Retries the queued proposals. Returns the leaders that may propose an ISR expansion again."""
         if not self._queued and not self._paused:
             return []
         again = [leader for leader, until_ms in self._paused.items() if until_ms <= now_ms]

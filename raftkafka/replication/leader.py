@@ -1,15 +1,22 @@
-"""The leader of one partition: who has what, the in-sync replicas, and how far the log is committed.
+"""The leader of one partition. It tracks follower progress, maintains the ISR and advances the high watermark.
 
-Invariants (ids: docs/invariants.md)
-- The high watermark never goes back, never advances while the committed ISR is smaller than min.insync.replicas (KIP-966), and is never
-  above the log end of any member of the *maximal* ISR, the union of the committed ISR and a proposal in flight (D3, KIP-497).
-- At most one ISR proposal is in flight. One whose outcome is unknown stays pending until metadata with a newer partition epoch arrives.
-- A new leader epoch forgets all that was known of the followers: only what a follower acknowledged in this epoch counts (KIP-320).
+The leader cannot change the ISR by itself. It proposes a change, and the controller commits it. Until the leader learns the outcome, the
+controller may elect a new leader from either the old or the proposed ISR. So the high watermark waits for the union of the two, which is
+called the *maximal ISR*.
 
-Expansion asks for all of: the follower's log end is at or above the high watermark and the start of this leader epoch; it fetched in this
-epoch; it is unfenced, stays, and fetched with its current broker epoch (KIP-841, KIP-903); nothing is in flight; the high watermark has
-reached the start of the epoch. The last one is waived while the ISR is under its minimum: then the high watermark is frozen and could
-never reach it.
+Invariants (the ids refer to docs/invariants.md)
+- The high watermark never decreases, and never exceeds the log end offset of any member of the maximal ISR (D3, KIP-497).
+- The high watermark does not advance while the committed ISR is smaller than min.insync.replicas (KIP-966).
+- At most one ISR proposal is in flight. If its outcome is unknown, it stays pending until metadata with a newer partition epoch arrives.
+- A new leader epoch resets all follower progress. Only fetches made in the current epoch count (KIP-320).
+
+The leader proposes to add a follower to the ISR only if all of these conditions hold:
+1. The follower has fetched in this leader epoch.
+2. Its log end offset has reached both the high watermark and the start offset of this leader epoch.
+3. Its broker is unfenced, is not shutting down, and fetched with its current broker epoch (KIP-841, KIP-903).
+4. No other proposal is in flight.
+5. The high watermark has reached the start offset of this leader epoch. This condition is waived while the ISR is below
+   min.insync.replicas, because the high watermark is then frozen and could never reach that offset.
 """
 
 from __future__ import annotations
@@ -30,7 +37,7 @@ UNKNOWN_OFFSET = -1
 
 
 class FollowerProgress:
-    """What the leader knows of one follower in this leader epoch."""
+    """The leader's view of one follower in the current leader epoch."""
 
     __slots__ = (
         "broker_epoch",
@@ -52,7 +59,11 @@ class FollowerProgress:
         self.last_fetch_leader_end = UNKNOWN_OFFSET
 
     def acknowledge(self, fetch_offset: int, *, leader_end_offset: int, now_ms: int) -> None:
-        """The follower asked for this offset, so it has all before it. Caught up: it has what the leader had at its fetch before."""
+        """Records a fetch. The follower has all records below `fetch_offset`.
+
+        Under steady load a follower may never reach the log end offset. So if it has reached the offset at which the log ended at its
+        previous fetch, it counts as having been caught up at the time of that fetch.
+        """
         if fetch_offset >= leader_end_offset:
             self.last_caught_up_ms = max(self.last_caught_up_ms, now_ms)
         elif fetch_offset >= self.last_fetch_leader_end:
@@ -62,13 +73,13 @@ class FollowerProgress:
         self.last_fetch_ms = now_ms
 
     def is_caught_up(self, leader_end_offset: int, *, lag_max_ms: int, now_ms: int) -> bool:
-        """Whether it has the whole log, or had it not long ago."""
+        """Returns whether the follower has the whole log, or was caught up within the last `lag_max_ms`."""
         return self.log_end_offset == leader_end_offset or now_ms - self.last_caught_up_ms <= lag_max_ms
 
 
 @attrs.frozen(eq=False)
 class IsrProposal:
-    """An ISR that the controller is asked for; compared by identity, since a later proposal may ask for the same."""
+    """An ISR change proposed to the controller. Proposals compare by identity, because a later one may propose the same ISR."""
 
     item: AlterPartitionItem
     isr: tuple[NodeId, ...]
@@ -111,9 +122,9 @@ class Leader:
         self.pending: IsrProposal | None = None
         self.expansion_blocked = False
         self.guards: Guards = {}
-        """Producers whose first batch of a transaction waits for an answer of their coordinator."""
+        """The verification guards of producers whose first batch of a transaction is waiting for the transaction coordinator."""
         self.agreed = False
-        """Whether every in-sync replica has followed this leader in its epoch: none has anything that is not in its log."""
+        """Whether every ISR member has fetched from this leader in this epoch. If so, no member holds records that the leader lacks."""
         self._replicas = replicas
         self._lag_max_ms = lag_max_ms
         self._counts_maximal_isr = replicas.applies(Rule.COUNT_MAXIMAL_ISR)
@@ -124,7 +135,7 @@ class Leader:
         self.update(registration, now_ms)
 
     def update(self, registration: PartitionRegistration, now_ms: int) -> None:
-        """Takes over replicas and ISR of the same leader epoch from the metadata; settles what was pending."""
+        """Applies the replicas and ISR from newer metadata of the same leader epoch. This resolves any pending proposal."""
         assert registration.leader_epoch == self.epoch
         known = self.followers
         self.followers = {}
@@ -138,11 +149,14 @@ class Leader:
         self.update_min_isr()
 
     def update_min_isr(self) -> None:
-        """The effective minimum: a topic with fewer replicas than min.insync.replicas needs all of them."""
+        """Recomputes the effective minimum ISR size, which is min.insync.replicas capped at the number of replicas."""
         self.min_isr = min(self.partition.min_insync_replicas, len(self.followers) + 1)
 
     def commit_isr(self, isr: tuple[NodeId, ...]) -> None:
-        """The controller's ISR; nothing is pending any more. Who has left it must catch up before the high watermark waits for it again."""
+        """Adopts the ISR that the controller has committed, and clears the pending proposal.
+
+        A follower that left the ISR must catch up before the high watermark waits for it again.
+        """
         for node_id in self.isr:
             if node_id not in isr and node_id in self.followers:
                 self.followers[node_id].last_caught_up_ms = 0
@@ -153,7 +167,7 @@ class Leader:
             self.check_agreement()
 
     def check_agreement(self) -> None:
-        """Notices when the last in-sync replica has fetched in this epoch."""
+        """Sets `all_isr_fetched_in_epoch` once the last ISR member has fetched in this epoch."""
         if all(progress.log_end_offset != UNKNOWN_OFFSET or node_id not in self.isr for node_id, progress in self.followers.items()):
             self.agreed = True
             if self.partition.cut_acks:
@@ -165,7 +179,7 @@ class Leader:
 
     @property
     def short_of_replicas(self) -> bool:
-        """Whether acks=all cannot be had now: the ISR is below the minimum, or too many of its members seem to be down.
+        """Whether acks=all is currently impossible, because the ISR is below the minimum or too many of its members seem to be down.
 
         The controllers may be down too, and then the ISR cannot shrink. Rejecting a request before the append is always safe.
         """
@@ -175,13 +189,17 @@ class Leader:
         return sum(node_id not in down for node_id in self.isr) < self.min_isr
 
     def appended(self, previous_end_offset: int, now_ms: int) -> None:
-        """The leader appended: members that had all before it were caught up until now, though an idle session did not say so."""
+        """Handles an append. ISR members that had the whole log were caught up until now, although an idle fetch session does not report
+        it.
+        """
         for progress in self.followers.values():
             if progress.log_end_offset == previous_end_offset and progress.node_id in self.maximal_isr:
                 progress.last_caught_up_ms = now_ms
 
     def low_watermark(self) -> int:
-        """The lowest log start of the replicas whose broker is alive: what is below it is deleted wherever a leader may come from."""
+        """Returns the lowest log start offset among the replicas on live brokers. The records below it are deleted on every
+        such replica.
+        """
         lowest = self.partition.log.log_start_offset
         for progress in self.followers.values():
             if progress.log_start_offset < lowest and self._replicas.is_alive(progress.node_id):
@@ -189,7 +207,7 @@ class Leader:
         return lowest
 
     def advance_high_watermark(self, now_ms: int) -> bool:
-        """Advances the high watermark as far as the rules allow; whether it moved."""
+        """Advances the high watermark to the lowest log end offset in the maximal ISR. Returns whether it advanced."""
         if len(self.isr) < self.min_isr and self._freezes:
             return False
         if not self._counts_whole_isr:
@@ -209,7 +227,7 @@ class Leader:
         return True
 
     def _advance_by_majority(self) -> bool:
-        """As a quorum would: up to what more than half of the ISR holds. Only where the rule is broken that all of it counts."""
+        """Unsafe variant for a disabled COUNT_WHOLE_ISR rule: commits the records that a majority of the ISR holds, as a quorum would."""
         held = [progress.log_end_offset for progress in self.followers.values() if progress.node_id in self.maximal_isr]
         held.append(self.partition.held_end_offset)
         held.sort(reverse=True)
@@ -220,16 +238,20 @@ class Leader:
         return True
 
     def _is_about_to_join(self, progress: FollowerProgress, end_offset: int, now_ms: int) -> bool:
-        """Waiting for a caught-up replica outside the ISR keeps it able to join: else the high watermark runs away from it for ever."""
+        """Returns whether a replica outside the ISR is caught up and eligible to join.
+
+        The high watermark waits for such a replica. Otherwise it could stay ahead of the replica forever, and the replica could never join.
+        """
         return progress.is_caught_up(end_offset, lag_max_ms=self._lag_max_ms, now_ms=now_ms) and self._replicas.may_join_isr(
             progress.node_id, progress.broker_epoch, self.partition.key
         )
 
     def propose_expansion(self, fetching: NodeId = NO_NODE) -> IsrProposal | None:
-        """Makes a pending proposal that adds every follower which fulfils all conditions; None when there is none.
+        """Returns a new pending proposal that adds every eligible follower to the ISR, or None if no follower is eligible.
 
-        `fetching` has just fetched, so it is alive. Of the others only those are taken that lack nothing at all: what an idle session last
-        said is still true of them, while one that has stopped would be proposed, and taken out again, for ever.
+        `fetching` is the follower that has just fetched, so it is known to be alive. Any other follower must have the whole log. Its last
+        reported position is then still current even if its session is idle, whereas a stopped follower that lags would be added and removed
+        forever.
         """
         if self._must_wait_to_propose or self.expansion_blocked or len(self.isr) > len(self.followers):
             return None
@@ -248,7 +270,9 @@ class Leader:
         return self._propose((*self.isr, *joining)) if joining else None
 
     def propose_shrink(self, now_ms: int) -> IsrProposal | None:
-        """Makes a pending proposal without the followers that have not been caught up for replica.lag.time.max.ms; None when all have."""
+        """Returns a new pending proposal that removes the followers not caught up within replica.lag.time.max.ms, or None if there are
+        none.
+        """
         if self._must_wait_to_propose:
             return None
         end_offset = self.partition.log.log_end_offset
@@ -261,7 +285,10 @@ class Leader:
         return self._propose(remaining) if len(remaining) < len(self.isr) else None
 
     def propose_without(self, silent: Collection[NodeId]) -> IsrProposal | None:
-        """Makes a pending proposal without those of `silent` that lack something, when another follower and the minimum stay."""
+        """Returns a new pending proposal that removes the `silent` followers that lack records, or None.
+
+        The remaining ISR must contain at least one follower and satisfy min.insync.replicas.
+        """
         if self._must_wait_to_propose:
             return None
         end_offset = self.partition.log.log_end_offset
@@ -272,7 +299,10 @@ class Leader:
 
     @property
     def _must_wait_to_propose(self) -> bool:
-        """Whose log is offline has no say in who is in sync: nobody can fetch from it, and it must not be left as the only member."""
+        """Whether the leader must not propose an ISR change now, because a proposal is pending or its log is offline.
+
+        Followers cannot fetch from an offline log, so its leader would otherwise shrink the ISR to itself alone.
+        """
         if self.partition.log.offline_reason is not None:
             return True
         return self.pending is not None and not self._proposes_often
@@ -298,6 +328,6 @@ class Leader:
         return -1 if progress is None else progress.broker_epoch
 
     def revert(self, proposal: IsrProposal) -> None:
-        """The controller certainly did not apply the proposal: back to the committed ISR."""
+        """Reverts to the committed ISR, because the controller definitely did not apply the proposal."""
         if self.pending is proposal:
             self.commit_isr(self.isr)

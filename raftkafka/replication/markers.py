@@ -1,8 +1,8 @@
-"""Writing the markers that end transactions, as leader, with the guarantees of acks=all.
+"""Appends transaction markers on the partition leader, with the guarantees of acks=all.
 
 Invariants
-- A marker that comes again ends nothing that has begun since (`ProducerStates.check_marker`); it does no harm where nothing is open.
-- An answer that says "written" leaves when the marker is replicated: until then the last stable offset may go back to before it.
+- A duplicate marker never ends a later transaction (`ProducerStates.check_marker`). It is harmless if no transaction is open.
+- The leader reports success only after the marker is replicated. Until then, a failover could move the last stable offset back before it.
 
 Sources: KIP-98, KIP-890.
 """
@@ -31,7 +31,7 @@ from raftkafka.storage.record_batch import ControlType, build_end_transaction_ma
 
 @attrs.frozen(kw_only=True)
 class MarkerEntry:
-    """The end of one producer's transaction in one partition."""
+    """A request to end one producer's transaction in one partition."""
 
     key: PartitionKey
     producer_id: int
@@ -39,11 +39,11 @@ class MarkerEntry:
     commits: bool
     coordinator_epoch: int
     has_own_epoch: bool
-    """Whether each transaction has an epoch of its own, and the marker the next one."""
+    """Whether each transaction has its own producer epoch (transaction protocol version 2). The marker then carries the next epoch."""
 
 
 class MarkerService:
-    """Appends markers; requests that wait for replicas are kept by `acknowledgements`."""
+    """Appends transaction markers. `Acknowledgements` holds the requests that wait for replication."""
 
     def __init__(self, replicas: Replicas, produce: ProduceService, acknowledgements: Acknowledgements) -> None:
         self._replicas = replicas
@@ -51,7 +51,7 @@ class MarkerService:
         self._acknowledgements = acknowledgements
 
     def write(self, entries: Sequence[MarkerEntry], *, timeout_ms: int, instant: Instant, done: ProduceDone) -> None:
-        """Appends each marker; `done` gets one result an entry, in their order, now or when they are replicated."""
+        """Appends each marker. Calls `done` with one result per entry, in order, once the markers are replicated or have failed."""
         results: list[ProducePartitionResult] = []
         pending = PendingProduce(results, done)
         for entry in entries:
@@ -89,7 +89,7 @@ class MarkerService:
         has_own_epoch: bool,
         instant: Instant,
     ) -> AppendResult:
-        """Appends one marker; an answer of the coordinator that is under way for the same producer does not count any more."""
+        """Appends one marker, and invalidates any verification that is in flight for the same producer."""
         batch = build_end_transaction_marker(
             producer_id=producer_id,
             producer_epoch=producer_epoch,

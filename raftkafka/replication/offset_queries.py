@@ -1,7 +1,7 @@
-"""Questions about offsets of one partition: ListOffsets and OffsetForLeaderEpoch.
+"""Offset lookups in one partition: the ListOffsets and OffsetForLeaderEpoch APIs.
 
-After an election the high watermark may lag behind what was already told to others (KIP-207). Until it has reached the start of the leader
-epoch, "latest" and timestamps beyond it are answered with OFFSET_NOT_AVAILABLE.
+After an election, the new leader's high watermark may be lower than the one that the previous leader gave to clients (KIP-207). Until it
+reaches the start offset of the leader epoch, lookups of the latest offset, and of timestamps beyond it, return OFFSET_NOT_AVAILABLE.
 """
 
 from __future__ import annotations
@@ -22,9 +22,9 @@ READ_COMMITTED = 1
 
 
 def list_offset(partition: Partition, timestamp: int, *, isolation_level: int, from_client: bool, may_lag: bool = False) -> ListedOffset:
-    """The offset that `timestamp` (milliseconds, or one of the special values) asks for; a client sees only what is committed.
+    """Returns the offset for `timestamp`, which is a time in milliseconds or a special value. Clients see only committed offsets.
 
-    `may_lag`: answer also while the high watermark lags behind what an earlier leader may have told (a rule is broken).
+    `unsafe_ignore_lag` breaks a safety rule: it responds even if the high watermark may be below the previous leader's.
     """
     leader = partition.require_leader()
     log = partition.log
@@ -43,7 +43,7 @@ def list_offset(partition: Partition, timestamp: int, *, isolation_level: int, f
             start_offset = log.log_start_offset
             return ListedOffset(offset=start_offset, leader_epoch=log.epochs.epoch_at(start_offset))
         case _ if timestamp in (LATEST_TIERED, EARLIEST_PENDING_UPLOAD):
-            return ListedOffset()  # nothing is tiered here
+            return ListedOffset()  # There is no tiered storage.
         case _ if timestamp == MAX_TIMESTAMP:
             found = log.offset_of_max_timestamp()
         case _ if timestamp >= 0:
@@ -65,6 +65,9 @@ def _not_available(leader: Leader) -> ApiError:
 
 
 def offset_for_leader_epoch(partition: Partition, epoch: int) -> tuple[int, int]:
-    """The largest epoch of the leader's log not above `epoch`, and its end offset; (-1, -1) when it is above all (KIP-279)."""
+    """Returns the largest epoch in the leader's log that is not above `epoch`, and its end offset (KIP-279).
+
+    Returns (-1, -1) if `epoch` is above all known epochs.
+    """
     partition.require_leader()
     return partition.log.epochs.end_offset_for(epoch)

@@ -1,8 +1,8 @@
-"""One replica that this broker hosts: its log, its high watermark, and the role it has at the moment.
+"""One replica hosted on this broker: its log, its high watermark and its current role.
 
 Invariants
-- `log_start_offset <= high_watermark <= log_end_offset`; the high watermark goes down only when the log is truncated below it.
-- `leader` is set while this broker leads the partition, `leader_id` names another broker while it follows; never both.
+- `log_start_offset <= high_watermark <= log_end_offset`. The high watermark decreases only when the log is truncated below it.
+- `leader` is set while this broker leads the partition. While it follows, `leader` is None and `leader_id` names another broker.
 - `leader_epoch` and `partition_epoch` never decrease (D10).
 """
 
@@ -24,16 +24,18 @@ if TYPE_CHECKING:  # a partition holds what is built on it, and calls none of it
     from raftkafka.replication.leader import Leader
 
 NO_REPLICA = -2
-"""The log start that a broker tells which has the replica no longer, and fetches to learn what became of the records that it led. (-1 is
-what a request holds that says nothing of it.)"""
+"""The log start offset that a former leader reports after its replica was removed. It fetches only to learn the outcome of its appends. (-1
+is taken: it means that the request has no log start offset.)
+"""
 
 NOT_AGREED = -1
-"""What a leader tells its followers in place of a last stable offset, which is of no use to them, until all that are in sync have followed
-it in its epoch; then it tells where its log ends."""
+"""Followers do not need the last stable offset, so the leader reuses that field of their fetch responses. It sends this value until every
+ISR member has fetched in its epoch, and its log end offset afterwards.
+"""
 
 
 class Partition:
-    """A hosted replica. `fetches` are the fetches and fetch sessions that want to hear of news."""
+    """A hosted replica of a partition."""
 
     __slots__ = (
         "acks",
@@ -75,31 +77,34 @@ class Partition:
         self.leader: Leader | None = None
         self.state_changed = False
         self.is_leaving = False
-        """Whether the metadata has this replica no longer: it follows until the producers of its time as leader are answered."""
+        """Whether the replica was removed from the assignment. It keeps following until its waiting produce requests are complete."""
         self.acks: deque[AckWaiter] = deque()
-        """The producers that wait for the high watermark, by offset: those of a leader, and of one that was replaced."""
+        """The produce requests that wait for the high watermark, in offset order. They keep waiting after the leadership moves."""
         self.disk_acks: deque[AckWaiter] = deque()
-        """The producers with acks=1 that wait for the disk of this replica alone, because the topic asks for it."""
+        """The acks=1 requests that wait only for the local flush, because the topic sets `flush.messages`."""
         self.cut_acks: list[AckWaiter] = []
-        """Those whose records were cut off this log, and may yet come back from another replica."""
+        """The waiters whose records were truncated from this log. Another replica may still restore the records."""
         self.is_agreed = False
-        """Of a follower: whether it has all that its leader has, and every in-sync replica follows that. Kept up to date while there are
-        `cut_acks`."""
+        """On a follower: whether it has the leader's whole log and every ISR member has fetched from that leader. If so, truncated records
+        cannot return. It is updated only while there are `truncated_waiters`.
+        """
         self.fetches: dict[FetchedPartition, None] = {}
         self.seen_end_offset = log.log_end_offset
         self.seen_high_watermark = self.high_watermark
         self.seen_log_start_offset = log.log_start_offset
         self.led_since_ms = 0
         self.bytes_in = self.bytes_out = self.requests = self.reads = 0
-        """Counted by the leader since `traffic` last took them; `reads` are those of the requests that gave consumers records."""
+        """The leader's counters since `TrafficMeter` last collected them. `reads` counts the requests that returned records
+        to consumers.
+        """
         self.leader_high_watermark = 0
-        """Of a follower: the last that the leader has said of its own, which may be beyond this log."""
+        """On a follower: the last high watermark that the leader reported. It may be beyond the end of this log."""
 
     def __str__(self) -> str:
         return f"{self.topic}-{self.key.partition}"
 
     def check_leader_epoch(self, current_leader_epoch: int) -> None:
-        """Fences a client or follower that lives in another leader epoch (KIP-320); -1 is no claim."""
+        """Fences a client or follower whose leader epoch differs from this replica's (KIP-320). An epoch of -1 skips the check."""
         if current_leader_epoch < 0 or current_leader_epoch == self.leader_epoch:
             return
         if current_leader_epoch < self.leader_epoch:
@@ -107,9 +112,10 @@ class Partition:
         raise ApiError(ErrorCode.UNKNOWN_LEADER_EPOCH, f"{self} is only in leader epoch {self.leader_epoch}")
 
     def require_online(self) -> None:
-        """Refuses with KAFKA_STORAGE_ERROR when the log's disk or its content failed.
+        """Raises KAFKA_STORAGE_ERROR if the log is offline because of a disk failure or corruption.
 
-        A log that was closed for a clean stop has not failed: whoever asks for it is told, with NOT_LEADER_OR_FOLLOWER, where to go.
+        A log that was closed for a graceful shutdown has not failed. It raises NOT_LEADER_OR_FOLLOWER, which sends clients to the new
+        leader.
         """
         if self.log.offline_reason is None:
             return
@@ -118,7 +124,9 @@ class Partition:
         raise ApiError(ErrorCode.KAFKA_STORAGE_ERROR, f"the log of {self} is offline: {self.log.offline_reason}")
 
     def require_leader(self) -> Leader:
-        """The leader's state; refuses with NOT_LEADER_OR_FOLLOWER when another broker leads, KAFKA_STORAGE_ERROR when the log is broken."""
+        """Returns the leader state. Raises NOT_LEADER_OR_FOLLOWER if this broker is not the leader, or KAFKA_STORAGE_ERROR if the log is
+        offline.
+        """
         self.require_online()
         leader = self.leader
         if leader is None:
@@ -127,15 +135,15 @@ class Partition:
 
     @property
     def owes_answers(self) -> bool:
-        """Whether producers wait for what became of their records."""
+        """Whether any produce request is waiting for the outcome of an append."""
         return bool(self.acks or self.cut_acks or self.disk_acks)
 
     @property
     def held_end_offset(self) -> int:
-        """Up to where (exclusive) this replica says that it has the records.
+        """The offset (exclusive) up to which this replica may acknowledge records. Normally it is the log end offset.
 
-        With `flush.messages` a record does not count before it is on the disk, or one of the last `flush.messages` - 1 of which that is not
-        asked: in Kafka the append that reaches the number returns after the flush.
+        With `flush.messages`, at most `flush.messages` - 1 unflushed records may be acknowledged. This matches Apache Kafka, where the
+        append that reaches the limit returns only after the flush.
         """
         log = self.log
         flush_messages = log.config.flush_messages
@@ -145,16 +153,18 @@ class Partition:
 
     @property
     def is_held(self) -> bool:
-        """Whether this replica may say that it has all of its log."""
+        """Whether this replica may acknowledge its whole log without waiting for a flush."""
         return self.log.config.flush_messages == LONG_MAX or self.held_end_offset == self.log.log_end_offset
 
     def want_disk(self) -> None:
-        """Asks for a flush of what the topic wants on the disk, and may never have been there: the setting is new, or the process is."""
+        """Requests a flush if `flush.messages` requires one. This is needed after a restart or a config change, when no
+        append triggers it.
+        """
         if not self.is_held and self.log.on_flush_wanted is not None:
             self.log.on_flush_wanted(self.log)
 
     def log_shortened(self) -> None:
-        """Keeps the high watermark inside the log after a truncation, and sets those apart who wait for what is gone."""
+        """Clamps the high watermark to the log after a truncation, and moves the waiters of removed records to `truncated_waiters`."""
         end_offset = self.log.log_end_offset
         self.high_watermark = max(self.log.log_start_offset, min(self.high_watermark, end_offset))
         for acks in (self.acks, self.disk_acks):
@@ -163,7 +173,7 @@ class Partition:
 
 
 class PendingProduce:
-    """A request that waits, and for how many of its partitions."""
+    """A waiting produce request. `remaining` is the number of its partitions that are not yet complete."""
 
     __slots__ = ("done", "remaining", "results", "waiters")
 
@@ -175,9 +185,10 @@ class PendingProduce:
 
 
 class AckWaiter:
-    """One partition of a pending request: complete when all before `required_offset` is committed, the last of it of `leader_epoch`.
+    """One partition of a waiting produce request.
 
-    `request` is None when it is over. `is_numbered`: whether the batch has sequence numbers, by which a second one is recognised.
+    The waiter completes when all records below `required_offset` are committed and the last of them belongs to `leader_epoch`. `request` is
+    None once it is complete. `is_idempotent` says whether a retry is safe, because the broker would recognize it as a duplicate.
     """
 
     __slots__ = ("header", "is_numbered", "leader_epoch", "partition", "request", "required_offset", "result")

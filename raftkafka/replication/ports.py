@@ -1,4 +1,4 @@
-"""What the replica manager needs of the outside: the logs of this broker."""
+"""The interfaces that this package depends on."""
 
 from __future__ import annotations
 
@@ -11,33 +11,35 @@ from raftkafka.storage.partition_log import PartitionLog
 
 
 class Logs(Protocol):
-    """The logs on this broker's disks (`storage.log_manager`). Methods raise `DiskError` when a disk fails."""
+    """The logs on this broker's disks (see `storage.log_manager`). Methods raise `DiskError` if a disk fails."""
 
     def __iter__(self) -> Iterator[PartitionLog]: ...
 
     def get(self, key: PartitionKey) -> PartitionLog | None:
-        """The log of a partition, if this broker has one."""
+        """Returns the log of a partition, or None if this broker has none."""
 
     on_replaced: Callable[[PartitionLog], None] | None
-    """Called with a log that has just taken the place of another one, with the same records."""
+    """Called with a log that has just replaced another log with the same records."""
 
     def registered(self, broker_epoch: int) -> None:
-        """Takes note of the epoch of this process; called before a log is created."""
+        """Records the broker epoch of this process. Called before any log is created."""
 
     def create(
         self, key: PartitionKey, topic: str, config: LogConfig, now_ms: int, *, directory_id: DirectoryId = ..., is_new: bool = ...
     ) -> PartitionLog:
-        """An empty log, in the directory where the metadata has it; a log of the same name and another topic id gives way. Refuses one that
-        is not new and may lie in a directory that has failed."""
+        """Creates an empty log in the directory that the metadata assigns. It replaces any log with the same name and another topic id.
+
+        Fails if the replica is not new and its log may be in a failed directory.
+        """
 
     def delete(self, key: PartitionKey, now_ms: int) -> None:
         """Deletes a log."""
 
     def set_aside(self, key: PartitionKey, now_ms: int, *, why: str) -> None:
-        """Takes a log out of service that nobody has asked to delete, and keeps its files."""
+        """Takes a stray log out of service but keeps its files, because the metadata never requested its deletion."""
 
     def checkpointed_high_watermark(self, key: PartitionKey) -> int:
-        """The high watermark that was last checkpointed, 0 when there is none."""
+        """Returns the last checkpointed high watermark, or 0 if there is none."""
 
     def checkpoint(self, high_watermarks: Mapping[PartitionKey, int]) -> None:
-        """Writes the checkpoints; they become stable by and by."""
+        """Writes the checkpoint files. They become durable asynchronously."""

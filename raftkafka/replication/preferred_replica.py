@@ -1,4 +1,4 @@
-"""Which replica a consumer should read from: the rack-aware selector of KIP-392."""
+"""Selects the replica that a consumer should read from: the rack-aware replica selector of KIP-392."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ NO_PREFERENCE = -1
 
 
 def preferred_read_replica(replicas: Replicas, leader: Leader, *, rack: str, fetch_offset: int) -> int:
-    """The most caught-up in-sync replica in the consumer's rack that has the offset; -1 when the leader serves it itself."""
+    """Returns the most caught-up ISR member in the consumer's rack that has the offset, or -1 if the leader should serve the fetch."""
     if not replicas.rack_aware:
         return NO_PREFERENCE
     brokers = replicas.image.brokers

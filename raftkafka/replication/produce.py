@@ -1,12 +1,14 @@
-"""Appending what producers send.
+"""Appends producers' batches on the partition leader.
 
 Invariants
-- The append happens in the call. acks=0 and acks=1 are answered in it, acks=1 only when the disk has the records where the topic asks for
-  that (`flush.messages`); acks=all when every partition's high watermark has passed what was appended, when that was cut off, or when the
-  time is up (`acknowledgements`).
-- acks=all is refused before the append with NOT_ENOUGH_REPLICAS when the ISR is under its minimum. Records that were appended and were not
-  committed in time get NOT_ENOUGH_REPLICAS_AFTER_APPEND or REQUEST_TIMED_OUT: they may still be committed later.
-Sources: KIP-679 and the Produce API; KIP-951 (the leader's name with an error).
+- The append happens during the call. Requests with acks=0 or acks=1 also complete during the call, except that acks=1 waits for the flush
+  if the topic sets `flush.messages`.
+- A request with acks=all completes when the high watermark of every partition has passed its records, when the records are lost in a
+  truncation, or when it times out (see `acknowledgements.py`).
+- If the ISR is below min.insync.replicas, the leader rejects acks=all with NOT_ENOUGH_REPLICAS before the append. Records that were
+  appended but not committed in time get NOT_ENOUGH_REPLICAS_AFTER_APPEND or REQUEST_TIMED_OUT, and may still be committed later.
+
+Sources: KIP-679 and the Produce API; KIP-951 (leader hints in error responses).
 """
 
 from __future__ import annotations
@@ -37,14 +39,14 @@ ERRORS_WITH_LOG_START = frozenset(
         ErrorCode.NOT_ENOUGH_REPLICAS,
     }
 )
-"""The refusals that say where the log starts, as Apache Kafka's do: a producer learns whether its records have expired."""
+"""The errors that include the log start offset, as in Apache Kafka. A producer uses it to tell whether its records have expired."""
 PRODUCER_ID_START = 43
-"""The first byte of the producer's id in the header of a batch."""
+"""The position of the producer id in a batch header."""
 NEGATIVE = 0x80
 
 
 class ProduceService:
-    """Appends as leader; requests that wait for acknowledgement are kept by `acknowledgements`."""
+    """Appends batches on the leader. `Acknowledgements` holds the requests that must wait."""
 
     def __init__(self, replicas: Replicas, acknowledgements: Acknowledgements) -> None:
         self._replicas = replicas
@@ -53,7 +55,7 @@ class ProduceService:
         self._waits = replicas.applies(Rule.ACKS_ALL_WAITS)
 
     def produce(self, entries: Sequence[ProduceEntry], *, acks: int, timeout_ms: int, wall_ms: int, now_ms: int, done: ProduceDone) -> None:
-        """Appends each entry; `done` gets one result an entry, in their order, in this call or in a later `settle` or `tick`."""
+        """Appends each entry. Calls `done` with one result per entry, in order, now or in a later `process_pending` or `tick`."""
         results: list[ProducePartitionResult] = []
         pending = PendingProduce(results, done)
         for entry in entries:
@@ -97,7 +99,9 @@ class ProduceService:
         self._acknowledgements.wait(pending, now_ms + timeout_ms, for_all=acks == ACKS_ALL and self._waits)
 
     def _reject_if_replaceable(self, leader: Leader, acks: int) -> None:
-        """A leader without a session appends nothing. If it seems to be the last survivor, `append` names the missing replicas instead."""
+        """Rejects appends on a leader whose session has expired. If it seems to be the last survivor, `append` reports the missing
+        replicas.
+        """
         replicas = self._replicas
         lacks_replicas = acks == ACKS_ALL and leader.short_of_replicas and replicas.quorum_seems_down
         if replicas.may_be_replaced(leader.partition) and not lacks_replicas:
@@ -114,7 +118,7 @@ class ProduceService:
         origin: AppendOrigin = AppendOrigin.CLIENT,
         has_own_epoch: bool = False,
     ) -> AppendResult:
-        """Appends as leader and advances the high watermark if no follower has to be waited for."""
+        """Appends to the leader's log, and advances the high watermark if there is no follower to wait for."""
         partition = leader.partition
         if needs_min_isr and leader.short_of_replicas:
             live = sum(node_id not in self._replicas.unreachable.down for node_id in leader.isr)
@@ -136,7 +140,7 @@ class ProduceService:
         return appended
 
     def refuse(self, result: ProducePartitionResult, entry: ProduceEntry, error: ApiError) -> None:
-        """Writes a refusal into the result of its entry."""
+        """Writes an error into the result of an entry."""
         self._replicas.traffic.refused(error, len(entry.records))
         self._gaps.rejected(entry.key.topic_id, entry.key.partition, entry.records, error.code)
         result.error_code = int(error.code)

@@ -1,13 +1,15 @@
-"""The replicas of a broker: produce, fetch, lead and follow. The one door to this package.
+"""The replica manager: the entry point to this package. It serves produce and fetch requests, and runs leaders and followers.
 
-Everything happens in the calls; what became complete by them (acks of producers, long polls of followers and consumers) is answered in
-`settle`, which the node calls once for each batch of network input. `drain` gives what is to be sent.
+Each call updates the state immediately. The waiting requests that a call unblocks (produce requests and long-polling fetches) complete in
+`process_pending`, which the node calls once per batch of network input. `drain` returns the messages to send.
 
-How acks=all is fast: the leader appends; `settle` answers the followers' waiting fetches; each follower appends and sends its next fetch
-in the same step; that fetch acknowledges, the high watermark advances, and the same `settle` answers the producer.
+An acks=all produce involves no timers:
+1. The leader appends the batch, and `process_pending` completes the followers' waiting fetches.
+2. Each follower appends the batch and sends its next fetch in the same step.
+3. That fetch acknowledges the batch. The high watermark advances, and the next `process_pending` responds to the producer.
 
-Sources: KIP-101, KIP-279, KIP-320, KIP-595 (truncation and fencing), KIP-497, KIP-841, KIP-903, KIP-966 (ISR), KIP-227 (sessions),
-KIP-107 (DeleteRecords), KIP-392 (fetch from follower), KIP-951 (leader hints), KIP-1166 (high watermark).
+Sources: KIP-101, KIP-279, KIP-320, KIP-595 (truncation and fencing), KIP-497, KIP-841, KIP-903, KIP-966 (ISR), KIP-227 (sessions), KIP-107
+(DeleteRecords), KIP-392 (fetch from follower), KIP-951 (leader hints), KIP-1166 (high watermark).
 """
 
 from __future__ import annotations
@@ -56,13 +58,15 @@ from raftkafka.storage.partition_log import AppendResult, PartitionLog
 from raftkafka.storage.producers import AppendOrigin
 
 LOOK_US = 5
-"""What it takes to see whether a leader has something to ask of the controller."""
+"""The estimated time to check one partition for an ISR change."""
 LOG_START_CHECKPOINT_MS = 100
-"""So soon after a deletion the log starts are written: a process that is killed should not bring back what was said to be deleted."""
+"""The delay between DeleteRecords and the checkpoint of the log start offsets. It is short so that a crash rarely restores
+deleted records.
+"""
 
 
 class ReplicaManager:
-    """All replicas of one broker. Methods that answer a client raise `ApiError`, or put its code into the answer."""
+    """Manages all replicas on one broker. Methods that serve a client either raise `ApiError` or put its code in the response."""
 
     def __init__(
         self,
@@ -89,7 +93,7 @@ class ReplicaManager:
         self._produce = ProduceService(self._replicas, self._acknowledgements)
         self._markers = MarkerService(self._replicas, self._produce, self._acknowledgements)
         self.transactional = TransactionalProduce(self._replicas, self._produce, self._markers)
-        """The way of batches that belong to transactions; the node tells it how to ask a coordinator."""
+        """The produce path for transactional batches. The node gives it a function that contacts the transaction coordinator."""
         self._deletions = DeleteRecordsService(self._replicas)
         self._fetches = FetchService(self._replicas, settings, rng, acknowledged=self._acknowledged)
         self._fetchers = FetcherPool(self._replicas, settings)
@@ -111,17 +115,19 @@ class ReplicaManager:
         self.unreachable = self._replicas.unreachable
         self.sequence_gaps = self._replicas.gaps
         self.session_expired: Callable[[int], bool] = lambda now_ms: False
-        """Whether the broker's session has expired. The replicas never see a shorter lapse: the node holds requests back meanwhile."""
+        """Returns whether the broker's session has expired. The replicas never see a shorter lapse, because the node holds requests back
+        meanwhile.
+        """
         self.grace_ms: Callable[[int, int], int] = lambda since_ms, now_ms: 0
-        """How much of a follower's silence since a given time is excused, because this broker was stalled or its machine is slow."""
+        """Returns how much of a follower's silence since a given time is excused because this broker was stalled or its host is slow."""
         self.on_settled: Callable[[Iterable[Partition]], None] | None = None
-        """Called with the replicas that something has happened to, for who checks invariants."""
+        """A hook for invariant checkers. It is called with the partitions that changed."""
         logs.on_replaced = self._log_replaced
 
     # Metadata and the controller.
 
     def apply_metadata(self, image: MetadataImage, delta: MetadataDelta, now_ms: int) -> None:
-        """Takes over the newest image. The first one must hold this process's own registration: its broker epoch is taken from there."""
+        """Applies the newest metadata image. The first image must contain this process's registration, which supplies its broker epoch."""
         self._transitions.apply(image, delta, now_ms)
         for node_id in delta.changed_brokers:
             self.unreachable.forget(node_id)
@@ -133,7 +139,7 @@ class ReplicaManager:
             self._next_checkpoint_ms = now_ms + self._settings.high_watermark_checkpoint_interval_ms
 
     def _log_replaced(self, log: PartitionLog) -> None:
-        """The log of a replica is in another directory now, and is another object."""
+        """Switches a replica to its new log object after a move to another log directory."""
         partition = self._replicas.by_key.get(log.key)
         if partition is not None:
             partition.log = log
@@ -141,7 +147,7 @@ class ReplicaManager:
             self._replicas.touched[partition] = None
 
     def alter_partition_reply(self, reply: AlterPartitionReply | None, now_ms: int) -> None:
-        """The controller's answer to the last `SendAlterPartition`; None when there was none."""
+        """Handles the controller's response to the last `SendAlterPartition`. `reply` is None if no response arrived."""
         for leader in self._proposals.reply(reply, now_ms):
             leader.partition.state_changed = True
             self._replicas.touched[leader.partition] = None
@@ -164,12 +170,15 @@ class ReplicaManager:
             yield LOOK_US
 
     def _reconsider(self, leader: Leader) -> None:
-        """Who is about to join the ISR holds the high watermark back. When it may join no more, nothing else would tell."""
+        """Schedules a high watermark check if a replica is outside the ISR.
+
+        A replica that is about to join holds the high watermark back. If it becomes ineligible, no other event would trigger the check.
+        """
         if len(leader.isr) <= len(leader.followers):
             self._replicas.touched[leader.partition] = None
 
     def use_voters(self, voters: Callable[[], Collection[NodeId]]) -> None:
-        """`voters` returns the voters of the metadata quorum."""
+        """Sets the function that returns the voters of the metadata quorum."""
         self._replicas.voters = voters
 
     # Producers.
@@ -185,7 +194,7 @@ class ReplicaManager:
         done: ProduceDone,
         transaction: ProducerTransaction | None = None,
     ) -> None:
-        """Appends each entry as leader; `done` gets one result an entry, now or in a later `settle` or `tick`."""
+        """Appends each entry on its leader. Calls `done` with one result per entry, now or in a later `process_pending` or `tick`."""
         if self._replicas.has_lost_session:
             self.check_session(now_ms)
         if transaction is None:
@@ -196,9 +205,9 @@ class ReplicaManager:
             self._silent.begin(now_ms)
 
     def append_local(self, key: PartitionKey, batch: bytes, *, wall_ms: int, now_ms: int, has_own_epoch: bool = False) -> AppendResult:
-        """Appends a coordinator's batch with the guarantees of acks=all: it is durable when the high watermark passes it.
+        """Appends a coordinator's batch with the guarantees of acks=all. The batch is committed when the high watermark passes it.
 
-        `has_own_epoch` is said of markers, see `PartitionLog.append_as_leader`.
+        `has_own_epoch` applies only to transaction markers. See `PartitionLog.append_as_leader`.
         """
         leader = self._replicas.find(key).require_leader()
         self._silent.begin(now_ms)
@@ -213,20 +222,20 @@ class ReplicaManager:
         )
 
     def write_markers(self, entries: Sequence[MarkerEntry], *, timeout_ms: int, wall_ms: int, now_ms: int, done: ProduceDone) -> None:
-        """Ends transactions, as leader; `done` gets one result an entry, now or when the markers are replicated."""
+        """Appends transaction markers on the leader. Calls `done` with one result per entry once they are replicated or have failed."""
         self._silent.begin(now_ms)
         self._markers.write(entries, timeout_ms=timeout_ms, instant=Instant(now_ms, wall_ms), done=done)
 
     def has_open_transaction(self, key: PartitionKey, producer_id: int, producer_epoch: int) -> bool:
-        """Whether a producer, in this epoch, has a transaction open in a partition."""
+        """Returns whether a producer has an open transaction in the partition with this producer epoch."""
         partition = self._replicas.by_key.get(key)
         return partition is not None and partition.log.producers.has_open_transaction(producer_id, producer_epoch)
 
     def delete_records(self, entries: Sequence[tuple[PartitionKey, int]], *, timeout_ms: int, now_ms: int, done: DeleteDone) -> None:
-        """Deletes what is before an offset, as leader; `done` gets one result an entry, now or when the live replicas have done so too."""
+        """Deletes the records below each offset. Calls `done` with one result per entry once the live replicas have deleted them too."""
         self._deletions.delete(entries, timeout_ms=timeout_ms, now_ms=now_ms, done=done)
 
-    # Fetches of consumers and followers.
+    # Fetch requests from consumers and followers.
 
     def fetch(
         self,
@@ -238,10 +247,10 @@ class ReplicaManager:
         room: Callable[[], int] | None = None,
         may_read: Callable[[str], bool] | None = None,
     ) -> None:
-        """Serves a fetch, its session included; `done` is called now, or in a later `settle`, `tick` or `fetch` of the same session.
+        """Serves a fetch request. Calls `done` now, or in a later `process_pending`, `tick` or `fetch` of the same session.
 
-        `room` is asked for how many bytes of records the answer may hold when it is made; `may_read` says whether the client has a right
-        to a topic, of those in its session too (None: to all).
+        `room` returns how many bytes of records the response may hold, and is called when the response is built. `may_read` returns whether
+        the client is authorized to read a topic, and also applies to the topics already in its session. None authorizes all topics.
         """
         if request.replica_id >= 0:
             if self.unreachable.refusing:
@@ -250,7 +259,7 @@ class ReplicaManager:
         self._fetches.fetch(request, version=version, now_ms=now_ms, done=done, room=room, may_read=may_read)
 
     def _acknowledged(self, leader: Leader, follower: NodeId, now_ms: int) -> None:
-        """A follower told what it has."""
+        """Handles a follower's progress: advances the high watermark, and proposes an ISR expansion if the follower has caught up."""
         if self._deletions.waiting:
             self._deletions.low_watermark_moved(leader)
         if not leader.agreed:
@@ -260,25 +269,25 @@ class ReplicaManager:
         if len(leader.isr) <= len(leader.followers):
             self._expand(leader, follower)
 
-    # Questions.
+    # Queries.
 
     def list_offsets(
         self, key: PartitionKey, timestamp: int, *, isolation_level: int, current_leader_epoch: int, replica_id: int
     ) -> ListedOffset:
-        """Answers ListOffsets; a client (`replica_id` below 0) sees only what is committed."""
+        """Serves ListOffsets. A client (`replica_id` below 0) sees only committed offsets."""
         partition = self._replicas.find(key)
         partition.check_leader_epoch(current_leader_epoch)
         may_lag = not self._replicas.applies(Rule.LATEST_AFTER_CATCH_UP)
         return list_offset(partition, timestamp, isolation_level=isolation_level, from_client=replica_id < 0, may_lag=may_lag)
 
     def offset_for_leader_epoch(self, key: PartitionKey, *, current_leader_epoch: int, epoch: int) -> tuple[int, int]:
-        """The largest known epoch not above `epoch` and its end offset, (-1, -1) when `epoch` is above all (KIP-279, KIP-320)."""
+        """Returns the largest known epoch not above `epoch` and its end offset, or (-1, -1) if `epoch` is above all (KIP-279, KIP-320)."""
         partition = self._replicas.find(key)
         partition.check_leader_epoch(current_leader_epoch)
         return offset_for_leader_epoch(partition, epoch)
 
     def describe_producers(self, key: PartitionKey) -> list[ProducerDescription]:
-        """The producers that this partition's log remembers; followers answer too (KIP-664)."""
+        """Returns the producers in the partition's producer state. Followers serve this request too (KIP-664)."""
         partition = self._replicas.find(key)
         partition.require_online()
         return [
@@ -294,11 +303,11 @@ class ReplicaManager:
         ]
 
     def high_watermark(self, key: PartitionKey) -> int:
-        """Up to where (exclusive) the partition is committed as far as this replica knows."""
+        """Returns the high watermark of the local replica."""
         return self._replicas.find(key).high_watermark
 
     def hosted_high_watermark(self, key: PartitionKey) -> int:
-        """As `high_watermark`; 0 of a partition that is not hosted (yet)."""
+        """Like `high_watermark`, but returns 0 if the partition is not hosted here."""
         partition = self._replicas.by_key.get(key)
         return 0 if partition is None else partition.high_watermark
 
@@ -306,47 +315,47 @@ class ReplicaManager:
         return self._replicas.find(key).log.log_start_offset
 
     def read_local(self, key: PartitionKey, start_offset: int, max_bytes: int) -> bytes:
-        """Batches up to the log end, for a coordinator that replays its partition; empty at the end."""
+        """Reads batches up to the log end offset, for a coordinator that loads its partition. Returns no bytes at the end of the log."""
         log = self._replicas.find(key).require_leader().partition.log
         return b"".join(log.read(start_offset, max_bytes=max_bytes).records)
 
     def watch_high_watermark(self, key: PartitionKey) -> None:
-        """From now on `HighWatermarkAdvanced` is reported for this partition, while it is hosted here."""
+        """Starts emitting `HighWatermarkAdvanced` for this partition, for as long as it is hosted here."""
         self._replicas.watched[key] = None
 
     def unwatch_high_watermark(self, key: PartitionKey) -> None:
-        """It is not reported any more."""
+        """Stops emitting `HighWatermarkAdvanced` for this partition."""
         self._replicas.watched.pop(key, None)
 
     def led_partition(self, key: PartitionKey) -> Partition:
-        """The replica that leads, for whoever serves its records by rules of his own; refuses where this broker does not lead."""
+        """Returns the leader replica, for components that read its log directly. Raises `ApiError` if this broker is not the leader."""
         return self._replicas.find(key).require_leader().partition
 
     def partition(self, key: PartitionKey) -> Partition | None:
-        """The hosted replica, for status reports and tests."""
+        """Returns the hosted replica, for status reports and tests."""
         return self._replicas.by_key.get(key)
 
     @property
     def hosted(self) -> Mapping[PartitionKey, Partition]:
-        """All hosted replicas, for who checks invariants; nobody outside changes them."""
+        """All hosted replicas, for invariant checkers. Callers must not modify them."""
         return self._replicas.by_key
 
     @property
     def traffic(self) -> TrafficMeter:
-        """What the leaders among the replicas have counted."""
+        """The traffic counters of the leader replicas."""
         return self._replicas.traffic
 
     @property
     def fetch_sessions(self) -> FetchSessions:
-        """What consumers and followers need not ask for again."""
+        """The fetch session cache."""
         return self._fetches.sessions
 
     def fetchers(self) -> list[LeaderFetcher]:
-        """What fetches from other brokers, one for each."""
+        """Returns the active fetchers, one per leader broker."""
         return self._fetchers.at_work()
 
     def waiting_requests(self) -> Mapping[str, tuple[int, int]]:
-        """The requests that wait, by API: how many, and for how many partitions."""
+        """Returns the number of waiting requests and the number of their partitions, by API name."""
         produce, fetch, delete = self._acknowledgements.deadlines, self._fetches.deadlines, self._deletions
         return {
             "Produce": (len(produce), sum(len(request.waiters) for request in produce)),
@@ -355,29 +364,29 @@ class ReplicaManager:
         }
 
     def fetched_from(self, key: PartitionKey) -> list[NodeId]:
-        """The brokers that the partition is fetched from: its leader, or nobody."""
+        """Returns the brokers that the partition is fetched from: its leader, or none."""
         return self._fetchers.fetched_from(key)
 
     # Links to leaders.
 
     def leader_link_opened(self, leader_id: NodeId, now_ms: int) -> None:
-        """The link is open: fetching begins with a new session."""
+        """Handles a newly opened link. Fetching starts with a new session."""
         self._fetchers.link_opened(leader_id, now_ms)
 
     def fetch_failed(self, leader_id: NodeId, now_ms: int) -> None:
-        """The link has closed or could not be opened: nothing that was sent on it will be answered."""
+        """Handles a link that closed or failed to open. Its outstanding requests will get no response."""
         self._fetchers.failed(leader_id, now_ms)
 
     def fetch_response(self, leader_id: NodeId, response: FetchResponseData, now_ms: int) -> None:
-        """The answer to the oldest outstanding `SendFetch`; its records may be reused after the call."""
+        """Handles the response to the oldest outstanding `SendFetch`. The caller may reuse the record buffers afterwards."""
         if self.unreachable.refusing:
             self.unreachable.heard(leader_id, now_ms)
         self._fetchers.response(leader_id, response, now_ms)
 
-    # Settling, time, outputs.
+    # Pending work, timers and outputs.
 
     def settle(self, now_ms: int) -> None:
-        """Answers everything that became complete; costs what was touched."""
+        """Completes all requests that are now ready. The cost is proportional to the number of dirty partitions."""
         replicas = self._replicas
         replicas.throttle.now_ms = now_ms
         if replicas.flushed:
@@ -429,7 +438,7 @@ class ReplicaManager:
             self._expand(leader)
 
     def tick(self, now_ms: int, wall_ms: int) -> None:
-        """Does what is due: time-outs, lingering fetches, ISR shrinking, checkpoints, retries. `settle` follows it."""
+        """Runs the timers: timeouts, lingering fetches, ISR shrinking, checkpoints and retries. Call `process_pending` afterwards."""
         self._replicas.throttle.now_ms = now_ms
         self.check_session(now_ms)
         self._acknowledgements.tick(now_ms)
@@ -449,7 +458,7 @@ class ReplicaManager:
             self._fetches.sessions.expire(now_ms)
 
     def check_session(self, now_ms: int) -> None:
-        """Notices that the broker's session has expired or is valid again."""
+        """Detects that the broker's session has expired or has become valid again."""
         is_lost = self.session_expired(now_ms)
         if is_lost != self._replicas.has_lost_session:
             self._replicas.has_lost_session = is_lost
@@ -458,16 +467,16 @@ class ReplicaManager:
 
     @property
     def has_lost_session(self) -> bool:
-        """Whether this broker is cut off from the controller."""
+        """Whether this broker's session with the controller has expired."""
         return self._replicas.has_lost_session
 
     def may_be_replaced(self, key: PartitionKey) -> bool:
-        """Whether this broker leads the partition as far as it knows, but its session has expired and another replica could take over."""
+        """Returns whether the broker's session has expired and another replica could have taken over the partition's leadership."""
         partition = self._replicas.by_key.get(key)
         return partition is not None and self._replicas.may_be_replaced(partition)
 
     def is_probably_replaced(self, key: PartitionKey) -> bool:
-        """Whether this broker, which leads the partition as far as it knows, should send clients to look for another leader."""
+        """Returns whether this broker should send clients to look for another leader, although its metadata names it as the leader."""
         partition = self._replicas.by_key.get(key)
         return partition is not None and self._replicas.is_probably_replaced(partition)
 
@@ -485,7 +494,7 @@ class ReplicaManager:
             yield LOOK_US
 
     def _go_on_without_the_silent(self, now_ms: int) -> None:
-        """Those who wait are producers, and coordinators for what they have appended themselves."""
+        """Proposes to remove silent followers from the ISR of partitions on which a producer or a coordinator is waiting."""
         own = [self._replicas.by_key[key] for key in self._replicas.watched if key in self._replicas.by_key]
         waiting = [
             *self._acknowledgements.waiting(),
@@ -499,14 +508,14 @@ class ReplicaManager:
                 self._submit(leader, proposal)
 
     def log_start_moved(self, key: PartitionKey) -> None:
-        """Retention has moved the start of a log: followers are told with the next answer."""
+        """Handles a log start offset that retention advanced. Followers learn it from their next fetch response."""
         partition = self._replicas.by_key.get(key)
         if partition is not None:
             partition.state_changed = True
             self._replicas.touched[partition] = None
 
     def checkpoint_high_watermarks(self) -> None:
-        """Writes the checkpoints, and notices log starts that retention moved: idle consumers and followers are told."""
+        """Writes the checkpoints. Also detects log start offsets that retention advanced, and wakes idle consumers and followers."""
         for partition in self._replicas.by_key.values():
             if partition.log.log_start_offset != partition.seen_log_start_offset:
                 partition.seen_log_start_offset = partition.log.log_start_offset
@@ -519,7 +528,7 @@ class ReplicaManager:
             self._logs.checkpoint({key: partition.high_watermark for key, partition in self._replicas.by_key.items()})
 
     def next_deadline_ms(self) -> int:
-        """When `tick` has something to do."""
+        """Returns when `tick` must be called next."""
         return min(
             self._acknowledgements.deadlines.earliest_ms,
             self._deletions.deadlines.earliest_ms,
@@ -533,16 +542,16 @@ class ReplicaManager:
 
     @property
     def owes_answers(self) -> bool:
-        """Whether producers wait for an acknowledgement."""
+        """Whether any produce request is waiting for an acknowledgement."""
         return len(self._acknowledgements.deadlines) > 0
 
     @property
     def has_applied_all(self) -> bool:
-        """Whether every replica is what the metadata that was given last says."""
+        """Whether all replicas reflect the last metadata image."""
         return not self._transitions.unfinished
 
     def drain(self) -> list[ReplicaOutput]:
-        """What is to be sent and told, in order."""
+        """Returns and clears the pending outputs, in order."""
         outputs = self._replicas.outputs
         if outputs:
             self._replicas.outputs = []

@@ -1,4 +1,4 @@
-"""What the parts of the replica manager share: the hosted partitions, the metadata they were told, what was touched, what goes out."""
+"""The state that the components of the replica manager share: hosted partitions, the metadata image, dirty partitions and outputs."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ from raftkafka.storage.partition_log import PartitionLog
 
 
 class Replicas:
-    """The hosted partitions by key. `touched` are those whose offsets or role changed since the last `settle`."""
+    """The hosted partitions by key. `dirty` holds those whose offsets or role changed since the last `process_pending`."""
 
     __slots__ = (
         "_requires_active",
@@ -72,25 +72,25 @@ class Replicas:
         self.by_key: dict[PartitionKey, Partition] = {}
         self.unreachable = UnreachableBrokers(silence_ms=follower_silence_ms)
         self.voters: Callable[[], Collection[NodeId]] = tuple
-        """The voters of the metadata quorum."""
+        """Returns the voters of the metadata quorum."""
         self.gaps = SequenceGaps()
         self.traffic = TrafficMeter()
         self.touched: dict[Partition, None] = {}
         self.has_lost_session = False
-        """Whether the session with the controller has expired: the controller may have moved this broker's leaderships."""
+        """Whether the session with the controller has expired. If so, the controller may have moved this broker's leaderships."""
         self.flushed: dict[PartitionKey, None] = {}
-        """Partitions whose topics ask for the disk (`flush.messages`), and whose logs were made stable since the last `settle`."""
+        """The partitions with `flush.messages` whose logs were flushed since the last `process_pending`."""
         self.watched: dict[PartitionKey, None] = {}
         self.outputs: list[ReplicaOutput] = []
         self.log_starts_moved = False
-        """Whether records were deleted on request since this was last noticed: the new log starts are to be on disk soon."""
+        """Whether DeleteRecords advanced a log start offset since the last `process_pending`. The new offsets must be checkpointed soon."""
 
     def applies(self, rule: Rule) -> bool:
-        """Whether the rule is in force; asked when something is made, not for each request."""
+        """Returns whether a safety rule is enabled. Hot paths check it once, at construction, and keep the result."""
         return rule not in self.disabled_rules
 
     def log_flushed(self, log: PartitionLog) -> None:
-        """A log was made stable: what waited for that goes on in the next `settle`."""
+        """Records a completed flush. The requests that waited for it continue in the next `process_pending`."""
         if log.config.flush_messages != LONG_MAX:
             self.flushed[log.key] = None
 
@@ -99,7 +99,7 @@ class Replicas:
         return self.image.brokers
 
     def find(self, key: PartitionKey) -> Partition:
-        """The hosted partition; refuses with the reason when there is none."""
+        """Returns the hosted partition. Raises `ApiError` with the reason if there is none."""
         partition = self.by_key.get(key)
         if partition is None:
             if self.image.partition(key) is not None:
@@ -110,14 +110,16 @@ class Replicas:
         return partition
 
     def leader_hint(self, key: PartitionKey) -> tuple[int, int] | None:
-        """The leader and leader epoch that the metadata knows, for KIP-951; None when there is no leader."""
+        """Returns the leader and leader epoch from the metadata (KIP-951), or None if there is no leader or it may be stale."""
         registration = self.image.partition(key)
         if registration is None or registration.leader < 0 or (self.has_lost_session and registration.leader == self.node_id):
             return None
         return registration.leader, registration.leader_epoch
 
     def may_be_replaced(self, partition: Partition) -> bool:
-        """Whether another broker may lead in place of this one, which has lost its session. Where it is the only one in sync, none can."""
+        """Returns whether another broker may have become the leader since this one's session expired. None can if this is the only ISR
+        member.
+        """
         leader = partition.leader
         return self.has_lost_session and (leader is None or len(leader.maximal_isr) > 1)
 
@@ -131,22 +133,25 @@ class Replicas:
         return sum(voter != self.node_id and voter not in down for voter in voters) <= len(voters) // 2 and len(voters) > 0
 
     def is_probably_replaced(self, partition: Partition) -> bool:
-        """Whether clients should look for another leader. The last survivor of a cluster still lets them read what is committed."""
+        """Returns whether clients should look for another leader. The last survivor of a cluster still lets them read committed records."""
         return self.may_be_replaced(partition) and not self.quorum_seems_down
 
     def topic_id(self, topic: str) -> TopicId:
-        """The id of a topic by name; NO_TOPIC_ID when there is no such topic."""
+        """Returns the id of the named topic, or NO_TOPIC_ID if it does not exist."""
         image = self.image.topics.by_name.get(topic)
         return NO_TOPIC_ID if image is None else image.topic_id
 
     def is_alive(self, node_id: NodeId) -> bool:
-        """Whether the metadata takes a broker for alive."""
+        """Returns whether the broker is registered and unfenced in the metadata."""
         broker = self.image.brokers.get(node_id)
         return broker is not None and not broker.fenced
 
     def may_join_isr(self, node_id: NodeId, fetched_broker_epoch: int, key: PartitionKey) -> bool:
-        """Whether a broker is unfenced, stays, and fetched as the incarnation that the metadata knows (KIP-841, KIP-903), and the log
-        directory of its replica works (KIP-858)."""
+        """Returns whether a replica is eligible to join the ISR.
+
+        Its broker must be unfenced and not shutting down (KIP-841), and must have fetched with the broker epoch in the metadata (KIP-903).
+        Its log directory must be online (KIP-858).
+        """
         broker = self.image.brokers.get(node_id)
         if broker is None or not (broker.is_active or not self._requires_active):
             return False
@@ -157,4 +162,4 @@ class Replicas:
 
 
 LEADER_HINT_ERRORS = frozenset({ErrorCode.NOT_LEADER_OR_FOLLOWER, ErrorCode.FENCED_LEADER_EPOCH})
-"""The errors with which a client is told the leader (KIP-951)."""
+"""The errors whose responses include the current leader (KIP-951)."""

@@ -30,7 +30,7 @@ RETRIABLE_ERRORS = frozenset(
 )
 
 MAX_GAPS = 10_000
-"""The oldest gap is forgotten beyond this many."""
+"""The most gaps to remember. Beyond this, the oldest is dropped."""
 
 
 class SequenceGaps:
@@ -43,7 +43,7 @@ class SequenceGaps:
         self.errors: dict[tuple[bytes | str, int, int, int, int], ErrorCode] = {}
 
     def rejected(self, topic: bytes | str, partition: int, records: Buffer, code: ErrorCode) -> None:
-        """The producer gets this error for a batch that is not in the log. `records` may be the header alone."""
+        """Records that a batch which is not in the log was rejected with this error. `records` may be the header alone."""
         if code not in RETRIABLE_ERRORS or len(records) < HEADER_SIZE:
             return
         header = read_header(records)
@@ -54,7 +54,7 @@ class SequenceGaps:
             del self.errors[next(iter(self.errors))]
 
     def error_for(self, entry: ProduceEntry, producers: ProducerStates) -> ApiError | None:
-        """The retriable error of the batch before this one, if the broker rejected that batch and the log still lacks it."""
+        """Returns the retriable error of the preceding batch, if the broker rejected that batch and the log still lacks it."""
         if len(entry.records) < HEADER_SIZE:
             return None
         header = read_header(entry.records)
@@ -70,6 +70,6 @@ def _lacks_predecessor(producers: ProducerStates, header: BatchHeader) -> bool:
     if entry is None or entry.producer_epoch < header.producer_epoch:
         return True
     if entry.producer_epoch > header.producer_epoch:
-        return False  # the producer is fenced, and must be told so
+        return False  # The producer is fenced and must get that error.
     skipped = (header.base_sequence - entry.last_sequence - 1) & MAX_SEQUENCE
     return 0 < skipped <= MAX_SEQUENCE // 2

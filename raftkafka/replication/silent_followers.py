@@ -1,9 +1,10 @@
-"""Followers that say nothing while producers wait for them.
+"""Detects followers that stop fetching while producers wait for them.
 
-`replica.lag.time.max.ms` is patience with a follower that is slow. One that does not fetch at all, though it has been answered, hangs or is
-cut off from this leader. The controller may hear it all the same, and then only the leader can tell: it proposes an ISR without it.
+`replica.lag.time.max.ms` is meant for a slow follower. A follower that does not fetch at all after its last response is either hung or
+partitioned from this leader. It may still reach the controller, so only the leader can detect the failure. The leader then proposes an ISR
+without that follower.
 
-Invariant: whoever hears none of its followers is cut off itself, and proposes nothing.
+Invariant: a leader that hears from none of its followers assumes that it is isolated itself, and proposes nothing.
 """
 
 from __future__ import annotations
@@ -19,7 +20,7 @@ LOOKS_PER_SILENCE = 8
 
 
 class SilentFollowers:
-    """Looks at the followers only while somebody waits. `next_look_ms`: when to call `look`."""
+    """Checks the followers only while a request is waiting. Call `check` at `next_check_ms`."""
 
     def __init__(self, sessions: FetchSessions, *, silence_ms: int) -> None:
         self._sessions = sessions
@@ -28,13 +29,13 @@ class SilentFollowers:
         self.next_look_ms = FAR_FUTURE_MS
 
     def begin(self, now_ms: int) -> None:
-        """Somebody waits for an acknowledgement."""
+        """Starts the periodic checks, because a request is waiting for an acknowledgement."""
         if self.next_look_ms == FAR_FUTURE_MS:
             self._missed_since_ms.clear()
             self.next_look_ms = now_ms + self._silence_ms // LOOKS_PER_SILENCE
 
     def look(self, leaders: list[Leader], now_ms: int, grace_ms: Callable[[int, int], int]) -> frozenset[NodeId]:
-        """The followers of these leaders that have been silent for too long. See `ReplicaManager.grace_ms`."""
+        """Returns the followers of these leaders that have been silent for too long. See `ReplicaManager.grace_ms`."""
         if not leaders:
             self.next_look_ms = FAR_FUTURE_MS
             return frozenset()
@@ -48,7 +49,7 @@ class SilentFollowers:
     def _heard_ms(self, node_id: NodeId, now_ms: int) -> int:
         sessions = self._sessions.of_follower(node_id)
         if any(session.done is not None for session in sessions):
-            return now_ms  # its fetch waits here
+            return now_ms  # The follower's fetch is waiting on this broker.
         if sessions:
             return max(session.last_used_ms for session in sessions)
         return self._missed_since_ms.setdefault(node_id, now_ms)

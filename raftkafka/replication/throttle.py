@@ -1,15 +1,15 @@
-"""Replication throttles: how fast replicas that are not in sync may be filled, so that a reassignment leaves room for the clients.
+"""Replication throttles. They limit how fast out-of-sync replicas catch up, so that a reassignment leaves bandwidth for clients.
 
-A rate holds for the partitions that a topic names (`leader.` and `follower.replication.throttled.replicas`), and at both ends: a leader
-gives all throttled followers together no more than `leader.replication.throttled.rate`, a follower takes from all leaders together no
-more than `follower.replication.throttled.rate`. Members of the ISR are never throttled, and what they fetch does not count. (Kafka counts
-it, so that a busy topic may stop a move altogether.)
+A throttle applies to the replicas listed in a topic's `leader.replication.throttled.replicas` and
+`follower.replication.throttled.replicas`. A leader sends at most `leader.replication.throttled.rate` to all throttled followers together. A
+follower fetches at most `follower.replication.throttled.rate` from all leaders together. ISR members are never throttled, and their traffic
+does not count. (Apache Kafka counts it, so a busy topic can stall a reassignment there.)
 
 Invariants
-- Over any time a rate lets pass at most what it says, one second's worth that was saved up, and one batch, since batches are not cut.
-- Without a rate, or without a topic that names throttled replicas, nothing is looked at: `limits_leader`, `limits_follower` are false.
+- In any interval, a throttle passes at most its rate, plus a burst of one second's worth, plus one batch, because batches are never split.
+- Without a rate, or without throttled replicas, `limits_leader` and `limits_follower` are false and fetches skip all throttle checks.
 
-Sources: KIP-73; Apache Kafka's ReplicationQuotaManager (which measures over eleven windows of a second).
+Sources: KIP-73; Apache Kafka's ReplicationQuotaManager (which measures over eleven one-second windows).
 """
 
 from __future__ import annotations
@@ -27,49 +27,49 @@ FOLLOWER_REPLICAS = "follower.replication.throttled.replicas"
 NO_LIMIT = 2**63 - 1
 MS_PER_SECOND = 1_000
 SAVED_MS = 1_000
-"""How long a rate that is not used saves up."""
+"""The burst size, as the time for which an unused rate accumulates."""
 
 Throttled = frozenset[int] | None
-"""Partitions of a topic; None stands for all."""
+"""The throttled partitions of a topic. None means all partitions."""
 
 
 class ByteRate:
-    """Bytes that may pass in a second. What passes is spent from a balance that grows with time, and may go below zero by a batch."""
+    """A token bucket for a byte rate. The balance grows with time, and may go negative by one batch."""
 
     __slots__ = ("_balance", "_limit", "_since_ms")
 
     def __init__(self) -> None:
         self._limit = NO_LIMIT
-        self._balance = 0  # bytes times 1000, so that a millisecond adds a whole number
+        self._balance = 0  # In thousandths of a byte, so that each millisecond adds a whole number.
         self._since_ms = 0
 
     @property
     def limit(self) -> int:
-        """Bytes in a second; `NO_LIMIT` when there is none."""
+        """The rate in bytes per second, or `NO_LIMIT`."""
         return self._limit
 
     def set_limit(self, limit: int, now_ms: int) -> None:
-        """Another rate from now on; what is owed under the old one is forgiven."""
+        """Changes the rate and resets the balance."""
         if limit != self._limit:
             self._limit = limit
             self._balance = 0
             self._since_ms = now_ms
 
     def available(self, now_ms: int) -> int:
-        """How many bytes may pass now; 0 or less: none."""
+        """Returns how many bytes may be sent now. Zero or less means none."""
         if self._limit == NO_LIMIT:
             return NO_LIMIT
         self._grow(now_ms)
         return -(-self._balance // MS_PER_SECOND) if self._balance > 0 else self._balance // MS_PER_SECOND
 
     def spend(self, size_bytes: int, now_ms: int) -> None:
-        """So many bytes have passed."""
+        """Deducts transferred bytes from the balance."""
         if self._limit != NO_LIMIT:
             self._grow(now_ms)
             self._balance -= size_bytes * MS_PER_SECOND
 
     def ready_ms(self, now_ms: int) -> int:
-        """When something may pass again: now, or later."""
+        """Returns the earliest time at which the balance is positive."""
         if self.available(now_ms) > 0:
             return now_ms
         if self._limit <= 0:
@@ -83,7 +83,7 @@ class ByteRate:
 
 
 class ReplicationThrottle:
-    """The throttles of one broker. `now_ms` is kept by the replica manager."""
+    """The replication throttles of one broker. The replica manager keeps `now_ms` up to date."""
 
     __slots__ = (
         "_follower_topics",
@@ -107,10 +107,10 @@ class ReplicationThrottle:
         self.limits_follower = False
         self.now_ms = 0
         self.read_bytes = 0
-        """What has been read for throttled followers, for the answer in the making: spent when it is sent, if it is."""
+        """The bytes read for a throttled follower in the response being built. They are charged only if the response is sent."""
 
     def configure(self, configs: ConfigsImage, resource_type: int, name: str, now_ms: int) -> None:
-        """Takes over changed settings of a topic, or of brokers."""
+        """Applies changed topic or broker configs."""
         if resource_type == ResourceType.TOPIC:
             overrides = configs.get(ResourceType.TOPIC, name)
             self._configure_topic(self._leader_topics, name, overrides.get(LEADER_REPLICAS, ""))
@@ -130,11 +130,11 @@ class ReplicationThrottle:
             topics.pop(name, None)
 
     def covers_leader(self, topic: str, partition: int) -> bool:
-        """Whether this broker, as leader, gives throttled followers of the partition no more than the rate."""
+        """Returns whether the leader throttle applies to this broker's replica of the partition."""
         return _covers(self._leader_topics, topic, partition)
 
     def covers_follower(self, topic: str, partition: int) -> bool:
-        """Whether this broker, as follower that is not in sync, takes no more than the rate."""
+        """Returns whether the follower throttle applies to this broker's replica of the partition while it is outside the ISR."""
         return _covers(self._follower_topics, topic, partition)
 
 
@@ -153,7 +153,7 @@ def _rate(layers: tuple[Mapping[str, str], ...], name: str) -> int:
 
 
 def _throttled_on(node_id: NodeId, text: str) -> Throttled:
-    """The partitions whose replica on this broker is named: `partition:broker,...`, or `*` for all."""
+    """Parses `partition:broker,...` and returns the partitions listed for this broker. Returns None for `*`, which means all."""
     if text.strip() == "*":
         return None
     pairs = [pair.split(":") for pair in text.split(",") if ":" in pair]

@@ -1,13 +1,14 @@
-"""What the leaders of this broker count, for heartbeats: bytes from producers, bytes to consumers, requests; by it the controller balances.
+"""Measures the traffic of each leader replica: bytes from producers, bytes to consumers and requests.
 
-Counting is a few additions for each partition of a request (`bytes_in`, `bytes_out`, `requests` of a partition, which is *busy* as soon as
-it has requests); what followers fetch is not counted, since that follows from what came in.
+The broker reports the counts in its heartbeats, and the controller uses them to balance load. Counting costs a few additions per partition
+of a request. A partition is *busy* once it has a counted request. Follower fetches are not counted, because they follow from the produced
+bytes.
 
 Invariants
-- What was counted is kept until a heartbeat that told it is answered, and is told again with the time since: a lost heartbeat loses nothing
-  of a rate, and one that arrives twice says the same rate twice.
-- The counts of a partition never reach over more time than is said with them (`led_ms`): a new leader begins with nothing.
-- The cost of a report is that of the busy partitions, never of the idle ones; it names `MAX_REPORTED` at most, and sums up the others.
+- Counts are kept until the controller responds to a heartbeat that carried them, and are otherwise reported again over the longer interval.
+  So a lost heartbeat does not distort a rate, and a duplicated heartbeat reports the same rate twice.
+- A partition's counts never cover more time than the reported `led_ms`. A new leader starts from zero.
+- The cost of a report depends only on the busy partitions. It lists at most `MAX_REPORTED` of them and sums the rest.
 """
 
 from __future__ import annotations
@@ -27,12 +28,12 @@ from raftkafka.replication.partition import Partition
 
 MAX_REPORTED = 1_000
 REQUEST_COST_BYTES = 8 << 10
-"""What a request weighs beside bytes where the busiest partitions are chosen."""
+"""The weight of one request, in bytes, when the busiest partitions are selected."""
 
 
 @attrs.frozen(kw_only=True)
 class CountedTraffic:
-    """What a heartbeat says of the last `interval_ms`; `rest` sums up the partitions that are not named, and is empty when all are."""
+    """The traffic of the last `interval_ms`, for a heartbeat. `rest` sums the unlisted partitions, and is empty if all are listed."""
 
     interval_ms: int = 0
     traffic: tuple[PartitionTraffic, ...] = ()
@@ -40,7 +41,7 @@ class CountedTraffic:
 
 
 class TrafficMeter:
-    """The counts of one broker. `busy` are the partitions with counts since they were last taken."""
+    """The traffic counters of one broker. `busy` holds the partitions that have had traffic since the last `take`."""
 
     __slots__ = (
         "_since_ms",
@@ -62,32 +63,34 @@ class TrafficMeter:
         self._since_ms: int | None = None
         self._taken_ms = 0
         self.replicated_in_bytes = self.replicated_out_bytes = 0
-        """What this broker has fetched from leaders, and what followers have fetched here, since it started."""
+        """The bytes that this broker has fetched from leaders and sent to followers since it started."""
         self.moved_in_bytes = self.moved_out_bytes = 0
-        """The part of it that went to replicas that a reassignment adds."""
+        """The share of the replicated bytes that went to replicas being added by a reassignment."""
         self.joining: dict[Partition, tuple[NodeId, ...]] = {}
-        """The partitions that are being reassigned, with the brokers that get a replica."""
+        """The partitions that are being reassigned, with the brokers that are gaining a replica."""
         self.refusals: Counter[Flaw] = Counter()
-        """Records from producers that were refused, by what was wrong with them."""
+        """The number of rejected records, by kind of defect."""
         self.rejected_bytes = 0
-        """The bytes of the batches that were too large."""
+        """The total size of the batches that were rejected as too large."""
 
     def began(self, partition: Partition, now_ms: int) -> None:
-        """This broker leads the partition from now on: what it may have counted in an earlier epoch is dropped."""
+        """Resets the partition's counters when this broker becomes its leader."""
         partition.led_since_ms = now_ms
         partition.bytes_in = partition.bytes_out = partition.requests = partition.reads = 0
         self.busy.pop(partition, None)
         self._untold.pop(partition, None)
 
     def sent(self, collected: Sequence[tuple[FetchedPartition, FetchPartitionResult]]) -> None:
-        """A consumer gets these results. What a follower serves (KIP-392) is not counted: it does not move with the leadership."""
+        """Counts the results sent to a consumer. Reads from a follower (KIP-392) are excluded, because that load does not move with the
+        leader.
+        """
         for fetched, result in collected:
             partition = fetched.partition
             if result.records_size and partition is not None and partition.leader is not None:
                 self.gave(partition, result.records_size)
 
     def gave(self, partition: Partition, size_bytes: int) -> None:
-        """A leader has given so much of a partition to a consumer."""
+        """Counts bytes that the leader sent to a consumer."""
         if not partition.requests:
             self.busy[partition] = None
         partition.requests += 1
@@ -95,14 +98,14 @@ class TrafficMeter:
         partition.bytes_out += size_bytes
 
     def reassigned(self, partition: Partition, joining: tuple[NodeId, ...]) -> None:
-        """These brokers are getting a replica of the partition; usually nobody is."""
+        """Records which brokers are gaining a replica of the partition. Usually there are none."""
         if joining:
             self.joining[partition] = joining
         elif self.joining:
             self.joining.pop(partition, None)
 
     def sent_while_moving(self, replica_id: int, collected: Sequence[tuple[FetchedPartition, FetchPartitionResult]]) -> None:
-        """A follower gets these results while there are partitions in `joining`."""
+        """Counts the bytes sent to a follower for the partitions that it is gaining in a reassignment."""
         self.moved_out_bytes += sum(
             result.records_size
             for fetched, result in collected
@@ -110,19 +113,19 @@ class TrafficMeter:
         )
 
     def received_while_moving(self, partition: Partition, size_bytes: int, node_id: NodeId) -> None:
-        """This broker has got so much from a leader while there are partitions in `joining`."""
+        """Counts the bytes received from a leader if this broker is gaining the partition in a reassignment."""
         if node_id in self.joining.get(partition, ()):
             self.moved_in_bytes += size_bytes
 
     def refused(self, error: ApiError, size_bytes: int) -> None:
-        """A producer's batch was not taken."""
+        """Counts a producer's batch that was rejected."""
         if error.flaw is Flaw.SIZE:
             self.rejected_bytes += size_bytes
         elif error.flaw is not None:
             self.refusals[error.flaw] += len(error.record_errors) or 1
 
     def take(self, now_ms: int) -> CountedTraffic:
-        """What was counted since the last heartbeat that was answered; nothing the first time, when that time is not known."""
+        """Returns the traffic since the last acknowledged heartbeat. The first call returns nothing, because the interval is unknown."""
         for partition in self.busy:
             bytes_in, bytes_out, requests = self._untold.get(partition, (0, 0, 0))
             self._untold[partition] = (bytes_in + partition.bytes_in, bytes_out + partition.bytes_out, requests + partition.requests)
@@ -146,7 +149,7 @@ class TrafficMeter:
         return tuple(map(sum, zip(*others, strict=True)))
 
     def told(self) -> None:
-        """The heartbeat that said what was last taken is answered."""
+        """Discards the counts of the last `take`, because the controller has acknowledged the heartbeat that carried them."""
         if self._since_ms is not None and self._taken_ms > self._since_ms:
             self._since_ms = self._taken_ms
             self._untold.clear()

@@ -1,15 +1,19 @@
-"""Batches of transactions on their way to the log: the first one of each partition waits until the coordinator knows of it (rule T6).
+"""The produce path for transactional batches.
+
+The first batch of a transaction in a partition waits until the transaction coordinator confirms that the partition belongs to the
+transaction (invariant T6). This check is called verification.
 
 Invariants
-- A batch that begins a transaction here is appended only if the coordinator has the partition in that very transaction, and no marker has
-  been written since it was asked.
-- One answer is for one producer in one epoch, and for one batch a partition: a request with more is refused.
-- The requests of one producer keep their order: while one waits, those that come after it wait behind it.
-- What needs no question (all batches but the first, and what is sent again) goes the way of every other batch.
-- Data of an older epoch that is still open when its successor is let in belongs to a transaction that is over for the coordinator: it is
-  aborted first, or it would be committed with the new one.
+- The leader appends a transaction's first batch only if the coordinator has the partition in that same transaction, and no marker has been
+  written since the verification request was sent.
+- One verification covers one producer, one producer epoch and one batch per partition. A request with more is rejected.
+- The requests of one producer stay in order. While one waits for verification, later ones queue behind it.
+- Batches that need no verification (later batches of a transaction, and duplicates) take the normal produce path.
+- If a transaction of an older producer epoch is still open when a new one is verified, the coordinator has already ended it. The leader
+  aborts it first, because its records would otherwise be committed with the new transaction.
 
-Sources: KIP-890; Kafka's `VerificationGuard`. Kafka has a producer send again what comes while it asks; here it waits.
+Sources: KIP-890; Apache Kafka's `VerificationGuard`. Apache Kafka makes the producer retry batches that arrive during verification. Here
+they wait.
 """
 
 from __future__ import annotations
@@ -40,12 +44,12 @@ ASK_AGAIN = frozenset(
         ErrorCode.NOT_COORDINATOR,
     }
 )
-"""The coordinator cannot say now. Producers are told NOT_ENOUGH_REPLICAS, after which they send the batch again to the same leader."""
+"""Errors that mean the coordinator is temporarily unavailable. The producer gets NOT_ENOUGH_REPLICAS and retries at the same leader."""
 
 
 @attrs.define(eq=False, kw_only=True)
 class _Request:
-    """A produce request. `results` are by entry, None for one that is still to be appended."""
+    """A queued produce request. `results` has one item per entry, which is None until the entry is appended or rejected."""
 
     entries: list[ProduceEntry]
     transaction: ProducerTransaction
@@ -57,7 +61,7 @@ class _Request:
 
 @attrs.frozen(eq=False, kw_only=True)
 class _Asked:
-    """A batch that begins a transaction, if the coordinator says so."""
+    """The first batch of a transaction in a partition, waiting for verification."""
 
     index: int
     leader: Leader
@@ -67,19 +71,19 @@ class _Asked:
 
 
 class TransactionalProduce:
-    """Appends the batches of requests with a transactional id."""
+    """Appends the batches of produce requests that have a transactional id."""
 
     def __init__(self, replicas: Replicas, produce: ProduceService, markers: MarkerService) -> None:
         self.ask: AskCoordinator | None = None
-        """How the coordinator is asked; None where there is none."""
+        """Sends a request to the transaction coordinator. None if there is no coordinator."""
         self.verifies = True
-        """`transaction.partition.verification.enable`: whether the batches of clients are verified that add their partitions themselves."""
+        """`transaction.partition.verification.enable`: whether to verify batches from clients that call AddPartitionsToTxn themselves."""
         self._may_verify = replicas.applies(Rule.VERIFY_BEFORE_APPEND)
         self._replicas = replicas
         self._produce = produce
         self._markers = markers
         self._held: dict[int, deque[_Request]] = {}
-        """Requests by producer id: the first one asks, the others wait behind it."""
+        """The queued requests of each producer id. The first is being verified, and the others wait behind it."""
 
     def produce(
         self,
@@ -92,7 +96,7 @@ class TransactionalProduce:
         now_ms: int,
         done: ProduceDone,
     ) -> None:
-        """As `ProduceService.produce`."""
+        """Like `ProduceService.produce`, but first verifies the batches that begin a transaction."""
         producer_id = _producer_id(entries)
         asks = self.ask is not None and ((self.verifies and self._may_verify) or transaction.has_own_epoch)
         problem = _problem(entries) if asks and len(entries) > 1 else None
@@ -102,7 +106,8 @@ class TransactionalProduce:
         if not asks or (producer_id not in self._held and not self._begins_any(entries)):
             self._produce.produce(entries, acks=acks, timeout_ms=timeout_ms, wall_ms=wall_ms, now_ms=now_ms, done=done)
             return
-        copies = [ProduceEntry(entry.key, entry.topic, bytearray(entry.records)) for entry in entries]  # the frame is used again
+        # The records are copied because the receive buffer is reused.
+        copies = [ProduceEntry(entry.key, entry.topic, bytearray(entry.records)) for entry in entries]
         request = _Request(
             entries=copies, transaction=transaction, acks=acks, timeout_ms=timeout_ms, done=done, results=[None] * len(entries)
         )
@@ -117,7 +122,9 @@ class TransactionalProduce:
         return any(self._beginning(entry) is not None for entry in entries)
 
     def _beginning(self, entry: ProduceEntry) -> tuple[Leader, BatchHeader] | None:
-        """The leader and the header of a batch that would begin a transaction; None for one that would not, or would be refused."""
+        """Returns the leader and batch header if the batch would begin a transaction. Returns None if it would not, or would
+        be rejected.
+        """
         partition = self._replicas.by_key.get(entry.key)
         if partition is None or partition.leader is None or len(entry.records) < HEADER_SIZE or partition.log.offline_reason is not None:
             return None
@@ -127,7 +134,7 @@ class TransactionalProduce:
         return partition.leader, header
 
     def _go_on(self, producer_id: int, instant: Instant) -> None:
-        """Works on the requests of a producer, until one has to ask or none is left."""
+        """Processes a producer's queued requests until one needs verification or none is left."""
         held = self._held[producer_id]
         while held:
             request = held[0]
@@ -182,20 +189,22 @@ class TransactionalProduce:
             try:
                 answered(codes, instant)
             except Exception:
-                self._held.pop(producer_id, None)  # or all that this producer sends again would wait behind it
+                self._held.pop(producer_id, None)  # Otherwise all retries of this producer would queue behind the failed request.
                 raise
 
         self.ask(question, answered_or_given_up)
 
     def _refuse_unasked_beginnings(self, request: _Request, asked: Collection[int]) -> None:
-        """Batches that needed no question have waited with the others: meanwhile a marker may have ended their transaction, or this broker
-        may have come to lead their partition."""
+        """Rejects batches that need verification now but did not need it when the request arrived.
+
+        While they waited with the other batches, a marker may have ended their transaction, or this broker may have become their leader.
+        """
         for index, entry in enumerate(request.entries):
             if index not in asked and request.results[index] is None and self._beginning(entry) is not None:
                 self._refuse(request, index, ApiError(ErrorCode.NOT_ENOUGH_REPLICAS, "the coordinator was not asked for this partition"))
 
     def _let_in(self, asked: _Asked, transaction: ProducerTransaction, code: ErrorCode, instant: Instant) -> None:
-        """Raises the refusal that the producer gets, if it gets one."""
+        """Applies the coordinator's response to one batch. Raises `ApiError` if the batch must be rejected."""
         leader, producer_id = asked.leader, asked.header.producer_id
         is_guarded = leader.guards.get(producer_id) is asked.guard
         if is_guarded:
@@ -219,7 +228,7 @@ class TransactionalProduce:
             )
 
     def _append(self, request: _Request, instant: Instant) -> None:
-        """Appends what was not refused, and answers."""
+        """Appends the entries that were not rejected, and responds to the producer."""
         open_indexes = [index for index, result in enumerate(request.results) if result is None]
 
         def done(results: list[ProducePartitionResult]) -> None:
@@ -249,7 +258,7 @@ class TransactionalProduce:
 
 
 def _problem(entries: Sequence[ProduceEntry]) -> ApiError | None:
-    """Why one question to the coordinator cannot speak for all of these batches."""
+    """Returns an error if a single verification request cannot cover all of these batches."""
     headers = [read_header(entry.records) for entry in entries if len(entry.records) >= HEADER_SIZE]
     if len({(header.producer_id, header.producer_epoch) for header in headers}) > 1:
         return ApiError(ErrorCode.INVALID_PRODUCER_ID_MAPPING, "the batches of a transactional request are of one producer in one epoch")
@@ -263,7 +272,7 @@ def _producer_id(entries: Sequence[ProduceEntry]) -> int:
 
 
 def _refusal(code: ErrorCode, transaction: ProducerTransaction) -> ApiError:
-    """What a producer is told when the coordinator does not let its batch in."""
+    """Maps the coordinator's error to the error that the producer gets."""
     if code in ASK_AGAIN or (code is ErrorCode.CONCURRENT_TRANSACTIONS and not transaction.has_own_epoch):
         return ApiError(ErrorCode.NOT_ENOUGH_REPLICAS, f"Unable to verify the partition has been added to the transaction: {code.name}")
     if code is ErrorCode.PRODUCER_FENCED:

@@ -1,13 +1,13 @@
-"""From metadata to roles: which partitions this broker has, which it leads, which it follows and whom.
+"""Applies metadata to replicas: creates and deletes them, and makes each one a leader or a follower.
 
 Invariants
-- A role is only taken from metadata whose leader epoch and partition epoch are not older than what is known (D10).
-- A new leader notes the start of its epoch in the epoch cache before it appends anything, also when it never will (KIP-279).
-- Who loses a leadership follows the next leader, and so learns what became of the records that producers wait for (`acknowledgements`).
-  That holds for a replica that is taken away, too: it is hosted until they are answered. A deleted partition goes at once.
-- A partition belongs to a topic *id*: the log of a deleted topic is not that of a new topic with the same name.
-- Thousands of partitions that are created, led, followed or removed are so in slices (`base.slices`): they must not hold the node up until
-  others take it for dead. What is `unfinished` is brought to the newest metadata, not to that which first named it.
+- A replica ignores metadata whose leader epoch or partition epoch is older than the one it knows (D10).
+- A new leader records the start offset of its epoch in the leader epoch cache immediately, even if it never appends (KIP-279).
+- A former leader follows the next leader, and so learns the outcome of the appends that producers wait for (see `acknowledgements.py`). A
+  replica that a reassignment removes also stays until those requests complete. A deleted partition is removed immediately.
+- A partition belongs to a topic *id*. A new topic never inherits the log of a deleted topic with the same name.
+- Large changes run in small steps on the cooperative scheduler, because thousands of partitions would otherwise block the node until its
+  peers consider it dead. Each step applies the newest metadata, which may be newer than the image that scheduled the step.
 """
 
 from __future__ import annotations
@@ -34,13 +34,13 @@ from raftkafka.replication.replicas import Replicas
 from raftkafka.replication.values import LeadershipGained, LeadershipLost, TopicReplicationConfig
 
 SEND_EVERY_US = 500
-"""Followers begin to fetch while others are still being made."""
+"""How much work may pass between sending fetches, so that followers start fetching while other replicas are still being created."""
 CREATE_US = 300
 TAKE_UP_US = 50
 REMOVE_US = 100
 CONFIGURE_US = 20
 LOOK_US = 1
-"""What it takes to create a log, take up a role, remove a replica, change its settings, and find that there is nothing to do."""
+"""The estimated times to create a log, assume a role, remove a replica, reconfigure it, and find that nothing needs to be done."""
 
 TopicConfig = Callable[[MetadataImage, str], TopicReplicationConfig]
 
@@ -69,7 +69,7 @@ class Transitions:
         self._lag_max_ms = lag_max_ms
         self._slices = slices
         self._left: deque[Generator[int, None, None]] = deque()
-        """What the metadata asks for and is not done yet, the oldest first."""
+        """The metadata changes that are not yet applied, oldest first."""
         self._under_way = False
         self._spent_us = 0
         self._untold: dict[str, int] = {}
@@ -77,11 +77,11 @@ class Transitions:
 
     @property
     def unfinished(self) -> bool:
-        """Whether some replicas are not yet what the newest metadata says."""
+        """Whether some replicas do not yet reflect the newest metadata."""
         return bool(self._left)
 
     def apply(self, image: MetadataImage, delta: MetadataDelta, now_ms: int) -> None:
-        """Moves every changed partition to the state that the image gives it: a few at once, many in slices."""
+        """Applies the image to every changed partition. A small change is applied immediately, and a large one in steps."""
         replicas = self._replicas
         before, replicas.image = replicas.image, image
         self._now_ms = now_ms
@@ -103,7 +103,7 @@ class Transitions:
             self._slices.begin(self._go_on())
 
     def _go_on(self) -> Generator[int, None, None]:
-        """All that is left, in the order in which it came."""
+        """Applies all pending changes in order."""
         unsent_us = 0
         self._spent_us = 0
         while self._left:
@@ -123,7 +123,7 @@ class Transitions:
             self._untold = {}
 
     def _tell(self, kind: str, partition: Partition, **fields: object) -> None:
-        """One line for each partition, as long as they are few; of thousands the rest is only counted."""
+        """Logs one event per partition while the change is small. In a large change, the remaining events are only counted."""
         if self._spent_us < AT_ONCE_US:
             self._replicas.outputs.append(observed(kind, partition=str(partition), **fields))
         else:
@@ -131,8 +131,10 @@ class Transitions:
             self._untold[name] = self._untold.get(name, 0) + 1
 
     def _change(self, keys: Iterable[PartitionKey], before: MetadataImage | None) -> Generator[int, None, None]:
-        """Brings replicas to what the newest metadata says, which may be newer than that which named them. `before` tells which of them are
-        new to this broker; None when nothing is known of that."""
+        """Updates these replicas to the newest metadata image.
+
+        `before` is the previous image, which shows whether a replica is new to this broker. It is None if that is unknown.
+        """
         replicas = self._replicas
         for key in keys:
             registration = replicas.image.partition(key)
@@ -164,7 +166,7 @@ class Transitions:
                 yield REMOVE_US if is_hosted else LOOK_US
 
     def _set_strays_aside(self) -> Generator[int, None, None]:
-        """Logs that the metadata does not know, or has on other brokers only: nobody has told this process to delete them."""
+        """Sets aside the logs that the metadata does not assign to this broker. Their files are kept, because no deletion was requested."""
         for log in list(self._logs):
             registration = self._replicas.image.partition(log.key)
             if registration is None or self._replicas.node_id not in registration.replicas:
@@ -176,8 +178,10 @@ class Transitions:
     def _host(
         self, key: PartitionKey, image: MetadataImage, registration: PartitionRegistration, now_ms: int, *, is_new: bool
     ) -> Partition | None:
-        """Opens or creates the log; None when the disk does not let us, which was observed. One that is not new to this broker may lie in a
-        log directory that has failed."""
+        """Opens or creates the log, and returns the new replica. Logs an event and returns None if that fails.
+
+        If the replica is not new to this broker, its log may be in a failed log directory.
+        """
         replicas = self._replicas
         topic = image.topics.by_id[key.topic_id].name
         config = self._topic_config(image, topic)
@@ -201,7 +205,7 @@ class Transitions:
 
     def _update(self, partition: Partition, registration: PartitionRegistration, now_ms: int) -> None:
         if registration.partition_epoch < partition.partition_epoch or registration.leader_epoch < partition.leader_epoch:
-            return  # the controller's answer to an ISR proposal was newer
+            return  # The controller's response to an ISR proposal was newer than this metadata.
         new_epoch = registration.leader_epoch > partition.leader_epoch or partition.is_leaving
         partition.is_leaving = self._replicas.node_id not in registration.replicas
         partition.leader_epoch = registration.leader_epoch
@@ -270,13 +274,13 @@ class Transitions:
             self._replicas.outputs.append(LeadershipLost(partition.key, partition.topic))
 
     def _leave(self, partition: Partition, registration: PartitionRegistration, now_ms: int) -> None:
-        """The replica was taken away while producers wait for what it appended: it follows until it knows, and goes then (`gone`)."""
+        """Handles a replica that was removed while producers wait for its appends. It follows the leader until their outcome is known."""
         self._update(partition, registration, now_ms)
         if not partition.owes_answers:
             self._remove(partition.key, now_ms)
 
     def gone(self, partition: Partition, now_ms: int) -> None:
-        """Nobody waits any more for a replica that the metadata has no longer."""
+        """Removes a replica that is no longer assigned to this broker, once its last waiting request is complete."""
         self._remove(partition.key, now_ms)
 
     def _remove(self, key: PartitionKey, now_ms: int) -> None:
@@ -296,7 +300,7 @@ class Transitions:
         self._logs.delete(key, now_ms)
 
     def _configure(self, resource_type: int, name: str) -> Generator[int, None, None]:
-        """Brings changed settings into effect: of one topic, or of all when a broker's changed."""
+        """Applies changed configs to one topic's partitions, or to all partitions if a broker config changed."""
         topics = self._replicas.image.topics
         if resource_type == ResourceType.TOPIC:
             topic = topics.by_name.get(name)
@@ -313,7 +317,7 @@ class Transitions:
             waited_for_disk = not partition.is_held
             partition.log.configure(config.log)
             if waited_for_disk and partition.is_held:
-                self._replicas.flushed[key] = None  # the setting is gone: nobody waits for the disk any more
+                self._replicas.flushed[key] = None  # `flush.messages` was relaxed, so requests no longer wait for a flush.
             partition.want_disk()
             partition.min_insync_replicas = config.min_insync_replicas
             if partition.leader is not None:

@@ -1,6 +1,6 @@
-"""What goes into the replica manager and what comes out of it, as values.
+"""The input and output types of the replica manager.
 
-Bounds: `high_watermark` and every `end_offset` are exclusive. All times are milliseconds of the node's monotonic clock.
+`high_watermark` and every `end_offset` are exclusive. Deadlines are in milliseconds on the node's monotonic clock.
 """
 
 from __future__ import annotations
@@ -19,34 +19,34 @@ from raftkafka.protocol.produce_codec import ProducePartitionResult
 from raftkafka.storage.config import LogConfig
 
 FAR_FUTURE_MS = 2**62
-"""The deadline of a machine that waits for nothing."""
+"""The deadline that means "never"."""
 
 
 @attrs.frozen(kw_only=True)
 class ReplicaSettings:
-    """How a broker replicates; the comments name Kafka's properties."""
+    """The replication configs of a broker. The comments give the Kafka config names."""
 
     replica_lag_time_max_ms: int = 30_000  # replica.lag.time.max.ms
     follower_silence_ms: int = 3_500
-    """How long producers wait for a follower that does not fetch: a fetch that waits, and a session."""
+    """How long producers wait for a follower that does not fetch at all. The default is one long poll plus one session timeout."""
     fetch_wait_max_ms: int = 500  # replica.fetch.wait.max.ms
     fetch_min_bytes: int = 1  # replica.fetch.min.bytes
     fetch_max_bytes: int = 1_048_576  # replica.fetch.max.bytes, per partition
     fetch_response_max_bytes: int = 10_485_760  # replica.fetch.response.max.bytes
-    fetch_backoff_ms: int = 1_000  # replica.fetch.backoff.ms, the longest pause; it begins with 5 ms
+    fetch_backoff_ms: int = 1_000  # replica.fetch.backoff.ms, the longest backoff; the first is 5 ms
     fetch_timeout_ms: int = 30_000  # replica.socket.timeout.ms
     high_watermark_checkpoint_interval_ms: int = 5_000  # replica.high.watermark.checkpoint.interval.ms
     high_watermark_linger_ms: int = 5
-    """How long news of a high watermark waits for data to travel with, before it is sent to a follower by itself (KIP-1166)."""
+    """How long a new high watermark waits for data to travel with before the leader sends it to a follower by itself (KIP-1166)."""
     client_fetch_max_bytes: int = 57_671_680  # fetch.max.bytes
     fetch_session_slots: int = 1_000  # max.incremental.fetch.session.cache.slots
     rack_aware_selector: bool = False  # replica.selector.class is the RackAwareReplicaSelector (KIP-392)
-    disabled_rules: Rules = NO_RULES  # rules broken on purpose; see `base.rules`
+    disabled_rules: Rules = NO_RULES  # The safety rules that are disabled for teaching; see `base.rules`.
 
 
 @attrs.frozen(kw_only=True)
 class TopicReplicationConfig:
-    """The effective settings of a topic that matter here."""
+    """The effective topic configs that replication uses."""
 
     min_insync_replicas: int
     log: LogConfig
@@ -54,7 +54,7 @@ class TopicReplicationConfig:
 
 @attrs.define(slots=True)
 class ProduceEntry:
-    """The records for one partition; `topic` is only carried to the result. `records` is patched in place."""
+    """The records for one partition. The append patches `records` in place. `topic` is only copied to the result."""
 
     key: PartitionKey
     topic: str | None
@@ -63,7 +63,7 @@ class ProduceEntry:
 
 @attrs.define(kw_only=True)
 class FetchReply:
-    """The answer to a fetch: a whole-request error, or results (a session leaves out what did not change)."""
+    """A fetch response: either a top-level error or partition results. In a session, unchanged partitions are omitted."""
 
     error_code: int = 0
     session_id: int = 0
@@ -72,13 +72,13 @@ class FetchReply:
 
 @attrs.frozen(kw_only=True)
 class ProducerTransaction:
-    """Whose transaction the batches of a produce request belong to, and which generation of clients has sent them."""
+    """The transaction that a produce request belongs to, and the protocol features of its client."""
 
     transactional_id: str
     has_own_epoch: bool
-    """Whether each transaction has an epoch of its own; the partition is then added by its leader (KIP-890)."""
+    """Whether each transaction has its own producer epoch. If so, the leader adds the partition to the transaction (KIP-890)."""
     knows_abortable: bool
-    """Whether the client knows TRANSACTION_ABORTABLE."""
+    """Whether the client supports TRANSACTION_ABORTABLE."""
 
 
 ProduceDone = Callable[[list[ProducePartitionResult]], None]
@@ -87,7 +87,7 @@ FetchDone = Callable[[FetchReply], None]
 
 @attrs.frozen(kw_only=True)
 class ListedOffset:
-    """An answer to ListOffsets: -1 everywhere when there is none."""
+    """A ListOffsets result. All fields are -1 if no offset matches."""
 
     timestamp: int = -1
     offset: int = -1
@@ -96,7 +96,7 @@ class ListedOffset:
 
 @attrs.frozen(kw_only=True)
 class ProducerDescription:
-    """What a log remembers of a producer, for DescribeProducers."""
+    """The state of one producer in a partition, for DescribeProducers."""
 
     producer_id: int
     producer_epoch: int
@@ -108,28 +108,30 @@ class ProducerDescription:
 
 @attrs.frozen
 class SendAlterPartition:
-    """To the active controller; answered by `alter_partition_reply`, with None when no answer came."""
+    """Output: send the request to the active controller, then call `alter_partition_reply` with the response, or with None
+    if none arrives.
+    """
 
     request: AlterPartition
 
 
 @attrs.frozen
 class OpenLeaderLink:
-    """Connect to this broker for fetching; answered by `leader_link_opened` or `fetch_failed`."""
+    """Output: connect to this broker for fetching, then call `leader_link_opened` or `fetch_failed`."""
 
     leader_id: NodeId
 
 
 @attrs.frozen
 class CloseLeaderLink:
-    """The link is not needed, or its leader does not answer: close it. Nothing has to be reported back."""
+    """Output: close the link, because it is unused or the leader does not respond. No callback is needed."""
 
     leader_id: NodeId
 
 
 @attrs.define
 class SendFetch:
-    """A Fetch v18 on the open link; answered in order by `fetch_response`, or by `fetch_failed` for all that are outstanding."""
+    """Output: send a Fetch v18 request on the open link. Call `fetch_response` for each response in order, or `fetch_failed` once."""
 
     leader_id: NodeId
     request: FetchRequestData
@@ -137,7 +139,7 @@ class SendFetch:
 
 @attrs.frozen
 class HighWatermarkAdvanced:
-    """For partitions that `watch_high_watermark` named."""
+    """Output: the high watermark of a partition registered with `watch_high_watermark` has advanced."""
 
     key: PartitionKey
     high_watermark: int
@@ -145,7 +147,7 @@ class HighWatermarkAdvanced:
 
 @attrs.frozen
 class LeadershipGained:
-    """This broker leads the partition in `leader_epoch` (again reported when the epoch is bumped under it)."""
+    """Output: this broker leads the partition in `leader_epoch`. It is emitted again if the epoch is bumped without a leader change."""
 
     key: PartitionKey
     topic: str
@@ -154,7 +156,7 @@ class LeadershipGained:
 
 @attrs.frozen
 class LeadershipLost:
-    """This broker no longer leads the partition, or no longer has it."""
+    """Output: this broker no longer leads the partition, or no longer hosts it."""
 
     key: PartitionKey
     topic: str

@@ -225,7 +225,8 @@ class ManagedCluster:
         while not _run(lambda: wait_until_ready(layout, nodes, timeout_s=0.5)):
             _require_alive(nodes)
             if time.monotonic() > deadline:
-                raise ClusterError(f"the cluster is not ready after {READY_TIMEOUT_S:.0f} s.")
+                end_of_log = nodes[0].log_path.read_text(errors="replace")[-2000:]
+                raise ClusterError(f"the cluster is not ready after {READY_TIMEOUT_S:.0f} s. Node {nodes[0].node_id} logged:\n{end_of_log}")
         _require_alive(nodes)  # If a node found its port in use and exited, the response came from another process.
 
     def _note_fault(self, state: str, node_ids: Sequence[int]) -> None:

@@ -15,7 +15,7 @@ import os
 from collections.abc import Mapping
 
 from raftkafka.cluster import securing
-from raftkafka.cluster.layout import HOST, ClusterLayout, NodeLayout
+from raftkafka.cluster.layout import HOST, ClusterError, ClusterLayout, NodeLayout
 from raftkafka.cluster.node_files import settings_of, write_node_files
 
 SECOND_PORT_OFFSET = 25
@@ -24,11 +24,13 @@ SECOND_PORT_OFFSET = 25
 TEST_DEFAULTS: Mapping[str, str] = {"offsets.topic.num.partitions": "5", "group.initial.rebalance.delay.ms": "0"}
 """These make a new consumer group usable at once."""
 
-_SUPER_USERS, _PROTOCOLS = "super.users", "listener.security.protocol.map"
+_SUPER_USERS, _MECHANISMS, _PROTOCOLS = "super.users", "sasl.enabled.mechanisms", "listener.security.protocol.map"
 
 
 def write_cluster_files(layout: ClusterLayout, *, settings: Mapping[str, str], secure: bool) -> dict[str, dict[str, str]]:
     """Writes the files of all nodes and clients. Returns the fields of a `ClientSettings` by user; "" is the default user."""
+    if "listeners" in settings:
+        raise ClusterError("settings cannot change listeners, because the cluster chooses free ports. For TLS and SASL use secure=True.")
     secured = secure or bool(settings.get("authorizer.class.name", "").strip())
     if secured:
         securing.secure(layout)
@@ -38,6 +40,9 @@ def write_cluster_files(layout: ClusterLayout, *, settings: Mapping[str, str], s
         added = {**TEST_DEFAULTS, **settings}
         if secured and _SUPER_USERS in settings:
             added[_SUPER_USERS] = f"{generated[_SUPER_USERS]};{settings[_SUPER_USERS]}"
+        if secured and _MECHANISMS in settings:  # The brokers, the supervisor and the ready client settings use PLAIN.
+            own_key = f"listener.name.{securing.LISTENER.lower()}.{_MECHANISMS}"
+            added[own_key] = ",".join(dict.fromkeys(["PLAIN", *settings[_MECHANISMS].replace(",", " ").split()]))
         if secured and not secure:
             added |= _with_plaintext_listener(node, generated, settings)
         with node.properties_path.open("a", encoding="utf-8") as file:

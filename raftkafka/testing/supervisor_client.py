@@ -18,7 +18,7 @@ import os
 import socket
 import subprocess
 import tempfile
-from typing import Any, NoReturn
+from typing import IO, Any, NoReturn
 
 from raftkafka.base.program import module
 from raftkafka.cluster.environment import isolated_environment
@@ -38,15 +38,7 @@ class SupervisorClient:
             self._control, remote = socket.socketpair()
             on_failure.callback(self._control.close)
             with remote:
-                self._process = subprocess.Popen(
-                    module("raftkafka.testing.supervisor", str(remote.fileno()), str(self._owner_pid)),
-                    stdin=subprocess.DEVNULL,
-                    stdout=self._output,
-                    stderr=self._output,
-                    env={**isolated_environment(), "TMPDIR": tempfile.gettempdir()},
-                    start_new_session=True,  # Ctrl-C must reach only the test process, which then closes the cluster.
-                    pass_fds=(remote.fileno(),),
-                )
+                self._process = _start_supervisor(remote, output=self._output)
             on_failure.pop_all()
         self._control.setblocking(False)
 
@@ -107,3 +99,20 @@ class SupervisorClient:
             output = self._output.read()[-_SHOWN_OUTPUT_BYTES:].decode(errors="replace").strip()
         message = f"the cluster was closed, or its supervisor process failed ({error}). Start a new Cluster."
         return ClusterError(f"{message} The supervisor's output:\n{output}" if output else message)
+
+
+def _start_supervisor(control: socket.socket, *, output: IO[bytes]) -> subprocess.Popen[bytes]:
+    try:
+        return subprocess.Popen(
+            module("raftkafka.testing.supervisor", str(control.fileno()), str(os.getpid())),
+            stdin=subprocess.DEVNULL,
+            stdout=output,
+            stderr=output,
+            env={**isolated_environment(), "TMPDIR": tempfile.gettempdir()},
+            start_new_session=True,  # Ctrl-C must reach only the test process, which then closes the cluster.
+            pass_fds=(control.fileno(),),
+        )
+    except TypeError as error:
+        if "child watchers" not in str(error):
+            raise
+        raise ClusterError("gevent can start processes only in the main thread. Open the Cluster there, with a plain `with`.") from error

@@ -171,6 +171,16 @@ def test_a_cluster_works_when_monkey_patched_after_its_start() -> None:
     """)
 
 
+def test_gevent_in_a_native_thread_is_rejected_at_once() -> None:
+    run_program("""
+        import gevent.monkey; gevent.monkey.patch_all(thread=False)
+        from concurrent.futures import ThreadPoolExecutor
+        from raftkafka.testing import Cluster
+
+        assert "only in the main thread" in str(ThreadPoolExecutor().submit(Cluster().open).exception())
+    """)
+
+
 def test_the_variables_of_the_application_do_not_reach_the_brokers(tmp_path: Path) -> None:
     variables = {
         "KAFKA_AUTO_CREATE_TOPICS_ENABLE": "true",

@@ -100,9 +100,15 @@ def test_with_an_authorizer_acls_restrict_the_application_but_no_method(tmp_path
         use_every_method(cluster, anonymous, tmp_path / "film.html")
 
 
-async def test_super_users_from_the_settings_are_kept() -> None:
-    async with Cluster(nodes=1, settings={**AUTHORIZER, "super.users": "User:ANONYMOUS"}) as cluster:
+async def test_super_users_and_mechanisms_from_the_settings_are_added_to_those_of_the_brokers() -> None:
+    settings = {**AUTHORIZER, "super.users": "User:ANONYMOUS", "sasl.enabled.mechanisms": "SCRAM-SHA-256"}
+    async with Cluster(nodes=1, settings=settings) as cluster:
         admin = AdminClient({**cluster.confluent_config(), "log_level": 0})
         admin.create_topics([NewTopic("orders", 1)])["orders"].result()
         assert await cluster.leader_of("orders") == 1
         assert "sasl.username" not in cluster.confluent_config() and "sasl.username" in cluster.confluent_config("admin")
+
+
+def test_listeners_in_the_settings_are_rejected_at_once() -> None:
+    with pytest.raises(ClusterError, match="use secure=True"):
+        Cluster(settings={"listeners": "SASL_SSL://127.0.0.1:9093"}).open()

@@ -1,8 +1,18 @@
-"""Raft: a replicated log among voters, followed by observers. It knows nothing of Kafka.
+"""The Raft consensus algorithm: voters replicate a log, and observers follow it without voting. This package knows nothing about Kafka.
 
-Start reading at `node` (what can happen to a node), then `state`, `roles`, `election`, `replication`, `following`, `snapshots`; `messages`
-has the table from KRaft's words to the Raft paper's. `driver` joins the machine with its files (`store`, `recovery`) and is what the rest
-of the program uses.
+The algorithm is a state machine without I/O. Messages, proposals and the current time go in. A list of effects comes out: messages to send,
+data to write and committed entries to apply. The "application" is the code that uses the log, which here is the metadata quorum.
+
+Read the modules in this order:
+
+1. `messages`: the protocol, with a table that maps KRaft's terms to the paper's. What we call an epoch, the paper calls a term.
+2. `roles` and `state`: the data that a node keeps. `effects`: the output of a node.
+3. `node`: the entry point, which dispatches every message and timeout.
+4. `election`, `replication` (the leader's side) and `following` (the follower's side): the core algorithm.
+5. `snapshots`, `voters`, `membership`, `transfer` and `lease`: the extensions.
+6. `driver`: connects the state machine to its files (`store`, `recovery`, `frames`). The application uses this interface.
+
+The scripts in tests/raft/scripts show each case message by message.
 
 Sources: D. Ongaro, J. Ousterhout, "In Search of an Understandable Consensus Algorithm" (extended version; "the paper"); D. Ongaro,
 "Consensus: Bridging Theory and Practice" ("the thesis"); KIP-595, KIP-630, KIP-996.

@@ -1,7 +1,7 @@
-"""Raft's messages as plain lists for msgpack: `[type, epoch, ...]` in the order of the fields.
+"""Encodes Raft messages as plain lists for msgpack: `[type, epoch, ...]`, in field order.
 
-A list may be longer than this version knows: the rest is ignored, so that fields can be added at the end during a rolling upgrade.
-Everything else that is not as declared raises `PeerError`.
+The decoder ignores extra items at the end of a list, so a new release can append fields and still allow a rolling upgrade. Any other
+mismatch raises `PeerError`.
 """
 
 from __future__ import annotations
@@ -39,13 +39,13 @@ _TYPES: tuple[type[RaftMessage], ...] = (
     Resigned,
     LeaderHint,
 )
-"""A message's number is its place here; new ones go at the end."""
+"""The index in this tuple is the message's type number on the wire. Add new messages at the end."""
 
 _NUMBERS = {cls: number for number, cls in enumerate(_TYPES)}
 _BY_NUMBER: dict[Any, type[RaftMessage]] = dict(enumerate(_TYPES))
 _FIELDS = {cls: tuple((field.name, str(field.type)) for field in attrs.fields(cls)) for cls in _TYPES}
 _REQUIRED = {cls: sum(1 for field in attrs.fields(cls) if field.default is attrs.NOTHING) for cls in _TYPES}
-"""How many fields a message has at least; those with a default were added later."""
+"""The minimum number of fields in each message. Fields with a default were added in a later release."""
 _CHECKED: dict[str, Any] = {"int": int, "bool": bool, "bytes": bytes}
 _WIRE_TYPES = {cls: tuple(_CHECKED.get(declared) for _, declared in fields) for cls, fields in _FIELDS.items()}
 _KINDS = {int(kind): kind for kind in EntryKind}
@@ -55,7 +55,7 @@ _HIGHEST_INT = (1 << 64) - 1
 
 
 def encode_message(message: RaftMessage) -> list[Any]:
-    """The list of a message."""
+    """Returns the list that represents the message on the wire."""
     encoded: list[Any] = [_NUMBERS[type(message)]]
     for name, declared in _FIELDS[type(message)]:
         value = getattr(message, name)
@@ -64,7 +64,7 @@ def encode_message(message: RaftMessage) -> list[Any]:
 
 
 def decode_message(encoded: Any) -> RaftMessage:
-    """The message of a list that another node sent; `PeerError` when it is none."""
+    """Decodes a list received from another node. Raises `PeerError` if it is not a valid message."""
     if not isinstance(encoded, list | tuple) or not encoded or type(encoded[0]) is not int or encoded[0] not in _BY_NUMBER:
         raise PeerError("not a Raft message")
     cls = _BY_NUMBER[encoded[0]]

@@ -1,8 +1,8 @@
-"""How long Raft waits and how much it sends at once. The defaults are for a local network and for speed, yet calm on a busy machine.
+"""Raft's timeouts and size limits. The defaults give fast failover on a local network without needless elections on a busy host.
 
-The relations that matter (Raft paper, 5.6: broadcast time << election timeout << time between failures):
-`heartbeat_interval_ms` is a small part of `election_timeout_min_ms`, so that a lost or late heartbeat starts nothing; and
-`check_quorum_timeout_ms` is not below `election_timeout_max_ms`, so that a leader which cannot be heard is replaced before it resigns.
+The paper (5.6) requires broadcast time << election timeout << mean time between failures. In terms of these configs:
+- `heartbeat_interval_ms` is a small fraction of `election_timeout_min_ms`, so one lost or late heartbeat does not start an election.
+- `check_quorum_timeout_ms` is at least `election_timeout_max_ms`, so the followers replace an isolated leader before it resigns.
 """
 
 from __future__ import annotations
@@ -14,41 +14,42 @@ from raftkafka.base.rules import NO_RULES, Rule, Rules
 
 @attrs.frozen(kw_only=True)
 class RaftConfig:
-    """Times in milliseconds, sizes in bytes."""
+    """The configuration of a Raft node. Times are in milliseconds and sizes are in bytes."""
 
     heartbeat_interval_ms: int = 100
     election_timeout_min_ms: int = 600
-    """A follower that heard its leader less than this ago refuses every vote (leader stickiness, thesis 4.2.3)."""
+    """A follower that has heard from its leader within this time rejects all vote requests (leader stickiness, thesis 4.2.3)."""
     election_timeout_max_ms: int = 1200
-    """A follower's own patience is drawn between the minimum and this (paper, 5.2)."""
+    """Each follower picks a random election timeout between the minimum and this value (paper 5.2)."""
     check_quorum_timeout_ms: int = 1800
-    """A leader that was not answered by a majority for this long resigns (thesis 6.2; KRaft uses 1.5 x the fetch timeout)."""
+    """A leader resigns if a majority has not responded within this time (thesis 6.2; KRaft uses 1.5 x the fetch timeout)."""
 
     first_election_min_ms: int = 30
     first_election_max_ms: int = 120
-    """Patience of a node that has not heard of any leader since it started. Short is harmless: a pre-vote disturbs nobody."""
+    """The election timeout of a node that has not heard from a leader since startup. It can be short because a pre-vote is harmless."""
     leader_lost_min_ms: int = 10
     leader_lost_max_ms: int = 60
-    """Patience after the leader's process is known to be gone, or has said that it resigns."""
+    """The election timeout after a follower learns that the leader's process has exited or that the leader has resigned."""
     retry_min_ms: int = 150
     retry_max_ms: int = 400
-    """How long a round of votes may stay without a decision; doubled with every failed round, up to the election timeout. Failed
-    elections double it beyond that (`RaftState.votes_without_leader`)."""
+    """How long a round of voting may stay undecided. The timeout doubles after each failed round, up to the election timeout. Failed
+    elections double it beyond that limit (`RaftState.votes_without_leader`).
+    """
 
     observe_interval_ms: int = 100
-    """How often an observer without a leader announces itself to the voters."""
+    """How often an observer without a leader sends `ObserveRequest` to the voters."""
     observer_timeout_ms: int = 10_000
-    """An observer that has not answered for this long is forgotten by the leader."""
+    """The leader stops tracking an observer that has not responded within this time."""
 
     max_append_bytes: int = 1 << 20
-    """Entries of about this size go into one message; a batch is never split."""
+    """The approximate size limit for the entries in one `AppendRequest`. A batch is never split."""
     max_in_flight: int = 32
-    """Append messages under way to one follower."""
+    """The maximum number of unacknowledged `AppendRequest`s per follower."""
     snapshot_chunk_bytes: int = 1 << 19
 
     disabled_rules: Rules = NO_RULES
-    """Rules switched off on purpose: for lessons, and for tests that prove the simulation would notice."""
+    """Safety rules to turn off. Only lessons, and tests that prove that the simulator detects the violation, set this."""
 
     def applies(self, rule: Rule) -> bool:
-        """Whether the rule is in force."""
+        """Returns whether the safety rule has been turned off. This is always False outside lessons and tests."""
         return rule not in self.disabled_rules

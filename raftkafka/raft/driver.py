@@ -1,15 +1,16 @@
-"""Drives one Raft node: its machine, its files, and the order of its effects.
+"""Connects one Raft state machine to its files and releases its effects in a safe order.
 
-Writes go to the files when the machine asks for them (into the page cache), and become stable with a `Persist`, of which one is under way
-at a time. It covers everything written before it was issued, so that what gathers while it is under way shares the next one: group commit.
+The driver writes log entries to the page cache as soon as the state machine emits them. A `Persist` effect then makes them durable. Only
+one `Persist` is in flight at a time, and it covers all earlier writes. Writes that arrive in the meantime share the next one (group
+commit).
 
 Invariants
-- What follows a `Barrier` leaves only when everything written before the barrier is stable: a follower's answer, a vote, a candidate's
-  request. A follower's answer to a heartbeat promises nothing new, and overtakes them (`SendAtOnce`): a disk that is slow for everybody,
-  as under a heavy load, must not depose the leader.
-- A leader's entries have no barrier: they are sent before they are stable here, and `log_persisted` tells the machine when they are
-  (thesis 10.2.1). So a slow disk of the leader holds back neither its heartbeats nor a commit that a majority of the others has made
-  stable.
+- The driver holds back effects that follow a `Barrier` until all writes before the barrier are durable. This applies to append responses,
+  votes and vote requests.
+- A heartbeat response acknowledges nothing new, so it bypasses the barrier (`SendAtOnce`). Otherwise slow disks on all nodes, which are
+  common under heavy load, would make the leader resign.
+- A leader's own entries have no barrier. The leader sends them before they are durable locally, and `log_persisted` reports when they are
+  (thesis 10.2.1). A slow disk on the leader therefore delays neither heartbeats nor commits that the followers can complete alone.
 """
 
 from __future__ import annotations
@@ -49,7 +50,7 @@ from raftkafka.raft.voters import Voter, VoterSet
 
 @attrs.frozen
 class _Gate:
-    """What is queued behind it waits until the store's writes up to this count are stable."""
+    """A barrier in the queue. Later effects wait until the first `written` writes of the store are durable."""
 
     written: int
 
@@ -58,7 +59,7 @@ _Queued: TypeAlias = OwnerEffect | _Gate
 
 
 class RaftDriver:
-    """A Raft node with its files. Call `drain` after every other call, and carry out what it returns in that order."""
+    """A Raft node together with its files. Call `drain` after each other method, and execute the returned effects in order."""
 
     def __init__(
         self,
@@ -71,7 +72,9 @@ class RaftDriver:
         config: RaftConfig,
         rng: random.Random,
     ) -> None:
-        """`voters` count until formatting or the log has named others. A node that is not among them is an observer."""
+        """`voters` is the static voter set, which applies unless formatting or the log defines another. A node outside it is
+        an observer.
+        """
         self._node = RaftNode(node_id=node_id, directory_id=directory_id, voters=voters, config=config, rng=rng)
         self._store = RaftStore(disk, directory, syncs_before_renaming=config.applies(Rule.SYNC_BEFORE_RENAMING))
         self._queue: deque[_Queued] = deque()
@@ -80,11 +83,13 @@ class RaftDriver:
         self._persisting: int | None = None
         self._failure: DiskError | None = None
         self.steps = 0
-        """Grows whenever something may have changed."""
+        """A counter that increases whenever the state may have changed."""
 
     def start(self, now_ms: int) -> None:
-        """Reads vote, snapshot and log; cuts off a torn tail. Raises `CorruptRecord` when something had been stable and is gone, and
-        `NewerFormat`."""
+        """Loads the vote, the snapshot and the log, and truncates a torn tail.
+
+        Raises `CorruptRecord` if durable data is missing, and `NewerFormat` if a newer release wrote the files.
+        """
         loaded = self._store.load()
         if loaded.cut_bytes:
             self._queue.append(observed("torn-tail-cut", bytes=loaded.cut_bytes))
@@ -98,32 +103,32 @@ class RaftDriver:
         )
         self._write()
 
-    # -- what happens to the node
+    # -- inputs from the network, the clock and the disk
 
     def receive(self, source: NodeId, message: RaftMessage, now_ms: int) -> None:
-        """Handles a message of another node; raises `PeerError` when a correct node does not say such a thing."""
+        """Handles a message from another node. Raises `PeerError` if the message violates the protocol."""
         self._node.receive(source, message, now_ms)
         self._write()
 
     def met(self, node_id: NodeId) -> None:
-        """A node of the cluster, found by its address alone, can be asked who leads."""
+        """Adds a node that was discovered by its address. An observer can ask this node for the current leader."""
         self._node.met(node_id)
 
     def peer_lost(self, node_id: NodeId, now_ms: int) -> None:
-        """A hint: the process of that node is gone (its connection was closed and a new one is refused)."""
+        """Reports that the peer's process has probably exited: its connection was closed and a new connection was refused."""
         self._node.peer_lost(node_id, now_ms)
         self._write()
 
     def stalled(self, duration_ms: int, now_ms: int) -> None:
-        """This process did not run for `duration_ms`, until now."""
+        """Reports that this process was paused for the last `duration_ms`."""
         self._node.stalled(duration_ms, now_ms)
 
     def set_slack(self, slack_ms: int) -> None:
-        """Lengthens the election and check-quorum timeouts by this much, from their next start on."""
+        """Extends the election and check-quorum timeouts by `slack_ms`, starting the next time that each is computed."""
         self._node.state.slack_ms = slack_ms
 
     def tick(self, now_ms: int) -> None:
-        """Time has passed; needed at `next_deadline_ms`, harmless at any other time."""
+        """Handles expired timeouts. Must be called at `next_deadline_ms`, and is harmless at any other time."""
         self._node.tick(now_ms)
         self._write()
 
@@ -131,80 +136,83 @@ class RaftDriver:
         return self._node.next_deadline_ms()
 
     def persisted(self, token: int, now_ms: int) -> None:
-        """The `Persist` with this token is done."""
+        """Reports that the `Persist` with this token has completed."""
         assert token == self._persisting, f"persisted {token}, but {self._persisting} is under way"
         self._persisting = None
         self._store.complete_persist()
         self._node.log_persisted(self._store.stable_end_offset)
         self._write()
 
-    # -- what the owner asks
+    # -- requests from the application
 
     def propose(self, records: Sequence[bytes], now_ms: int) -> int:
-        """Appends the records as one batch, an entry each; the offset of the last. All of them will be committed, or none. Raises
-        `NotLeader`.
-        """
+        """Appends the records as one atomic batch, one entry per record, and returns the offset of the last entry. Raises `NotLeader`."""
         last_offset = self._node.propose(records, now_ms)
         self._write()
         return last_offset
 
     def add_voter(self, node_id: NodeId, voter: Voter, now_ms: int) -> int:
-        """Begins to make an observer that has caught up a voter; it is done when the entry at the offset returned is committed. Raises
-        `NotLeader` or `ChangeRefused`.
+        """Starts promoting a caught-up observer to a voter. The change is complete when the entry at the returned offset is committed.
+
+        Raises `NotLeader` or `ChangeRefused`.
         """
         offset = self._node.add_voter(node_id, voter, now_ms)
         self._write()
         return offset
 
     def remove_voter(self, node_id: NodeId, directory_id: bytes | None, now_ms: int) -> int:
-        """Begins to make a voter an observer; as `add_voter`. The directory may be None: any."""
+        """Starts demoting a voter to an observer. Returns and raises like `add_voter`. A `directory_id` of None matches any directory."""
         offset = self._node.remove_voter(node_id, directory_id, now_ms)
         self._write()
         return offset
 
     def update_voter(self, node_id: NodeId, voter: Voter, now_ms: int) -> int:
-        """Begins to write down a voter's other endpoints; as `add_voter`."""
+        """Starts updating a voter's endpoints. Returns and raises like `add_voter`."""
         offset = self._node.update_voter(node_id, voter, now_ms)
         self._write()
         return offset
 
     def transfer_leadership(self, to: NodeId | None, now_ms: int) -> bool:
-        """Begins to hand over leadership, to the furthest voter if `to` is None; False when this node does not lead or there is no such
-        voter.
+        """Starts transferring leadership to `to`, or to the most up-to-date voter if `to` is None.
+
+        Returns False if this node is not the leader or there is no such voter.
         """
         return self._node.transfer_leadership(to, now_ms)
 
     @property
     def hands_over(self) -> bool:
-        """Whether it leads, but is handing leadership over, and takes no proposals any more."""
+        """Whether this node is a leader that is transferring leadership, and therefore rejects proposals."""
         role = self._node.state.role
         return isinstance(role, Leader) and role.transfer is not None
 
     def save_snapshot(self, end_offset: int, epoch: int, data: bytes, now_ms: int) -> None:
-        """The owner's state after all entries below `end_offset`, all of them committed; `epoch` is the last one's. The log drops them."""
+        """Saves a snapshot of the application's state and removes the entries below `end_offset` from the log.
+
+        All of these entries must be committed. `epoch` is the epoch of the last one.
+        """
         self._node.save_snapshot(end_offset=end_offset, epoch=epoch, data=data)
         self._write()
 
     @property
     def state(self) -> RaftState:
-        """The node's state, for who checks invariants; nobody outside changes it."""
+        """The node's state, exposed for invariant checkers. Callers must not modify it."""
         return self._node.state
 
     @property
     def store(self) -> RaftStore:
-        """Its files, for who checks invariants: what of the state is stable."""
+        """The node's files, exposed so that invariant checkers can see which part of the state is durable."""
         return self._store
 
     def status(self, now_ms: int) -> RaftStatus:
         return status_of(self._node.state, now_ms)
 
-    # -- what comes out
+    # -- output
 
     def drain(self) -> list[DriverEffect]:
-        """What may be done now, in order. A leader's messages come before the `Persist` of what they carry.
+        """Returns the effects that can be executed now, in order. A leader's messages precede the `Persist` of the entries that they carry.
 
-        Raises `DiskError` when something could not be written since the last call: the machine has gone on from there, and its files say
-        something else. It must not be used any more.
+        Raises `DiskError` if a write has failed since the last call. The state in memory no longer matches the files in that case, and the
+        driver must not be used again.
         """
         self._node.settle()
         self._write()
@@ -228,8 +236,11 @@ class RaftDriver:
         return out
 
     def _write(self) -> None:
-        """Carries out the machine's writes and queues the rest. A failure is for `drain` to tell: whoever called would take it for one of
-        his request, and go on."""
+        """Performs the state machine's writes and queues its other effects.
+
+        A disk error is saved for `drain` to raise. If it were raised here, the caller would treat it as the failure of one request and
+        continue.
+        """
         self.steps += 1
         if not self._node.state.effects or self._failure is not None:
             return

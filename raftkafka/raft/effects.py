@@ -1,7 +1,7 @@
-"""What a Raft node asks for, as values whose order is the order of execution.
+"""The output of a Raft node. Effects are plain values, and they must be executed in the order in which they are emitted.
 
-`RaftNode` speaks of writes and of a `Barrier`; the driver turns them into disk operations and `Persist`, and what leaves the driver
-(`DriverEffect`) speaks of tokens. What follows a `Barrier` starts only when everything written before it is on stable storage.
+`RaftNode` emits writes and `Barrier`s (`NodeEffect`). An effect that follows a `Barrier` may start only after all earlier writes are
+durable. The driver turns the writes into disk operations and `Persist` effects, and passes the rest on (`DriverEffect`).
 """
 
 from __future__ import annotations
@@ -19,18 +19,18 @@ from raftkafka.raft.voters import VoterSet
 
 @attrs.frozen(kw_only=True)
 class Snapshot:
-    """The owner's state after all entries below `end_offset`; `epoch` is that of the last of them."""
+    """The application's state after applying all entries below `end_offset`. `epoch` is the epoch of the last of these entries."""
 
     end_offset: int
     epoch: int
     data: bytes = attrs.field(repr=False)
     voters: bytes = b""
-    """The set of voters at its end, encoded; empty when no entry had named one."""
+    """The encoded voter set at the end of the snapshot. Empty if the static voter set applies."""
 
 
 @attrs.frozen
 class SendMessage:
-    """Send, at most once; it may be lost."""
+    """Send the message at most once. It may be lost."""
 
     to: NodeId
     message: RaftMessage
@@ -38,8 +38,10 @@ class SendMessage:
 
 @attrs.frozen
 class SendAtOnce:
-    """Send, at most once, without waiting for entries to become stable: the message speaks only of what is. It waits for the vote, though:
-    in an epoch that the disk does not know nothing is said."""
+    """Send the message without waiting for pending entries to become durable, because it only acknowledges entries that already are.
+
+    The message still waits for the vote file: a node must not send anything in an epoch that it could forget in a crash.
+    """
 
     to: NodeId
     message: RaftMessage
@@ -47,14 +49,14 @@ class SendAtOnce:
 
 @attrs.frozen
 class Committed:
-    """These entries are committed; each is reported once, in order, since the start or the last `SnapshotLoaded`."""
+    """These entries are committed. Each entry is reported once and in order, counting from startup or the last `SnapshotLoaded`."""
 
     entries: tuple[Entry, ...]
 
 
 @attrs.frozen
 class SnapshotLoaded:
-    """The owner replaces its whole state by this one; the next committed entry is at `end_offset`."""
+    """The application must replace its whole state with this snapshot. The next committed entry will be at `end_offset`."""
 
     end_offset: int
     epoch: int
@@ -62,7 +64,7 @@ class SnapshotLoaded:
 
 
 class HeardLeader(NamedTuple):
-    """A leader, and when it was heard last."""
+    """A leader and the time of the last contact with it."""
 
     node_id: NodeId
     heard_ms: int
@@ -70,26 +72,26 @@ class HeardLeader(NamedTuple):
 
 @attrs.frozen
 class LeadershipGained:
-    """This node leads the epoch. Its state is complete once the entry at `start_offset`, its own first, is committed."""
+    """This node is the leader of the epoch. Its state is up to date once its first entry, at `start_offset`, is committed."""
 
     epoch: int
     start_offset: int
     predecessor: HeardLeader | None = None
-    """See `lease.predecessor`."""
+    """The previous leader, if it is known. See `lease.predecessor`."""
     predecessor_is_unreachable: bool = False
     """Whether every voter that elected this leader has lost its connections to the predecessor."""
 
 
 @attrs.frozen
 class LeadershipLost:
-    """This node leads the epoch no more; what it proposed and has not seen committed may or may not become so."""
+    """This node is no longer the leader. Its uncommitted proposals may or may not be committed later."""
 
     epoch: int
 
 
 @attrs.frozen
 class LeaderChanged:
-    """The leader of the epoch is known, or known to be unknown."""
+    """The known leader has changed. `leader` is None if this node knows no leader of the epoch."""
 
     epoch: int
     leader: NodeId | None
@@ -97,8 +99,10 @@ class LeaderChanged:
 
 @attrs.frozen
 class VotersChanged:
-    """From now on this set of voters counts; it may yet be taken back. Also told at the start, when the disk names one, and to an observer
-    that does not have it in its log yet, so that it can reach them.
+    """This voter set is now in effect. It may be uncommitted, so a later truncation can revert it.
+
+    A node also emits this effect at startup if its files define a voter set. An observer emits it when a `LeaderHint` names voters that are
+    not in its log yet, so that it can connect to them.
     """
 
     voters: VoterSet
@@ -106,7 +110,7 @@ class VotersChanged:
 
 @attrs.frozen
 class WriteVote:
-    """Epoch and vote (the paper's currentTerm and votedFor) into the vote file."""
+    """Write the epoch and the vote (the paper's currentTerm and votedFor) to the vote file."""
 
     epoch: int
     voted_for: NodeId | None
@@ -114,7 +118,7 @@ class WriteVote:
 
 @attrs.frozen
 class WriteEntries:
-    """The log ends at `start_offset` and these entries follow."""
+    """Truncate the log on disk to `start_offset`, then append these entries."""
 
     start_offset: int
     entries: tuple[Entry, ...]
@@ -122,7 +126,7 @@ class WriteEntries:
 
 @attrs.frozen
 class WriteSnapshot:
-    """The snapshot takes the place of every entry below its end; with `reset`, of the whole log."""
+    """Write the snapshot and discard the entries that it covers. With `reset`, discard the whole log."""
 
     snapshot: Snapshot
     reset: bool
@@ -130,7 +134,7 @@ class WriteSnapshot:
 
 @attrs.frozen
 class Barrier:
-    """All that was written before is on stable storage before what follows starts."""
+    """Wait until all earlier writes are durable before executing the effects that follow."""
 
 
 OwnerEffect = SendMessage | Committed | SnapshotLoaded | LeadershipGained | LeadershipLost | LeaderChanged | VotersChanged | Observed

@@ -1,16 +1,21 @@
-"""Elections: who asks for votes, when, and who gives them.
+"""Leader election: the candidate's side first, then the voter's side.
+
+When its election timeout expires, a node runs a pre-vote. If a majority would vote for it, the node increments its epoch and runs the real
+election. If a majority then votes for it, the node becomes the leader.
 
 Rules and sources
-- Paper 5.2: a majority of votes in an epoch, one vote per epoch and node, first come first served, written before it is answered.
-- Paper 5.4.1: a vote only for a log that is at least as up to date: a higher last epoch, or the same and an end at least as far.
-- Thesis 9.6, KIP-996: before it opens an epoch a node asks whether it would be voted for. A pre-vote changes nothing at the one who
-  answers.
-- Thesis 4.2.3: who has just heard a leader refuses both, and does not even take over the higher epoch, unless the leader itself asked
-  (3.10).
-- Thesis 6.2: a leader that no majority answers resigns (`replication.check_quorum`).
+- Paper 5.2: a candidate needs the votes of a majority in one epoch. Each node votes at most once per epoch, first come first served, and
+  makes its vote durable before it responds.
+- Paper 5.4.1: a node only votes for a candidate whose log is at least as up to date as its own. Logs are compared by last epoch, then by
+  end offset.
+- Thesis 9.6, KIP-996 (pre-vote): before it increments its epoch, a node checks that it could win. A pre-vote changes neither the epoch nor
+  the vote of the node that responds.
+- Thesis 4.2.3 (leader stickiness): a node that has recently heard from a leader rejects votes and pre-votes, and does not adopt the
+  candidate's epoch. The exception is an election that the leader requested (thesis 3.10).
+- Thesis 6.2 (check quorum): a leader resigns if a majority stops responding. See `replication.check_quorum`.
 
-Where we add to them: of two nodes that ask at the same time the one with the lesser log, or the higher id, steps back, so that
-votes are rarely split; and a voter known to be gone counts as a refusal, so that a hopeless round ends at once.
+We add two optimizations. If two nodes run a pre-vote at the same time, the one with the older log, or else the higher id, backs off. This
+makes split votes rare. Also, a voter that is known to be down counts as a rejection, so a round that cannot be won ends immediately.
 """
 
 from __future__ import annotations
@@ -27,7 +32,7 @@ from raftkafka.raft.voters import encode_voters
 
 
 def patience_ended(state: RaftState, now_ms: int) -> None:
-    """The deadline of a node that is not the leader has passed."""
+    """Handles the election timeout of a node that is not the leader."""
     match state.role:
         case Follower(leader_id=leader_id):
             state.observe("leader-timed-out", leader=leader_id, epoch=state.epoch)
@@ -43,25 +48,25 @@ def patience_ended(state: RaftState, now_ms: int) -> None:
 
 
 def announce_observer(state: RaftState, now_ms: int) -> None:
-    """An observer without a leader tells all voters that it is there; the one that leads begins to send it the log."""
+    """Sends `ObserveRequest` to all voters and contacts. The one that is the leader starts replicating the log to this observer."""
     state.become_unattached(state.epoch, deadline_ms=now_ms + state.config.observe_interval_ms, reason="no leader heard")
     for node_id in dict.fromkeys((*state.other_voters, *state.contacts)):
         announce_to(state, node_id)
 
 
 def announce_to(state: RaftState, node_id: NodeId) -> None:
-    """Asks that node to send the log, if it leads, and to say who leads, if it knows."""
+    """Sends `ObserveRequest` to one node. A leader responds with the log, and any other node with a `LeaderHint` if it knows the leader."""
     state.send(node_id, ObserveRequest(epoch=state.epoch, end_offset=state.log.end_offset, directory_id=state.directory_id))
 
 
 def send_leader_hint(state: RaftState, to: NodeId) -> None:
-    """Tells a node that looks for a leader whom this one knows."""
+    """Sends the id of the current leader, if it is known, to a node that is looking for it."""
     if state.leader_id not in (None, to):
         state.send(to, LeaderHint(epoch=state.epoch, leader_id=state.leader_id, voters=encode_voters(state.voters)))
 
 
 def ask_for_pre_votes(state: RaftState, now_ms: int) -> None:
-    """Becomes Prospective: asks who would vote for it, in the epoch it is in. (Thesis 9.6, KIP-996)"""
+    """Becomes Prospective and asks the voters whether they would vote for this node. The epoch does not change. (Thesis 9.6, KIP-996)"""
     if not state.config.applies(Rule.PRE_VOTE):
         ask_for_votes(state, now_ms)
         return
@@ -73,7 +78,7 @@ def ask_for_pre_votes(state: RaftState, now_ms: int) -> None:
 
 
 def ask_for_votes(state: RaftState, now_ms: int, *, transfer: bool = False) -> None:
-    """Becomes Candidate: opens the next epoch, votes for itself, and asks the others once that is stable. (Paper, 5.2)"""
+    """Becomes Candidate: increments the epoch, votes for itself, and requests votes once its own vote is durable. (Paper 5.2)"""
     state.write_vote(state.epoch + 1, state.node_id)
     state.role = Candidate(deadline_ms=now_ms + state.round_timeout_ms(), votes=state.own_vote(), started_ms=now_ms)
     state.set_leader(None)
@@ -96,7 +101,7 @@ def _ask(state: RaftState, *, pre_vote: bool, transfer: bool) -> None:
 
 
 def on_vote_response(state: RaftState, source: NodeId, response: VoteResponse, now_ms: int) -> None:
-    """A vote, or a refusal, for a round that may be long over."""
+    """Counts a granted or rejected vote. Ignores a response that belongs to an earlier round."""
     if response.epoch > state.epoch:
         state.become_unattached(response.epoch, deadline_ms=now_ms + state.short_timeout_ms(), reason=f"node {source} is ahead")
         return
@@ -110,12 +115,12 @@ def on_vote_response(state: RaftState, source: NodeId, response: VoteResponse, n
                 role.leader_heard_ms = max(role.leader_heard_ms, now_ms - response.leader_silence_ms)
                 role.leader_is_unreachable &= response.leader_is_unreachable
         else:
-            role.votes.setdefault(source, False)  # the voter's directory is gone: it will hardly answer any more
+            role.votes.setdefault(source, False)  # The voter's disk was replaced, so the real voter is unlikely to respond.
         _count_votes(state, now_ms)
 
 
 def _count_votes(state: RaftState, now_ms: int) -> None:
-    """Ends the round as soon as its outcome is certain."""
+    """Ends the round as soon as a majority has granted its vote, or can no longer do so."""
     role = state.role
     assert isinstance(role, Prospective | Candidate)
     granted = sum(role.votes.values())
@@ -132,8 +137,10 @@ def _count_votes(state: RaftState, now_ms: int) -> None:
 
 
 def become_leader(state: RaftState, now_ms: int) -> None:
-    """A majority voted. The first entry of the new epoch is the leader's own (thesis 6.4, KIP-595 LeaderChange): committing it commits all
-    before.
+    """Becomes Leader after winning an election.
+
+    The new leader appends a LEADER_CHANGE entry in its own epoch. Committing that entry also commits all earlier entries (thesis 6.4,
+    KIP-595).
     """
     assert isinstance(state.role, Candidate)
     is_unreachable = state.role.leader_is_unreachable and leader_is_unreachable(state)
@@ -146,14 +153,15 @@ def become_leader(state: RaftState, now_ms: int) -> None:
     state.emit(gained)
     append_single(state, EntryKind.LEADER_CHANGE)
     if state.history.is_named and state.history.last_change < 0 and state.log.start_offset == 0:
-        append_single(state, EntryKind.VOTERS, encode_voters(state.voters))  # as it was formatted: whoever joins later has no such file
+        # Copy the initial voter set into the log, because nodes that join later do not have the initial-voters file.
+        append_single(state, EntryKind.VOTERS, encode_voters(state.voters))
 
 
 # -- the voter's side
 
 
 def on_vote_request(state: RaftState, source: NodeId, request: VoteRequest, now_ms: int) -> None:
-    """Another node asks for a vote or a pre-vote."""
+    """Grants or rejects a vote or a pre-vote."""
     refusal = _refusal(state, source, request, now_ms)
     if request.pre_vote:
         _answer_pre_vote(state, source, request, refusal, now_ms)
@@ -170,8 +178,11 @@ def on_vote_request(state: RaftState, source: NodeId, request: VoteRequest, now_
 
 
 def _answer_pre_vote(state: RaftState, source: NodeId, request: VoteRequest, refusal: str | None, now_ms: int) -> None:
-    """The answer changes nothing but this node's own patience: it lets a promising asker go first, goes soon itself when its log is
-    better, and shows itself when it leads.
+    """Responds to a pre-vote request. The epoch and the vote do not change, but this node may adjust its own timing:
+
+    - If it grants the pre-vote, it delays or abandons its own attempt so that the requester can go first.
+    - If it has no live leader and its log is more up to date than the requester's, it starts its own attempt soon.
+    - If it is the leader, it sends the requester a heartbeat.
     """
     role = state.role
     if refusal is None and isinstance(role, Unattached):
@@ -186,7 +197,8 @@ def _answer_pre_vote(state: RaftState, source: NodeId, request: VoteRequest, ref
         role.replicas[source].heartbeat_due = True
     _answer(state, source, request, refusal, now_ms)
     if refusal is not None and not state.is_vote_of(source, request.directory_id):
-        send_leader_hint(state, source)  # it has lost its vote and does not know: nobody sends it the log but who is asked to
+        # The requester does not know that it is no longer a voter. It must ask the leader for the log, as observers do.
+        send_leader_hint(state, source)
 
 
 def _answer(state: RaftState, source: NodeId, request: VoteRequest, refusal: str | None, now_ms: int) -> None:
@@ -208,7 +220,7 @@ def _answer(state: RaftState, source: NodeId, request: VoteRequest, refusal: str
 
 
 def _refusal(state: RaftState, source: NodeId, request: VoteRequest, now_ms: int) -> str | None:
-    """Why this node does not vote for that one; None when it does."""
+    """Returns the reason to reject the vote request, or None if this node grants it."""
     rules = state.config
     if request.epoch < state.epoch:
         return f"its epoch is below {state.epoch}"
@@ -234,12 +246,12 @@ def _own_log(state: RaftState) -> tuple[int, int]:
 
 
 def _goes_first(state: RaftState, source: NodeId, request: VoteRequest) -> bool:
-    """Of two nodes that ask at the same time: the better log, then the lower id."""
+    """Returns whether the requester wins the tie between two concurrent pre-votes. The more up-to-date log wins, then the lower id."""
     return (*_log(request), -source) > (*_own_log(state), -state.node_id)
 
 
 def _deadline_after_losing_epoch(state: RaftState, now_ms: int) -> int:
-    """A follower's patience goes on running when its epoch is raised without a vote; anyone else begins a new one."""
+    """Returns the election deadline after adopting a higher epoch. A follower or an unattached node keeps its current deadline."""
     match state.role:
         case Unattached(deadline_ms=deadline_ms) | Follower(deadline_ms=deadline_ms):
             return max(deadline_ms, now_ms)

@@ -1,12 +1,13 @@
 """The follower's side of log replication.
 
 Rules and sources
-- Paper 5.1: a message of a lower epoch is refused with the higher one, so that its sender learns of it.
-- Paper 5.3: entries are accepted only when the entry before them is here with the same epoch; only an entry that conflicts, and all after
-  it, is dropped, because a late message may be shorter than the log.
-- Paper, figure 2: the answer leaves when the entries are on stable storage, that to a heartbeat at once; the high watermark follows the
-  leader's, but never beyond what is known to equal the leader's log.
-- What is committed is never dropped: that would be a bug, and is an assertion.
+- Paper 5.1: the follower rejects a request from an older epoch. The response carries the current epoch, so the stale leader steps down.
+- Paper 5.3 (consistency check): the follower accepts entries only if it has the preceding entry with the same epoch.
+- Paper 5.3: the follower truncates its log only at an entry that conflicts with the leader's. A delayed request may end before the log
+  does, and must not remove the entries that follow.
+- Paper, figure 2: the follower acknowledges entries only after they are durable. It responds to a heartbeat immediately.
+- Paper, figure 2: the follower adopts the leader's high watermark, but only as far as its log is known to match the leader's.
+- Committed entries are never truncated. `RaftState.truncate` asserts this.
 """
 
 from __future__ import annotations
@@ -22,7 +23,7 @@ from raftkafka.raft.state import RaftState
 
 
 def hear_leader(state: RaftState, source: NodeId, epoch: int, now_ms: int) -> Follower | None:
-    """A message that only the leader of `epoch` sends has come: follow it. None when that epoch is over."""
+    """Follows the sender of a leader's message and resets the election timeout. Returns the Follower role, or None if `epoch` is stale."""
     if epoch < state.epoch:
         return None
     role = state.role
@@ -40,7 +41,7 @@ def hear_leader(state: RaftState, source: NodeId, epoch: int, now_ms: int) -> Fo
 
 
 def on_append_request(state: RaftState, source: NodeId, request: AppendRequest, now_ms: int) -> None:
-    """Entries, or a heartbeat, from a leader."""
+    """Handles entries or a heartbeat from a leader (the paper's AppendEntries receiver)."""
     log = state.log
     role = hear_leader(state, source, request.epoch, now_ms)
     if role is None:
@@ -53,7 +54,7 @@ def on_append_request(state: RaftState, source: NodeId, request: AppendRequest, 
     _take_entries(state, request)
     known_equal = max(request.base_offset + len(request.entries), log.start_offset)
     send, promised = state.send, known_equal
-    if not request.entries:  # a heartbeat: what of the log is stable already is all that needs to be said
+    if not request.entries:  # A heartbeat: respond immediately, and acknowledge only the entries that are already durable.
         send, promised = state.send_at_once, min(known_equal, state.persisted_end_offset)
     response = AppendResponse(
         epoch=state.epoch,
@@ -70,14 +71,14 @@ def on_append_request(state: RaftState, source: NodeId, request: AppendRequest, 
 
 
 def on_snapshot_from_leader(state: RaftState, source: NodeId, request: SnapshotRequest, now_ms: int) -> None:
-    """A chunk of a snapshot from a leader."""
+    """Handles a snapshot chunk, unless it comes from a stale leader."""
     role = hear_leader(state, source, request.epoch, now_ms)
     if role is not None:
         on_snapshot_request(state, role, source, request)
 
 
 def _has_previous(state: RaftState, request: AppendRequest) -> bool:
-    """The consistency check: the entry before `base_offset` is here, and of the same epoch. (Paper, 5.3)"""
+    """The consistency check: returns whether this log has the entry before `base_offset` with the expected epoch. (Paper 5.3)"""
     if request.base_offset > state.log.end_offset:
         return False
     matches = state.log.epoch_at(request.base_offset - 1) == request.previous_epoch
@@ -85,7 +86,7 @@ def _has_previous(state: RaftState, request: AppendRequest) -> bool:
 
 
 def _take_entries(state: RaftState, request: AppendRequest) -> None:
-    """Skips what is here already, drops what conflicts, appends the rest. What lies below the log's start is in the snapshot."""
+    """Skips the entries that the log or the snapshot already has, truncates the log at the first conflict, and appends the rest."""
     log = state.log
     new = 0
     for entry in request.entries:
@@ -99,7 +100,7 @@ def _take_entries(state: RaftState, request: AppendRequest) -> None:
     if start_offset < log.end_offset:
         state.truncate(start_offset)
         if not entries:
-            state.emit(WriteEntries(start_offset, ()))  # only where the rule is broken
+            state.emit(WriteEntries(start_offset, ()))  # Reached only if the safety rule is turned off.
     if entries:
         log.append(entries)
         state.note_voters(entries)
@@ -117,6 +118,7 @@ def _refuse(state: RaftState, source: NodeId, request: AppendRequest) -> None:
         diverging_epoch=epoch,
         diverging_end_offset=end_offset,
         directory_id=state.directory_id,
-        round_ms=request.round_ms if request.epoch == state.epoch else 0,  # its sender may lead again by now, with another clock
+        # Do not echo the time of a stale request: its sender may be the leader again by now, with a different clock.
+        round_ms=request.round_ms if request.epoch == state.epoch else 0,
     )
     state.send(source, response)

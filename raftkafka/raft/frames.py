@@ -1,15 +1,16 @@
-"""How Raft's files hold values: frames of a magic number, a length, an xxh3 checksum, and msgpack.
+"""The encoding of Raft's files. A file is a sequence of checksummed frames:
 
 ```
 | "RKf1" | length of the payload, uint32 | xxh3-64 of the payload, uint64 | payload: msgpack |        big-endian
 ```
 
-A frame that is cut off, zeroed or damaged is recognised as such; `next_frame_position` finds whole frames behind a damaged one.
+The decoder detects truncated, zeroed and corrupt frames. `next_frame_position` finds valid frames after a corrupt one.
 
-The digit of the magic number is the format of the frames; every process begins segments of its own, so the first frame speaks for a file.
-The checksum of a later format has to cover the digit: a frame that is whole but for it is one of ours in which a bit has flipped.
+The digit in the magic number is the frame format version. Each process starts its own segments, so all frames of a file have the version of
+the first one. A future format must include the digit in its checksum, because a frame that is valid except for the digit is treated as a
+version 1 frame with a flipped bit.
 
-A file that is replaced as a whole is one frame, and its value begins with the format of what follows.
+A file that is replaced atomically consists of one frame, whose payload starts with the file format version.
 """
 
 from __future__ import annotations
@@ -27,19 +28,19 @@ from raftkafka.base.formats import require_known_format
 FAMILY, FRAME_FORMAT = b"RKf", 1
 MAGIC = FAMILY + b"%d" % FRAME_FORMAT
 FILE_FORMAT = 1
-"""Of the files that are replaced as a whole."""
+"""The format version of the files that are replaced atomically."""
 _HEAD = struct.Struct(">4sIQ")
 HEAD_BYTES = _HEAD.size
 
 
 def encode_frame(value: Any) -> list[Buffer]:
-    """The buffers of one frame."""
+    """Returns the header and the payload of the frame that holds `value`."""
     payload: bytes = msgpack.packb(value)
     return [_HEAD.pack(MAGIC, len(payload), xxhash.xxh3_64_intdigest(payload)), payload]
 
 
 def decode_frame(data: bytes, position: int) -> tuple[Any, int] | None:
-    """The value of the frame at this position and the position after it; None when there is no whole, undamaged frame."""
+    """Returns the value of the frame at `position` and the position after it, or None if the frame is incomplete or corrupt."""
     payload_at = position + HEAD_BYTES
     if payload_at > len(data):
         return None
@@ -54,12 +55,12 @@ def decode_frame(data: bytes, position: int) -> tuple[Any, int] | None:
 
 
 def encode_file(*fields: Any) -> bytes:
-    """The contents of a file that is replaced as a whole."""
+    """Returns the contents of a single-frame file."""
     return b"".join(encode_frame([FILE_FORMAT, *fields]))
 
 
 def decode_file(path: str, data: bytes) -> list[Any]:
-    """The fields of a file that is replaced as a whole. Raises `CorruptRecord`, or `NewerFormat`."""
+    """Returns the fields of a single-frame file. Raises `CorruptRecord` or `NewerFormat`."""
     require_known_frames(path, data)
     frame = decode_frame(data, 0)
     if frame is None:
@@ -70,14 +71,14 @@ def decode_file(path: str, data: bytes) -> list[Any]:
 
 
 def require_known_frames(path: str, data: bytes) -> None:
-    """Raises `NewerFormat` when the file begins with a frame that only a newer version can read."""
+    """Raises `NewerFormat` if the file starts with a frame that only a newer release can read."""
     digit = data[len(FAMILY) : len(MAGIC)]
     if data.startswith(FAMILY) and digit.isdigit() and decode_frame(MAGIC + data[len(MAGIC) :], 0) is None:
         require_known_format(path, digit, newest=FRAME_FORMAT)
 
 
 def next_frame_position(data: bytes, position: int) -> int | None:
-    """Where the next whole frame begins, at or after this position."""
+    """Returns the position of the first valid frame at or after `position`, or None if there is none."""
     while (found := data.find(MAGIC, position)) >= 0:
         if decode_frame(data, found) is not None:
             return found

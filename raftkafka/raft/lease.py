@@ -1,11 +1,13 @@
-"""Until when a leader certainly led, as it can tell itself and as its successor can. Raft needs neither; who grants sessions needs both.
+"""Computes the last time at which a leader was certainly still the leader, from its own point of view and from its successor's.
 
-- A leader led when it began a round of heartbeats that a majority has answered. When the answers *came* proves nothing: they may have lain
-  in a socket while the leader was frozen, and replaced. (Thesis 6.4.1)
-- A voter of that majority is also of the one that elects a successor, and says with its vote how long it has heard no leader. So the time
-  that the successor works out is never before the one that the old leader believes in.
+Raft itself does not need this. The controller does, because broker sessions are leases that must stay valid across a leader change.
 
-Only durations are compared between nodes, never clocks.
+- The leader knows that it was still the leader at the *start* of a heartbeat round that a majority responded to. The arrival time of the
+  responses proves nothing: they may have waited in a socket buffer while the leader was paused and replaced. (Thesis 6.4.1)
+- At least one voter of that majority also votes for the successor, and each vote says how long ago the voter last heard from a leader. The
+  time that the successor computes is therefore never earlier than the time that the old leader relies on.
+
+Nodes exchange only durations, so their clocks do not need to be synchronized.
 """
 
 from __future__ import annotations
@@ -17,10 +19,10 @@ from raftkafka.raft.state import RaftState
 
 
 def quorum_silence_ms(state: RaftState, now_ms: int, *, asker: NodeId | None = None) -> int:
-    """How long ago a majority of the voters certainly followed this leader: all its life, for one that leads no more.
+    """Returns the time since a majority of the voters last confirmed this leader. Returns `now_ms` if this node is not the leader.
 
-    `asker` is a voter that followed in this epoch when it asked, and will count back from then: it is its own witness. So of three voters
-    none pays for a slow network twice.
+    `asker` is a voter that was following this leader when it sent a request, and that measures the result from its own send time. It
+    therefore counts as confirming now. With three voters, this avoids charging a slow network's delay to the lease twice.
     """
     role = state.role
     if not isinstance(role, Leader):
@@ -33,22 +35,25 @@ def quorum_silence_ms(state: RaftState, now_ms: int, *, asker: NodeId | None = N
 
 
 def followed_epoch(state: RaftState) -> int:
-    """The epoch whose leader this node follows as a voter, or -1."""
+    """Returns the current epoch if this node is a voter that follows a leader, and -1 otherwise."""
     return state.epoch if isinstance(state.role, Follower) and state.is_voter else -1
 
 
 def leader_silence_ms(state: RaftState, now_ms: int) -> int:
-    """For how long this node has certainly been of no leader's majority."""
+    """Returns a lower bound on the time since this node last confirmed any leader."""
     return 0 if state.last_leader is None else now_ms - state.last_leader.heard_ms
 
 
 def leader_is_unreachable(state: RaftState) -> bool:
-    """Whether this node has lost its connections to the last leader that it followed, rather than merely not hearing it."""
+    """Returns whether this node has lost its connections to its last leader. This is stronger evidence than missing heartbeats."""
     return state.last_leader is not None and state.last_leader.node_id in state.lost_peers
 
 
 def predecessor(state: RaftState) -> HeardLeader | None:
-    """The leader whose silence has got this candidate elected, and when that began at the latest. None: it has voted, or is unknown."""
+    """Returns the previous leader and the latest time at which this candidate or one of its voters may have heard from it.
+
+    Returns None if the previous leader is unknown or has taken part in this election.
+    """
     role, last = state.role, state.last_leader
     if last is None or not isinstance(role, Candidate) or last.node_id in role.votes:
         return None

@@ -1,12 +1,12 @@
-"""The log in memory: the entries since the last snapshot, and which epoch begins where.
+"""The in-memory log: the entries after the last snapshot, and an index of the offset at which each epoch starts.
 
 Invariants
-- Offsets are dense from `start_offset` to `end_offset`; epochs never decrease.
-- `start_epoch` is the epoch of the entry just before `start_offset` (the snapshot's), 0 when there is none.
-- Appends, cuts and trims happen at the ends of batches.
+- Offsets are contiguous from `start_offset` to `end_offset`, and epochs never decrease.
+- `start_epoch` is the epoch of the last entry in the snapshot, or 0 if there is no snapshot.
+- The log is appended to, truncated and trimmed only at batch boundaries.
 
-Sources: Raft paper 5.3 (log matching); KIP-101 and KIP-279 for the end offset of an epoch, by which a conflict is found in one step per
-epoch.
+Sources: Raft paper 5.3 (log matching). KIP-101 and KIP-279 describe how the end offsets of epochs locate the point where two logs diverge,
+in one round trip per epoch.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ from raftkafka.raft.messages import Entry
 
 
 class RaftLog:
-    """The part of the log that is after the snapshot."""
+    """The entries that follow the snapshot."""
 
     __slots__ = ("_entries", "_epoch_starts", "_epochs", "start_epoch", "start_offset")
 
@@ -39,17 +39,17 @@ class RaftLog:
         return self._entries[-1].epoch if self._entries else self.start_epoch
 
     def epoch_at(self, offset: int) -> int:
-        """The epoch of the entry at this offset, which may also be the last one that the snapshot holds; 0 before the first entry."""
+        """Returns the epoch of the entry at `offset`. For `start_offset - 1` that is the snapshot's epoch, or 0 without a snapshot."""
         assert self.start_offset - 1 <= offset < self.end_offset, f"offset {offset} is not in the log"
         return self.start_epoch if offset < self.start_offset else self._entries[offset - self.start_offset].epoch
 
     def entries(self, start_offset: int, end_offset: int) -> tuple[Entry, ...]:
-        """The entries in `[start_offset, end_offset)`."""
+        """Returns the entries in `[start_offset, end_offset)`."""
         assert self.start_offset <= start_offset <= end_offset <= self.end_offset
         return tuple(self._entries[start_offset - self.start_offset : end_offset - self.start_offset])
 
     def whole_batches(self, start_offset: int, max_bytes: int) -> tuple[Entry, ...]:
-        """Entries from `start_offset` on, at least one batch, then whole batches while they stay within about `max_bytes`."""
+        """Returns complete batches from `start_offset`, up to about `max_bytes`. The first batch is included even if it is larger."""
         assert self.start_offset <= start_offset <= self.end_offset
         taken_end = position = start_offset - self.start_offset
         size_bytes = 0
@@ -64,7 +64,7 @@ class RaftLog:
         return tuple(self._entries[start_offset - self.start_offset : taken_end])
 
     def batch_start(self, offset: int) -> int:
-        """Where the batch begins that the entry at this offset belongs to."""
+        """Returns the first offset of the batch that contains `offset`."""
         position = offset - self.start_offset
         assert 0 <= position < len(self._entries), f"offset {offset} is not in the log"
         while position > 0 and not self._entries[position - 1].ends_batch:
@@ -72,7 +72,7 @@ class RaftLog:
         return self.start_offset + position
 
     def append(self, entries: Sequence[Entry]) -> None:
-        """Adds entries at the end."""
+        """Appends entries, which must continue the log's offsets and must not have an older epoch."""
         for entry in entries:
             assert entry.offset == self.end_offset, f"entry {entry.offset} does not follow {self.end_offset}"
             assert entry.epoch >= self.last_epoch, f"epoch {entry.epoch} follows {self.last_epoch}"
@@ -82,7 +82,7 @@ class RaftLog:
             self._entries.append(entry)
 
     def truncate(self, end_offset: int) -> None:
-        """Drops the entries at and after this offset."""
+        """Removes the entries at and after `end_offset`."""
         assert self.start_offset <= end_offset <= self.end_offset
         del self._entries[end_offset - self.start_offset :]
         while self._epoch_starts and self._epoch_starts[-1] >= end_offset:
@@ -90,7 +90,7 @@ class RaftLog:
             self._epochs.pop()
 
     def trim(self, start_offset: int) -> None:
-        """Drops the entries below this offset, which a snapshot now holds."""
+        """Removes the entries below `start_offset`, which a snapshot now covers."""
         assert self.start_offset <= start_offset <= self.end_offset
         self.start_epoch = self.epoch_at(start_offset - 1) if start_offset > self.start_offset else self.start_epoch
         del self._entries[: start_offset - self.start_offset]
@@ -105,15 +105,15 @@ class RaftLog:
             self._epoch_starts[0] = start_offset
 
     def reset(self, start_offset: int, start_epoch: int) -> None:
-        """Drops everything; the log goes on after a snapshot that ends here."""
+        """Removes all entries. The log continues after a snapshot that ends at `start_offset`."""
         self.truncate(self.start_offset)
         self.start_offset = start_offset
         self.start_epoch = start_epoch
 
     def end_offset_for(self, epoch: int) -> tuple[int, int]:
-        """The largest epoch up to this one that the log knows, and where it ends (exclusive). (KIP-279)
+        """Returns the largest epoch in the log that is at most `epoch`, and that epoch's exclusive end offset. (KIP-279)
 
-        All epochs of the part below `start_offset` count as `start_epoch`: that part is committed, so it needs no finer answer.
+        All entries below `start_offset` are treated as having `start_epoch`. They are committed, so logs cannot diverge there.
         """
         found = bisect_right(self._epochs, epoch) - 1
         if found < 0:

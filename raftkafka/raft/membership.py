@@ -1,22 +1,23 @@
-"""Changes of the voters, one at a time, decided by the leader. (Thesis 4; KIP-853)
+"""Membership changes: the leader adds, removes or updates one voter at a time. (Thesis 4; KIP-853)
 
 Rules and sources
-- A set that differs by one voter is appended as an entry, and counts at once on every node whose log has it (thesis 4.1).
-- The next change waits until the one before is committed, and until the leader has committed an entry of its own epoch: without that, two
-  changes of two leaders could each be decided by a majority that does not meet the other's (the error of the thesis that its author mended
-  in 2015, "bug in single-server membership changes").
-- Whoever is to vote has observed before and has caught up: otherwise the new majority might not be able to commit anything for long
+- The leader appends the new voter set as a log entry. The set takes effect on each node as soon as the entry is in its log (thesis 4.1).
+- A change must wait until the previous change is committed and the leader has committed an entry in its own epoch. Otherwise two leaders
+  could commit different changes with majorities that do not overlap (Ongaro's 2015 correction to the thesis, "bug in single-server
+  membership changes").
+- A node must catch up as an observer before it becomes a voter. Otherwise the new majority might be unable to commit for a long time
   (thesis 4.2.1).
-- A node whose vote an entry takes away may stand for election until that is committed, without a vote of its own: its log may be the only
-  one that goes far enough (thesis 4.2.2, figure 4.6).
-- A leader that removes itself leads on, without counting itself, until that is committed; then it tells the best of the others to take over
-  (thesis 4.2.2).
-- Nodes answer candidates and leaders that their own set does not name, and vote although it does not name themselves: their log may be
-  behind (thesis 4.1). Whether a vote or a copy counts is judged by who asked, from its own set.
-- Servers that were removed and do not know it disturb nobody: pre-vote, and leader stickiness (thesis 4.2.3).
-- A vote is taken away only while a majority of those that are left answers (ours; KRaft lets an administrator stop the quorum so).
-- A voter is a node with its directory (KIP-853): what a node of that id with another directory votes or holds does not count. It observes,
-  and gets a vote of its own when the one of the lost directory has been taken away.
+- A removed voter may still run for election until its removal is committed, because it may have the only log that can win. Its own vote
+  does not count (thesis 4.2.2, figure 4.6).
+- A leader that removes itself stays leader until the removal is committed, but does not count toward the majority. It then transfers
+  leadership to the most up-to-date voter (thesis 4.2.2).
+- A node responds to candidates and leaders outside its voter set, and votes even if it is outside that set itself, because its log may be
+  stale (thesis 4.1). The candidate or leader uses its own voter set to decide whether the response counts.
+- Pre-vote and leader stickiness keep a removed node that is unaware of its removal from disrupting the cluster (thesis 4.2.3).
+- The leader removes a voter only if a majority of the remaining voters is responding. This check is ours. KRaft lets an administrator make
+  the quorum unavailable in this way.
+- A voter is identified by its node id and its directory id (KIP-853). The same node with a new directory is an observer, so its votes and
+  acknowledgements do not count. It can become a voter after the voter with the old directory has been removed.
 """
 
 from __future__ import annotations
@@ -34,7 +35,7 @@ from raftkafka.raft.voters import Voter, VoterSet, encode_voters
 
 
 class Refusal(enum.Enum):
-    """Why a change is not begun. Only the first four may be otherwise a moment later."""
+    """The reason why the leader rejected a voter change. The first four are retriable."""
 
     CHANGE_UNDER_WAY = "another change of the voters is not committed yet"
     EPOCH_NOT_COMMITTED = "the leader has not committed an entry of its own epoch yet"
@@ -46,12 +47,12 @@ class Refusal(enum.Enum):
 
     @property
     def passes(self) -> bool:
-        """Whether asking again may help."""
+        """Whether the same request may succeed later."""
         return self in (Refusal.CHANGE_UNDER_WAY, Refusal.EPOCH_NOT_COMMITTED, Refusal.NOT_CAUGHT_UP, Refusal.NO_MAJORITY_LEFT)
 
 
 class ChangeRefused(Exception):
-    """A change of the voters certainly was not begun."""
+    """The leader rejected a voter change. The change definitely did not happen."""
 
     definite = True
 
@@ -61,7 +62,7 @@ class ChangeRefused(Exception):
 
 
 def add_voter(state: RaftState, node_id: NodeId, voter: Voter, now_ms: int) -> int:
-    """Begins to make an observer a voter; the offset of the entry that does it. Raises `ChangeRefused`."""
+    """Appends an entry that promotes an observer to a voter, and returns its offset. Raises `ChangeRefused`."""
     if node_id in state.history.current:
         raise ChangeRefused(Refusal.DUPLICATE_VOTER)
     _require_no_change_under_way(state)
@@ -76,7 +77,10 @@ def add_voter(state: RaftState, node_id: NodeId, voter: Voter, now_ms: int) -> i
 
 
 def remove_voter(state: RaftState, node_id: NodeId, directory_id: bytes | None, now_ms: int) -> int:
-    """Begins to make a voter an observer; the offset of the entry that does it. Raises `ChangeRefused`. A None as directory matches any."""
+    """Appends an entry that demotes a voter to an observer, and returns its offset. Raises `ChangeRefused`.
+
+    A `directory_id` of None matches any directory.
+    """
     voters = state.history.current
     if node_id not in voters or (None not in (directory_id, known := voters[node_id].directory_id) and directory_id != known):
         raise ChangeRefused(Refusal.VOTER_NOT_FOUND)
@@ -89,13 +93,14 @@ def remove_voter(state: RaftState, node_id: NodeId, directory_id: bytes | None, 
 
 
 def update_voter(state: RaftState, node_id: NodeId, voter: Voter, now_ms: int) -> int:
-    """Begins to write down a voter's other endpoints, and its directory where none was named; the offset of the entry. Raises
-    `ChangeRefused`. (KIP-853, UpdateRaftVoter)
+    """Appends an entry that updates a voter's endpoints, and returns its offset. Raises `ChangeRefused`. (KIP-853, UpdateRaftVoter)
+
+    The entry also records the voter's directory id if the voter set did not have one.
     """
     if not state.is_vote_of(node_id, voter.directory_id):
         raise ChangeRefused(Refusal.VOTER_NOT_FOUND)
     if state.voters[node_id] == voter:
-        return state.history.last_change  # asked again: the connection may have ended before the answer
+        return state.history.last_change  # This is a retry. The first response may have been lost.
     _require_no_change_under_way(state)
     role = state.role
     assert isinstance(role, Leader)
@@ -115,7 +120,10 @@ def _require_no_change_under_way(state: RaftState) -> None:
 
 
 def _require_majority(state: RaftState, voters: VoterSet, now_ms: int) -> None:
-    """The set counts at once: if too few of it answer, nothing is committed any more, and if they are gone for good, never again."""
+    """Rejects the change unless a majority of the new voters is responding.
+
+    The new set takes effect immediately. Without a live majority the log could commit nothing, not even an entry that undoes the change.
+    """
     role = state.role
     assert isinstance(role, Leader)
     since_ms = now_ms - state.config.election_timeout_min_ms

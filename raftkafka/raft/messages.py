@@ -1,22 +1,22 @@
-"""What Raft nodes say to each other, and the entries of their log.
+"""The messages that Raft nodes exchange, and the entries of their log.
 
-The words are KRaft's. The table to the paper's words:
+We use KRaft's terms. They map to the paper's terms as follows:
 
 | here | the Raft paper |
 | --- | --- |
 | epoch | term |
-| offset; `base_offset` of a message is that of its first entry | index; `prevLogIndex` is `base_offset - 1` |
+| offset; `base_offset` is the offset of a message's first entry | index; `prevLogIndex` is `base_offset - 1` |
 | `end_offset` (exclusive) | `lastLogIndex + 1` |
 | `high_watermark` (exclusive) | `commitIndex + 1` |
-| `VoteRequest`, with `pre_vote` | RequestVote; PreVote of the thesis, 9.6 and KIP-996 |
+| `VoteRequest`, with `pre_vote` | RequestVote; PreVote in the thesis (9.6) and KIP-996 |
 | `AppendRequest` | AppendEntries |
 | `SnapshotRequest` | InstallSnapshot |
-| `TimeoutNow` | the same (thesis, 3.10) |
-| `Resigned` | not in the paper; EndQuorumEpoch of KIP-595 |
-| `LeaderHint` | not in the paper; the leader in KRaft's Fetch response (KIP-595) |
+| `TimeoutNow` | TimeoutNow (thesis 3.10) |
+| `Resigned` | not in the paper; EndQuorumEpoch in KIP-595 |
+| `LeaderHint` | not in the paper; the current leader in KRaft's Fetch response (KIP-595) |
 | voter, observer | member, learner |
 
-Every message carries the sender's epoch. All of them may be lost, repeated and reordered.
+Every message carries the sender's epoch. Any message may be lost, duplicated or reordered.
 """
 
 from __future__ import annotations
@@ -27,11 +27,11 @@ from typing import NamedTuple
 import attrs
 
 NOT_SAID = -1
-"""In a field that nodes of an earlier release do not know."""
+"""The value of a field that the sender omitted because it runs an older release."""
 
 
 class EntryKind(enum.IntEnum):
-    """What an entry is for. Only `DATA` carries something for the owner of the log; `VOTERS` a set of voters (`voters.encode_voters`)."""
+    """The type of an entry. Only `DATA` entries are for the application. A `VOTERS` entry holds a voter set (`voters.encode_voters`)."""
 
     DATA = 0
     LEADER_CHANGE = 1
@@ -39,7 +39,7 @@ class EntryKind(enum.IntEnum):
 
 
 class Entry(NamedTuple):
-    """One entry. Entries proposed together are one batch, which is written, sent, cut off and committed as a whole."""
+    """A log entry. Entries that are proposed together form a batch, which is written, sent, truncated and committed atomically."""
 
     offset: int
     epoch: int
@@ -50,10 +50,10 @@ class Entry(NamedTuple):
 
 @attrs.frozen(kw_only=True)
 class VoteRequest:
-    """Asks for a vote, or with `pre_vote` whether one would be given. `last_epoch` and `end_offset` describe the asker's log.
+    """Requests a vote or, with `pre_vote`, asks whether the voter would grant one.
 
-    The epoch of a pre-vote is the one the asker is in; that of a vote is the one it wants to lead. `transfer` says that the leader itself
-    asked for this election, which lifts leader stickiness.
+    `last_epoch` and `end_offset` describe the sender's log. In a pre-vote, `epoch` is the sender's current epoch. In a real vote, it is the
+    new epoch that the sender wants to lead. `transfer` means that the leader requested this election, which overrides leader stickiness.
     """
 
     epoch: int
@@ -66,7 +66,7 @@ class VoteRequest:
 
 @attrs.frozen(kw_only=True)
 class VoteResponse:
-    """`request_epoch` repeats the request's epoch; `epoch` is the voter's own."""
+    """Grants or rejects a vote. `epoch` is the voter's epoch, and `request_epoch` echoes the epoch of the request."""
 
     epoch: int
     request_epoch: int
@@ -74,14 +74,17 @@ class VoteResponse:
     granted: bool
     directory_id: bytes
     leader_silence_ms: int = 0
-    """For so long at least the voter has heard no leader, and been none."""
+    """A lower bound on the time since the voter last heard from a leader or was the leader itself."""
     leader_is_unreachable: bool = False
     """Whether the voter has lost its connections to the last leader that it followed."""
 
 
 @attrs.frozen(kw_only=True)
 class AppendRequest:
-    """The leader's entries from `base_offset` on; without entries a heartbeat. `previous_epoch` is the epoch of the entry before them."""
+    """Replicates the leader's entries, starting at `base_offset`. A request without entries is a heartbeat.
+
+    `previous_epoch` is the epoch of the entry at `base_offset - 1`, which the follower uses for the consistency check.
+    """
 
     epoch: int
     base_offset: int
@@ -89,13 +92,17 @@ class AppendRequest:
     entries: tuple[Entry, ...]
     high_watermark: int
     round_ms: int = NOT_SAID
-    """When the leader's round of heartbeats began, by its clock. The answer repeats it; see `lease`."""
+    """The start of the current heartbeat round, on the leader's clock. The response echoes it. See `lease`."""
 
 
 @attrs.frozen(kw_only=True)
 class AppendResponse:
-    """Accepted: the log equals the leader's below `end_offset`, on stable storage. Refused: `end_offset` is where the follower's log ends,
-    and (`diverging_epoch`, `diverging_end_offset`) is its largest epoch up to the request's `previous_epoch` and where that ends.
+    """Accepts or rejects an `AppendRequest`.
+
+    If `accepted` is true, the follower's log is durable and matches the leader's log below `end_offset`.
+
+    Otherwise `end_offset` is the follower's log end offset. `diverging_epoch` is the largest epoch in the follower's log that is at most
+    the request's `previous_epoch`, and `diverging_end_offset` is the end offset of that epoch.
     """
 
     epoch: int
@@ -110,7 +117,7 @@ class AppendResponse:
 
 @attrs.frozen(kw_only=True)
 class ObserveRequest:
-    """A node that is no voter asks whoever leads to send it the log."""
+    """An observer asks the leader to replicate the log to it."""
 
     epoch: int
     end_offset: int
@@ -119,7 +126,7 @@ class ObserveRequest:
 
 @attrs.frozen(kw_only=True)
 class LeaderHint:
-    """Who leads, to an observer that asked somebody else. `voters` is the set that counts here, encoded (`voters.encode_voters`)."""
+    """Tells an observer which node is the leader. `voters` is the sender's current voter set (`voters.encode_voters`)."""
 
     epoch: int
     leader_id: int
@@ -128,7 +135,7 @@ class LeaderHint:
 
 @attrs.frozen(kw_only=True)
 class SnapshotRequest:
-    """One chunk, from `position`, of the snapshot that holds the state up to `end_offset`, whose last entry has `snapshot_epoch`."""
+    """One chunk of a snapshot, starting at byte `position`. `end_offset` and `snapshot_epoch` identify the snapshot."""
 
     epoch: int
     end_offset: int
@@ -138,13 +145,13 @@ class SnapshotRequest:
     checksum: int
     data: bytes
     voters: bytes = b""
-    """The set of voters at its end, encoded; empty: no entry had named one."""
+    """The encoded voter set at the end of the snapshot. Empty if the static voter set applies."""
     round_ms: int = NOT_SAID
 
 
 @attrs.frozen(kw_only=True)
 class SnapshotResponse:
-    """The follower holds the snapshot's first `next_position` bytes; all of them: it is installed, on stable storage."""
+    """The follower has the first `next_position` bytes of the snapshot. If that is all of it, the snapshot is installed and durable."""
 
     epoch: int
     end_offset: int
@@ -155,14 +162,14 @@ class SnapshotResponse:
 
 @attrs.frozen(kw_only=True)
 class TimeoutNow:
-    """The leader tells a caught-up voter to start an election at once."""
+    """The leader tells a caught-up voter to start an election immediately."""
 
     epoch: int
 
 
 @attrs.frozen(kw_only=True)
 class Resigned:
-    """The leader of this epoch leads no more: do not wait for its silence to be noticed."""
+    """The leader of this epoch has resigned, so its followers do not need to wait for the election timeout."""
 
     epoch: int
 

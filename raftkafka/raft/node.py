@@ -1,8 +1,9 @@
-"""One Raft node as a protocol machine: messages, proposals and time go in, effects in order come out. It does no I/O.
+"""The entry point of the Raft state machine. Messages, proposals and time go in, and effects come out. It performs no I/O.
 
-This file says what can happen to a node and who handles it: `election`, `replication` (the leader's side), `following` (the follower's
-side), `snapshots`, `transfer`. They are functions over the one `RaftState`. The order of the effects is the order of execution: what
-follows a `Barrier` starts when everything written before it is stable.
+`RaftNode` dispatches each input to `election`, `replication` (the leader's side), `following` (the follower's side), `snapshots`,
+`membership` or `transfer`. These modules consist of functions that operate on one shared `RaftState`.
+
+Effects must be executed in order. An effect that follows a `Barrier` may start only after all earlier writes are durable.
 """
 
 from __future__ import annotations
@@ -36,7 +37,10 @@ from raftkafka.raft.voters import Voter, VoterHistory, VoterSet, decode_voters
 
 
 class NotLeader(Exception):
-    """A refusal: this node does not take proposals now. `leader_id` is who may, when that is known. It certainly did not happen."""
+    """The node rejected a proposal because it is not the leader or is transferring leadership. The proposal was definitely not appended.
+
+    `leader_id` is the current leader, if it is known.
+    """
 
     definite = True
 
@@ -47,7 +51,7 @@ class NotLeader(Exception):
 
 
 class RaftNode:
-    """The machine. Its owner takes the effects after every call, and calls `settle` before it takes them."""
+    """The Raft state machine. After each input, the driver calls `send_pending` and then collects the output with `take_effects`."""
 
     def __init__(self, *, node_id: NodeId, directory_id: bytes, voters: VoterSet, config: RaftConfig, rng: random.Random) -> None:
         self.state = RaftState(node_id=node_id, directory_id=directory_id, history=VoterHistory(voters), config=config, rng=rng)
@@ -62,8 +66,9 @@ class RaftNode:
         now_ms: int,
         initial_voters: VoterSet | None = None,
     ) -> None:
-        """Begins from what stable storage held. A sole voter elects itself at once. `initial_voters`, when the node was formatted with
-        some, count instead of the properties' until the log names others.
+        """Starts the node from the state that was loaded from disk. A sole voter elects itself immediately.
+
+        `initial_voters` is the voter set from formatting, if there is one. It replaces the static voter set until the log defines another.
         """
         state = self.state
         if initial_voters is not None:
@@ -90,10 +95,10 @@ class RaftNode:
         else:
             state.role = Unattached(deadline_ms=now_ms + state.short_timeout_ms())
 
-    # -- events
+    # -- inputs
 
     def receive(self, source: NodeId, message: RaftMessage, now_ms: int) -> None:
-        """Handles a message; `PeerError` when a correct node does not say such a thing."""
+        """Handles a message from another node. Raises `PeerError` if the message violates the protocol."""
         state = self.state
         state.lost_peers.pop(source, None)
         match message:
@@ -122,12 +127,14 @@ class RaftNode:
                 assert_never(message)
 
     def met(self, node_id: NodeId) -> None:
-        """A node of the cluster can be reached that may know who leads."""
+        """Adds a reachable node that an observer can ask for the current leader."""
         self.state.contacts[node_id] = None
 
     def peer_lost(self, node_id: NodeId, now_ms: int) -> None:
-        """A hint: the process of that node is gone. Its followers soon look for another leader; a leader counts it out for its check
-        quorum.
+        """Handles a hint that a peer's process has exited.
+
+        If the peer was this node's leader, this node starts an election soon. If this node is the leader, it stops counting the peer for
+        check quorum.
         """
         state = self.state
         state.lost_peers[node_id] = None
@@ -142,7 +149,9 @@ class RaftNode:
                 replication.forget_observer(state, role, node_id, now_ms)
 
     def stalled(self, duration_ms: int, now_ms: int) -> None:
-        """This process did not run for `duration_ms`, until now. That time does not count as the silence of its peers."""
+        """Extends the timeouts after this process was paused for the last `duration_ms`, because it could not receive messages in that
+        time.
+        """
         state = self.state
         role = state.role
         if isinstance(role, Leader):
@@ -154,7 +163,7 @@ class RaftNode:
             role.deadline_ms = _postponed(role.deadline_ms, by_ms=duration_ms, limit_ms=limit_ms)
 
     def tick(self, now_ms: int) -> None:
-        """Time has passed."""
+        """Handles expired timeouts: a leader sends heartbeats, and any other node starts looking for a new leader."""
         role = self.state.role
         if isinstance(role, Leader):
             replication.leader_tick(self.state, role, now_ms)
@@ -162,7 +171,10 @@ class RaftNode:
             election.patience_ended(self.state, now_ms)
 
     def log_persisted(self, end_offset: int) -> None:
-        """The log below this offset is on stable storage here. One that ends before the snapshot is what the snapshot has replaced."""
+        """Records that the local log is durable below `end_offset`.
+
+        An offset below the log start offset is ignored, because it refers to a log that a snapshot has since replaced.
+        """
         state = self.state
         if end_offset >= state.log.start_offset:
             state.persisted_end_offset = max(state.persisted_end_offset, min(end_offset, state.log.end_offset))
@@ -170,22 +182,22 @@ class RaftNode:
             replication.count_copies(state)
 
     def propose(self, records: Sequence[bytes], now_ms: int) -> int:
-        """Appends one batch; the offset of its last entry. All of it will be committed or nothing of it. Raises `NotLeader`."""
+        """Appends the records as one atomic batch and returns the offset of its last entry. Raises `NotLeader`."""
         self._require_leadership()
         return replication.append_batch(self.state, records)
 
     def add_voter(self, node_id: NodeId, voter: Voter, now_ms: int) -> int:
-        """Begins to make an observer a voter; the offset whose commit completes it. Raises `NotLeader`, `ChangeRefused`."""
+        """Starts promoting an observer to a voter and returns the offset of the change. Raises `NotLeader` or `ChangeRefused`."""
         self._require_leadership()
         return membership.add_voter(self.state, node_id, voter, now_ms)
 
     def remove_voter(self, node_id: NodeId, directory_id: bytes | None, now_ms: int) -> int:
-        """Begins to take a vote away; the offset whose commit completes it. Raises `NotLeader`, `ChangeRefused`."""
+        """Starts demoting a voter to an observer and returns the offset of the change. Raises `NotLeader` or `ChangeRefused`."""
         self._require_leadership()
         return membership.remove_voter(self.state, node_id, directory_id, now_ms)
 
     def update_voter(self, node_id: NodeId, voter: Voter, now_ms: int) -> int:
-        """Begins to write down a voter's other endpoints; as `add_voter`."""
+        """Starts updating a voter's endpoints and returns the offset of the change. Raises `NotLeader` or `ChangeRefused`."""
         self._require_leadership()
         return membership.update_voter(self.state, node_id, voter, now_ms)
 
@@ -197,18 +209,18 @@ class RaftNode:
             raise NotLeader(None, self.state.epoch)
 
     def settle(self) -> None:
-        """Sends what became due since the last call."""
+        """Emits the entries and heartbeats that the leader needs to send as a result of the inputs since the last call."""
         replication.send_what_is_missing(self.state)
 
     def next_deadline_ms(self) -> int:
-        """When `tick` has something to do."""
+        """Returns the time at which `tick` must be called next."""
         match self.state.role:
             case Leader(heartbeat_ms=heartbeat_ms):
                 return heartbeat_ms
             case Unattached() | Follower() | Prospective() | Candidate() as waiting:
                 return waiting.deadline_ms
 
-    # -- what is handled here because it is short
+    # -- handlers that are too short for a module of their own
 
     def _on_observe_request(self, source: NodeId, request: ObserveRequest, now_ms: int) -> None:
         state = self.state
@@ -220,7 +232,9 @@ class RaftNode:
             election.send_leader_hint(state, source)
 
     def _on_leader_hint(self, hint: LeaderHint) -> None:
-        """Somebody follows a leader that this node may not know, or that does not know this node as a voter any more."""
+        """Asks the hinted leader for the log. This node may not know that leader, or the leader may no longer count this
+        node as a voter.
+        """
         state = self.state
         leader_id = NodeId(hint.leader_id)
         if isinstance(state.role, Unattached | Prospective) and hint.epoch >= state.epoch and leader_id != state.node_id:
@@ -243,7 +257,7 @@ class RaftNode:
             election.ask_for_votes(state, now_ms, transfer=True)
 
     def _leader_gone(self, node_id: NodeId, now_ms: int) -> None:
-        """The leader that this node follows leads no more: no stickiness, and little patience."""
+        """If `node_id` is this node's leader, turns off leader stickiness and shortens the election timeout."""
         state = self.state
         role = state.role
         if isinstance(role, Follower) and role.leader_id == node_id and not role.leader_lost:
@@ -253,11 +267,11 @@ class RaftNode:
             state.observe("leader-gone", leader=node_id, epoch=state.epoch)
 
     def transfer_leadership(self, to: NodeId | None, now_ms: int) -> bool:
-        """Begins to hand over leadership; see `transfer`."""
+        """Starts a leadership transfer. See the `transfer` module."""
         return transfer.begin_transfer(self.state, to, now_ms)
 
     def save_snapshot(self, *, end_offset: int, epoch: int, data: bytes) -> None:
-        """The owner's state at `end_offset`, which must be committed."""
+        """Saves a snapshot of the application's state. All entries below `end_offset` must be committed."""
         snapshots.save(self.state, end_offset=end_offset, epoch=epoch, data=data)
 
     def take_effects(self) -> list[NodeEffect]:
@@ -265,5 +279,8 @@ class RaftNode:
 
 
 def _postponed(time_ms: int, *, by_ms: int, limit_ms: int) -> int:
-    """The limit matters when a message that was read after the stall has already moved the time."""
+    """Returns `time_ms` postponed by `by_ms`, but not past `limit_ms`.
+
+    The limit applies when a message that was read after the pause has already advanced the time.
+    """
     return max(time_ms, min(time_ms + by_ms, limit_ms))

@@ -1,8 +1,8 @@
-"""Reading the segments of the log back: what is whole, in order and not superseded; what is torn; and what must not be missing.
+"""Log recovery: reads the segments at startup and distinguishes a torn write from corruption.
 
-The rule that tells a crash from damage: every frame names the offset below which the log was stable when it was written. If something is
-missing or broken at an offset, and a later whole frame says that this offset had been stable, it was lost after it had been answered for.
-Otherwise it is the tail that a crash may leave, and everything from there on is cut off.
+Every frame records the offset below which the log was durable when the frame was written. Suppose that an entry is missing or corrupt. If a
+later valid frame shows that the entry had been durable, the node may have acknowledged it, so recovery fails. Otherwise the damage is
+treated as the torn tail of a crash, and the log is truncated there.
 """
 
 from __future__ import annotations
@@ -30,7 +30,7 @@ class SegmentFile:
 
 @attrs.define(eq=False, kw_only=True)
 class RecoveredLog:
-    """The entries from the log's start on, and the segments with the end offset of what counts in each."""
+    """The result of recovery: the entries from the log start offset, and each segment with the end offset of its live entries."""
 
     start_offset: int
     start_epoch: int
@@ -50,7 +50,7 @@ class RecoveredLog:
 
 @attrs.define(eq=False, kw_only=True)
 class _Broken:
-    """The log is not whole at `offset`; `stable_offset` is the furthest that a later frame says to have been stable."""
+    """The first missing or corrupt entry is at `offset`. `stable_offset` is the highest durable offset that a later frame records."""
 
     offset: int
     where: str
@@ -58,7 +58,7 @@ class _Broken:
 
 
 def recover_log(disk: Disk, files: Sequence[SegmentFile], *, start_offset: int, start_epoch: int) -> RecoveredLog:
-    """Reads the segments in their order; raises `CorruptRecord` when what had been stable is missing, and `NewerFormat`."""
+    """Reads the segments in sequence order. Raises `CorruptRecord` if durable entries are missing, or `NewerFormat`."""
     log = RecoveredLog(start_offset=start_offset, start_epoch=start_epoch)
     for file in files:
         data = _read_segment(disk, file)
@@ -79,7 +79,7 @@ def recover_log(disk: Disk, files: Sequence[SegmentFile], *, start_offset: int, 
 
 
 def kind_of_entries(path: str, number: int) -> EntryKind:
-    """The kind that a frame names; raises `NewerFormat` when only a newer version knows it."""
+    """Returns the entry kind with this number. Raises `NewerFormat` if only a newer release knows it."""
     kind = _KINDS.get(number)
     if kind is None:
         raise NewerFormat(path, found=number, newest=max(_KINDS), unit="entries of kind")
@@ -95,7 +95,7 @@ def _read_segment(disk: Disk, file: SegmentFile) -> bytes:
 
 
 def _begin_segment(log: RecoveredLog, file: SegmentFile) -> None:
-    """A segment supersedes what the ones before it hold from its base offset on, a break included."""
+    """Discards what earlier segments hold at or after this segment's base offset, including any damage there."""
     if log.broken is not None and file.base_offset <= log.broken.offset:
         log.broken = None
     log.segments = [(earlier, min(end_offset, file.base_offset)) for earlier, end_offset in log.segments]
@@ -106,7 +106,7 @@ def _begin_segment(log: RecoveredLog, file: SegmentFile) -> None:
 
 
 def _read_frames(log: RecoveredLog, file: SegmentFile, data: bytes) -> tuple[int, int]:
-    """Takes the frames of a segment up to the first that is not whole or not in order: the offset and the position of that one."""
+    """Reads a segment up to the first frame that is corrupt or out of order. Returns the offset and the byte position where it stopped."""
     position, offset = 0, file.base_offset
     while (frame := decode_frame(data, position)) is not None:
         (stable_offset, base_offset, epoch, kind, records), next_position = frame
@@ -134,7 +134,7 @@ def _note_broken(log: RecoveredLog, offset: int, where: str) -> None:
 
 
 def _look_behind(log: RecoveredLog, data: bytes, position: int) -> None:
-    """Looks for whole frames behind a broken one, and for what they say had been stable."""
+    """Scans for valid frames after a corrupt one, to learn how much of the log had been durable."""
     assert log.broken is not None
     while (found := next_frame_position(data, position)) is not None:
         frame = decode_frame(data, found)

@@ -1,15 +1,16 @@
-"""The leader's side of log replication: what each replica is sent, and what a majority holds.
+"""The leader's side of log replication: sending entries to the replicas and advancing the high watermark.
 
 Rules and sources
-- Paper 5.3: entries go out with the epoch of the entry before them; a refusal moves the leader back, here one epoch at a time (KIP-595,
-  KIP-101).
-- Paper 5.4.2, figure 8: by counting copies a leader commits only an entry of its own epoch, and with it all before.
-- Thesis 10.2.1: the leader sends before its own write is stable, and counts its own copy only after that.
-- Thesis 10.2.2 (pipelining): after one accepted message the next ones go out without waiting.
-- Thesis 6.2 (check quorum), KIP-595: a leader that no majority answers resigns.
+- Paper 5.3: each request carries the epoch of the preceding entry. If the follower rejects it, the leader retries from an earlier offset.
+  We go back one epoch at a time instead of one entry at a time (KIP-595, KIP-101).
+- Paper 5.4.2, figure 8: the leader commits an entry by counting replicas only if the entry is from its own epoch. Earlier entries are
+  committed along with it.
+- Thesis 10.2.1: the leader sends entries in parallel with its own write, and counts itself only after that write is durable.
+- Thesis 10.2.2 (pipelining): once a follower has accepted a request, the leader sends further requests without waiting for responses.
+- Thesis 6.2 (check quorum), KIP-595: the leader resigns if a majority stops responding.
 
-Sending is decided in one place, `send_what_is_missing`, from what a replica lacks: entries, a newer high watermark, a sign of life. The
-driver calls it once for all that was proposed and answered together.
+Only `send_what_is_missing` sends entries, high watermark updates and heartbeats. The driver calls it once after a group of proposals and
+responses, so they can share messages.
 """
 
 from __future__ import annotations
@@ -28,9 +29,9 @@ from raftkafka.raft.transfer import tell_transfer_target
 
 
 def new_leader(state: RaftState, now_ms: int, *, election_ms: int) -> Leader:
-    """The role of a leader that has just been elected and knows nothing of the others' logs.
+    """Returns the role of a newly elected leader, which knows nothing about the other logs yet.
 
-    The first responses may take as long as the votes did (`election_ms`), so check quorum counts from then.
+    The first responses may take as long as the votes did, so the check-quorum timeout starts `election_ms` from now.
     """
     replicas = {voter: new_replica(state, voter, now_ms=now_ms + election_ms) for voter in state.other_voters}
     return Leader(
@@ -39,7 +40,7 @@ def new_leader(state: RaftState, now_ms: int, *, election_ms: int) -> Leader:
 
 
 def new_replica(state: RaftState, node_id: NodeId, *, directory_id: bytes | None = None, now_ms: int) -> Replica:
-    """What is known of a node that has not answered yet; None as directory: whichever it has."""
+    """Returns the initial replication state of a node that has not responded yet. A `directory_id` of None means unknown."""
     return Replica(
         node_id=node_id,
         directory_id=directory_id,
@@ -50,14 +51,14 @@ def new_replica(state: RaftState, node_id: NodeId, *, directory_id: bytes | None
 
 
 def append_single(state: RaftState, kind: EntryKind, data: bytes = b"") -> int:
-    """Appends an entry that is a batch of its own; its offset."""
+    """Appends a batch of one entry and returns its offset."""
     offset = state.log.end_offset
     _append(state, [Entry(offset, state.epoch, kind, data, True)])
     return offset
 
 
 def append_batch(state: RaftState, records: Sequence[bytes]) -> int:
-    """Appends one batch to the leader's log; the offset of its last entry. All of it will be committed, or nothing."""
+    """Appends one atomic batch to the leader's log and returns the offset of its last entry."""
     assert isinstance(state.role, Leader)
     assert records, "a batch has at least one record"
     base_offset = state.log.end_offset
@@ -74,11 +75,11 @@ def _append(state: RaftState, entries: list[Entry]) -> None:
         state.persisted_end_offset = state.log.end_offset
 
 
-# -- sending
+# -- sending requests
 
 
 def send_what_is_missing(state: RaftState) -> None:
-    """Sends to every replica what it lacks and may be sent now."""
+    """Sends each replica the entries, snapshot chunk or heartbeat that it needs, within the flow control limits."""
     role = state.role
     if isinstance(role, Leader):
         for replica in role.replicas.values():
@@ -128,11 +129,11 @@ def _send_append(state: RaftState, role: Leader, replica: Replica, *, without_en
         replica.in_flight.append(replica.next_offset)
 
 
-# -- hearing
+# -- handling responses
 
 
 def on_append_response(state: RaftState, source: NodeId, response: AppendResponse, now_ms: int) -> None:
-    """A replica accepted or refused entries."""
+    """Advances the replica's progress if it accepted the request, or backs up `next_offset` if it rejected it."""
     replica = hear_replica(state, source, response, now_ms)
     if replica is None:
         return
@@ -143,10 +144,12 @@ def on_append_response(state: RaftState, source: NodeId, response: AppendRespons
 
 
 def hear_replica(state: RaftState, source: NodeId, response: AppendResponse | SnapshotResponse, now_ms: int) -> Replica | None:
-    """Notes a sign of life; None when the answer is not for this leader, or has just ended its leadership.
+    """Records a response from a replica and returns the replica's state.
 
-    Of an answer from another directory nothing is carried over: that is another log. It may come late, from a disk that is gone: it is as
-    true as it was, of a voter that will never vote again.
+    Returns None if the response is not for the current leader, or if its higher epoch has just made this node step down.
+
+    A different directory id means a different log, so the replica's progress is reset. A delayed response from a disk that has since been
+    lost still counts. That is safe, because it was true when it was sent and that voter can never vote again.
     """
     epoch, directory_id = response.epoch, response.directory_id
     if epoch > state.epoch:
@@ -183,7 +186,7 @@ def _on_accepted(state: RaftState, replica: Replica, end_offset: int, now_ms: in
 
 
 def _note_caught_up(state: RaftState, replica: Replica, now_ms: int) -> None:
-    """When the replica last held all that the leader had at the time of the answer before (Kafka's lastCaughtUpTimestamp)."""
+    """Updates the last time at which the replica had all of the leader's entries (Kafka's lastCaughtUpTimestamp)."""
     if replica.match_offset >= state.log.end_offset:
         replica.last_caught_up_ms = now_ms
     elif replica.match_offset >= replica.last_fetch_end_offset >= 0:
@@ -193,9 +196,9 @@ def _note_caught_up(state: RaftState, replica: Replica, now_ms: int) -> None:
 
 
 def _move_back(state: RaftState, replica: Replica, response: AppendResponse) -> None:
-    """The logs differ before `base_offset`: go back to where they may agree. (Paper 5.3, by epoch as in KIP-101 and KIP-595)
+    """Backs up `next_offset` to the last point where the two logs can still match. (Paper 5.3, by epoch as in KIP-101 and KIP-595)
 
-    All entries of the follower above (diverging_epoch, diverging_end_offset) are of epochs that this log does not have there.
+    The follower's entries after (diverging_epoch, diverging_end_offset) have epochs that the leader's log does not have at those offsets.
     """
     epoch, end_offset = state.log.end_offset_for(response.diverging_epoch)
     next_offset = min(end_offset, response.diverging_end_offset) if epoch == response.diverging_epoch else end_offset
@@ -214,7 +217,7 @@ def _move_back(state: RaftState, replica: Replica, response: AppendResponse) -> 
 
 
 def count_copies(state: RaftState) -> None:
-    """Moves the high watermark to what a majority of voters holds on stable storage. Observers do not count. (Paper 5.3, 5.4.2)"""
+    """Advances the high watermark to the offset that is durable on a majority of the voters. Observers do not count. (Paper 5.3, 5.4.2)"""
     role = state.role
     assert isinstance(role, Leader)
     held = [replica.match_offset for replica in role.replicas.values() if replica.is_voter]
@@ -229,11 +232,11 @@ def count_copies(state: RaftState) -> None:
         state.advance_high_watermark(held_by_majority)
 
 
-# -- time
+# -- timeouts
 
 
 def leader_tick(state: RaftState, role: Leader, now_ms: int) -> None:
-    """Heartbeats, check quorum, observers that went away, a transfer that did not happen."""
+    """Handles the leader's timeouts: the transfer deadline, heartbeats, observer expiry and check quorum."""
     if role.transfer is not None and now_ms >= role.transfer.deadline_ms:
         state.observe("transfer-given-up", target=role.transfer.target)
         role.transfer = None
@@ -251,7 +254,7 @@ def leader_tick(state: RaftState, role: Leader, now_ms: int) -> None:
 
 
 def _hand_over(state: RaftState, role: Leader, now_ms: int) -> None:
-    """The leader has removed itself, and that is committed: the voter that is furthest takes over. (Thesis 4.2.2)"""
+    """Resigns after the leader's own removal is committed, and tells the most up-to-date voter to start an election. (Thesis 4.2.2)"""
     successors = [replica for replica in role.replicas.values() if replica.is_voter]
     if successors:
         best = max(successors, key=lambda replica: (replica.match_offset, replica.contact_ms, -replica.node_id))
@@ -260,7 +263,7 @@ def _hand_over(state: RaftState, role: Leader, now_ms: int) -> None:
 
 
 def check_quorum(state: RaftState, role: Leader, now_ms: int) -> None:
-    """A leader that no majority has answered lately cannot commit anything, and may be a leader of the past: it resigns. (Thesis 6.2)"""
+    """Resigns if a majority has not responded recently. Such a leader cannot commit, and may already have been replaced. (Thesis 6.2)"""
     if not state.config.applies(Rule.CHECK_QUORUM):
         return
     oldest_ms = now_ms - state.check_quorum_timeout_ms
@@ -270,7 +273,7 @@ def check_quorum(state: RaftState, role: Leader, now_ms: int) -> None:
 
 
 def forget_observer(state: RaftState, role: Leader, node_id: NodeId, now_ms: int) -> None:
-    """The observer is gone. Where a voter of that id is looked for, it is looked for again."""
+    """Stops tracking an observer. If a voter has the same node id, the leader goes back to probing for that voter."""
     del role.replicas[node_id]
     if node_id in state.voters:
         role.replicas[node_id] = new_replica(state, node_id, now_ms=now_ms - state.check_quorum_timeout_ms)

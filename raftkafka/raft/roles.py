@@ -1,14 +1,15 @@
-"""The roles of a Raft node and what each of them remembers. The names are KRaft's (KIP-595, KIP-996).
+"""The roles of a Raft node and the state that belongs to each role. The names are KRaft's (KIP-595, KIP-996).
 
 ```
-             patience ends                 a majority would vote            a majority voted
+             election timeout              wins the pre-vote                wins the vote
  Unattached ───────────────▶ Prospective ─────────────────────▶ Candidate ──────────────────▶ Leader
-     ▲  │ hears a leader          │ a majority would not            │ undecided, or lost          │
-     │  ▼                         ▼                                 ▼                            │
-     │ Follower ────────────▶ (Unattached)                      (Prospective)                    │
-     └───────────────── a higher epoch, or a leader that no majority answers ◀───────────────────┘
+                              ▲       ▲                             │
+ Follower ────────────────────┘       └─────────────────────────────┘
+             election timeout               the round times out
 ```
-An observer is never more than Unattached or Follower.
+- Any node becomes a Follower when it receives a request from the leader of its epoch or of a higher one.
+- A node becomes Unattached when it adopts a higher epoch without knowing the leader, loses a round of voting, or resigns as leader.
+- An observer is always Unattached or a Follower.
 """
 
 from __future__ import annotations
@@ -23,21 +24,21 @@ from raftkafka.raft.effects import Snapshot
 
 @attrs.define(eq=False, kw_only=True)
 class Unattached:
-    """Knows no leader of its epoch."""
+    """The node knows no leader in its epoch, and is waiting for its election timeout."""
 
     deadline_ms: int
 
 
 @attrs.define(eq=False, kw_only=True)
 class Follower:
-    """Hears a leader. `contact_ms` is when it last did; `leader_lost` that the leader is known to be gone."""
+    """The node follows a leader. `contact_ms` is the time of the last message from it. `leader_lost` means that it exited or resigned."""
 
     leader_id: NodeId
     contact_ms: int
     deadline_ms: int
     leader_lost: bool = False
     leader_high_watermark: int = 0
-    """The furthest that the leader has said of its own."""
+    """The highest high watermark that the leader has reported."""
     receiving: ReceivedSnapshot | None = None
 
 
@@ -52,7 +53,7 @@ class ReceivedSnapshot:
 
 @attrs.define(eq=False, kw_only=True)
 class Prospective:
-    """Asks who would vote for it, without having touched its epoch (thesis 9.6, KIP-996)."""
+    """The node is running a pre-vote and has not incremented its epoch yet (thesis 9.6, KIP-996)."""
 
     deadline_ms: int
     votes: dict[NodeId, bool]
@@ -60,20 +61,20 @@ class Prospective:
 
 @attrs.define(eq=False, kw_only=True)
 class Candidate:
-    """Asks for votes in an epoch that it opened."""
+    """The node has incremented its epoch and is requesting votes."""
 
     deadline_ms: int
     votes: dict[NodeId, bool]
     started_ms: int = 0
     leader_heard_ms: int = 0
-    """None of the others that voted for it has heard a leader after this."""
+    """The latest time at which any node that voted for this candidate may have heard from a leader."""
     leader_is_unreachable: bool = True
-    """Whether all the others that voted for it have lost their connections to the last leader."""
+    """Whether all other nodes that voted for this candidate have lost their connections to the previous leader."""
 
 
 @attrs.define(eq=False, kw_only=True)
 class SentSnapshot:
-    """A snapshot on its way to a follower, one chunk at a time; `position` is where the chunk under way begins."""
+    """A snapshot that the leader is sending to a follower, one chunk at a time. `position` is the start of the chunk in flight."""
 
     snapshot: Snapshot
     checksum: int
@@ -82,11 +83,12 @@ class SentSnapshot:
 
 @attrs.define(eq=False, kw_only=True)
 class Replica:
-    """What the leader knows of another node.
+    """The leader's view of one follower or observer (etcd calls this Progress).
 
-    `match_offset`: its log is known to equal ours below this. `next_offset`: what is sent next begins here. It is *probing* until one
-    message was accepted (then one message is under way at a time), and pipelined after that; `in_flight` holds the end offsets of messages
-    under way.
+    The replica's log is known to match the leader's below `match_offset`. The next request starts at `next_offset`.
+
+    While `probing`, the leader is searching for the offset where the logs match, and sends one request at a time. After the replica accepts
+    a request, the leader pipelines requests and keeps their end offsets in `in_flight`.
     """
 
     node_id: NodeId
@@ -94,7 +96,7 @@ class Replica:
     next_offset: int
     contact_ms: int
     confirmed_ms: int = 0
-    """It still followed this leader after this time. `contact_ms` cannot tell: an answer may be long under way."""
+    """The replica still followed this leader at this time or later. `contact_ms` does not prove that, because a response can be delayed."""
     match_offset: int = 0
     probing: bool = True
     probe_sent: bool = False
@@ -111,7 +113,7 @@ class Replica:
 
 @attrs.define(eq=False, kw_only=True)
 class Transfer:
-    """Leadership is being handed to `target`; until `deadline_ms` nothing new is accepted."""
+    """A leadership transfer to `target` is in progress. The leader rejects proposals until it completes or `deadline_ms` passes."""
 
     target: NodeId
     deadline_ms: int
@@ -120,13 +122,13 @@ class Transfer:
 
 @attrs.define(eq=False, kw_only=True)
 class Leader:
-    """Leads the epoch; `start_offset` is the offset of its first own entry."""
+    """The node is the leader. `start_offset` is the offset of the first entry in its epoch."""
 
     start_offset: int
     heartbeat_ms: int
     replicas: dict[NodeId, Replica]
     round_ms: int = 0
-    """When the last round of heartbeats began."""
+    """The time at which the latest heartbeat round started."""
     transfer: Transfer | None = None
 
 

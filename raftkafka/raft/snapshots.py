@@ -1,14 +1,14 @@
-"""Snapshots: the owner's own, which replaces the entries below it, and their transfer to a replica that lags behind the log's start.
+"""Log compaction with snapshots, and sending a snapshot to a replica that needs entries below the log start offset.
 
 Rules and sources
-- Paper 7, thesis 5: a snapshot covers committed entries only; a follower that already has the snapshot's last entry keeps what follows it,
-  any other drops its whole log.
-- KIP-630: a snapshot is named by (end offset, epoch); log start > 0 means that there is one which ends exactly there.
-- A leader never loads a snapshot, and a snapshot is never older than what was already handed to the owner.
+- Paper 7, thesis 5: a snapshot covers only committed entries. A follower that already has the snapshot's last entry keeps the entries after
+  it. Any other follower discards its whole log.
+- KIP-630: a snapshot is identified by its end offset and epoch. If the log start offset is above 0, a snapshot ends exactly there.
+- A leader never installs a snapshot, and a follower never installs one that is older than its high watermark.
 
-A transfer is stop-and-wait: one chunk, its answer, the next. A lost chunk or answer is sent again with the next heartbeat, and an answer
-that asks for the chunk under way sends nothing: otherwise each repetition would be repeated to the end of the transfer (RFC 1123, 4.2.3.1:
-the Sorcerer's Apprentice).
+The leader sends one chunk and waits for the response before it sends the next. It resends an unacknowledged chunk with the next heartbeat.
+A response that asks for the chunk already in flight triggers nothing. Otherwise one duplicate would cause every later chunk to be sent
+twice (the Sorcerer's Apprentice Syndrome, RFC 1123, 4.2.3.1).
 """
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ from raftkafka.raft.voters import decode_voters, encode_voters
 
 
 def save(state: RaftState, *, end_offset: int, epoch: int, data: bytes) -> None:
-    """The owner's state at `end_offset` takes the place of the entries below it."""
+    """Replaces the entries below `end_offset` with a snapshot of the application's state."""
     assert end_offset <= state.high_watermark, "a snapshot holds committed entries only"
     if end_offset <= state.log.start_offset:
         return
@@ -42,7 +42,7 @@ def save(state: RaftState, *, end_offset: int, epoch: int, data: bytes) -> None:
 
 
 def begin_snapshot(state: RaftState, replica: Replica) -> None:
-    """The replica needs entries that only the snapshot holds."""
+    """Starts sending the snapshot to a replica that needs entries below the log start offset."""
     snapshot = state.snapshot
     assert snapshot is not None
     assert snapshot.end_offset == state.log.start_offset
@@ -53,7 +53,7 @@ def begin_snapshot(state: RaftState, replica: Replica) -> None:
 
 
 def send_chunk(state: RaftState, replica: Replica, round_ms: int) -> None:
-    """Sends the chunk that is due, or sends it again."""
+    """Sends or resends the current chunk."""
     sent = replica.snapshot
     assert sent is not None
     snapshot = sent.snapshot
@@ -73,7 +73,7 @@ def send_chunk(state: RaftState, replica: Replica, round_ms: int) -> None:
 
 
 def on_snapshot_response(state: RaftState, replica: Replica, response: SnapshotResponse) -> bool:
-    """The replica holds more of the snapshot; True when it has installed it."""
+    """Records how much of the snapshot the replica has received. Returns True once the replica has installed it."""
     sent = replica.snapshot
     if sent is None or response.end_offset != sent.snapshot.end_offset:
         return False
@@ -94,7 +94,7 @@ def on_snapshot_response(state: RaftState, replica: Replica, response: SnapshotR
 
 
 def on_snapshot_request(state: RaftState, role: Follower, source: NodeId, request: SnapshotRequest) -> None:
-    """A chunk from the leader that this node follows. Chunks out of turn are answered with the position that is wanted."""
+    """Handles a chunk from this node's leader. The response always carries the position that the follower needs next."""
     if request.end_offset <= state.high_watermark:
         role.receiving = None
         _answer(state, source, request, next_position=request.size_bytes)
@@ -118,7 +118,7 @@ def on_snapshot_request(state: RaftState, role: Follower, source: NodeId, reques
 
 
 def _install(state: RaftState, snapshot: Snapshot) -> None:
-    """Paper, figure 13, steps 6 to 8."""
+    """Installs a complete snapshot. (Paper, figure 13, steps 6 to 8)"""
     log = state.log
     keeps_rest = snapshot.end_offset <= log.end_offset and log.epoch_at(snapshot.end_offset - 1) == snapshot.epoch
     if keeps_rest:
@@ -126,8 +126,8 @@ def _install(state: RaftState, snapshot: Snapshot) -> None:
         state.history.trim(snapshot.end_offset)
     else:
         if snapshot.end_offset <= log.end_offset:
-            # Another batch is here where the snapshot ends. A crash may leave what follows the snapshot and not the snapshot: then the disk
-            # must have a gap before it, and not this batch.
+            # The local log has a conflicting batch where the snapshot ends, so truncate it on disk first. A crash may preserve the entries
+            # after the snapshot but lose the snapshot. Recovery must then find a gap before those entries, and not the conflicting batch.
             state.emit(WriteEntries(log.batch_start(snapshot.end_offset - 1), ()))
         if log.end_offset > state.high_watermark:
             state.truncate(state.high_watermark)

@@ -1,11 +1,12 @@
-"""The state of one Raft node, and the few changes that every part of the algorithm makes to it.
+"""The state of one Raft node, and the state transitions that all parts of the algorithm share.
 
 Invariants
-- `epoch` never goes back (paper, 5.1), and a new epoch, or a vote, is written and followed by a `Barrier` before anything is sent in it.
-- `high_watermark` never goes back.
-- `persisted_end_offset` is how much of the log is on stable storage here: what a leader counts of itself, and what a follower may promise
-  at any time. It lies before the log's start while the snapshot there is not stable.
-- Only `take_effects` empties `effects`; everything else appends.
+- `epoch` never decreases (paper 5.1). A new epoch or vote is written, followed by a `Barrier`, before the node sends any message that
+  depends on it.
+- `high_watermark` never decreases.
+- The local log is durable below `persisted_end_offset`. A leader counts itself up to this offset, and a follower can acknowledge it without
+  waiting. It is below the log start offset while a newly installed snapshot is not durable yet.
+- Only `take_effects` removes items from `effects`. All other code appends.
 """
 
 from __future__ import annotations
@@ -41,12 +42,12 @@ from raftkafka.raft.voters import VoterHistory, VoterSet, decode_voters
 NEVER_MS = 1 << 62
 
 MAX_BACKOFF_DOUBLINGS = 6
-"""An election may take up to 64 election timeouts: enough for a disk that needs several seconds per fsync."""
+"""Backoff is capped at 64 election timeouts, which is enough for a disk that needs several seconds per fsync."""
 
 
 @attrs.define(eq=False, kw_only=True)
 class RaftState:
-    """Everything that a node remembers; see the module."""
+    """All in-memory state of a node. The module docstring lists its invariants."""
 
     node_id: NodeId
     directory_id: bytes
@@ -62,35 +63,37 @@ class RaftState:
     role: Role = attrs.Factory(lambda: Unattached(deadline_ms=NEVER_MS))
     leader_id: NodeId | None = None
     last_leader: HeardLeader | None = None
-    """None: it has followed nobody since it started, or since it led."""
+    """The last leader that this node followed. None if it has followed no leader since it started or was the leader itself."""
     failed_rounds: int = 0
     votes_without_leader: int = 0
-    """In how many epochs this node has voted since it last knew a leader."""
+    """The number of epochs in which this node has voted since it last knew a leader."""
     slack_ms: int = 0
-    """The owner adds this to the timeouts while the machine or the network is slow."""
+    """Extra time that the application adds to the timeouts while the host or the network is slow."""
     lost_peers: dict[NodeId, None] = attrs.Factory(dict)
     contacts: dict[NodeId, None] = attrs.Factory(dict)
-    """Nodes that an observer may ask who leads, beside the voters that it knows."""
+    """Nodes that an observer can ask for the leader, in addition to the known voters."""
     hinted_voters: VoterSet | None = None
-    """Those that an observer was told of last, before it had them in its log."""
+    """The voter set from the last `LeaderHint`. It is cleared when the voter set in this node's own log changes."""
     effects: list[NodeEffect] = attrs.Factory(list)
 
-    # -- what others ask
+    # -- the voter set
 
     @property
     def voters(self) -> VoterSet:
-        """The voters that count now."""
+        """The current voter set."""
         return self.history.current
 
     @property
     def is_voter(self) -> bool:
-        """Whether this node, with this directory, is one of them."""
+        """Whether this node, with its current directory id, is in the voter set."""
         return self._is_in(self.voters)
 
     @property
     def may_stand(self) -> bool:
-        """Whether this node may ask for votes: a voter, or one that an entry takes the vote from which may not be committed. Its log may be
-        the only one that goes far enough (thesis 4.2.2, figure 4.6). It does not vote for itself then.
+        """Whether this node may run for election.
+
+        Voters may. So may a voter whose removal is not known to be committed, because it may have the only log that can win (thesis 4.2.2,
+        figure 4.6). Its own vote does not count in that case.
         """
         is_open = self.history.last_change >= self.high_watermark
         return self.is_voter or (is_open and self._is_in(self.history.before_last_change))
@@ -100,14 +103,15 @@ class RaftState:
         return own is not None and (own.has(self.directory_id) or not self.config.applies(Rule.VOTER_NEEDS_ITS_DIRECTORY))
 
     def is_vote_of(self, node_id: NodeId, directory_id: bytes | None) -> bool:
-        """Whether the node with this directory is a voter: whether its votes and its copies count. One that is unknown (None) is taken for
-        the voter's until it speaks.
+        """Returns whether the node with this directory id is a voter, so that its votes and acknowledgements count.
+
+        An unknown directory id (None) is assumed to match until the node responds.
         """
         voter = self.voters.get(node_id)
         return voter is not None and (voter.has(directory_id) or not self.config.applies(Rule.VOTER_NEEDS_ITS_DIRECTORY))
 
     def own_vote(self) -> dict[NodeId, bool]:
-        """The votes with which an election begins."""
+        """Returns the votes that a round starts with: this node's own vote, if it is a voter."""
         return {self.node_id: True} if self.is_voter else {}
 
     @property
@@ -127,14 +131,14 @@ class RaftState:
         self.effects.append(SendMessage(to, message))
 
     def send_at_once(self, to: NodeId, message: RaftMessage) -> None:
-        """For a message that speaks only of what is stable."""
+        """Sends a message that bypasses pending log writes. The message must acknowledge only durable entries."""
         self.effects.append(SendAtOnce(to, message))
 
     def observe(self, kind: str, /, **fields: Any) -> None:
         self.effects.append(observed(kind, **fields))
 
     def barrier(self, rule: Rule = Rule.FSYNC_RAFT_LOG) -> None:
-        """What is sent from here on is sent when all that was written is stable; `rule` is why."""
+        """Holds back all later effects until the earlier writes are durable. `rule` is the safety rule that requires this."""
         if self.config.applies(rule):
             self.effects.append(Barrier())
 
@@ -142,10 +146,10 @@ class RaftState:
         effects, self.effects = self.effects, []
         return effects
 
-    # -- changes
+    # -- state transitions
 
     def write_vote(self, epoch: int, voted_for: NodeId | None) -> None:
-        """Enters an epoch (or stays in it) with this vote; what is sent from here on is sent after the vote is stable."""
+        """Sets the epoch and the vote and writes them to disk. Later messages are held back until the write is durable."""
         assert epoch >= self.epoch
         if voted_for is not None and (epoch, voted_for) != (self.epoch, self.voted_for):
             self.votes_without_leader += 1
@@ -160,7 +164,7 @@ class RaftState:
             self.emit(LeaderChanged(self.epoch, leader_id))
 
     def leave_leadership(self, reason: str) -> None:
-        """A leader becomes none, and says so to its followers so that they need not notice its silence."""
+        """If this node is the leader, resigns and notifies the replicas so that they do not have to wait for the election timeout."""
         if isinstance(self.role, Leader):
             self.observe("resigned", epoch=self.epoch, reason=reason)
             for node_id in self.role.replicas:
@@ -168,7 +172,7 @@ class RaftState:
             self.emit(LeadershipLost(self.epoch))
 
     def become_unattached(self, epoch: int, *, deadline_ms: int, reason: str) -> None:
-        """Goes on without a leader, in this epoch or a higher one."""
+        """Becomes Unattached, in the current epoch or a higher one."""
         self.leave_leadership(reason)
         self.role = Unattached(deadline_ms=deadline_ms)
         if epoch > self.epoch:
@@ -177,7 +181,7 @@ class RaftState:
         self.set_leader(None)
 
     def become_follower(self, epoch: int, leader_id: NodeId, now_ms: int) -> Follower:
-        """Follows the leader of this epoch."""
+        """Becomes a follower of `leader_id`, in the current epoch or a higher one."""
         self.leave_leadership("another leads a higher epoch")
         if epoch > self.epoch:
             self.write_vote(epoch, None)
@@ -189,7 +193,7 @@ class RaftState:
         return role
 
     def truncate(self, end_offset: int) -> None:
-        """Drops the entries from this offset on: the leader has others there, or all of them in a snapshot."""
+        """Removes the entries at and after `end_offset`, because they conflict with the leader's log or its snapshot replaces them."""
         log = self.log
         assert end_offset >= self.high_watermark, f"would drop committed entries: {end_offset} < {self.high_watermark}"
         self.observe("log-truncated", end_offset=end_offset, was=log.end_offset, last_epoch=log.last_epoch)
@@ -200,29 +204,29 @@ class RaftState:
         self.persisted_end_offset = min(self.persisted_end_offset, end_offset)
 
     def note_voters(self, entries: Sequence[Entry]) -> None:
-        """These entries are in the log now; a set of voters among them counts at once."""
+        """Applies the voter sets in newly appended entries. A voter set takes effect before it is committed."""
         for entry in entries:
             if entry.kind is EntryKind.VOTERS:
                 self.history.append(entry.offset, decode_voters(entry.data))
                 self.voters_changed()
 
     def voters_changed(self) -> None:
-        """Tells who votes now."""
+        """Notifies the application of the current voter set."""
         self.hinted_voters = None
         self.emit(VotersChanged(self.voters))
 
     def advance_high_watermark(self, high_watermark: int) -> None:
-        """Everything below this offset is committed; hands it to the owner."""
+        """Commits the entries below `high_watermark` and passes them to the application."""
         assert high_watermark <= self.log.end_offset
         if high_watermark > self.high_watermark:
             entries = self.log.entries(self.high_watermark, high_watermark)
             self.high_watermark = high_watermark
             self.emit(Committed(entries))
 
-    # -- patience
+    # -- timeouts
 
     def election_timeout_ms(self) -> int:
-        """How long to wait for a leader, or for the candidate that has this node's vote."""
+        """Returns a random time to wait for a leader, or for the candidate that this node voted for."""
         return self._backed_off(self._random_election_timeout_ms() + self.slack_ms)
 
     @property
@@ -231,12 +235,12 @@ class RaftState:
         return self.config.check_quorum_timeout_ms + self.slack_ms
 
     def short_timeout_ms(self) -> int:
-        """The wait before a first or a repeated attempt; longer after each round that failed."""
+        """Returns a random delay before the first or the next election attempt. It doubles after each failed round."""
         base = self.rng.randint(self.config.first_election_min_ms, self.config.first_election_max_ms)
         return self._backed_off(min(base << self.failed_rounds, self._random_election_timeout_ms()))
 
     def round_timeout_ms(self) -> int:
-        """How long a round of votes may stay undecided; longer after each round that failed."""
+        """Returns a random time limit for a round of voting. It doubles after each failed round."""
         base = self.rng.randint(self.config.retry_min_ms, self.config.retry_max_ms)
         return self._backed_off(min(base << self.failed_rounds, self._random_election_timeout_ms()) + self.slack_ms)
 
@@ -251,8 +255,9 @@ class RaftState:
         return timeout_ms << min(max(self.votes_without_leader - 1, 0), MAX_BACKOFF_DOUBLINGS)
 
     def follows_live_leader(self, now_ms: int) -> bool:
-        """Leader stickiness (thesis, 4.2.3; KIP-996): whether this node leads, or has heard its leader so lately that it refuses every
-        vote.
+        """Returns whether this node is the leader or has heard from its leader recently.
+
+        Such a node rejects vote requests (leader stickiness: thesis 4.2.3, KIP-996).
         """
         match self.role:
             case Leader():

@@ -1,4 +1,4 @@
-"""What a Raft node tells of itself, for people and for DescribeQuorum."""
+"""The status that a Raft node reports to operators and in DescribeQuorum responses."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from raftkafka.raft.state import RaftState
 
 @attrs.frozen(kw_only=True)
 class ReplicaStatus:
-    """A replica as its leader sees it; times in milliseconds, -1 when never."""
+    """The leader's view of one replica. Times are in milliseconds, and -1 means never."""
 
     node_id: NodeId
     directory_id: bytes | None
@@ -22,7 +22,7 @@ class ReplicaStatus:
 
 @attrs.frozen(kw_only=True)
 class RaftStatus:
-    """`voters` and `observers` are complete only on the leader; elsewhere `voters` holds this node and the names of the others."""
+    """The status of one node. Only the leader knows the progress of other replicas. Other nodes list just the ids of the other voters."""
 
     leader_id: NodeId | None
     epoch: int
@@ -35,7 +35,7 @@ class RaftStatus:
 
 
 def status_of(state: RaftState, now_ms: int) -> RaftStatus:
-    """The status at this moment; the leader's own entry is always caught up."""
+    """Returns the node's current status. The leader always reports itself as caught up."""
     role = state.role
     replicas = role.replicas if isinstance(role, Leader) else {}
     own = ReplicaStatus(
@@ -65,14 +65,14 @@ def status_of(state: RaftState, now_ms: int) -> RaftStatus:
 
 
 def role_name(state: RaftState) -> str:
-    """`leader`, `follower`, `candidate`, `prospective`, `unattached`, or `observer` for any node that has no vote."""
+    """Returns `leader`, `follower`, `candidate`, `prospective` or `unattached`, or `observer` for a follower that is not a voter."""
     if not state.is_voter and isinstance(state.role, Follower):
         return "observer"
     return type(state.role).__name__.lower()
 
 
 def _status_of_voter(state: RaftState, node_id: NodeId, replica: Replica | None) -> ReplicaStatus:
-    """A node of that id with another directory is not it."""
+    """Returns a voter's status. A replica with the voter's node id but another directory id is ignored."""
     if replica is not None and replica.is_voter:
         return _status(node_id, replica.directory_id or state.voters[node_id].directory_id, replica)
     return _status(node_id, state.voters[node_id].directory_id, None)

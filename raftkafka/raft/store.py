@@ -1,22 +1,22 @@
-"""Raft's files: the vote, the snapshot, and the log in segments. They are append-only, and recovery believes only what it can check.
+"""Raft's durable state: the vote, the snapshot and the log segments. No file is modified in place, and recovery verifies all checksums.
 
-In one directory:
-- `initial-voters`: the first set of voters of the cluster, when the node was formatted with one; written before the first start only.
-- `vote`: epoch and vote, replaced as a whole.
-- `snapshot`: end offset, epoch, the first segment that counts, and the owner's bytes; replaced as a whole.
-- `log-<sequence>-<base offset>`: a segment; its frames hold one batch each. A segment says what the log is *from its base offset on*:
-  cutting the log off at an offset is beginning a segment there, so nothing is ever overwritten or shortened, and a crash cannot mix old and
-  new.
+The directory contains:
+- `initial-voters`: the cluster's first voter set, if the node was formatted with one. It is written once, before the first start.
+- `vote`: the epoch and the vote. It is replaced atomically.
+- `snapshot`: the end offset, the epoch, the sequence number of the first live segment, the application's data and the voter set. It is
+  replaced atomically.
+- `log-<sequence>-<base offset>`: an append-only segment with one batch per frame. A segment overrides all earlier segments from its base
+  offset on. To truncate the log, the store starts a new segment at that offset, so a crash cannot mix old and new entries.
 
 Invariants
-- Segments count in the order of their sequence numbers. Those before the snapshot's first segment do not count, even if deleting them was
-  undone by a crash; they are deleted once the snapshot is stable.
-- Every frame says up to which offset the log was stable when it was written. A damaged or missing frame below what a later frame says to
-  be stable is a loss of what was answered for: `CorruptRecord`. Any other damage is the torn tail of a crash, and is cut off.
-- What was read at the start is made stable before anything is answered: a killed process may have left it in the page cache.
+- Segments apply in sequence order. Segments before the snapshot's first live segment are deleted once the snapshot is durable, and are
+  ignored if a crash undoes the deletion.
+- Every frame records the offset below which the log was durable when the frame was written. A corrupt or missing frame below such an offset
+  means that acknowledged data was lost, and raises `CorruptRecord`. Any other damage is a torn tail, which is truncated.
+- Data read at startup is made durable before the node responds to anything, because a killed process may have left it in the page cache.
 
-Sources: "Protocol-Aware Recovery for Consensus-Based Storage" (FAST 2018) on telling a crash from damage; Raft paper,
-figure 2 (persistent state).
+Sources: "Protocol-Aware Recovery for Consensus-Based Storage" (FAST 2018) on distinguishing a crash from corruption; Raft paper, figure 2
+(persistent state).
 """
 
 from __future__ import annotations
@@ -38,13 +38,15 @@ INITIAL_VOTERS_FILE = "initial-voters"
 
 
 def encode_initial_voters(voters: VoterSet) -> bytes:
-    """The contents of `initial-voters`. An empty set: this node begins without a vote, and is told by others who votes."""
+    """Returns the contents of `initial-voters`. With an empty set, the node starts as an observer and learns the voters from
+    the cluster.
+    """
     return encode_file(encode_voters(voters))
 
 
 @attrs.frozen(kw_only=True)
 class Loaded:
-    """What stable storage held. `cut_bytes`: what was not whole behind the end of the log (the torn tail)."""
+    """The state that was read from disk. `cut_bytes` is the size of the torn tail that recovery discarded."""
 
     epoch: int
     voted_for: NodeId | None
@@ -52,7 +54,7 @@ class Loaded:
     entries: tuple[Entry, ...]
     cut_bytes: int
     initial_voters: VoterSet | None = None
-    """What the node was formatted with; None: the properties name the voters."""
+    """The voter set that the node was formatted with. None if the static voter set applies."""
 
 
 @attrs.define(eq=False, kw_only=True)
@@ -64,7 +66,10 @@ class _Segment:
 
 
 class RaftStore:
-    """Writes at once, and collects what must be made stable; `begin_persist` and `complete_persist` frame one `Persist` at a time."""
+    """Reads and writes Raft's files, and tracks the writes that are not durable yet.
+
+    The driver calls `begin_persist` before each `Persist` and `complete_persist` after it. Only one `Persist` is in flight at a time.
+    """
 
     def __init__(self, disk: Disk, directory: str, *, syncs_before_renaming: bool = True) -> None:
         self._disk = disk
@@ -75,7 +80,7 @@ class RaftStore:
         self._end_offset = 0
         self._stable_end_offset = 0
         self.stable_vote: tuple[int, NodeId | None] = (0, None)
-        """The epoch and the vote on stable storage."""
+        """The epoch and the vote that are durable on disk."""
         self._written_vote: tuple[int, NodeId | None] = (0, None)
         self._begun_vote: tuple[int, NodeId | None] = (0, None)
         self._pending_writes: dict[str, FileWrite] = {}
@@ -84,16 +89,18 @@ class RaftStore:
         self._begun_end_offset = 0
         self._begun_deletes: list[str] = []
         self.written = 0
-        """Counts writes: what must be stable is named by the count at its time."""
+        """The number of writes so far. A barrier remembers this number to identify the writes that it waits for."""
         self.stable = 0
-        """The writes up to this count are stable."""
+        """The number of writes that are durable."""
         self._begun = 0
 
-    # -- start
+    # -- startup
 
     def load(self) -> Loaded:
-        """Reads everything, cuts off a torn tail; `CorruptRecord` when something is gone that had been stable, `NewerFormat` when a newer
-        version has been at work here. Then nothing is changed.
+        """Loads all files and discards a torn tail.
+
+        Raises `CorruptRecord` if durable data is missing, and `NewerFormat` if a newer release wrote the files. No file is changed in
+        either case.
         """
         self._disk.make_dir(self._directory)
         names = self._disk.list_dir(self._directory)
@@ -147,7 +154,7 @@ class RaftStore:
         self._replace("vote", encode_file(epoch, voted_for))
 
     def write_entries(self, start_offset: int, entries: Sequence[Entry]) -> None:
-        """The log ends at `start_offset` and these entries, whole batches, follow."""
+        """Truncates the log to `start_offset` and appends the entries, which must be complete batches."""
         if start_offset != self._end_offset or not self._segments or self._segments[-1].file is None:
             self._begin_segment(start_offset)
         segment = self._segments[-1]
@@ -184,7 +191,7 @@ class RaftStore:
             self._segments[-1].file = None
 
     def write_snapshot(self, snapshot: Snapshot, *, reset: bool) -> None:
-        """The snapshot takes the place of the segments that hold nothing above it; with `reset`, of all of them."""
+        """Writes the snapshot and schedules the deletion of the segments that it fully covers, or of all segments with `reset`."""
         self._close_last_segment()
         gone = [segment for segment in self._segments if reset or segment.end_offset <= snapshot.end_offset]
         self._segments = [segment for segment in self._segments if not (reset or segment.end_offset <= snapshot.end_offset)]
@@ -209,20 +216,20 @@ class RaftStore:
             self._pending_syncs[path] = None
         self.written += 1
 
-    # -- stability
+    # -- durability
 
     @property
     def vote_is_stable(self) -> bool:
-        """Whether stable storage has the newest epoch and vote."""
+        """Whether the latest epoch and vote are durable."""
         return self.stable_vote == self._written_vote
 
     @property
     def stable_end_offset(self) -> int:
-        """The log below this offset is on stable storage."""
+        """The offset below which the log is durable."""
         return self._stable_end_offset
 
     def begin_persist(self) -> tuple[tuple[FileWrite, ...], tuple[str, ...]]:
-        """What a `Persist` must name now, to make everything written so far stable."""
+        """Returns the files to replace and the files to fsync in order to make all writes so far durable."""
         writes, syncs = tuple(self._pending_writes.values()), tuple(self._pending_syncs)
         self._begun, self._begun_end_offset, self._begun_deletes = self.written, self._end_offset, self._pending_deletes
         self._begun_vote = self._written_vote
@@ -230,7 +237,7 @@ class RaftStore:
         return writes, syncs
 
     def complete_persist(self) -> None:
-        """The `Persist` begun last is done."""
+        """Records that the `Persist` in flight has completed, and deletes the segments that it made obsolete."""
         self.stable, self.stable_vote = self._begun, self._begun_vote
         self._stable_end_offset = max(self._stable_end_offset, self._begun_end_offset)
         for path in self._begun_deletes:

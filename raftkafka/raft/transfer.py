@@ -1,7 +1,7 @@
-"""Leadership transfer (thesis, 3.10): the leader hands over without waiting for anyone's patience to end.
+"""Leadership transfer (thesis 3.10): the leader hands over to another voter without waiting for an election timeout.
 
-It stops accepting proposals, brings the target up to date, and tells it to start an election at once; the target needs no pre-vote and is
-not held back by leader stickiness. When nothing has come of it in time, the leader goes on leading.
+The leader stops accepting proposals, brings the target's log up to date, and sends it `TimeoutNow`. The target skips the pre-vote, and the
+voters ignore leader stickiness. If the transfer does not complete in time, the leader accepts proposals again.
 """
 
 from __future__ import annotations
@@ -13,7 +13,7 @@ from raftkafka.raft.state import RaftState
 
 
 def begin_transfer(state: RaftState, target: NodeId | None, now_ms: int) -> bool:
-    """Begins to hand leadership to a voter, by default the one whose log is furthest; False when there is nobody to hand it to."""
+    """Starts a transfer to `target`, by default the most up-to-date live voter. Returns False if no transfer is possible."""
     role = state.role
     if not isinstance(role, Leader):
         return False
@@ -29,7 +29,7 @@ def begin_transfer(state: RaftState, target: NodeId | None, now_ms: int) -> bool
 
 
 def tell_transfer_target(state: RaftState, role: Leader) -> None:
-    """Once the target holds the whole log it is told to start an election."""
+    """Sends `TimeoutNow` to the transfer target once it has the whole log."""
     transfer = role.transfer
     if transfer is not None and not transfer.told and role.replicas[transfer.target].match_offset >= state.log.end_offset:
         transfer.told = True

@@ -1,17 +1,18 @@
-"""Who votes, and the history of that in the log.
+"""The voter set and its history in the log.
 
-The voters are named by the properties of a node until the log says otherwise: an entry of the kind `VOTERS` holds a whole set, and counts
-from the moment it is in the log, committed or not; when it is cut off, the set before it counts again (Raft paper 6; thesis 4.1). A
-snapshot carries the set that counted at its end.
+A node starts with the static voter set from its configuration. A `VOTERS` entry holds a complete new set, which takes effect as soon as the
+entry is in the log, even before it is committed. If the entry is truncated, the previous set applies again (paper 6; thesis 4.1). A
+snapshot includes the set that was in effect at its end offset.
 
-A voter is a node *with its log directory*: one that comes back with an empty disk has forgotten its votes, and is not that voter (KIP-853).
-A set that names no directory takes any: so do the properties, and a disk that is lost is not noticed then.
+A voter is identified by its node id and its directory id. A node that restarts with an empty disk has forgotten its votes, so it is not the
+same voter (KIP-853). A voter without a directory id matches any directory. The static set has no directory ids, so it cannot detect a
+replaced disk.
 
-Formatting may give a node the first set of its cluster, with directories, in a file (`store.INITIAL_VOTERS_FILE`); it counts instead of the
-properties until the log names another. The first leader writes it into the log, for those who join later and have no such file.
+Formatting can write the cluster's first voter set, with directory ids, to `store.INITIAL_VOTERS_FILE`. That set replaces the static set
+until the log defines another. The first leader copies it into the log for nodes that join later without the file.
 
-Invariant: one set differs from the next by one voter. Any majority of the one then meets any majority of the other, and no two leaders can
-be elected in one epoch (thesis 4.1, figure 4.2).
+Invariant: consecutive sets differ by at most one voter. Any majority of one set then overlaps any majority of the next, so two leaders
+cannot be elected in the same epoch (thesis 4.1, figure 4.2).
 """
 
 from __future__ import annotations
@@ -25,18 +26,20 @@ from raftkafka.base.errors import DecodeError
 from raftkafka.base.ids import NodeId
 
 Endpoint = tuple[str, str, int]
-"""The name of a listener, host and port."""
+"""A listener name, a host and a port."""
 
 
 @attrs.frozen(kw_only=True)
 class Voter:
-    """What is known of a voter beside its id. `directory_id` None: any; `endpoints` empty: as the properties say."""
+    """A voter's directory id and endpoints. A `directory_id` of None matches any directory. Without endpoints, the
+    configured ones apply.
+    """
 
     directory_id: bytes | None = None
     endpoints: tuple[Endpoint, ...] = ()
 
     def has(self, directory_id: bytes | None) -> bool:
-        """Whether a node of this voter's id is this voter; an unknown directory (None) is given the benefit of the doubt."""
+        """Returns whether `directory_id` matches this voter's. An unknown directory id (None) on either side matches."""
         return None in (self.directory_id, directory_id) or self.directory_id == directory_id
 
 
@@ -44,13 +47,13 @@ VoterSet = Mapping[NodeId, Voter]
 
 
 def encode_voters(voters: VoterSet) -> bytes:
-    """The data of a `VOTERS` entry: msgpack `[[id, directory id, [[listener, host, port], ...]], ...]`, by id."""
+    """Returns the data of a `VOTERS` entry: msgpack `[[id, directory id, [[listener, host, port], ...]], ...]`, sorted by id."""
     encoded: bytes = msgpack.packb([[node_id, voters[node_id].directory_id, list(voters[node_id].endpoints)] for node_id in sorted(voters)])
     return encoded
 
 
 def decode_voters(data: bytes) -> VoterSet:
-    """The set of an entry; raises `DecodeError`."""
+    """Decodes the data of a `VOTERS` entry. Raises `DecodeError`."""
     try:
         return {
             NodeId(node_id): Voter(directory_id=directory_id, endpoints=tuple((name, host, port) for name, host, port in endpoints))
@@ -61,58 +64,58 @@ def decode_voters(data: bytes) -> VoterSet:
 
 
 class VoterHistory:
-    """The sets of the log from its start on: the one that counts there, and each that an entry brought."""
+    """The voter set at the log start offset, and every later change in the log."""
 
     def __init__(self, base: VoterSet, *, is_named: bool = False) -> None:
-        """`base`: what the properties say, or, with `is_named`, what the node was formatted with."""
+        """`base` is the static voter set or, with `is_named`, the set that the node was formatted with."""
         self._base = base
         self._base_is_named = is_named
         self._changes: list[tuple[int, VoterSet]] = []
 
     @property
     def current(self) -> VoterSet:
-        """The set that counts: the last one of the log."""
+        """The voter set in effect, which is the last one in the log."""
         return self._changes[-1][1] if self._changes else self._base
 
     @property
     def before_last_change(self) -> VoterSet:
-        """The set that counted before the last entry of this log that brought one."""
+        """The voter set that was in effect before the last `VOTERS` entry in the log."""
         return self._changes[-2][1] if len(self._changes) > 1 else self._base
 
     @property
     def last_change(self) -> int:
-        """The offset of the entry that brought it; -1 when none in the log did."""
+        """The offset of the last `VOTERS` entry in the log, or -1 if there is none."""
         return self._changes[-1][0] if self._changes else -1
 
     def at(self, end_offset: int) -> VoterSet:
-        """The set of the log below this offset."""
+        """Returns the voter set that results from the entries below `end_offset`."""
         return next((voters for offset, voters in reversed(self._changes) if offset < end_offset), self._base)
 
     @property
     def is_named(self) -> bool:
-        """Whether formatting or an entry named the set that counts, not the properties."""
+        """Whether the current voter set comes from formatting or from the log, as opposed to the static configuration."""
         return self._base_is_named or bool(self._changes)
 
     def named_at(self, end_offset: int) -> VoterSet | None:
-        """The same, None when neither formatting nor an entry had named one, and the properties count."""
+        """Like `at`, but returns None if the static voter set applies at that offset."""
         is_named = self._base_is_named or any(offset < end_offset for offset, _ in self._changes)
         return self.at(end_offset) if is_named else None
 
     def append(self, offset: int, voters: VoterSet) -> None:
-        """An entry brings a set."""
+        """Records the voter set of a newly appended entry."""
         self._changes.append((offset, voters))
 
     def truncate(self, end_offset: int) -> None:
-        """The entries from here on are gone."""
+        """Reverts the changes at and after `end_offset`."""
         while self._changes and self._changes[-1][0] >= end_offset:
             self._changes.pop()
 
     def trim(self, start_offset: int) -> None:
-        """The entries below are in a snapshot."""
+        """Merges the changes below `start_offset`, which a snapshot now covers, into the base set."""
         self._base, self._base_is_named = self.at(start_offset), self.named_at(start_offset) is not None
         self._changes = [(offset, voters) for offset, voters in self._changes if offset >= start_offset]
 
     def reset(self, base: VoterSet) -> None:
-        """The log begins with a snapshot that ends with this set."""
+        """Restarts the history from the voter set of an installed snapshot."""
         self._base, self._base_is_named = base, True
         self._changes.clear()

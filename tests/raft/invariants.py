@@ -1,7 +1,7 @@
-"""The invariants of Raft, checked after every event of the simulation. Names are those of the project's rule book (Q1, Q2 ...).
+"""Raft's safety invariants, which the simulation checks after every event. Q1, Q2 and so on are the project's invariant ids.
 
-They look at the nodes from outside: at what was sent, reported as committed, and stable; each is stated over all nodes and all time,
-crashes included.
+The checks observe the nodes from outside: the messages that they send, the entries that they report as committed, and their durable state.
+Each invariant covers all nodes and the whole run, including crashes.
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ if TYPE_CHECKING:
 
 
 class Violation(AssertionError):
-    """An invariant does not hold."""
+    """An invariant was violated."""
 
 
 def require(condition: bool, text: str) -> None:
@@ -29,13 +29,14 @@ def require(condition: bool, text: str) -> None:
 
 
 class Invariants:
-    """What was true once and must stay so. Who votes and speaks is a node with its directory: one that was wiped owes nothing to the one
-    that it was.
+    """The history of a run that the invariants are checked against.
+
+    Nodes are identified by node id and directory id, so a wiped node is not bound by its earlier votes.
     """
 
     def __init__(self, voters: VoterSet, nodes: Mapping[NodeId, SimNode]) -> None:
         self.voters = voters
-        """The set by which the leader counted that committed last."""
+        """The voter set of the leader that committed most recently."""
         self._nodes = nodes
         self._lost_disks: dict[Identity, int] = {}
         self._leaders: dict[int, Identity] = {}
@@ -47,7 +48,7 @@ class Invariants:
         self.committed: list[Entry] = []
 
     def check_effect(self, node: SimNode, effect: DriverEffect) -> None:
-        """An effect leaves a node."""
+        """Checks an effect that a node has emitted."""
         match effect:
             case SendMessage(message=message):
                 self._sent_epoch[node.identity] = max(self._sent_epoch.get(node.identity, 0), message.epoch)
@@ -68,7 +69,7 @@ class Invariants:
                 pass
 
     def check_started(self, node: SimNode) -> None:
-        """A node has read its files."""
+        """Checks a node after it has loaded its files."""
         state = node.state
         sent_epoch = self._sent_epoch.get(node.identity, 0)
         require(state.epoch >= sent_epoch, f"Q5: node {node.node_id} is back in epoch {state.epoch} but had spoken in {sent_epoch}")
@@ -77,11 +78,11 @@ class Invariants:
         self._checked_logs.pop(node.node_id, None)
 
     def disk_lost(self, node: SimNode) -> None:
-        """The node's disk is gone, with what it held."""
+        """Records the durable log end offset of a disk that is about to be wiped."""
         self._lost_disks[node.identity] = node.durable_end_offset
 
     def check_state(self, node: SimNode) -> None:
-        """A node has handled an event."""
+        """Checks a node after it has handled an event."""
         state = node.state
         before = self._high_watermarks.get(node.node_id, 0)
         require(state.high_watermark >= before, f"Q6: the high watermark went back from {before} to {state.high_watermark}")
@@ -103,7 +104,7 @@ class Invariants:
         )
 
     def _held_by(self, node_id: NodeId, voter: Voter) -> int:
-        """Where the log on the disk of a voter ends; of a lost disk, where it ended."""
+        """Returns the voter's durable log end offset. For a wiped disk, returns the value at the time of the wipe."""
         node = self._nodes[node_id]
         if voter.has(node.directory_id):
             return node.durable_end_offset
@@ -133,7 +134,9 @@ class Invariants:
                 self.committed.append(entry)
 
     def _check_log(self, node: SimNode) -> None:
-        """What was never stable nor sent does not count: a sole voter that loses its vote and its first entries may use the epoch again."""
+        """Checks log matching for durable entries only. A sole voter that loses its vote and first entries in a crash may
+        reuse the epoch.
+        """
         log, end_offset = node.state.log, node.durable_end_offset
         checked_end, checked_epoch = self._checked_logs.get(node.node_id, (0, 0))
         is_extension = log.start_offset < checked_end <= end_offset and log.epoch_at(checked_end - 1) == checked_epoch

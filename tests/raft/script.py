@@ -1,8 +1,9 @@
-"""Runs golden scripts: readable lessons on Raft that are also its tests.
+"""Runs the golden scripts, which are both tests and worked examples of Raft.
 
-A script is a text file. Lines with `#` are prose, lines with `>` are commands, and what follows a command up to the next empty line is what
-happened. The commands are the methods of `Stage` whose names begin with `do_`. Nothing is random: of nodes that wait, the one with the
-lower id waits shorter. A power failure loses all that was not made stable.
+In a script, lines that start with `#` are comments and lines that start with `>` are commands. The lines after a command, up to the next
+empty line, are its expected output. The commands are the `do_*` methods of `Stage`.
+
+Scripts are deterministic: a node with a lower id always gets a shorter timeout, and a power failure loses all data that is not durable.
 """
 
 from __future__ import annotations
@@ -33,7 +34,7 @@ _UnderWay: TypeAlias = tuple[NodeId, NodeId, RaftMessage]
 
 
 class Orderly(random.Random):
-    """No randomness: every choice is the first, every range is used by the nodes in the order of their ids."""
+    """A fake random number generator. `choice` returns the first item, and `randint` returns larger values for higher node ids."""
 
     def __init__(self, node_id: int) -> None:
         super().__init__(0)
@@ -65,13 +66,13 @@ class Actor:
         return bytes([self.node_id]) * 15 + bytes([self.node_id + self.lost_disks])
 
     def format(self, voters: VoterSet) -> None:
-        """Writes with which voters the node begins."""
+        """Writes the node's initial voter set to its disk."""
         self.disk.make_dir("raft")
         self.disk.persist(Persist(0, (FileWrite(f"raft/{INITIAL_VOTERS_FILE}", encode_initial_voters(voters)),)))
 
 
 class Stage:
-    """A small cluster under the hand of the script."""
+    """A small cluster that a script controls step by step."""
 
     def __init__(self) -> None:
         self.now_ms = 0
@@ -84,7 +85,7 @@ class Stage:
         self.out: list[str] = []
 
     def run(self, command: str) -> list[str]:
-        """What happened at this command, a line each."""
+        """Runs one command and returns its output lines."""
         self.out = []
         name, *arguments = command.split()
         getattr(self, f"do_{name.replace('-', '_')}")(*arguments)
@@ -93,7 +94,7 @@ class Stage:
     # -- commands: the cluster
 
     def do_cluster(self, voters: str, observers: str = "0", *settings: str) -> None:
-        """`cluster 3 1 name=value ...`: three voters and an observer, with settings of `RaftConfig`."""
+        """`cluster 3 1 name=value ...` starts three voters and one observer with the given `RaftConfig` values."""
         self.config = RaftConfig(**{name: int(value) for name, value in (setting.split("=") for setting in settings)})
         self.voters = {NodeId(i + 1): Voter() for i in range(int(voters))}
         for i in range(int(voters) + int(observers)):
@@ -103,7 +104,7 @@ class Stage:
         self.out = [f"{len(self.voters)} voters" + (f", {observers} observers" if observers != "0" else "")]
 
     def do_formatted_cluster(self, voters: str) -> None:
-        """`formatted-cluster 3`: three nodes that were formatted as voters with their directories. (KIP-853)"""
+        """`formatted-cluster 3` starts three voters that were formatted with their directory ids. (KIP-853)"""
         self.actors = {NodeId(i + 1): Actor(NodeId(i + 1)) for i in range(int(voters))}
         first = {actor.node_id: Voter(directory_id=actor.directory_id) for actor in self.actors.values()}
         for actor in self.actors.values():
@@ -116,21 +117,21 @@ class Stage:
             self._start(actor)
 
     def do_kill(self, *nodes: str) -> None:
-        """The process is gone; what it wrote is in the page cache."""
+        """Kills the processes. Their writes survive in the page cache."""
         for actor in self._named(nodes):
             actor.driver, actor.persists = None, deque()
             actor.disk.kill()
             self.out.append(f"{actor.node_id}   is dead")
 
     def do_power_off(self, *nodes: str) -> None:
-        """The machine is off; what was not stable is gone."""
+        """Simulates a power failure, which loses all writes that are not durable."""
         for actor in self._named(nodes):
             actor.driver, actor.persists = None, deque()
             actor.disk.crash(Orderly(actor.node_id))
             self.out.append(f"{actor.node_id}   is off")
 
     def do_damage(self, node: str, prefix: str, position: str) -> None:
-        """One bit flips in the first file whose name begins so; a negative position counts from the end."""
+        """Flips one bit in the first file whose name starts with `prefix`. A negative position counts from the end."""
         actor = self._actor(node)
         name = next(name for name in actor.disk.list_dir("raft") if name.startswith(prefix))
         size = len(actor.disk.read_file(f"raft/{name}"))
@@ -138,7 +139,7 @@ class Stage:
         self.out.append(f"{node}   a bit of the file {prefix} flips")
 
     def do_wipe(self, node: str) -> None:
-        """The disk is replaced by an empty one; where voters have directories it gets one of its own, and no vote."""
+        """Replaces the node's disk with an empty one. In a formatted cluster, the node gets a new directory id and becomes an observer."""
         actor = self._actor(node)
         actor.disk = SimDisk()
         if not self.voters:
@@ -156,12 +157,12 @@ class Stage:
         self.out.append("all are connected")
 
     def do_slow_disk(self, node: str) -> None:
-        """What the node persists stays under way until `persisted`."""
+        """Makes each `Persist` of the node stay in flight until a `persisted` command."""
         self.slow_disks[NodeId(int(node))] = None
         self.out.append(f"{node}   has a slow disk")
 
     def do_persisted(self, node: str) -> None:
-        """The `Persist` under way is done."""
+        """Completes the node's `Persist` that is in flight."""
         actor = self._actor(node)
         self._complete(actor, actor.persists.popleft())
         self._settle(actor)
@@ -169,7 +170,7 @@ class Stage:
     # -- commands: time and messages
 
     def do_timeout(self, node: str) -> None:
-        """Time passes until the patience of the node ends."""
+        """Advances the clock to the node's next deadline and ticks that node."""
         actor = self._actor(node)
         assert actor.driver is not None
         self.now_ms = max(self.now_ms, actor.driver.next_deadline_ms())
@@ -177,18 +178,18 @@ class Stage:
         self._settle(actor)
 
     def do_elect(self, node: str) -> None:
-        """The patience of the node ends and all messages arrive; script 01 shows what happens then."""
+        """Expires the node's election timeout and delivers all messages. Script 01 shows the omitted steps."""
         self.do_timeout(node)
         self._deliver_all(quietly=True)
         self.out = [line for line in self.out if " leads epoch " in line]
 
     def do_pass(self, milliseconds: str) -> None:
-        """Time passes, and nobody looks at the clock."""
+        """Advances the clock without ticking any node."""
         self.now_ms += int(milliseconds)
         self.out.append(f"it is {self.now_ms} ms")
 
     def do_live(self, milliseconds: str) -> None:
-        """Time passes, all clocks run and all messages arrive; heartbeats and their answers are not shown."""
+        """Runs the whole cluster normally for this time. The output omits heartbeats and successful append responses."""
         end_ms = self.now_ms + int(milliseconds)
         while True:
             running = [actor for actor in self.actors.values() if actor.driver is not None]
@@ -203,7 +204,7 @@ class Stage:
         self.now_ms = end_ms
 
     def do_deliver(self, *route: str) -> None:
-        """All messages, and those they lead to, until there are none; or `deliver 1 2`: what is now under way from 1 to 2."""
+        """Delivers messages until none are left. `deliver 1 2` delivers only the messages now in flight from node 1 to node 2."""
         if not route:
             self._deliver_all(quietly=False)
             return
@@ -211,36 +212,36 @@ class Stage:
             self._deliver(source, to, message, quietly=False)
 
     def do_deliver_first(self, source: str, to: str) -> None:
-        """Only the first message under way from one node to another."""
+        """Delivers only the first message in flight from one node to another."""
         self._deliver_one(self._under_way(source, to)[0])
 
     def do_deliver_last(self, source: str, to: str) -> None:
-        """Only the last message under way from one node to another: it overtakes the others."""
+        """Delivers only the last message in flight from one node to another, ahead of the earlier ones."""
         self._deliver_one(self._under_way(source, to)[-1])
 
     def do_drop(self, *route: str) -> None:
-        """Messages under way are lost: all, or those from one node to another."""
+        """Drops all messages in flight, or only those from one node to another."""
         for source, to, message in self._take(route):
             self.out.append(f"{source} -> {to}  LOST: {words_of_message(message)}")
 
     def do_under_way(self, source: str, to: str) -> None:
-        """Shows what is under way from one node to another."""
+        """Prints the messages in flight from one node to another."""
         self.out += [f"{a} -> {b}  under way: {words_of_message(message)}" for a, b, message in self._under_way(source, to)]
 
     def do_repeat(self, source: str, to: str) -> None:
-        """The first message under way is put in the queue once more, behind all others."""
+        """Duplicates the first message in flight and puts the duplicate at the end of the queue."""
         first = self._under_way(source, to)[0]
         self.queue.append(first)
         self.out.append(f"{source} -> {to}  twice: {words_of_message(first[2])}")
 
     def do_lost(self, node: str, peer: str) -> None:
-        """A node learns that the process of another one is gone."""
+        """Tells a node that a peer's process has exited."""
         actor = self._actor(node)
         assert actor.driver is not None
         actor.driver.peer_lost(NodeId(int(peer)), self.now_ms)
         self._settle(actor)
 
-    # -- commands: what the owner does
+    # -- commands: requests from the application
 
     def do_propose(self, node: str, *values: str) -> None:
         actor = self._actor(node)
@@ -260,11 +261,11 @@ class Stage:
         self._settle(actor)
 
     def do_add_voter(self, leader: str, node: str) -> None:
-        """A leader is asked to make an observer a voter."""
+        """Asks the leader to promote an observer to a voter."""
         self._change_voters(leader, lambda driver: driver.add_voter(NodeId(int(node)), Voter(), self.now_ms))
 
     def do_remove_voter(self, leader: str, node: str) -> None:
-        """A leader is asked to take a vote away."""
+        """Asks the leader to remove a voter."""
         self._change_voters(leader, lambda driver: driver.remove_voter(NodeId(int(node)), None, self.now_ms))
 
     def _change_voters(self, leader: str, change: Callable[[RaftDriver], int]) -> None:
@@ -293,7 +294,7 @@ class Stage:
             log = words_of_log(actor.driver._node.state.log)
             self.out.append(f"{actor.node_id}   {status.role}, epoch {status.epoch}, committed below {status.high_watermark}, log {log}")
 
-    # -- what carries it out
+    # -- helpers
 
     def _actor(self, node: str) -> Actor:
         return self.actors[NodeId(int(node))]
@@ -386,7 +387,7 @@ def _is_routine(message: RaftMessage) -> bool:
 
 
 def run_script(text: str) -> str:
-    """The script with what really happens under each command."""
+    """Runs a script and returns its text with the actual output under each command."""
     stage = Stage()
     out: list[str] = []
     expecting = False

@@ -1,4 +1,4 @@
-"""One node of the simulation of Raft alone."""
+"""One node of the Raft-only simulation."""
 
 from __future__ import annotations
 
@@ -9,11 +9,11 @@ from raftkafka.raft.voters import Voter, VoterSet
 from raftkafka.simulation.disk import SimDisk
 
 Identity = tuple[NodeId, bytes]
-"""A node with its directory: after its disk was replaced it is another one."""
+"""A node id and a directory id. A node gets a new identity when its disk is replaced."""
 
 
 class SimNode:
-    """Its disk, which outlives it, its driver while it runs, and its owner's state: the values committed so far."""
+    """A simulated node: its disk, which survives restarts, its driver while it is running, and the values committed so far."""
 
     def __init__(self, node_id: NodeId) -> None:
         self.node_id = node_id
@@ -27,7 +27,7 @@ class SimNode:
         self.applied_epoch = 0
         self.snapshot_at = 0
         self.sets_seen: tuple[VoterSet, ...] = ()
-        """The voters at the end of its log when it last did something, and before the last change."""
+        """The current and the previous voter set in the node's log, as of its last event."""
 
     @property
     def directory_id(self) -> bytes:
@@ -47,7 +47,7 @@ class SimNode:
         return self.driver.state
 
     def note_durable(self) -> None:
-        """What of the log a power failure now would leave, and who votes."""
+        """Records the voter sets and how much of the log would survive a power failure now."""
         assert self.driver is not None
         self.sets_seen = (self.state.history.current, self.state.history.before_last_change)
         if self.driver.store.stable:

@@ -1,9 +1,10 @@
-"""Raft alone in virtual time: some nodes, a network that loses, repeats, reorders and cuts, disks that forget, and proposals. One seed
-decides all.
+"""A deterministic simulation of Raft alone, in virtual time. One seed determines the whole run.
 
-A run has two phases: in the first everything may fail; then all is healed and the cluster must make progress (liveness). The invariants are
-checked after every event. `python -m tests.raft.simulation [changing | wiping] SEED [COUNT]` prints the trace of a seed, or runs many; with
-`changing` the voters change, with `wiping` they also lose their disks and come back as others.
+The network drops, duplicates and reorders messages and can be partitioned. Disks lose writes that are not durable. A run has two phases:
+first faults are injected, then all faults end and the cluster must make progress (liveness). The invariants are checked after every event.
+
+`python -m tests.raft.simulation [changing | wiping] SEED [COUNT]` prints the trace of one seed, or runs COUNT seeds. `changing` adds
+membership changes, and `wiping` also replaces the disks of voters.
 """
 
 from __future__ import annotations
@@ -40,7 +41,7 @@ QUIET_MS = 2_000
 
 
 class Simulation:
-    """The event heap and all that hangs on it."""
+    """One run: the event queue, the nodes, the network and the faults."""
 
     def __init__(
         self,
@@ -84,7 +85,7 @@ class Simulation:
     # -- the run
 
     def run(self) -> None:
-        """Both phases; raises `Violation`."""
+        """Runs both phases. Raises `Violation` if an invariant fails."""
         self.start_all()
         if self.swarm.wipes:
             join_often(self)
@@ -100,12 +101,12 @@ class Simulation:
             self._start(node)
 
     def leader(self) -> SimNode | None:
-        """The running leader of the highest epoch."""
+        """Returns the running leader with the highest epoch."""
         leaders = [node for node in self.running() if isinstance(node.state.role, Leader)]
         return max(leaders, key=lambda node: node.state.epoch, default=None)
 
     def milliseconds_to_a_leader(self) -> int:
-        """Runs until a leader has committed the first entry of its epoch, which is when it can act."""
+        """Runs until a leader has committed the first entry of its epoch, and returns the elapsed time."""
         start_ms = self.now_ms
         while (node := self.leader()) is None or node.state.high_watermark <= node.state.role.start_offset:  # type: ignore[union-attr]
             self.now_ms, _, event = heapq.heappop(self._events)
@@ -113,7 +114,7 @@ class Simulation:
         return self.now_ms - start_ms
 
     def kill_leader(self, *, is_noticed: bool) -> None:
-        """Kills it; with `is_noticed` the others learn at once that its process is gone."""
+        """Kills the leader. With `is_noticed`, the other nodes learn within a few milliseconds that its process has exited."""
         node = self.leader()
         assert node is not None
         node.driver = None
@@ -175,7 +176,7 @@ class Simulation:
         return [node for node in self.nodes.values() if node.driver is not None]
 
     def _guarded(self, node: SimNode, action: Callable[[RaftDriver], object]) -> Callable[[], None]:
-        """The action happens only if the node is still the same process."""
+        """Returns an event that runs `action` only if the node has not stopped or restarted in the meantime."""
         incarnation = node.incarnation
 
         def event() -> None:
@@ -291,7 +292,7 @@ class Simulation:
                 self.stop(node, power_failure=self.rng.random() < self.swarm.power_failures)
 
     def _change_voters(self) -> None:
-        """Whoever thinks that it leads is asked to add or to remove a node."""
+        """Asks a node that believes it is the leader to add or remove a random voter."""
         leaders = [node for node in self.running() if isinstance(node.state.role, Leader)]
         if not leaders:
             return
@@ -299,7 +300,7 @@ class Simulation:
         assert node.driver is not None
         left = {voter_id: voter for voter_id, voter in node.state.voters.items() if voter_id != subject}
         if self.swarm.wipes and not has_majority(self, left):
-            return  # the leader may not know yet whose disk is gone
+            return  # The leader may not know yet which disks were wiped.
         try:
             if subject in node.state.voters:
                 if len(node.state.voters) > 2 or self.rng.random() < 0.3:
@@ -349,7 +350,7 @@ class Simulation:
             return
         self.settle(node)
 
-    # -- the end
+    # -- final checks
 
     def _check_progress(self) -> None:
         leaders = [node for node in self.running() if isinstance(node.state.role, Leader)]
@@ -368,11 +369,11 @@ class Simulation:
 
 
 SWARMS: dict[str, Callable[[random.Random], Swarm]] = {"changing": Swarm.draw_changing, "wiping": Swarm.draw_wiping}
-"""By the first argument; without it the seed draws one of its own."""
+"""The fault profiles that the first argument can select. The default is `Swarm.draw`."""
 
 
 def run_seed(seed: int, kind: str | None = None, *, disabled_rules: frozenset[Rule] = frozenset()) -> Simulation:
-    """Runs one seed, of a kind of `SWARMS`; a `Violation` or an assertion of the code under test names the seed."""
+    """Runs one seed with a profile from `SWARMS`. Any failed assertion is raised as a `Violation` that names the seed."""
     swarm = SWARMS[kind](random.Random(seed)) if kind is not None else None
     simulation = Simulation(seed, swarm=swarm, disabled_rules=disabled_rules)
     try:

@@ -1,4 +1,4 @@
-"""How hard a simulated cluster is treated."""
+"""Fault profiles for the Raft-only simulation (swarm testing)."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ import attrs
 
 @attrs.frozen(kw_only=True)
 class Swarm:
-    """Which faults, how often, how hard: drawn from the seed, so that each seed stresses something else."""
+    """The cluster size and fault rates of one run. They are chosen at random from the seed, so each seed stresses something different."""
 
     voters: int
     observers: int
@@ -23,9 +23,9 @@ class Swarm:
     power_failures: float
     partitions: float
     voter_changes: float = 0.0
-    """Of the faults, how many are changes of the voters."""
+    """The fraction of faults that are membership changes."""
     wipes: float = 0.0
-    """Of the faults, how many are disks that are replaced by empty ones."""
+    """The fraction of faults that replace a disk with an empty one."""
 
     @classmethod
     def draw(cls, rng: random.Random) -> Swarm:
@@ -45,7 +45,7 @@ class Swarm:
 
     @classmethod
     def draw_changing(cls, rng: random.Random) -> Swarm:
-        """A cluster whose voters change while it fails."""
+        """Returns a profile with membership changes in addition to the other faults."""
         swarm = cls.draw(rng)
         changes = rng.choice((0.2, 0.5, 0.8))
         every_ms = rng.choice((50, 100, 300))
@@ -53,7 +53,7 @@ class Swarm:
 
     @classmethod
     def draw_wiping(cls, rng: random.Random) -> Swarm:
-        """A cluster whose voters lose their disks, and in half of the seeds also change otherwise."""
+        """Returns a profile in which voters lose their disks. Half of the seeds also have other membership changes."""
         swarm = cls.draw_changing(rng)
         changes = swarm.voter_changes / 2 if rng.random() < 0.5 else 0.0
         return attrs.evolve(swarm, voters=rng.choice((3, 3, 5)), voter_changes=changes, wipes=rng.choice((0.2, 0.5)))

@@ -1,4 +1,4 @@
-"""Raft's messages survive the wire, and nothing else is taken for one."""
+"""Raft messages round-trip through the codec, and malformed input is rejected."""
 
 from __future__ import annotations
 

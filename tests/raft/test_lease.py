@@ -1,4 +1,4 @@
-"""What a leader can say of how current it is, and its successor of how long it has been silent."""
+"""The last time at which a leader was confirmed, as computed by the leader and by its successor."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ def started(number, count=3):
 
 
 def deliver(sender, receivers, now_ms, *, of_earlier_release=False):
-    """What `sender` has for them arrives; the rest is lost."""
+    """Delivers the sender's messages to `receivers` and drops the others."""
     sender.settle()
     for effect in sender.take_effects():
         for receiver in receivers:
@@ -38,7 +38,7 @@ def deliver(sender, receivers, now_ms, *, of_earlier_release=False):
 
 @pytest.fixture
 def nodes():
-    """The first leads; both others have heard it at 100."""
+    """Three nodes. Node 1 is the leader, and both followers last heard from it at 100 ms."""
     one, two, three = (started(number) for number in (1, 2, 3))
     ask_for_votes(one.state, 100)
     deliver(one, [two], 100)

@@ -1,4 +1,4 @@
-"""`RaftLog` against an obvious twin: a plain list of epochs."""
+"""Compares `RaftLog` with a simple model: a list of epochs."""
 
 from __future__ import annotations
 
@@ -34,7 +34,7 @@ def test_trimmed_and_truncated_log_equals_the_slice_of_a_list(epochs: list[int],
 
 @given(EPOCHS, st.integers(0, 9), st.data())
 def test_end_offset_for_names_the_largest_epoch_up_to_the_asked_one(epochs: list[int], asked: int, data: st.DataObject) -> None:
-    """KIP-279: the answer is about the largest epoch that is not above the asked one."""
+    """KIP-279: the result describes the largest epoch that is at most the requested one."""
     log = RaftLog(entries=entries_of(epochs))
     start = data.draw(st.integers(0, len(epochs)))
     log.trim(start)

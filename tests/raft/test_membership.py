@@ -1,4 +1,4 @@
-"""What the leader refuses of changes of the voters, and sets of voters as bytes."""
+"""Validation of membership changes, and the encoding of voter sets."""
 
 from __future__ import annotations
 
@@ -97,7 +97,7 @@ def test_endpoints_of_a_voter_change_and_nothing_else() -> None:
 
 
 def test_copies_and_votes_of_another_directory_do_not_count() -> None:
-    """KIP-853: of two voters one has lost its disk. Nothing more is committed, also if no other voter answers."""
+    """KIP-853: one of two voters has lost its disk. Responses from its new directory can neither elect a leader nor commit entries."""
     voters = {ONE: Voter(directory_id=OWN), TWO: Voter(directory_id=b"t" * 16)}
     node = RaftNode(node_id=ONE, directory_id=OWN, voters=voters, config=RaftConfig(), rng=random.Random(0))
     node.start(epoch=0, voted_for=None, snapshot=None, entries=(), now_ms=0)
@@ -123,12 +123,12 @@ def test_copies_and_votes_of_another_directory_do_not_count() -> None:
 
     node.receive(TWO, accepted(b"x" * 16), 4_000)
     assert (node.state.high_watermark, role.replicas[TWO].is_voter) == (0, False)
-    node.receive(TWO, accepted(b"t" * 16), 4_000)  # late, from the disk that is gone: as true as it was
+    node.receive(TWO, accepted(b"t" * 16), 4_000)  # A delayed response from the lost disk is still valid.
     assert node.state.high_watermark == 1
 
 
 def test_no_vote_is_taken_away_while_too_few_of_the_others_answer() -> None:
-    """Of three voters one is silent: the other may not be removed, for the leader alone is no majority of what is left."""
+    """One of three voters is down. The live follower cannot be removed, because the leader alone is not a majority of two."""
     node = RaftNode(
         node_id=ONE, directory_id=OWN, voters={ONE: Voter(), TWO: Voter(), THREE: Voter()}, config=RaftConfig(), rng=random.Random(0)
     )

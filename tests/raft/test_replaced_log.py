@@ -1,4 +1,4 @@
-"""A follower whose log was replaced by a leader's snapshot that its disk does not have yet: what it promises, and what a crash leaves."""
+"""A follower has installed a snapshot that is not durable yet. These tests check what it acknowledges and what survives a crash."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ def entries(start_offset: int, end_offset: int, epoch: int, *, batch_size: int =
 
 
 class Follower:
-    """Node 2 of three on a disk that makes stable what the test lets it."""
+    """Node 2 of a three-node cluster. The test controls when its writes become durable."""
 
     def __init__(self) -> None:
         self.disk = SimDisk()
@@ -45,7 +45,7 @@ class Follower:
         self.finish()
 
     def finish(self) -> None:
-        """All that is written becomes stable."""
+        """Makes all writes durable."""
         while persists := [effect for effect in self.driver.drain() if isinstance(effect, Persist)]:
             for effect in persists:
                 self.disk.persist(effect)
@@ -72,20 +72,20 @@ class Follower:
 
 
 def promised(effects: Sequence[DriverEffect]) -> list[int]:
-    """Up to where the answers among these effects say that the log is stable."""
+    """Returns the end offsets that the append responses among these effects acknowledge."""
     messages = [effect.message for effect in effects if isinstance(effect, SendMessage)]
     return [message.end_offset for message in messages if isinstance(message, AppendResponse)]
 
 
 def test_a_crash_does_not_join_new_entries_to_a_log_that_was_replaced() -> None:
-    """The old log goes further than the snapshot, but with other entries: without the snapshot what follows it follows nothing."""
+    """The old log extends past the snapshot with conflicting entries. If the snapshot is lost, the entries after it must be discarded."""
     old, new = entries(0, 12, 1, batch_size=3), entries(8, 10, 2)
     survivors: set[tuple[Entry, ...]] = set()
     for seed in range(60):
         follower = Follower()
         follower.append(OLD_LEADER, 1, 0, 0, old)
         follower.finish()
-        follower.append(NEW_LEADER, 2, 0, 0)  # its epoch, which is stable before the snapshot comes
+        follower.append(NEW_LEADER, 2, 0, 0)  # Makes the new epoch durable before the snapshot arrives.
         follower.finish()
         follower.load_snapshot(8, 2)
         follower.append(NEW_LEADER, 2, 2, 8, new)
@@ -113,7 +113,7 @@ def test_a_heartbeat_is_answered_with_what_is_stable_while_a_snapshot_is_not() -
 
 
 def test_voters_that_were_never_committed_go_with_the_log_that_named_them() -> None:
-    """Also where no entry up to the snapshot has named any, and the properties count."""
+    """This also holds if the snapshot has no voter set, so that the static set applies."""
     follower = Follower()
     named = encode_voters({**follower.driver.state.voters, NodeId(4): Voter()})
     follower.append(OLD_LEADER, 1, 0, 0, [Entry(0, 1, EntryKind.VOTERS, named, True)])

@@ -1,6 +1,4 @@
-"""The golden scripts of Raft. `REWRITE_GOLDEN=1 pytest tests/raft/test_scripts.py` writes down what happens now; a person reads the
-difference.
-"""
+"""Runs the golden scripts. `REWRITE_GOLDEN=1 pytest tests/raft/test_scripts.py` regenerates the expected output. Review the diff."""
 
 from __future__ import annotations
 

@@ -1,6 +1,6 @@
-"""Raft alone in virtual time: the invariants hold over seeds, every switched-off rule is noticed, and a seed decides everything.
+"""Tests with the Raft-only simulation: the invariants hold, disabling a safety rule is detected, and runs are deterministic.
 
-`python -m tests.raft.simulation [changing | wiping] SEED` shows the trace of one; RAFT_SEEDS=1000 runs more of them here.
+`python -m tests.raft.simulation [changing | wiping] SEED` prints the trace of one seed. Set RAFT_SEEDS=1000 to run more seeds here.
 """
 
 from __future__ import annotations
@@ -29,12 +29,13 @@ NOTICED_FROM = {
     Rule.TRUNCATE_ON_CONFLICT: 0,
     Rule.LEADER_COUNTS_ITSELF: 1,
 }
-"""The rules that the invariants of Raft alone can see, each with a seed to begin with: the first that shows what the rule is for. The other
-rules are found in a whole cluster."""
+"""The safety rules whose violation this simulation can detect, each with the first seed that shows it. The other rules need the full
+cluster simulator.
+"""
 
 
 def seeds(count: int) -> list[Any]:
-    """The first few are for `make check`."""
+    """Returns the seeds as pytest parameters. Only the first few run in `make check`."""
     return [pytest.param(seed, marks=pytest.mark.slow if seed >= QUICK_SEEDS else ()) for seed in range(count)]
 
 
@@ -61,7 +62,7 @@ def test_voters_do_change_in_these_runs() -> None:
 
 @pytest.mark.slow
 def test_counting_votes_of_other_directories_is_noticed() -> None:
-    """KIP-853: a node with an empty disk under a voter's id has forgotten what the voter promised."""
+    """KIP-853: a node with a voter's id but an empty disk has forgotten that voter's votes and acknowledgements."""
     with pytest.raises(Violation):
         _run_seeds(2, "wiping", Rule.VOTER_NEEDS_ITS_DIRECTORY)
 

@@ -1,6 +1,4 @@
-"""How long the cluster is without a leader: distributions over many seeds, in virtual time, with messages of 1 to 2 ms and an fsync of up
-to 10 ms.
-"""
+"""Election latency over many seeds in virtual time, with message delays of 1 to 2 ms and fsyncs of up to 10 ms."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What Raft's files give back after a crash: everything that was stable, and otherwise a prefix of what was written."""
+"""After a crash, the store recovers all durable data and a prefix of the remaining writes."""
 
 from __future__ import annotations
 
@@ -44,7 +44,7 @@ def segment_path(disk: SimDisk) -> str:
 
 @pytest.mark.parametrize("seed", range(150))
 def test_after_any_crash_the_log_is_what_was_stable_or_a_prefix_of_what_was_written(seed: int) -> None:
-    """Random appends, cuts, snapshots, persists and crashes, beside a model of what must and what may be there."""
+    """Runs random appends, truncations, snapshots, fsyncs and crashes, and compares the store with a model."""
     rng = random.Random(seed)
     disk = SimDisk()
     store, log, epoch = opened(disk), RaftLog(), 1
@@ -101,7 +101,7 @@ def test_after_any_crash_the_log_is_what_was_stable_or_a_prefix_of_what_was_writ
 
 @pytest.mark.parametrize("seed", range(100))
 def test_a_full_disk_takes_away_nothing_that_was_stable(seed: int) -> None:
-    """The node meets it in the middle of any write, ends, and starts again, while the disk is full and when it is not."""
+    """The disk fills up during a random write. The node restarts once while the disk is full and again after space is freed."""
     rng = random.Random(seed)
     disk = SimDisk()
     store, stable, start = opened(disk), 0, 0
@@ -144,7 +144,7 @@ def test_a_vote_is_read_back() -> None:
 
 
 def test_an_epoch_that_only_the_log_knows_is_taken_over_without_a_vote() -> None:
-    """The log can be ahead of the vote file when power fails between the two; nothing had been answered in that epoch."""
+    """A power failure can leave the log ahead of the vote file. The node has sent nothing in that epoch."""
     disk = SimDisk()
     store = opened(disk)
     store.write_vote(3, NodeId(1))
@@ -202,7 +202,7 @@ def test_a_log_that_a_newer_version_has_written_on_is_no_torn_tail(frame: bytes,
 
 @given(st.data())
 def test_a_flipped_bit_below_what_was_stable_is_reported(data: st.DataObject) -> None:
-    """Whatever bit flips in a frame that a later one knows to have been stable: the log does not open, or it opens whole."""
+    """Recovery fails if any bit flips in a frame that a later frame records as durable."""
     disk = SimDisk()
     store = opened(disk)
     for offset in range(4):
@@ -217,7 +217,7 @@ def test_a_flipped_bit_below_what_was_stable_is_reported(data: st.DataObject) ->
 
 
 def test_frames_behind_a_gap_that_had_never_been_stable_are_a_torn_tail() -> None:
-    """A disk may have written a later page and not the earlier one."""
+    """A disk can write a later page and lose an earlier one."""
     disk = SimDisk()
     store = opened(disk)
     for offset in range(3):

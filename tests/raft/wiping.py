@@ -1,7 +1,7 @@
-"""Voters that lose their disks and come back as somebody else: a fault of the simulation of Raft, and what their owner does about it.
+"""The disk replacement fault of the Raft-only simulation, and how a wiped node becomes a voter again.
 
-The owner is a stand-in for `broker.own_vote`: a node that has been wiped takes away the vote of its lost directory, and then asks for its
-own, whenever it knows all that its leader has committed. It asks the leader at once and in person.
+This module stands in for the broker's voter auto-join. Once a wiped node has caught up, it removes the voter with its old directory id and
+then adds itself. It calls the leader directly instead of using the network.
 """
 
 from __future__ import annotations
@@ -25,13 +25,13 @@ JOIN_EVERY_MS = 50
 
 
 def format_disk(node: SimNode, voters: VoterSet) -> None:
-    """Formatting: the voters that the node is to begin with, on stable storage."""
+    """Writes the node's initial voter set durably to its disk."""
     node.disk.make_dir("raft")
     node.disk.persist(Persist(0, (FileWrite(f"raft/{INITIAL_VOTERS_FILE}", encode_initial_voters(voters)),)))
 
 
 def wipe_one(sim: Simulation) -> None:
-    """A node loses its disk, unless that would leave some set of voters, in force anywhere, without a majority for good."""
+    """Wipes a random node's disk, unless a voter set that is still in use would permanently lose its majority."""
     node = sim.rng.choice(list(sim.nodes.values()))
     if not _is_survivable(sim, node):
         return
@@ -51,19 +51,19 @@ def _is_survivable(sim: Simulation, victim: SimNode) -> bool:
 
 
 def has_majority(sim: Simulation, voters: VoterSet, *, without: SimNode | None = None) -> bool:
-    """Whether most of these voters still have the disks that they voted with, so that they can elect somebody when they run."""
+    """Returns whether a majority of these voters still have their original disks, and can therefore elect a leader."""
     there = {node.identity for node in sim.nodes.values() if node is not without}
     return sum(1 for node_id, voter in voters.items() if (node_id, voter.directory_id) in there) > len(voters) // 2
 
 
 def _sets_in_force(sim: Simulation) -> list[VoterSet]:
-    """Those that count for somebody, or may again: at the end of the logs of all, and the one that the last commit was counted by."""
+    """Returns the voter sets that are or may again be in effect: the last two in each log, and the one used for the last commit."""
     sets: list[VoterSet] = [sim.invariants.voters, sim.voters] if not sim.invariants.committed else [sim.invariants.voters]
     return sets + [voters for node in sim.nodes.values() for voters in node.sets_seen]
 
 
 def join_often(sim: Simulation) -> None:
-    """Every wiped node does its next step towards a vote."""
+    """Periodically lets each wiped node take its next step toward becoming a voter."""
     sim.after(JOIN_EVERY_MS, lambda: join_often(sim))
     for node in sim.running():
         if node.lost_disks and not node.state.is_voter and _is_up_to_date(node):

@@ -1,4 +1,4 @@
-"""Raft's messages and effects in words, for the golden scripts."""
+"""Formats Raft messages and effects for the golden scripts."""
 
 from __future__ import annotations
 
@@ -69,7 +69,7 @@ def _committed(message: AppendRequest) -> str:
 
 
 def words_of_entries(entries: Sequence[Entry]) -> str:
-    """`3:x@2` is the record x at offset 3, of epoch 2; `3:*@2` a leader change; members of one batch are joined by `+`."""
+    """Formats entries. `3:x@2` is record x at offset 3 in epoch 2, and `3:*@2` is a leader change. `+` joins the entries of one batch."""
     text = ""
     for entry in entries:
         name = _name(entry)
@@ -114,5 +114,5 @@ def words_of_effect(effect: DriverEffect) -> str:
 
 
 def _voters(voters: VoterSet) -> list[str]:
-    """The ids; with a mark for every disk that the node had lost when it became this voter (`script.Actor`)."""
+    """Returns the voter ids, with one apostrophe for each disk that the node had lost before it became this voter."""
     return [str(node_id) + "'" * ((voter.directory_id or bytes([node_id]))[-1] - node_id) for node_id, voter in voters.items()]

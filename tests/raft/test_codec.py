@@ -65,7 +65,7 @@ MESSAGES: st.SearchStrategy[RaftMessage] = st.one_of(
 
 
 @given(MESSAGES)
-def test_message_survives_the_wire(message: RaftMessage) -> None:
+def test_message_round_trips(message: RaftMessage) -> None:
     assert decode_message(msgpack.unpackb(msgpack.packb(encode_message(message)))) == message
 
 
@@ -82,13 +82,13 @@ JSON_LIKE = st.recursive(
 
 
 @given(JSON_LIKE)
-def test_nonsense_is_a_peer_error(encoded: Any) -> None:
+def test_malformed_input_raises_peer_error(encoded: Any) -> None:
     with pytest.raises(PeerError):
         decode_message(encoded)
 
 
 @given(MESSAGES, st.data())
-def test_a_message_with_one_field_replaced_is_decoded_or_refused(message: RaftMessage, data: st.DataObject) -> None:
+def test_message_with_one_field_replaced_is_decoded_or_rejected(message: RaftMessage, data: st.DataObject) -> None:
     encoded = encode_message(message)
     encoded[data.draw(st.integers(0, len(encoded) - 1))] = data.draw(JSON_LIKE)
     try:
@@ -98,6 +98,6 @@ def test_a_message_with_one_field_replaced_is_decoded_or_refused(message: RaftMe
     assert attrs.has(type(decoded))
 
 
-def test_a_cut_off_batch_is_refused() -> None:
+def test_incomplete_batch_is_rejected() -> None:
     with pytest.raises(PeerError, match="cut off"):
         decode_message([2, 1, 0, 0, [[1, 0, b"", False]], 0])

@@ -47,14 +47,14 @@ def nodes():
     return one, two, three
 
 
-def test_sole_voter_is_always_current_and_who_leads_no_more_never_was():
+def test_sole_voter_is_always_confirmed_and_former_leader_is_not():
     node = started(1, count=1)
     assert quorum_silence_ms(node.state, 5_000) == 0
     node.state.become_unattached(9, deadline_ms=8_000, reason="another one is ahead")
     assert quorum_silence_ms(node.state, 7_000) == 7_000
 
 
-def test_silence_counts_from_the_last_round_that_a_majority_has_answered_however_late(nodes):
+def test_quorum_silence_counts_from_start_of_last_acknowledged_round(nodes):
     one, two, three = nodes
     one.tick(300)
     deliver(one, [two], 310)
@@ -65,14 +65,14 @@ def test_silence_counts_from_the_last_round_that_a_majority_has_answered_however
     assert quorum_silence_ms(one.state, 9_000, asker=NodeId(4)) == 8_700, "it has no vote"
 
 
-def test_an_answer_of_an_earlier_release_counts_when_it_comes(nodes):
+def test_response_from_older_release_counts_from_its_arrival(nodes):
     one, two, _ = nodes
     deliver(two, [one], 400, of_earlier_release=True)
     assert quorum_silence_ms(one.state, 500) == 100
 
 
 @pytest.mark.parametrize(("voter", "heard_ms"), [("heard it later", 715), ("has just started", 2_005), ("is older", 2_005)])
-def test_a_successor_counts_from_when_any_of_its_voters_may_have_heard_a_leader(nodes, voter, heard_ms):
+def test_successor_uses_latest_leader_contact_of_its_voters(nodes, voter, heard_ms):
     one, two, three = nodes
     one.tick(700)
     deliver(one, [three], 710)

@@ -33,7 +33,7 @@ def test_trimmed_and_truncated_log_equals_the_slice_of_a_list(epochs: list[int],
 
 
 @given(EPOCHS, st.integers(0, 9), st.data())
-def test_end_offset_for_names_the_largest_epoch_up_to_the_asked_one(epochs: list[int], asked: int, data: st.DataObject) -> None:
+def test_end_offset_for_returns_largest_epoch_up_to_requested_one(epochs: list[int], asked: int, data: st.DataObject) -> None:
     """KIP-279: the result describes the largest epoch that is at most the requested one."""
     log = RaftLog(entries=entries_of(epochs))
     start = data.draw(st.integers(0, len(epochs)))
@@ -61,7 +61,7 @@ def test_whole_batches_never_split_a_batch_and_always_make_progress(ends: list[b
     assert batches == 1 or sum(len(entry.data) + 16 for entry in taken) <= max_bytes
 
 
-def test_log_goes_on_after_a_snapshot() -> None:
+def test_log_continues_after_snapshot() -> None:
     log = RaftLog(entries=entries_of([1, 1, 2]))
     log.reset(10, 5)
     log.append(entries_of([5, 6], base_offset=10))

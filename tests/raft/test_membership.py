@@ -32,11 +32,11 @@ def refusal(action: object) -> Refusal:
     return caught.value.refusal
 
 
-def test_the_last_voter_stays() -> None:
+def test_last_voter_cannot_be_removed() -> None:
     assert refusal(lambda: sole_leader().remove_voter(ONE, None, 0)) is Refusal.LAST_VOTER
 
 
-def test_only_a_voter_can_be_removed_and_only_with_its_directory() -> None:
+def test_remove_voter_requires_matching_node_and_directory() -> None:
     node = RaftNode(node_id=ONE, directory_id=OWN, voters={ONE: Voter(directory_id=OWN)}, config=RaftConfig(), rng=random.Random(0))
     node.start(epoch=0, voted_for=None, snapshot=None, entries=(), now_ms=0)
     node.log_persisted(1)
@@ -45,7 +45,7 @@ def test_only_a_voter_can_be_removed_and_only_with_its_directory() -> None:
     assert refusal(lambda: node.remove_voter(ONE, OWN, 0)) is Refusal.LAST_VOTER
 
 
-def test_a_voter_is_not_added_twice_and_nobody_who_does_not_observe() -> None:
+def test_add_voter_rejects_existing_voter_and_unknown_observer() -> None:
     assert refusal(lambda: sole_leader().add_voter(ONE, Voter(), 0)) is Refusal.DUPLICATE_VOTER
     assert refusal(lambda: sole_leader().add_voter(TWO, Voter(), 0)) is Refusal.NOT_CAUGHT_UP
 
@@ -57,12 +57,12 @@ def test_only_the_leader_changes_voters() -> None:
         node.remove_voter(TWO, None, 0)
 
 
-def test_a_node_with_another_directory_than_the_voter_s_is_no_voter() -> None:
+def test_node_with_different_directory_is_not_a_voter() -> None:
     node = RaftNode(node_id=ONE, directory_id=OWN, voters={ONE: Voter(directory_id=b"x" * 16)}, config=RaftConfig(), rng=random.Random(0))
     assert not node.state.is_voter
 
 
-def test_a_set_of_voters_reads_back_and_other_bytes_are_refused() -> None:
+def test_voter_set_round_trips_and_malformed_bytes_are_rejected() -> None:
     voters = {TWO: Voter(), ONE: Voter(directory_id=OWN, endpoints=(("CONTROLLER", "h", 1), ("OTHER", "h", 2)))}
     assert decode_voters(encode_voters(voters)) == voters
     for data in (b"", b"\xc1", b"\x91\x01", encode_voters(voters) + b"x"):
@@ -70,7 +70,7 @@ def test_a_set_of_voters_reads_back_and_other_bytes_are_refused() -> None:
             decode_voters(data)
 
 
-def test_history_goes_back_with_the_log_and_forward_with_a_snapshot() -> None:
+def test_voter_history_follows_truncation_and_snapshots() -> None:
     base, later, last = {ONE: Voter()}, {ONE: Voter(), TWO: Voter()}, {TWO: Voter()}
     history = VoterHistory(base)
     history.append(5, later)
@@ -83,7 +83,7 @@ def test_history_goes_back_with_the_log_and_forward_with_a_snapshot() -> None:
     assert (history.current, history.last_change, history.named_at(7)) == (later, -1, later)
 
 
-def test_endpoints_of_a_voter_change_and_nothing_else() -> None:
+def test_update_voter_changes_only_endpoints() -> None:
     node = sole_leader()
     there = (("CONTROLLER", "there", 1),)
     assert refusal(lambda: node.update_voter(TWO, Voter(directory_id=OWN, endpoints=there), 0)) is Refusal.VOTER_NOT_FOUND
@@ -96,7 +96,7 @@ def test_endpoints_of_a_voter_change_and_nothing_else() -> None:
     assert refusal(lambda: node.update_voter(ONE, Voter(directory_id=OWN), 0)) is Refusal.CHANGE_UNDER_WAY
 
 
-def test_copies_and_votes_of_another_directory_do_not_count() -> None:
+def test_acks_and_votes_from_different_directory_do_not_count() -> None:
     """KIP-853: one of two voters has lost its disk. Responses from its new directory can neither elect a leader nor commit entries."""
     voters = {ONE: Voter(directory_id=OWN), TWO: Voter(directory_id=b"t" * 16)}
     node = RaftNode(node_id=ONE, directory_id=OWN, voters=voters, config=RaftConfig(), rng=random.Random(0))
@@ -127,7 +127,7 @@ def test_copies_and_votes_of_another_directory_do_not_count() -> None:
     assert node.state.high_watermark == 1
 
 
-def test_no_vote_is_taken_away_while_too_few_of_the_others_answer() -> None:
+def test_remove_voter_requires_live_majority_of_remaining_voters() -> None:
     """One of three voters is down. The live follower cannot be removed, because the leader alone is not a majority of two."""
     node = RaftNode(
         node_id=ONE, directory_id=OWN, voters={ONE: Voter(), TWO: Voter(), THREE: Voter()}, config=RaftConfig(), rng=random.Random(0)

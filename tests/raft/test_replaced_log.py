@@ -77,7 +77,7 @@ def promised(effects: Sequence[DriverEffect]) -> list[int]:
     return [message.end_offset for message in messages if isinstance(message, AppendResponse)]
 
 
-def test_a_crash_does_not_join_new_entries_to_a_log_that_was_replaced() -> None:
+def test_crash_does_not_join_new_entries_to_replaced_log() -> None:
     """The old log extends past the snapshot with conflicting entries. If the snapshot is lost, the entries after it must be discarded."""
     old, new = entries(0, 12, 1, batch_size=3), entries(8, 10, 2)
     survivors: set[tuple[Entry, ...]] = set()
@@ -97,7 +97,7 @@ def test_a_crash_does_not_join_new_entries_to_a_log_that_was_replaced() -> None:
     assert survivors == {old, old[:6]}
 
 
-def test_a_heartbeat_is_answered_with_what_is_stable_while_a_snapshot_is_not() -> None:
+def test_heartbeat_response_does_not_acknowledge_snapshot_before_it_is_durable() -> None:
     follower = Follower()
     follower.append(NEW_LEADER, 1, 0, 0, entries(0, 3, 1))
     follower.finish()
@@ -112,7 +112,7 @@ def test_a_heartbeat_is_answered_with_what_is_stable_while_a_snapshot_is_not() -
     assert promised(follower.driver.drain()) == [8]
 
 
-def test_voters_that_were_never_committed_go_with_the_log_that_named_them() -> None:
+def test_installing_snapshot_reverts_uncommitted_voter_set() -> None:
     """This also holds if the snapshot has no voter set, so that the static set applies."""
     follower = Follower()
     named = encode_voters({**follower.driver.state.voters, NodeId(4): Voter()})

@@ -45,7 +45,7 @@ def test_invariants_hold(seed: int) -> None:
 
 
 @pytest.mark.parametrize("seed", seeds(SEEDS))
-def test_invariants_hold_while_voters_come_and_go(seed: int) -> None:
+def test_invariants_hold_during_membership_changes(seed: int) -> None:
     run_seed(seed, "changing")
 
 
@@ -55,20 +55,20 @@ def test_invariants_hold_while_voters_lose_their_disks(seed: int) -> None:
 
 
 @pytest.mark.slow
-def test_voters_do_change_in_these_runs() -> None:
+def test_profiles_actually_change_voters_and_wipe_disks() -> None:
     assert sum(run_seed(seed, "changing").voter_changes for seed in range(3)) > 5
     assert sum(run_seed(seed, "wiping").wipes for seed in range(3)) > 2
 
 
 @pytest.mark.slow
-def test_counting_votes_of_other_directories_is_noticed() -> None:
+def test_counting_votes_from_other_directories_is_detected() -> None:
     """KIP-853: a node with a voter's id but an empty disk has forgotten that voter's votes and acknowledgements."""
     with pytest.raises(Violation):
         _run_seeds(2, "wiping", Rule.VOTER_NEEDS_ITS_DIRECTORY)
 
 
 @pytest.mark.parametrize("rule", NOTICED_FROM, ids=lambda rule: rule.name.lower())
-def test_a_rule_switched_off_is_noticed(rule: Rule) -> None:
+def test_disabled_safety_rule_is_detected(rule: Rule) -> None:
     with pytest.raises(Violation):
         _run_seeds(NOTICED_FROM[rule], None, rule)
 

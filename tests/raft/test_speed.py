@@ -41,7 +41,7 @@ def replacement_times(*, is_noticed: bool) -> list[int]:
 
 
 @pytest.mark.slow
-def test_three_nodes_started_together_have_a_leader_at_once() -> None:
+def test_three_nodes_started_together_elect_a_leader_quickly() -> None:
     times = []
     for seed in SEEDS:
         simulation = Simulation(seed, swarm=CALM)
@@ -52,7 +52,7 @@ def test_three_nodes_started_together_have_a_leader_at_once() -> None:
 
 
 @pytest.mark.slow
-def test_a_leader_known_to_be_dead_is_replaced_at_once() -> None:
+def test_leader_known_to_be_dead_is_replaced_quickly() -> None:
     times = replacement_times(is_noticed=True)
     assert percentile(times, 50) < 100, times
     assert percentile(times, 95) < 200, times
@@ -60,7 +60,7 @@ def test_a_leader_known_to_be_dead_is_replaced_at_once() -> None:
 
 
 @pytest.mark.slow
-def test_a_leader_that_falls_silent_is_replaced_after_the_election_timeout() -> None:
+def test_unresponsive_leader_is_replaced_after_election_timeout() -> None:
     times = replacement_times(is_noticed=False)
     assert percentile(times, 50) < 1_000, times
     assert max(times) < 2_000, times

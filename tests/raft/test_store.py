@@ -43,7 +43,7 @@ def segment_path(disk: SimDisk) -> str:
 
 
 @pytest.mark.parametrize("seed", range(150))
-def test_after_any_crash_the_log_is_what_was_stable_or_a_prefix_of_what_was_written(seed: int) -> None:
+def test_recovery_keeps_durable_entries_and_a_prefix_of_the_rest(seed: int) -> None:
     """Runs random appends, truncations, snapshots, fsyncs and crashes, and compares the store with a model."""
     rng = random.Random(seed)
     disk = SimDisk()
@@ -100,7 +100,7 @@ def test_after_any_crash_the_log_is_what_was_stable_or_a_prefix_of_what_was_writ
 
 
 @pytest.mark.parametrize("seed", range(100))
-def test_a_full_disk_takes_away_nothing_that_was_stable(seed: int) -> None:
+def test_full_disk_loses_no_durable_data(seed: int) -> None:
     """The disk fills up during a random write. The node restarts once while the disk is full and again after space is freed."""
     rng = random.Random(seed)
     disk = SimDisk()
@@ -143,7 +143,7 @@ def test_a_vote_is_read_back() -> None:
     assert (loaded.epoch, loaded.voted_for) == (7, 2)
 
 
-def test_an_epoch_that_only_the_log_knows_is_taken_over_without_a_vote() -> None:
+def test_epoch_found_only_in_log_is_adopted_without_a_vote() -> None:
     """A power failure can leave the log ahead of the vote file. The node has sent nothing in that epoch."""
     disk = SimDisk()
     store = opened(disk)
@@ -154,7 +154,7 @@ def test_an_epoch_that_only_the_log_knows_is_taken_over_without_a_vote() -> None
     assert (loaded.epoch, loaded.voted_for) == (5, None)
 
 
-def test_a_damaged_vote_is_reported() -> None:
+def test_corrupt_vote_file_is_reported() -> None:
     disk = SimDisk()
     opened(disk)
     disk.flip_bit("raft/vote", 18)
@@ -170,7 +170,7 @@ def files(disk: SimDisk) -> dict[str, bytes]:
 
 
 @pytest.mark.parametrize("name", ["vote", "snapshot", "initial-voters"])
-def test_a_file_of_a_newer_version_is_refused_by_name_and_nothing_is_changed(name: str) -> None:
+def test_file_from_newer_release_is_rejected_and_left_unchanged(name: str) -> None:
     disk = SimDisk()
     store = opened(disk)
     store.write_entries(0, batch(0, 1, 3))
@@ -189,7 +189,7 @@ def test_a_file_of_a_newer_version_is_refused_by_name_and_nothing_is_changed(nam
         (b"".join(encode_frame([0, 3, 1, 9, [b"what"]])), r"\(entries of kind 9; this one reads up to 2\)"),
     ],
 )
-def test_a_log_that_a_newer_version_has_written_on_is_no_torn_tail(frame: bytes, words: str) -> None:
+def test_segment_from_newer_release_is_not_treated_as_torn_tail(frame: bytes, words: str) -> None:
     disk = SimDisk()
     store = opened(disk)
     store.write_entries(0, batch(0, 1, 3))
@@ -201,7 +201,7 @@ def test_a_log_that_a_newer_version_has_written_on_is_no_torn_tail(frame: bytes,
 
 
 @given(st.data())
-def test_a_flipped_bit_below_what_was_stable_is_reported(data: st.DataObject) -> None:
+def test_flipped_bit_in_durable_entry_is_reported(data: st.DataObject) -> None:
     """Recovery fails if any bit flips in a frame that a later frame records as durable."""
     disk = SimDisk()
     store = opened(disk)
@@ -216,7 +216,7 @@ def test_a_flipped_bit_below_what_was_stable_is_reported(data: st.DataObject) ->
         RaftStore(disk, "raft").load()
 
 
-def test_frames_behind_a_gap_that_had_never_been_stable_are_a_torn_tail() -> None:
+def test_frames_after_a_non_durable_gap_are_a_torn_tail() -> None:
     """A disk can write a later page and lose an earlier one."""
     disk = SimDisk()
     store = opened(disk)
@@ -229,7 +229,7 @@ def test_frames_behind_a_gap_that_had_never_been_stable_are_a_torn_tail() -> Non
     assert loaded.cut_bytes > 0
 
 
-def test_old_segments_are_deleted_only_when_the_snapshot_is_stable() -> None:
+def test_old_segments_are_deleted_only_after_snapshot_is_durable() -> None:
     disk = SimDisk()
     store = opened(disk)
     store.write_entries(0, batch(0, 1))

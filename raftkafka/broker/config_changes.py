@@ -132,7 +132,10 @@ def _check_security(services: Services, altered: Mapping[str, str]) -> None:
     """Rejects security settings that would be stored but not enforced. Those that are already stored do not block other changes."""
     config = services.config
     node = NodeSecurity(
-        protocols=config.protocols, keys=config.security_keys, controller_listeners=(config.controller_listener_name,), is_broker=True
+        protocols=config.protocols,
+        keys=config.security_keys,
+        controller_listeners=(config.controller_listener_name,),
+        inter_broker_listener=config.inter_broker_listener_name,
     )
     for name, value in altered.items():
         if is_security_setting(name) and (error := dynamic_change_error(name, value, node)):

@@ -157,7 +157,7 @@ class _Reader:
             self._problem(key, text)
         broken = self._broken_rules()
         http_listener = self._http_listener(listeners)
-        security = self._security(roles, listeners, controller_names, is_being_secured=values["controller_listener_tls_optional"])
+        security = self._security(listeners, controller_names, inter_broker, is_being_secured=values["controller_listener_tls_optional"])
         security_keys = security.keys
         if not self.problems:
             self._check_security(listeners, security_keys, inter_broker)
@@ -363,16 +363,16 @@ class _Reader:
         return named or next(iter(names), "")
 
     def _security(
-        self, roles: Sequence[str], listeners: Sequence[ListenerEndpoint], controller_names: Sequence[str], *, is_being_secured: bool
+        self, listeners: Sequence[ListenerEndpoint], controller_names: Sequence[str], inter_broker: str, *, is_being_secured: bool
     ) -> NodeSecurity:
         """Collects the security settings, including those of a JAAS file, and rejects any that this node would not enforce."""
         protocols = {name: self._protocols[name] for name in (*(each.name for each in listeners), *controller_names)}
-        shares_map = "broker" not in roles and "listener.security.protocol.map" in self._entries
+        shares_map = not inter_broker and "listener.security.protocol.map" in self._entries
         node = NodeSecurity(
             protocols=protocols,
             keys={key: entry.value for key, entry in self._entries.items() if is_security_key(key)},
             controller_listeners=tuple(controller_names),
-            is_broker="broker" in roles,
+            inter_broker_listener=inter_broker,
             foreign_listeners=tuple(name for name in self._protocols if shares_map and name not in protocols),
             is_being_secured=is_being_secured,
         )

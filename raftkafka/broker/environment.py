@@ -115,6 +115,8 @@ def _belongs_to_another_program(entry: PropertyEntry) -> bool:
         return False
     if entry.key not in BROKER_DEFS:
         return True
+    if entry.value.startswith("${"):  # a config provider will supply the value
+        return False
     try:
         parse_value(BROKER_DEFS[entry.key], entry.value)
     except InvalidValue:

@@ -42,6 +42,7 @@ _NODE_WIDE_KEYS = (
     "sasl.mechanism.inter.broker.protocol",
     "sasl.server.max.receive.size",
 )
+_OUTBOUND_TLS_KEYS = ("ssl.endpoint.identification.algorithm", "ssl.protocol")
 _PACKAGE = "org.apache.kafka.common.security."
 _SERVER_HANDLER = "sasl.server.callback.handler.class"
 _SCRAM_HANDLER = f"{_PACKAGE}scram.internals.ScramServerCallbackHandler"
@@ -73,7 +74,8 @@ class NodeSecurity:
     """The security protocol of each listener that the node opens or connects to."""
     keys: Mapping[str, str] = attrs.field(repr=False)
     controller_listeners: tuple[str, ...]
-    is_broker: bool
+    inter_broker_listener: str
+    """Empty on a dedicated controller."""
     foreign_listeners: tuple[str, ...] = ()
     """Listeners of brokers that a dedicated controller knows of, because it shares their configuration."""
     is_being_secured: bool = False
@@ -120,7 +122,7 @@ def scope_error(key: str, node: NodeSecurity) -> str | None:
     sasl_listeners = [name for name in node.protocols if node.mechanisms(name)]
     if key == JAAS_CONFIG and value and sasl_listeners:
         return _jaas_prefix_error(sasl_listeners[0], node)
-    if key == CLIENT_AUTH and value != "none" and node.is_broker and not _has_tls(node):
+    if key == CLIENT_AUTH and value != "none" and node.inter_broker_listener and not _has_tls(node):
         return (
             "no listener uses TLS, so no client would be asked for a certificate. Map a listener to SSL in listener.security.protocol.map."
         )
@@ -162,6 +164,13 @@ def _unused_reason(key: str, node: NodeSecurity) -> str | None:
         return None
     if listener in node.foreign_listeners:
         return f"this controller does not open the listener {listener}"
+    outbound = [each for each in (*node.controller_listeners, node.inter_broker_listener) if each and listener in ("", each)]
+    if name in _OUTBOUND_TLS_KEYS and not any(node.protocols[each].endswith("SSL") for each in outbound):
+        return "it applies only to TLS connections that this node opens to other nodes"
+    if name == "sasl.mechanism.inter.broker.protocol" and not node.protocols.get(node.inter_broker_listener, "").startswith("SASL"):
+        return "this node does not use SASL between brokers"
+    if name == "sasl.mechanism.controller.protocol" and not any(map(node.mechanisms, node.controller_listeners)):
+        return "the controller listener does not use SASL"
     if listener:
         return f"{mechanism} is not enabled on {listener}" if mechanism and mechanism not in node.mechanisms(listener) else None
     enabled = {each for listener in node.protocols for each in node.mechanisms(listener)}

@@ -216,6 +216,12 @@ def test_settings_of_a_disabled_feature_are_named_in_a_notice() -> None:
     )
 
 
+@pytest.mark.parametrize(("key", "value"), [("listener.name.out.ssl.protocol", "TLSv1.2"), ("sasl.mechanism.controller.protocol", "PLAIN")])
+def test_setting_for_connections_that_the_node_does_not_open_is_named_in_a_notice(key: str, value: str) -> None:
+    (notice,) = config_from_properties(node(OUT="SASL_SSL") | STORES | {"sasl.enabled.mechanisms": "SCRAM-SHA-256", key: value}).notices
+    assert notice.endswith(key)
+
+
 def test_dedicated_controller_may_share_the_listener_settings_of_brokers() -> None:
     keys = node(OUT="SSL") | {"process.roles": "controller", "listeners": "CONTROLLER://127.0.0.1:9001"}
     (notice,) = config_from_properties(keys | {"listener.name.out.ssl.client.auth": "required"}).notices

@@ -98,7 +98,11 @@ def wait_until_out_of_service(cluster: RealCluster, node_id: int) -> None:
 
     def is_out() -> bool:
         view = cluster.view()
-        return view is not None and view.fenced[node_id] and all(node_id not in (each.leader_id, *each.isr) for each in view.partitions)
+        return (
+            view is not None
+            and not view.all_unfenced([node_id])
+            and all(node_id not in (each.leader_id, *each.isr) for each in view.partitions)
+        )
 
     eventually(is_out, timeout_s=WAIT_S, what=f"node {node_id} is fenced")
 

@@ -24,9 +24,8 @@ from raftkafka.base.java_properties import read_properties_text
 from raftkafka.broker.properties import parse_properties, path_value
 
 if TYPE_CHECKING:
-    from raftkafka.cluster.layout import ClusterLayout, NodeLayout
-
     from raftkafka.client.security import ClientSecurity
+    from raftkafka.cluster.layout import ClusterLayout, NodeLayout
 
 FOLDER = "security"
 AUTHORITY, TRUSTED, ADMIN, USER = "authority.pem", "ca.pem", "admin.properties", "client.properties"

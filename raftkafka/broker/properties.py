@@ -80,7 +80,7 @@ def split_paths(text: str) -> tuple[str, ...]:
 
 def path_value(path: str) -> str:
     """A path as the value of `log.dirs` in a properties file, whatever is in its name."""
-    listed = re.sub(r"(\\*),", lambda match: match[1] * 2 + "\\,", path)
+    listed = re.sub(r"(?<!\\)(\\*+),", lambda match: match[1] * 2 + "\\,", path)
     for character, escape in (("\\", "\\\\"), ("\n", "\\n"), ("\r", "\\r"), ("\t", "\\t"), ("\f", "\\f")):
         listed = listed.replace(character, escape)
     return listed

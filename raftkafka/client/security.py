@@ -68,7 +68,8 @@ OPEN = ClientSecurity()
 def _with_sasl(security: ClientSecurity, keys: Mapping[str, str]) -> ClientSecurity:
     mechanism = (keys.get("sasl.mechanism") or "GSSAPI").upper()
     if mechanism not in MECHANISMS:
-        raise SecurityError(f"sasl.mechanism: {mechanism} is not supported. Set it to one of {', '.join(MECHANISMS)}.")
+        named = mechanism if keys.get("sasl.mechanism") else "the default, GSSAPI,"
+        raise SecurityError(f"sasl.mechanism: {named} is not supported. Set it to one of {', '.join(MECHANISMS)}.")
     if keys.get("sasl.jaas.config"):
         options = parse_jaas(keys["sasl.jaas.config"], mechanism=mechanism, is_client=True).options
     else:

@@ -59,19 +59,19 @@ def compile_java_regex(source: str) -> JavaRegex:
 
     quoted = re.sub(r"\\Q(.*?)(?:\\E|\Z)|\\.", _without_quoting, source, flags=re.DOTALL)
     translator = _Translator(quoted)
+    options = re2.Options()
+    options.log_errors = False
     try:
         parts = translator.translate()
-        backtracking = re.compile("".join(parts))
+        try:
+            pattern = re2.compile("".join(r"\z" if part == r"\Z" else part for part in parts), options)
+        except re2.error:
+            pattern = re.compile("".join(parts))
     except re.error as error:
         raise RegexError(error.msg) from None
     except (RecursionError, OverflowError):
         raise RegexError("it is too large") from None
-    options = re2.Options()
-    options.log_errors = False
-    try:
-        return JavaRegex(re2.compile("".join(r"\z" if part == r"\Z" else part for part in parts), options), source, translator.names)
-    except re2.error:
-        return JavaRegex(backtracking, source, translator.names)
+    return JavaRegex(pattern, source, translator.names)
 
 
 def _without_quoting(match: re.Match[str]) -> str:
@@ -227,10 +227,13 @@ def _complement(ranges: Ranges) -> Ranges:
 
 
 def _written(ranges: Ranges) -> str:
-    """Writes a character class. Surrogates are left out, because RE2 takes UTF-8."""
-    excluded = _merged([*_complement(ranges), (0xD800, 0xDFFF)])
-    items = "".join(f"{_literal(first)}-{_literal(last)}" for first, last in _complement(excluded))
-    return f"[{items}]" if items else r"[^\s\S]"
+    """Writes a character class, negated where that is smaller. Surrogates are left out, because RE2 takes UTF-8."""
+    is_negated = bool(ranges) and ranges[-1][1] == sys.maxunicode
+    unlisted = _merged([*(ranges if is_negated else _complement(ranges)), (0xD800, 0xDFFF)])
+    items = "".join(f"{_literal(first)}-{_literal(last)}" for first, last in _complement(unlisted))
+    if not items:
+        return r"[\s\S]" if is_negated else r"[^\s\S]"
+    return f"[^{items}]" if is_negated else f"[{items}]"
 
 
 def _literal(code: int) -> str:

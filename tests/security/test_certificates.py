@@ -11,8 +11,8 @@ from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.hazmat.primitives.serialization import pkcs12
 from cryptography.x509.oid import NameOID
-from raftkafka.cluster.certificates import ON_THIS_MACHINE, Authority
 
+from raftkafka.cluster.certificates import ON_THIS_MACHINE, Authority
 from raftkafka.security.certificate_names import subject_of
 from raftkafka.security.principal_rules import PrincipalRules, RuleError
 from raftkafka.security.tls import TlsError, client_context, server_context, tls_settings

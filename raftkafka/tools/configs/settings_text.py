@@ -14,9 +14,6 @@ from raftkafka.tools.java_errors import JavaError
 from raftkafka.tools.options import Options
 from raftkafka.tools.properties_file import read_properties
 
-_OUTSIDE_BRACKETS = r"(?=[^\]]*(?:\[|$))"
-_COMMA = re.compile("," + _OUTSIDE_BRACKETS)
-_EQUALS = re.compile(r"\s*=\s*" + _OUTSIDE_BRACKETS)
 _KEY = re.compile(r"[$a-zA-Z0-9._-]*", re.ASCII)
 
 
@@ -45,12 +42,12 @@ def change_of(options: Options) -> Change:
 
 def parse_pairs(text: str) -> dict[str, str]:
     """The settings of --add-config."""
-    pairs = _COMMA.split(text)
+    pairs = _split_outside_brackets(text, ",")
     while pairs and not pairs[-1]:
         pairs.pop()
     settings = {}
     for pair in pairs:
-        parts = _EQUALS.split(pair)
+        parts = _split_outside_brackets(pair, "=")
         if len(parts) != 2:
             raise ToolError(
                 'requirement failed: Invalid entity config: all configs to be added must be in the format "key=val" or  '
@@ -58,6 +55,18 @@ def parse_pairs(text: str) -> dict[str, str]:
             )
         settings[parts[0].strip()] = re.sub(r"[\[\]]", "", parts[1]).strip()
     return settings
+
+
+def _split_outside_brackets(text: str, separator: str) -> list[str]:
+    """Splits as kafka-configs does: a separator is inside brackets if the next bracket after it is a closing one."""
+    parts, end, is_inside = [], len(text), False
+    for index in reversed(range(len(text))):
+        if text[index] in "[]":
+            is_inside = text[index] == "]"
+        elif text[index] == separator and not is_inside:
+            parts.append(text[index + 1 : end])
+            end = index
+    return [text[:end], *reversed(parts)]
 
 
 def _file(path: str) -> dict[str, str]:

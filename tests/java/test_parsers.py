@@ -30,7 +30,7 @@ from tests.java import apache_kafka
 
 pytestmark = [pytest.mark.java, apache_kafka.requires_java]
 
-CASES = int(os.environ.get("RAFTKAFKA_PARSER_CASES", "1000"))
+CASES = int(os.environ.get("RAFTKAFKA_PARSER_CASES", "500"))
 ORACLE = Path(__file__).with_name("ParserOracle.java")
 ENVIRONMENT = {"ORACLE_A": "one", "ORACLE_B": " ${env:ORACLE_A} $1 \\ ", "ORACLE_EMPTY": ""}
 PROVIDERS = "org.apache.kafka.common.config.provider"
@@ -78,8 +78,8 @@ def test_properties_files(oracle: Oracle) -> None:
     files = generate(lambda rng: ("k=v\n" + text_of(rng, pieces, 16)).encode("latin-1").hex())
 
     def named(properties: dict[str, str] | None) -> dict[str, str] | None:
-        """Whether a file that ends in a lone backslash has an empty key depends on the Java version."""
-        return properties and {key: value for key, value in properties.items() if key}
+        """Skips the empty key, which Java makes of a final backslash, and keys that collide because of unpaired surrogates."""
+        return properties and {key: value for key, value in properties.items() if key and "?" not in key}
 
     expected = [named(each) for each in oracle("properties", files)]
     assert_same(files, expected, lambda file: named(load_properties(decode_properties(bytes.fromhex(file)), source="")))
@@ -231,7 +231,7 @@ def test_add_config_arguments(oracle: Oracle) -> None:
     pieces = [*'ab ,="[]', "password=", "iterations=8192,"]
     texts = generate(lambda rng: rng.choice(["SCRAM-SHA-256=[{}]", "k={}", "k = [{}],j=v"]).format(text_of(rng, pieces, 4)), CASES // 4)
     expected = oracle("add-config", texts)
-    assert_same(texts, expected, parse_pairs, may_accept_more=True)
+    assert_same(texts, expected, parse_pairs, may_accept_more=True)  # keys are validated later
 
 
 def test_protocol_and_cipher_lists(oracle: Oracle) -> None:

@@ -67,10 +67,10 @@ OPEN = ClientSecurity()
 
 def _with_sasl(security: ClientSecurity, keys: Mapping[str, str]) -> ClientSecurity:
     mechanism = (keys.get("sasl.mechanism") or "GSSAPI").upper()
-    if mechanism not in MECHANISMS:
-        named = mechanism if keys.get("sasl.mechanism") else "the default, GSSAPI,"
-        raise SecurityError(f"sasl.mechanism: {named} is not supported. Set it to one of {', '.join(MECHANISMS)}.")
     if keys.get("sasl.jaas.config"):
+        if mechanism not in MECHANISMS:
+            named = mechanism if keys.get("sasl.mechanism") else "the default, GSSAPI,"
+            raise SecurityError(f"sasl.mechanism: {named} is not supported. Set it to one of {', '.join(MECHANISMS)}.")
         options = parse_jaas(keys["sasl.jaas.config"], mechanism=mechanism, is_client=True).options
     else:
         options = {name: keys[f"sasl.{name}"] for name in ("username", "password") if keys.get(f"sasl.{name}")}
@@ -78,5 +78,5 @@ def _with_sasl(security: ClientSecurity, keys: Mapping[str, str]) -> ClientSecur
         return attrs.evolve(security, mechanism=mechanism, tokens=token_source(keys, options))
     if options.get("tokenauth", "").lower() == "true":
         raise SecurityError("sasl.jaas.config: tokenauth selects delegation tokens, which are not supported.")
-    client_exchange(mechanism, options, nonce=b"")  # reports missing credentials before any connection is made
+    client_exchange(mechanism, options, nonce=b"")  # reports missing credentials or a wrong mechanism before any connection is made
     return attrs.evolve(security, mechanism=mechanism, options=options)

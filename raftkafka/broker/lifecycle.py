@@ -87,7 +87,7 @@ class Traffic(Protocol):
 
     def take(self, now_ms: int) -> CountedTraffic: ...
 
-    def told(self) -> None: ...
+    def acknowledged(self) -> None: ...
 
 
 class BrokerLifecycle:
@@ -358,7 +358,7 @@ class BrokerLifecycle:
             self.outputs.append(observed("heartbeat-refused", error=reply.error.name))
             return
         self._renewed(reply, sent_ms=self._sent_ms, wanted_ms=self._wanted_ms)
-        self._traffic.told()
+        self._traffic.acknowledged()
         if self._untold_failures():
             self._next_action_ms = self._now_ms + REGISTRATION_RETRY_MS
         self._take_fenced(reply.is_fenced)

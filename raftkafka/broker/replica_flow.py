@@ -55,7 +55,7 @@ class ReplicaFlow:
         """Completes what became complete and carries out the outputs; whether other parts of the node may have heard of it."""
         self._now_ms = now_ms
         replicas = self._parts.replicas
-        replicas.settle(now_ms)
+        replicas.process_pending(now_ms)
         told_others = False
         for output in replicas.drain():
             if type(output) is values.SendFetch:

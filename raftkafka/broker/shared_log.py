@@ -67,4 +67,4 @@ class ReplicasAsSharedLog:
         return partition is not None and is_internal(partition.topic)
 
     def sent(self, key: PartitionKey, size_bytes: int) -> None:
-        self._replicas.traffic.gave(self._led(key), size_bytes)
+        self._replicas.traffic.sent_to_consumer(self._led(key), size_bytes)

@@ -57,7 +57,7 @@ class Shutdown:
         if self.step is Step.LEAVING and self._has_left():
             self.step = Step.ANSWERING
             self._deadline_ms = now_ms + ANSWER_TIMEOUT_MS
-        if self.step is Step.ANSWERING and (not self._parts.replicas.owes_answers or now_ms >= self._deadline_ms):
+        if self.step is Step.ANSWERING and (not self._parts.replicas.has_pending_acks or now_ms >= self._deadline_ms):
             self._hand_over(now_ms)
         if self.step is Step.HANDING_OVER and (not self._leads_quorum(now_ms) or now_ms >= self._deadline_ms):
             self._close()

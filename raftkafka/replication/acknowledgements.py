@@ -57,58 +57,58 @@ class Acknowledgements:
         """Returns the partitions that have waiting requests, each partition once."""
         return list({waiter.partition: None for request in self.deadlines for waiter in request.waiters if waiter.request is not None})
 
-    def settle(self, partition: Partition) -> None:
+    def process_pending(self, partition: Partition) -> None:
         """Completes the waiters whose records are committed, and fails those whose records can never be committed."""
-        if partition.cut_acks:
-            self._settle_cut(partition)
+        if partition.truncated_waiters:
+            self._resolve_truncated(partition)
         if partition.acks:
             self._complete_until(partition.high_watermark, partition.acks)
         if partition.disk_acks:
-            self._complete_until(partition.held_end_offset, partition.disk_acks)
+            self._complete_until(partition.ack_end_offset, partition.disk_acks)
         if partition.leader is None and partition.log.offline_reason is not None:
-            self._give_up(partition)
+            self._time_out_all(partition)
 
     def _complete_until(self, end_offset: int, acks: deque[AckWaiter]) -> None:
         while acks and (acks[0].required_offset <= end_offset or acks[0].request is None):
             self._complete(acks.popleft())
 
-    def _settle_cut(self, partition: Partition) -> None:
+    def _resolve_truncated(self, partition: Partition) -> None:
         log, high_watermark = partition.log, partition.high_watermark
-        agreed = partition.is_agreed if partition.leader is None else partition.leader.agreed
+        all_isr_fetched_in_epoch = partition.truncation_is_final if partition.leader is None else partition.leader.all_isr_fetched_in_epoch
         undecided: list[AckWaiter] = []
-        gone: list[AckWaiter] = []
-        for waiter in partition.cut_acks:
+        lost: list[AckWaiter] = []
+        for waiter in partition.truncated_waiters:
             offset = waiter.required_offset
             if waiter.header:  # This broker may become the leader again before the producer learns of the truncation.
                 self._replicas.gaps.rejected(*partition.key, waiter.header, ErrorCode.NOT_LEADER_OR_FOLLOWER)
-            is_back = offset <= log.log_end_offset and log.epochs.epoch_at(offset - 1) == waiter.leader_epoch
-            if is_back and offset <= high_watermark:
+            is_restored = offset <= log.log_end_offset and log.epochs.epoch_at(offset - 1) == waiter.leader_epoch
+            if is_restored and offset <= high_watermark:
                 self._complete(waiter)
-            elif not is_back and (agreed or offset <= high_watermark):
-                gone.append(waiter)
+            elif not is_restored and (all_isr_fetched_in_epoch or offset <= high_watermark):
+                lost.append(waiter)
             elif waiter.request is not None:
                 undecided.append(waiter)
-        partition.cut_acks = undecided
-        self._refuse(partition, gone)
+        partition.truncated_waiters = undecided
+        self._reject(partition, lost)
 
     def session_expired(self) -> None:
         """Times out the idempotent waiters, which can retry safely. Another broker may have become the leader without this one knowing."""
         for partition in self._replicas.by_key.values():
-            if partition.owes_answers and self._replicas.may_be_replaced(partition):
-                waiting = (*partition.cut_acks, *partition.acks, *partition.disk_acks)
-                self._time_out(waiter for waiter in waiting if waiter.is_numbered)
-                self._replicas.touched[partition] = None
+            if partition.has_pending_acks and self._replicas.may_be_replaced(partition):
+                waiting = (*partition.truncated_waiters, *partition.acks, *partition.disk_acks)
+                self._time_out(waiter for waiter in waiting if waiter.is_idempotent)
+                self._replicas.dirty[partition] = None
 
     def leadership_lost(self, partition: Partition) -> None:
         """Handles the loss of the leadership. The waiters stay, and fetching from the next leader reveals the outcome of their appends."""
         if not self._outlive:
-            self._refuse(partition, self._take(partition))
+            self._reject(partition, self._take(partition))
 
     def removed(self, partition: Partition) -> None:
         """Fails all waiters of a partition that was deleted."""
-        self._refuse(partition, self._take(partition))
+        self._reject(partition, self._take(partition))
 
-    def _give_up(self, partition: Partition) -> None:
+    def _time_out_all(self, partition: Partition) -> None:
         """Times out all waiters, because this broker cannot learn the outcome of their appends.
 
         The records may still be committed, and clients take any other error as a promise that nothing was stored.
@@ -123,12 +123,12 @@ class Acknowledgements:
 
     @staticmethod
     def _take(partition: Partition) -> list[AckWaiter]:
-        waiting = [*partition.cut_acks, *partition.acks, *partition.disk_acks]
+        waiting = [*partition.truncated_waiters, *partition.acks, *partition.disk_acks]
         if waiting:
-            partition.cut_acks, partition.acks, partition.disk_acks = [], deque(), deque()
+            partition.truncated_waiters, partition.acks, partition.disk_acks = [], deque(), deque()
         return waiting
 
-    def _refuse(self, partition: Partition, waiters: Iterable[AckWaiter]) -> None:
+    def _reject(self, partition: Partition, waiters: Iterable[AckWaiter]) -> None:
         for waiter in waiters:
             if waiter.request is not None:
                 waiter.result.error_code = int(ErrorCode.NOT_LEADER_OR_FOLLOWER)
@@ -152,7 +152,7 @@ class Acknowledgements:
             for waiter in request.waiters:
                 if waiter.request is not None:
                     waiter.request = None
-                    self._replicas.touched[waiter.partition] = None
+                    self._replicas.dirty[waiter.partition] = None
                     leader = waiter.partition.leader
                     is_short = leader is not None and leader.short_of_replicas
                     waiter.result.error_code = int(ErrorCode.NOT_ENOUGH_REPLICAS_AFTER_APPEND if is_short else ErrorCode.REQUEST_TIMED_OUT)

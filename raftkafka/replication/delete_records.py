@@ -105,7 +105,7 @@ class DeleteRecordsService:
         if partition.log.advance_log_start(offset):
             self._replicas.log_starts_moved = True
             partition.state_changed = True  # Wakes the followers' fetches, whose responses carry the new offset.
-            self._replicas.touched[partition] = None
+            self._replicas.dirty[partition] = None
         return offset
 
     def low_watermark_moved(self, leader: Leader) -> None:

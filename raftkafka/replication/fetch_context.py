@@ -30,7 +30,7 @@ EVICTION_AGE_MS = 120_000
 LAST_EPOCH = 2**31 - 1
 MAX_PARTITIONS = 200_000
 """The limit on partitions in all consumer sessions together. Each partition takes about half a kilobyte of memory."""
-MAX_PARTITIONS_OF_ONE = 50_000
+MAX_PARTITIONS_PER_SESSION = 50_000
 
 FetchedId = tuple[str | bytes | None, int]
 
@@ -47,9 +47,9 @@ class FetchedPartition:
         "key",
         "partition",
         "request",
-        "told_high_watermark",
-        "told_last_stable_offset",
-        "told_log_start_offset",
+        "sent_high_watermark",
+        "sent_last_stable_offset",
+        "sent_log_start_offset",
     )
 
     def __init__(self, context: FetchContext, identity: FetchedId, request: FetchPartition) -> None:
@@ -59,9 +59,9 @@ class FetchedPartition:
         """The partition key. It is valid only if the context identifies topics by id."""
         self.request = request
         self.partition: Partition | None = None
-        self.told_high_watermark = -1
-        self.told_last_stable_offset = -1
-        self.told_log_start_offset = -1
+        self.sent_high_watermark = -1
+        self.sent_last_stable_offset = -1
+        self.sent_log_start_offset = -1
 
     def watch(self, partition: Partition | None) -> None:
         """Watches the given partition for changes, and stops watching the previous one."""
@@ -73,7 +73,7 @@ class FetchedPartition:
             partition.fetches[self] = None
         self.partition = partition
 
-    def has_news(self, result: FetchPartitionResult) -> bool:
+    def must_include(self, result: FetchPartitionResult) -> bool:
         """Returns whether an incremental response must include this result.
 
         Omitting it would stall a consumer or leave a follower with a stale high watermark.
@@ -81,19 +81,19 @@ class FetchedPartition:
         return (
             result.records_size > 0
             or result.error_code != 0
-            or result.high_watermark != self.told_high_watermark
-            or result.log_start_offset != self.told_log_start_offset
-            or result.last_stable_offset != self.told_last_stable_offset
+            or result.high_watermark != self.sent_high_watermark
+            or result.log_start_offset != self.sent_log_start_offset
+            or result.last_stable_offset != self.sent_last_stable_offset
             or result.preferred_read_replica != -1
             or result.diverging_epoch is not None
         )
 
-    def told(self, result: FetchPartitionResult) -> None:
+    def mark_sent(self, result: FetchPartitionResult) -> None:
         """Records the offsets that the client now knows. After an error, the next response must include the partition again."""
         failed = result.error_code != 0 or result.diverging_epoch is not None
-        self.told_high_watermark = -1 if failed else result.high_watermark
-        self.told_last_stable_offset = result.last_stable_offset
-        self.told_log_start_offset = result.log_start_offset
+        self.sent_high_watermark = -1 if failed else result.high_watermark
+        self.sent_last_stable_offset = result.last_stable_offset
+        self.sent_log_start_offset = result.log_start_offset
 
 
 class FetchContext:
@@ -156,16 +156,16 @@ class FetchContext:
         named: list[FetchedPartition] = []
         partitions = self.partitions
         by_id = self.uses_topic_ids
-        for wanted in request.partitions:
-            identity = (wanted.topic_id if by_id else wanted.topic, wanted.partition)
+        for requested in request.partitions:
+            identity = (requested.topic_id if by_id else requested.topic, requested.partition)
             fetched = partitions.get(identity)
             if fetched is None:
-                fetched = partitions[identity] = FetchedPartition(self, identity, wanted)
+                fetched = partitions[identity] = FetchedPartition(self, identity, requested)
             else:
-                fetched.request = wanted
-            if wanted.high_watermark != UNKNOWN_HIGH_WATERMARK:
+                fetched.request = requested
+            if requested.high_watermark != UNKNOWN_HIGH_WATERMARK:
                 # Trust the follower's own value: it may have discarded our last response.
-                fetched.told_high_watermark = wanted.high_watermark
+                fetched.sent_high_watermark = requested.high_watermark
             self.dirty[fetched] = None
             named.append(fetched)
         for topic, topic_id, index in request.forgotten:
@@ -214,7 +214,11 @@ class FetchSessions:
             raise ApiError(ErrorCode.INVALID_FETCH_SESSION_EPOCH, f"expected epoch {context.epoch}, got {request.session_epoch}")
         if context.uses_topic_ids != (version >= 13):
             raise ApiError(ErrorCode.FETCH_SESSION_TOPIC_ID_ERROR, "a session cannot change between topic names and topic ids")
-        if not context.is_follower and context.done is None and len(context.partitions) + len(request.partitions) > MAX_PARTITIONS_OF_ONE:
+        if (
+            not context.is_follower
+            and context.done is None
+            and len(context.partitions) + len(request.partitions) > MAX_PARTITIONS_PER_SESSION
+        ):
             self._end(context)
             raise ApiError(ErrorCode.FETCH_SESSION_ID_NOT_FOUND, "the session has grown too large and has ended")
         context.epoch = context.epoch + 1 if context.epoch < LAST_EPOCH else 1
@@ -246,7 +250,7 @@ class FetchSessions:
         """Closes consumer sessions that have long been idle, because they slow every append to their partitions. A client can open a new
         one.
         """
-        for context in [context for context in self._sessions.values() if self._may_give_way(context, now_ms)]:
+        for context in [context for context in self._sessions.values() if self._is_evictable(context, now_ms)]:
             self._end(context)
 
     def _has_memory(self, request: FetchRequestData) -> bool:
@@ -254,20 +258,20 @@ class FetchSessions:
         if request.replica_id >= 0:
             return True
         held = sum(len(context.partitions) for context in self._sessions.values() if not context.is_follower)
-        return len(request.partitions) <= MAX_PARTITIONS_OF_ONE and held + len(request.partitions) <= MAX_PARTITIONS
+        return len(request.partitions) <= MAX_PARTITIONS_PER_SESSION and held + len(request.partitions) <= MAX_PARTITIONS
 
     def _make_room(self, now_ms: int) -> bool:
         if len(self._sessions) < self._slots:
             return True
         for context in self._sessions.values():
-            if self._may_give_way(context, now_ms):
+            if self._is_evictable(context, now_ms):
                 self._end(context)
                 self.evicted_count += 1
                 return True
         return False
 
     @staticmethod
-    def _may_give_way(context: FetchContext, now_ms: int) -> bool:
+    def _is_evictable(context: FetchContext, now_ms: int) -> bool:
         return now_ms - context.last_used_ms >= EVICTION_AGE_MS and not context.is_follower and context.done is None
 
     def _end(self, context: FetchContext) -> None:

@@ -19,12 +19,12 @@ from raftkafka.base.ids import NO_TOPIC_ID, NodeId, PartitionKey, TopicId
 from raftkafka.protocol.fetch_codec import FetchPartition, FetchPartitionResult
 from raftkafka.replication.fetch_context import FetchContext, FetchedPartition
 from raftkafka.replication.leader import Leader
-from raftkafka.replication.partition import NO_REPLICA, NOT_AGREED, Partition
+from raftkafka.replication.partition import ISR_NOT_FETCHED, NO_REPLICA, Partition
 from raftkafka.replication.preferred_replica import preferred_read_replica
 from raftkafka.replication.replicas import LEADER_HINT_ERRORS, Replicas
 
 READ_COMMITTED = 1
-CUT_OFF = "this broker is cut off from the controller, and others may have more"
+SESSION_EXPIRED = "this broker is cut off from the controller, and others may have more"
 
 
 def find_partition(replicas: Replicas, fetched: FetchedPartition) -> Partition:
@@ -36,57 +36,57 @@ def find_partition(replicas: Replicas, fetched: FetchedPartition) -> Partition:
     return replicas.find(PartitionKey(topic_id, fetched.request.partition))
 
 
-def acknowledge(replicas: Replicas, fetched: FetchedPartition, now_ms: int) -> Leader | None:
+def record_follower_progress(replicas: Replicas, fetched: FetchedPartition, now_ms: int) -> Leader | None:
     """Records a follower's progress from its fetch offset, and returns the leader state.
 
     Returns None and records nothing if the fetch is rejected or the follower's log diverges.
     """
-    context, wanted = fetched.context, fetched.request
+    context, requested = fetched.context, fetched.request
     try:
         partition = find_partition(replicas, fetched)
-        leader = _check(partition, context, wanted)
-        if leader is None or (replicas.checks_divergence and diverging_epoch(partition, wanted) is not None):
+        leader = _check(partition, context, requested)
+        if leader is None or (replicas.checks_divergence and diverging_epoch(partition, requested) is not None):
             return None
-        _check_bounds(partition, wanted.fetch_offset)
+        _check_bounds(partition, requested.fetch_offset)
     except ApiError:
         return None
     progress = leader.followers.get(NodeId(context.replica_id))
     # A former leader whose replica was removed fetches only to learn the outcome of its appends, and then deletes its log. Its fetch must
     # not count even if the replica has been added again since.
-    if progress is None or wanted.log_start_offset == NO_REPLICA:
+    if progress is None or requested.log_start_offset == NO_REPLICA:
         return None
-    progress.acknowledge(wanted.fetch_offset, leader_end_offset=partition.log.log_end_offset, now_ms=now_ms)
-    progress.log_start_offset = wanted.log_start_offset
+    progress.record_fetch(requested.fetch_offset, leader_end_offset=partition.log.log_end_offset, now_ms=now_ms)
+    progress.log_start_offset = requested.log_start_offset
     progress.broker_epoch = context.replica_epoch
     return leader
 
 
-def has_all(fetched: FetchedPartition) -> bool:
+def has_whole_log(fetched: FetchedPartition) -> bool:
     """Returns whether the follower already has the whole log, so that a read would find nothing new. Its progress must have
     been recorded.
     """
-    partition, wanted = fetched.partition, fetched.request
+    partition, requested = fetched.partition, fetched.request
     return (
         partition is not None
-        and wanted.fetch_offset == partition.log.log_end_offset
-        and wanted.log_start_offset >= partition.log.log_start_offset
+        and requested.fetch_offset == partition.log.log_end_offset
+        and requested.log_start_offset >= partition.log.log_start_offset
     )
 
 
 def read(replicas: Replicas, fetched: FetchedPartition, *, max_bytes: int, at_least_one_batch: bool) -> FetchPartitionResult:
     """Returns the result for one partition: at most `max_bytes` of records, or one larger batch if `at_least_one_batch` is set."""
-    context, wanted = fetched.context, fetched.request
-    result = FetchPartitionResult(wanted.topic, wanted.topic_id, wanted.partition)
+    context, requested = fetched.context, fetched.request
+    result = FetchPartitionResult(requested.topic, requested.topic_id, requested.partition)
     partition: Partition | None = None
     try:
         partition = find_partition(replicas, fetched)
         if fetched.partition is not partition:
             fetched.watch(partition)
-        _read(replicas, partition, context, wanted, result, min(max_bytes, wanted.partition_max_bytes), at_least_one_batch)
+        _read(replicas, partition, context, requested, result, min(max_bytes, requested.partition_max_bytes), at_least_one_batch)
     except ApiError as error:
         if partition is None:
             fetched.watch(None)
-        _refuse(replicas, context, wanted, partition, result, error.code)
+        _reject(replicas, context, requested, partition, result, error.code)
     return result
 
 
@@ -94,18 +94,18 @@ def _read(
     replicas: Replicas,
     partition: Partition,
     context: FetchContext,
-    wanted: FetchPartition,
+    requested: FetchPartition,
     result: FetchPartitionResult,
     max_bytes: int,
     at_least_one_batch: bool,
 ) -> None:
-    leader = _check(partition, context, wanted)
-    log, offset = partition.log, wanted.fetch_offset
+    leader = _check(partition, context, requested)
+    log, offset = partition.log, requested.fetch_offset
     high_watermark = partition.high_watermark
-    is_cut_off = replicas.has_lost_session and context.replica_id < 0 and leader is not None and replicas.may_be_replaced(partition)
-    if is_cut_off and offset > log.log_end_offset:  # OFFSET_OUT_OF_RANGE would make the consumer reset its position.
-        raise ApiError(ErrorCode.NOT_LEADER_OR_FOLLOWER, CUT_OFF)
-    diverging = diverging_epoch(partition, wanted) if replicas.checks_divergence else None
+    may_be_deposed = replicas.has_lost_session and context.replica_id < 0 and leader is not None and replicas.may_be_replaced(partition)
+    if may_be_deposed and offset > log.log_end_offset:  # OFFSET_OUT_OF_RANGE would make the consumer reset its position.
+        raise ApiError(ErrorCode.NOT_LEADER_OR_FOLLOWER, SESSION_EXPIRED)
+    diverging = diverging_epoch(partition, requested) if replicas.checks_divergence else None
     if diverging is None:
         _check_bounds(partition, offset)
     result.high_watermark = high_watermark
@@ -113,7 +113,7 @@ def _read(
     if context.replica_id < 0:
         result.last_stable_offset = log.last_stable_offset(high_watermark)
     else:
-        result.last_stable_offset = log.log_end_offset if leader is not None and leader.agreed else NOT_AGREED
+        result.last_stable_offset = log.log_end_offset if leader is not None and leader.all_isr_fetched_in_epoch else ISR_NOT_FETCHED
     if diverging is not None:
         result.diverging_epoch = diverging
         return
@@ -133,12 +133,12 @@ def _read(
             result.preferred_read_replica = preferred_read_replica(replicas, leader, rack=context.rack_id, fetch_offset=offset)
             if result.preferred_read_replica != -1:
                 return
-        is_held = context.isolation_level == READ_COMMITTED and replicas.holds_at_stable_offset
-        end_offset = result.last_stable_offset if is_held else high_watermark
-        if replicas.serves_uncommitted:
+        stops_at_lso = context.isolation_level == READ_COMMITTED and replicas.holds_at_stable_offset
+        end_offset = result.last_stable_offset if stops_at_lso else high_watermark
+        if replicas.unsafe_serve_uncommitted:
             end_offset = log.log_end_offset
-    if is_cut_off and offset >= end_offset and _redirects_idle_consumer(replicas):
-        raise ApiError(ErrorCode.NOT_LEADER_OR_FOLLOWER, CUT_OFF)
+    if may_be_deposed and offset >= end_offset and _redirects_idle_consumer(replicas):
+        raise ApiError(ErrorCode.NOT_LEADER_OR_FOLLOWER, SESSION_EXPIRED)
     if offset >= end_offset or (max_bytes <= 0 and not at_least_one_batch):
         if context.isolation_level == READ_COMMITTED:
             result.aborted_transactions = []
@@ -169,37 +169,37 @@ def is_throttled(replicas: Replicas, partition: Partition, replica_id: int) -> b
     return leader is not None and replica_id not in leader.isr and replicas.throttle.covers_leader(partition.topic, partition.key.partition)
 
 
-def _check(partition: Partition, context: FetchContext, wanted: FetchPartition) -> Leader | None:
+def _check(partition: Partition, context: FetchContext, requested: FetchPartition) -> Leader | None:
     """Checks the leader epoch and this broker's role. Returns the leader state, or None if this broker serves a consumer as a follower."""
-    if partition.log.offline_reason is not None or wanted.current_leader_epoch != partition.leader_epoch:
+    if partition.log.offline_reason is not None or requested.current_leader_epoch != partition.leader_epoch:
         partition.require_online()
-        partition.check_leader_epoch(wanted.current_leader_epoch)
+        partition.check_leader_epoch(requested.current_leader_epoch)
     leader = partition.leader
     if leader is None:
         if context.allow_follower and partition.leader_id >= 0:
             return None
         raise ApiError(ErrorCode.NOT_LEADER_OR_FOLLOWER, f"this broker does not lead {partition}")
-    if context.replica_id >= 0 and context.replica_id not in leader.followers and wanted.log_start_offset != NO_REPLICA:
+    if context.replica_id >= 0 and context.replica_id not in leader.followers and requested.log_start_offset != NO_REPLICA:
         raise ApiError(
             ErrorCode.UNKNOWN_LEADER_EPOCH, f"broker {context.replica_id} is no replica of {partition} as far as this leader knows"
         )
     return leader
 
 
-def diverging_epoch(partition: Partition, wanted: FetchPartition) -> tuple[int, int] | None:
+def diverging_epoch(partition: Partition, requested: FetchPartition) -> tuple[int, int] | None:
     """Returns None if the fetcher's log is a prefix of this log.
 
     Otherwise returns (epoch, end offset) for the largest epoch in this log that is not above the fetcher's last fetched epoch. The fetcher
     uses that pair to find its truncation point.
     """
-    last_fetched_epoch = wanted.last_fetched_epoch
+    last_fetched_epoch = requested.last_fetched_epoch
     log = partition.log
-    if last_fetched_epoch < 0 or (last_fetched_epoch == log.epochs.latest_epoch and wanted.fetch_offset <= log.log_end_offset):
+    if last_fetched_epoch < 0 or (last_fetched_epoch == log.epochs.latest_epoch and requested.fetch_offset <= log.log_end_offset):
         return None
     epoch, end_offset = log.epochs.end_offset_for(last_fetched_epoch)
     if epoch < 0:
         raise ApiError(ErrorCode.OFFSET_OUT_OF_RANGE, f"{partition} knows nothing of epoch {last_fetched_epoch}")
-    return (epoch, end_offset) if epoch < last_fetched_epoch or end_offset < wanted.fetch_offset else None
+    return (epoch, end_offset) if epoch < last_fetched_epoch or end_offset < requested.fetch_offset else None
 
 
 def _check_bounds(partition: Partition, fetch_offset: int) -> None:
@@ -210,10 +210,10 @@ def _check_bounds(partition: Partition, fetch_offset: int) -> None:
         )
 
 
-def _refuse(
+def _reject(
     replicas: Replicas,
     context: FetchContext,
-    wanted: FetchPartition,
+    requested: FetchPartition,
     partition: Partition | None,
     result: FetchPartitionResult,
     code: ErrorCode,
@@ -225,5 +225,5 @@ def _refuse(
     if partition is not None and code is ErrorCode.OFFSET_OUT_OF_RANGE and context.is_follower:
         result.log_start_offset = partition.log.log_start_offset  # A follower that is out of range restarts its log here.
     if code in LEADER_HINT_ERRORS:
-        topic_id = TopicId(wanted.topic_id or NO_TOPIC_ID) if context.uses_topic_ids else replicas.topic_id(wanted.topic or "")
-        result.current_leader = replicas.leader_hint(PartitionKey(topic_id, wanted.partition))
+        topic_id = TopicId(requested.topic_id or NO_TOPIC_ID) if context.uses_topic_ids else replicas.topic_id(requested.topic or "")
+        result.current_leader = replicas.leader_hint(PartitionKey(topic_id, requested.partition))

@@ -19,7 +19,7 @@ from raftkafka.base.ids import NodeId
 from raftkafka.protocol.fetch_codec import UNKNOWN_HIGH_WATERMARK, FetchPartitionResult, FetchRequestData
 from raftkafka.replication.deadlines import Deadlines
 from raftkafka.replication.fetch_context import FINAL_EPOCH, INITIAL_EPOCH, FetchContext, FetchedPartition, FetchSessions
-from raftkafka.replication.fetch_reader import acknowledge, has_all, is_throttled, read
+from raftkafka.replication.fetch_reader import has_whole_log, is_throttled, read, record_follower_progress
 from raftkafka.replication.leader import Leader
 from raftkafka.replication.partition import Partition
 from raftkafka.replication.replicas import Replicas
@@ -28,7 +28,7 @@ from raftkafka.replication.values import FAR_FUTURE_MS, FetchDone, FetchReply, R
 MIN_BYTES_RECHECK_MS = 5
 """The shortest interval between checks of a consumer fetch with `min_bytes` above 1, however often the high watermark advances."""
 
-AT_ONCE = 50
+MAX_EXPIRED_PER_STEP = 50
 """The most expired fetches to complete in one step, because hundreds may expire together."""
 
 Collected = list[tuple[FetchedPartition, FetchPartitionResult]]
@@ -70,10 +70,10 @@ class FetchService:
         idle_count = 0
         if context.replica_id >= 0:
             for fetched in named:
-                leader = acknowledge(self._replicas, fetched, now_ms)
+                leader = record_follower_progress(self._replicas, fetched, now_ms)
                 if leader is not None:
                     self._acknowledged(leader, NodeId(context.replica_id), now_ms)
-                    idle_count += leader.partition is fetched.partition and has_all(fetched)
+                    idle_count += leader.partition is fetched.partition and has_whole_log(fetched)
         context.done = done
         context.room = room
         context.may_read = may_read
@@ -89,26 +89,26 @@ class FetchService:
             return
         collected, is_enough = self._collect(context)
         if is_enough or request.max_wait_ms <= 0 or not context.partitions:
-            self._answer(context, collected)
+            self._respond(context, collected)
         else:
             self._park(context, now_ms)
 
     def _context(self, request: FetchRequestData, version: int, now_ms: int) -> FetchContext:
         if request.session_epoch not in (INITIAL_EPOCH, FINAL_EPOCH):
             context = self.sessions.find(request, version=version)
-            self._answer_early(context)
+            self._respond_early(context)
             return context
         old = self.sessions.remove(request.session_id)
         for context in (*self.sessions.of_follower(request.replica_id), *([] if old is None else [old])):
             self.sessions.remove(context.session_id)
-            self._answer_early(context)
+            self._respond_early(context)
             context.close()
         return self.sessions.create(request, version=version, now_ms=now_ms)
 
-    def _answer_early(self, context: FetchContext) -> None:
+    def _respond_early(self, context: FetchContext) -> None:
         """Completes the waiting request immediately, because the client has sent a newer one."""
         if context.done is not None:
-            self._answer(context, self._collect(context)[0])
+            self._respond(context, self._collect(context)[0])
 
     def _collect(self, context: FetchContext) -> tuple[Collected, bool]:
         """Reads the partitions that may have changed. Returns the results, and whether they are enough to respond immediately."""
@@ -126,13 +126,13 @@ class FetchService:
             has_room = room > 0
             left = min(left, room)
             min_bytes = min(min_bytes, room // 4)  # A response that memory limits keep small need not wait for more data.
-        wanted = list(context.partitions.values()) if context.full else list(context.dirty)
+        requested = list(context.partitions.values()) if context.full else list(context.dirty)
         if context.may_read is not None:
             denied = {fetched: None for fetched in context.partitions.values() if not self._may_read(fetched, context.may_read)}
-            wanted = [fetched for fetched in wanted if fetched not in denied]
-            collected = [(fetched, _denial(fetched)) for fetched in denied]
+            requested = [fetched for fetched in requested if fetched not in denied]
+            collected = [(fetched, _authorization_error(fetched)) for fetched in denied]
             is_enough = bool(denied)
-        for fetched in wanted:
+        for fetched in requested:
             try:
                 result = read(self._replicas, fetched, max_bytes=left - size, at_least_one_batch=has_room and size == 0)
             except Exception as error:
@@ -141,7 +141,7 @@ class FetchService:
             collected.append((fetched, result))
             if result.error_code or result.diverging_epoch is not None or result.preferred_read_replica != -1:
                 is_enough = True
-            elif context.replica_id >= 0 and 0 <= fetched.told_log_start_offset < result.log_start_offset:
+            elif context.replica_id >= 0 and 0 <= fetched.sent_log_start_offset < result.log_start_offset:
                 is_enough = True  # A DeleteRecords request may be waiting for the followers.
         self._collected_bytes = size
         return collected, is_enough or (size > 0 and size >= min_bytes) or context.min_bytes <= 0
@@ -158,11 +158,11 @@ class FetchService:
 
     def _failed(self, fetched: FetchedPartition, error: Exception) -> FetchPartitionResult:
         """Returns the error result for a partition whose read raised an unexpected exception."""
-        wanted = fetched.request
+        requested = fetched.request
         refusal = self._replicas.failures.refusal(error, part="fetch", partition=str(fetched.partition))
-        return FetchPartitionResult(wanted.topic, wanted.topic_id, wanted.partition, error_code=int(refusal.code))
+        return FetchPartitionResult(requested.topic, requested.topic_id, requested.partition, error_code=int(refusal.code))
 
-    def _answer(self, context: FetchContext, collected: Collected) -> None:
+    def _respond(self, context: FetchContext, collected: Collected) -> None:
         done = context.done
         assert done is not None
         context.done = None
@@ -178,7 +178,7 @@ class FetchService:
             if self._replicas.throttle.limits_leader:
                 self._spend(context, collected)
         if context.session_id:
-            results = self._tell(context, collected)
+            results = self._update_session(context, collected)
         else:
             results = [result for _, result in collected]
             context.close()
@@ -197,7 +197,7 @@ class FetchService:
             ):
                 throttle.leader.spend(result.records_size, throttle.now_ms)
 
-    def _tell(self, context: FetchContext, collected: Collected) -> list[FetchPartitionResult]:
+    def _update_session(self, context: FetchContext, collected: Collected) -> list[FetchPartitionResult]:
         """Returns the changed results, or all results for a full response, and updates the session.
 
         Partitions that returned records move to the end of the session, for fairness. Partitions with nothing left to send become clean.
@@ -205,9 +205,9 @@ class FetchService:
         results: list[FetchPartitionResult] = []
         dirty = context.dirty
         for fetched, result in collected:
-            if context.full or fetched.has_news(result):
+            if context.full or fetched.must_include(result):
                 results.append(result)
-                fetched.told(result)
+                fetched.mark_sent(result)
             if result.records_size:
                 dirty.pop(fetched, None)
                 dirty[fetched] = None
@@ -227,7 +227,7 @@ class FetchService:
     def _park(self, context: FetchContext, now_ms: int) -> None:
         """Holds the fetch until its deadline. A follower waits less if it lacks the latest high watermark or its throttle ends sooner."""
         deadline_ms = context.deadline_ms
-        if context.replica_id >= 0 and any(map(_owes_high_watermark, context.dirty)):
+        if context.replica_id >= 0 and any(map(_follower_lacks_high_watermark, context.dirty)):
             deadline_ms = min(deadline_ms, now_ms + self._settings.high_watermark_linger_ms)
         if context.replica_id >= 0 and self._replicas.throttle.limits_leader:
             deadline_ms = min(deadline_ms, self._throttled_until_ms(context, now_ms))
@@ -237,7 +237,7 @@ class FetchService:
         """Returns when the throttle next allows this follower to get data, or the far future if the throttle is withholding nothing."""
         for fetched in context.dirty:
             partition = fetched.partition
-            if partition is not None and not has_all(fetched) and is_throttled(self._replicas, partition, context.replica_id):
+            if partition is not None and not has_whole_log(fetched) and is_throttled(self._replicas, partition, context.replica_id):
                 return max(now_ms + 1, self._replicas.throttle.leader.ready_ms(now_ms))
         return FAR_FUTURE_MS
 
@@ -263,37 +263,37 @@ class FetchService:
         if wake_ms < self.deadlines.due_ms(context):
             self.deadlines.set(context, wake_ms)
 
-    def settle(self) -> None:
+    def process_pending(self) -> None:
         """Completes the waiting fetches that now have enough data."""
         while self._ready:
             context = next(iter(self._ready))
             del self._ready[context]
             collected, is_enough = self._collect(context)
             if is_enough:
-                self._answer(context, collected)
+                self._respond(context, collected)
 
     def tick(self, now_ms: int) -> None:
         """Completes expired fetches with the data available, and rechecks lingering ones. Handles a limited number, so that other work can
         run.
         """
-        for context in self.deadlines.expire(now_ms, at_most=AT_ONCE):
+        for context in self.deadlines.expire(now_ms, at_most=MAX_EXPIRED_PER_STEP):
             collected, is_enough = self._collect(context)
             if is_enough or context.replica_id >= 0 or now_ms >= context.deadline_ms:
-                self._answer(context, collected)
+                self._respond(context, collected)
             else:
                 self.deadlines.set(context, context.deadline_ms)
 
 
-def _denial(fetched: FetchedPartition) -> FetchPartitionResult:
-    wanted = fetched.request
-    return FetchPartitionResult(wanted.topic, wanted.topic_id, wanted.partition, error_code=ErrorCode.TOPIC_AUTHORIZATION_FAILED)
+def _authorization_error(fetched: FetchedPartition) -> FetchPartitionResult:
+    requested = fetched.request
+    return FetchPartitionResult(requested.topic, requested.topic_id, requested.partition, error_code=ErrorCode.TOPIC_AUTHORIZATION_FAILED)
 
 
-def _owes_high_watermark(fetched: FetchedPartition) -> bool:
+def _follower_lacks_high_watermark(fetched: FetchedPartition) -> bool:
     """Returns whether the leader's high watermark is above the follower's. Always false before Fetch v18, where followers do
     not report it.
     """
     partition = fetched.partition
     if partition is None or fetched.request.high_watermark == UNKNOWN_HIGH_WATERMARK:
         return False
-    return fetched.told_high_watermark < partition.high_watermark
+    return fetched.sent_high_watermark < partition.high_watermark

@@ -20,16 +20,16 @@ from raftkafka.base.ids import NodeId, PartitionKey, TopicId
 from raftkafka.base.observed import observed
 from raftkafka.base.rules import Rule
 from raftkafka.protocol.fetch_codec import FetchPartition, FetchPartitionResult, FetchRequestData, FetchResponseData
-from raftkafka.replication.follower import Verdict, apply_fetched
+from raftkafka.replication.follower import FetchAction, apply_fetched
 from raftkafka.replication.follower_throttle import FollowerThrottle
 from raftkafka.replication.partition import NO_REPLICA, Partition
 from raftkafka.replication.replicas import Replicas
 from raftkafka.replication.values import FAR_FUTURE_MS, CloseLeaderLink, OpenLeaderLink, ReplicaSettings, SendFetch
 
 NO_SESSION = 0
-NEVER_ASKED = 2**62
+NEVER_REQUESTED = 2**62
 INITIAL_EPOCH = 0
-WANTS_NEWS = -1
+FORCE_RESPONSE = -1
 """The high watermark that a follower reports while it has `truncated_waiters`. It is below any real value, so the leader responds soon even
 without new data (KIP-1166).
 """
@@ -43,13 +43,13 @@ LAST_SESSION_EPOCH = 2**31 - 1
 class FetchTarget:
     """A followed partition and the state of the last fetch request for it."""
 
-    __slots__ = ("asked_by", "asked_offset", "awaits_flush", "backoff_ms", "delayed_until_ms", "in_session", "partition")
+    __slots__ = ("awaits_flush", "backoff_ms", "delayed_until_ms", "in_session", "partition", "request_number", "requested_offset")
 
     def __init__(self, partition: Partition) -> None:
         self.partition = partition
         self.in_session = False
-        self.asked_by = NEVER_ASKED
-        self.asked_offset = -1
+        self.request_number = NEVER_REQUESTED
+        self.requested_offset = -1
         self.backoff_ms = FIRST_BACKOFF_MS
         self.delayed_until_ms = 0  # FAR_FUTURE_MS means until the metadata changes or the log is flushed.
         self.awaits_flush = False
@@ -65,6 +65,7 @@ class LeaderFetcher:
         "_forgotten",
         "_generation",
         "_in_flight",
+        "_leader_declined_session",
         "_link_open",
         "_link_retry_ms",
         "_link_wanted",
@@ -74,7 +75,6 @@ class LeaderFetcher:
         "_response_deadline_ms",
         "_session_epoch",
         "_session_id",
-        "_sessions_refused",
         "_settings",
         "_tells_epoch",
         "_throttle",
@@ -102,7 +102,7 @@ class LeaderFetcher:
         self._response_deadline_ms = FAR_FUTURE_MS
         self._session_id = NO_SESSION
         self._session_epoch = INITIAL_EPOCH
-        self._sessions_refused = False
+        self._leader_declined_session = False
         self._urgent = False
         self._throttle = FollowerThrottle(replicas)
         self._tells_epoch = replicas.applies(Rule.TRUNCATE_BY_EPOCH)
@@ -131,7 +131,7 @@ class LeaderFetcher:
     def link_opened(self, now_ms: int) -> None:
         self._link_open = True
         self._link_wanted = True
-        self._sessions_refused = False
+        self._leader_declined_session = False
         self._in_flight.clear()
         self._reset_session()
         self.send(now_ms)
@@ -166,7 +166,7 @@ class LeaderFetcher:
                 self._link_wanted = True
                 self._replicas.outputs.append(OpenLeaderLink(self.leader_id))
             return
-        for key in [key for key in self._changed if not self.targets[key].partition.is_held]:
+        for key in [key for key in self._changed if not self.targets[key].partition.can_ack_whole_log]:
             self._delay(key, FAR_FUTURE_MS)
             self.targets[key].awaits_flush = True
         if self._throttle.is_exhausted(now_ms):
@@ -190,11 +190,11 @@ class LeaderFetcher:
     def _send_request(self, now_ms: int) -> None:
         settings = self._settings
         self._throttle.begin_request()
-        partitions = [self._ask(key, now_ms) for key in self._changed]
+        partitions = [self._partition_request(key, now_ms) for key in self._changed]
         request = FetchRequestData(
             partitions=partitions,
             forgotten=[(None, bytes(key.topic_id), key.partition) for key in self._forgotten] if self._forgotten else [],
-            max_wait_ms=0 if self._session_id == NO_SESSION and not self._sessions_refused else settings.fetch_wait_max_ms,
+            max_wait_ms=0 if self._session_id == NO_SESSION and not self._leader_declined_session else settings.fetch_wait_max_ms,
             min_bytes=settings.fetch_min_bytes,
             max_bytes=settings.fetch_response_max_bytes,
             replica_id=self._replicas.node_id,
@@ -212,23 +212,23 @@ class LeaderFetcher:
         self._response_deadline_ms = now_ms + settings.fetch_wait_max_ms + settings.fetch_timeout_ms
         self._replicas.outputs.append(SendFetch(self.leader_id, request))
 
-    def _ask(self, key: PartitionKey, now_ms: int) -> FetchPartition:
+    def _partition_request(self, key: PartitionKey, now_ms: int) -> FetchPartition:
         target = self.targets[key]
         partition = target.partition
         log = partition.log
-        target.asked_offset = log.log_end_offset
-        target.asked_by = self._next_request
+        target.requested_offset = log.log_end_offset
+        target.request_number = self._next_request
         target.in_session = True
         return FetchPartition(
             None,
             key.topic_id,
             key.partition,
-            target.asked_offset,
+            target.requested_offset,
             self._throttle.max_bytes(partition, self._settings.fetch_max_bytes, now_ms),
             current_leader_epoch=partition.leader_epoch,
             last_fetched_epoch=log.epochs.latest_epoch if self._tells_epoch else -1,
             log_start_offset=NO_REPLICA if partition.is_leaving else log.log_start_offset,
-            high_watermark=WANTS_NEWS if partition.cut_acks else partition.high_watermark,
+            high_watermark=FORCE_RESPONSE if partition.truncated_waiters else partition.high_watermark,
         )
 
     def response(self, response: FetchResponseData, now_ms: int) -> None:
@@ -242,7 +242,7 @@ class LeaderFetcher:
         )
         if generation == self._generation:
             if response.error_code:
-                self._session_refused(response.error_code, now_ms)
+                self._session_rejected(response.error_code, now_ms)
             else:
                 if self._session_id == NO_SESSION and response.session_id != NO_SESSION:
                     self._session_id = response.session_id
@@ -251,10 +251,10 @@ class LeaderFetcher:
                     self._apply(result, number, now_ms)
                 if self._session_id == NO_SESSION:
                     self._reset_session()  # The leader did not create a session, so every request lists all partitions.
-                    self._sessions_refused = True
+                    self._leader_declined_session = True
         self.send(now_ms)
 
-    def _session_refused(self, error_code: int, now_ms: int) -> None:
+    def _session_rejected(self, error_code: int, now_ms: int) -> None:
         """Starts a new session because the leader rejected the old one. Backs off if it rejected a full request, which is unexpected."""
         if self._session_id == NO_SESSION:
             for key in self.targets:
@@ -265,24 +265,24 @@ class LeaderFetcher:
     def _apply(self, result: FetchPartitionResult, number: int, now_ms: int) -> None:
         key = PartitionKey(TopicId(result.topic_id or b""), result.partition)
         target = self.targets.get(key)
-        if target is None or key in self._delayed or number < target.asked_by:
+        if target is None or key in self._delayed or number < target.request_number:
             return  # The partition was removed, or was requested again since, perhaps in another leader epoch.
         partition = target.partition
         partition.leader_high_watermark = result.high_watermark
-        if target.asked_offset != partition.log.log_end_offset:
+        if target.requested_offset != partition.log.log_end_offset:
             self._changed[key] = None  # A duplicate: a second request was sent before we could acknowledge these records.
             return
         try:
-            verdict = apply_fetched(self._replicas, partition, result)
+            action = apply_fetched(self._replicas, partition, result)
         except (CorruptRecord, ApiError) as error:
             self._replicas.outputs.append(observed("fetched-records-refused", partition=str(partition), error=str(error)))
-            self._replicas.touched[partition] = None
-            verdict = Verdict.RETRY if partition.log.offline_reason is None else Verdict.WAIT_FOR_METADATA
+            self._replicas.dirty[partition] = None
+            action = FetchAction.RETRY if partition.log.offline_reason is None else FetchAction.WAIT_FOR_METADATA
         except Exception as error:
             self._replicas.failures.refusal(error, part="follower", partition=str(partition))
-            verdict = Verdict.RETRY if partition.log.offline_reason is None else Verdict.WAIT_FOR_METADATA
-        match verdict:
-            case Verdict.MOVED:
+            action = FetchAction.RETRY if partition.log.offline_reason is None else FetchAction.WAIT_FOR_METADATA
+        match action:
+            case FetchAction.MOVED:
                 target.backoff_ms = FIRST_BACKOFF_MS
                 self._changed[key] = None
                 self._throttle.spend(partition, result.records_size, now_ms)
@@ -290,14 +290,14 @@ class LeaderFetcher:
                 traffic.replicated_in_bytes += result.records_size
                 if traffic.joining:
                     traffic.received_while_moving(partition, result.records_size, self._replicas.node_id)
-            case Verdict.RETRY:
+            case FetchAction.RETRY:
                 self._delay(key, now_ms + target.backoff_ms)
                 target.backoff_ms = min(2 * target.backoff_ms, self._settings.fetch_backoff_ms)
-            case Verdict.WAIT_FOR_METADATA:
+            case FetchAction.WAIT_FOR_METADATA:
                 self._delay(key, FAR_FUTURE_MS)
-            case Verdict.IDLE:
+            case FetchAction.IDLE:
                 target.backoff_ms = FIRST_BACKOFF_MS
-                if partition.cut_acks:
+                if partition.truncated_waiters:
                     self._changed[key] = None
 
     def _delay(self, key: PartitionKey, until_ms: int) -> None:
@@ -313,7 +313,7 @@ class LeaderFetcher:
     def flushed(self, key: PartitionKey) -> None:
         """Resumes fetching a partition that was waiting for its log to be flushed."""
         target = self.targets.get(key)
-        if target is not None and target.awaits_flush and target.partition.is_held:
+        if target is not None and target.awaits_flush and target.partition.can_ack_whole_log:
             target.awaits_flush = False
             del self._delayed[key]
             self._forgotten.pop(key, None)
@@ -402,7 +402,7 @@ class FetcherPool:
         """Returns the leaders whose fetchers contain the partition. There should be at most one."""
         return [leader_id for leader_id, fetcher in self._fetchers.items() if key in fetcher.targets]
 
-    def at_work(self) -> list[LeaderFetcher]:
+    def active(self) -> list[LeaderFetcher]:
         """Returns the fetchers that have at least one partition."""
         return [fetcher for fetcher in self._fetchers.values() if fetcher.targets]
 

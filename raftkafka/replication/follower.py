@@ -19,14 +19,14 @@ from raftkafka.base.errors import ErrorCode
 from raftkafka.base.observed import observed
 from raftkafka.base.rules import Rule
 from raftkafka.protocol.fetch_codec import FetchPartitionResult
-from raftkafka.replication.partition import NOT_AGREED, Partition
+from raftkafka.replication.partition import ISR_NOT_FETCHED, Partition
 from raftkafka.replication.replicas import Replicas
 from raftkafka.storage.record_batch import batches
 
 UNKNOWN_EPOCH = -1
 
 
-class Verdict(enum.Enum):
+class FetchAction(enum.Enum):
     """The fetcher's next action for a partition."""
 
     MOVED = "moved"  # The log changed. Fetch again immediately, which acknowledges the change.
@@ -35,38 +35,38 @@ class Verdict(enum.Enum):
     WAIT_FOR_METADATA = "wait-for-metadata"  # This broker's metadata is stale. Stop fetching until it changes.
 
 
-def apply_fetched(replicas: Replicas, partition: Partition, result: FetchPartitionResult) -> Verdict:
+def apply_fetched(replicas: Replicas, partition: Partition, result: FetchPartitionResult) -> FetchAction:
     """Applies one partition's fetch result to the local log, and returns the fetcher's next action.
 
     Raises `CorruptRecord` if the records are damaged or do not continue the log, and `ApiError` if the log fails.
     """
     if result.error_code:
-        return _refused(replicas, partition, result)
+        return _handle_error(replicas, partition, result)
     if result.diverging_epoch is not None:
-        _truncate_where_logs_part(replicas, partition, *result.diverging_epoch)
-        return Verdict.MOVED
+        _truncate_to_divergence(replicas, partition, *result.diverging_epoch)
+        return FetchAction.MOVED
     log = partition.log
-    if _is_unsure_and_deleted(partition, result.log_start_offset):
-        return _start_over(replicas, partition, result.log_start_offset)
+    if _has_unverifiable_tail(partition, result.log_start_offset):
+        return _restart_log(replicas, partition, result.log_start_offset)
     end_offset = log.log_end_offset
     for buffer in result.records:
         if len(buffer):
             if log.log_end_offset == log.log_start_offset:
-                _begin_where_batch_does(partition, buffer)
+                _start_log_at_batch(partition, buffer)
             log.append_as_follower(buffer)
-    _take_high_watermark(replicas, partition, result.high_watermark)
-    if partition.cut_acks:
-        partition.is_agreed = NOT_AGREED < result.last_stable_offset <= log.log_end_offset
-        replicas.touched[partition] = None
+    _update_high_watermark(replicas, partition, result.high_watermark)
+    if partition.truncated_waiters:
+        partition.truncation_is_final = ISR_NOT_FETCHED < result.last_stable_offset <= log.log_end_offset
+        replicas.dirty[partition] = None
     start_moved = result.log_start_offset > log.log_start_offset and log.advance_log_start(
         min(result.log_start_offset, partition.high_watermark)
     )
     if start_moved:
         replicas.log_starts_moved = True
     elif log.log_end_offset == end_offset:
-        return Verdict.IDLE
-    replicas.touched[partition] = None
-    return Verdict.MOVED
+        return FetchAction.IDLE
+    replicas.dirty[partition] = None
+    return FetchAction.MOVED
 
 
 def become_follower(replicas: Replicas, partition: Partition) -> None:
@@ -84,33 +84,33 @@ def become_follower(replicas: Replicas, partition: Partition) -> None:
         _truncate(replicas, partition, partition.high_watermark, reason="no-epochs" if by_epoch else "high-watermark")
 
 
-def _refused(replicas: Replicas, partition: Partition, result: FetchPartitionResult) -> Verdict:
+def _handle_error(replicas: Replicas, partition: Partition, result: FetchPartitionResult) -> FetchAction:
     code = ErrorCode(result.error_code)
     if code is ErrorCode.OFFSET_OUT_OF_RANGE:
-        return _start_over(replicas, partition, result.log_start_offset)
+        return _restart_log(replicas, partition, result.log_start_offset)
     if code is ErrorCode.FENCED_LEADER_EPOCH:
-        return Verdict.WAIT_FOR_METADATA
-    return Verdict.RETRY
+        return FetchAction.WAIT_FOR_METADATA
+    return FetchAction.RETRY
 
 
-def _start_over(replicas: Replicas, partition: Partition, leader_log_start_offset: int) -> Verdict:
+def _restart_log(replicas: Replicas, partition: Partition, leader_log_start_offset: int) -> FetchAction:
     """Empties the log and restarts it at the leader's log start offset.
 
     Used when the leader no longer has the next records and no epoch shows where the logs diverge.
     """
     if leader_log_start_offset < 0:
-        return Verdict.RETRY
+        return FetchAction.RETRY
     log = partition.log
     replicas.outputs.append(
         observed("log-restarted", partition=str(partition), log_end_offset=log.log_end_offset, log_start_offset=leader_log_start_offset)
     )
     log.truncate_fully_and_start_at(leader_log_start_offset)
-    partition.log_shortened()
-    replicas.touched[partition] = None
-    return Verdict.MOVED
+    partition.log_truncated()
+    replicas.dirty[partition] = None
+    return FetchAction.MOVED
 
 
-def _begin_where_batch_does(partition: Partition, records: Buffer) -> None:
+def _start_log_at_batch(partition: Partition, records: Buffer) -> None:
     """Moves the start of an empty log back to the base offset of the first fetched batch.
 
     After DeleteRecords, the leader's log start offset may be in the middle of a batch, and the leader sends that whole batch. The follower
@@ -120,10 +120,10 @@ def _begin_where_batch_does(partition: Partition, records: Buffer) -> None:
     _, first = next(batches(records), (0, None))
     if first is not None and first.base_offset < log.log_end_offset <= first.last_offset:
         log.truncate_fully_and_start_at(first.base_offset)
-        partition.log_shortened()
+        partition.log_truncated()
 
 
-def _is_unsure_and_deleted(partition: Partition, leader_log_start_offset: int) -> bool:
+def _has_unverifiable_tail(partition: Partition, leader_log_start_offset: int) -> bool:
     """Returns whether the tail of this log may have diverged while the leader has deleted all the records needed to check it.
 
     No consumer would read that tail, but its producer state would be trusted if this replica became the leader.
@@ -135,7 +135,7 @@ def _is_unsure_and_deleted(partition: Partition, leader_log_start_offset: int) -
     )
 
 
-def _truncate_where_logs_part(replicas: Replicas, partition: Partition, leader_epoch: int, leader_end_offset: int) -> None:
+def _truncate_to_divergence(replicas: Replicas, partition: Partition, leader_epoch: int, leader_end_offset: int) -> None:
     """Truncates the log to the point where it diverges from the leader's (KIP-279).
 
     `leader_epoch` is the leader's largest epoch that is not above this log's last epoch, and `leader_end_offset` is where that epoch ends
@@ -167,13 +167,13 @@ def _truncate(replicas: Replicas, partition: Partition, offset: int, *, reason: 
             )
         )
     log.truncate_to(offset)
-    partition.log_shortened()
-    replicas.touched[partition] = None
+    partition.log_truncated()
+    replicas.dirty[partition] = None
 
 
-def _take_high_watermark(replicas: Replicas, partition: Partition, leader_high_watermark: int) -> None:
+def _update_high_watermark(replicas: Replicas, partition: Partition, leader_high_watermark: int) -> None:
     high_watermark = min(leader_high_watermark, partition.log.log_end_offset)
-    may_fall = high_watermark < partition.high_watermark and not replicas.applies(Rule.KEEP_HIGH_WATERMARK)
-    if high_watermark > partition.high_watermark or may_fall:
+    unsafe_lower = high_watermark < partition.high_watermark and not replicas.applies(Rule.KEEP_HIGH_WATERMARK)
+    if high_watermark > partition.high_watermark or unsafe_lower:
         partition.high_watermark = high_watermark
-        replicas.touched[partition] = None
+        replicas.dirty[partition] = None

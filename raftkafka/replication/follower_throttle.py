@@ -12,12 +12,12 @@ RECHECK_MS = 1_000
 class FollowerThrottle:
     """Applies the follower throttle to one fetcher's partitions. Every method returns immediately when no throttle is set."""
 
-    __slots__ = ("_asked_bytes", "_replicas", "_throttle")
+    __slots__ = ("_replicas", "_requested_bytes", "_throttle")
 
     def __init__(self, replicas: Replicas) -> None:
         self._replicas = replicas
         self._throttle = replicas.throttle
-        self._asked_bytes = 0
+        self._requested_bytes = 0
 
     def is_exhausted(self, now_ms: int) -> bool:
         """Returns whether the throttle currently allows no more bytes."""
@@ -25,28 +25,28 @@ class FollowerThrottle:
 
     def begin_request(self) -> None:
         """Starts a new request. Its throttled partitions together may ask for no more than the bytes available now."""
-        self._asked_bytes = 0
+        self._requested_bytes = 0
 
     def max_bytes(self, partition: Partition, most: int, now_ms: int) -> int:
         """Returns how many bytes to request, between 1 and `most`. With a limit of 1, the leader still sends one batch."""
-        if not self._throttle.limits_follower or not self._holds(partition):
+        if not self._throttle.limits_follower or not self._is_throttled(partition):
             return most
-        wanted = max(1, min(most, self._throttle.follower.available(now_ms) - self._asked_bytes))
-        self._asked_bytes += wanted
+        wanted = max(1, min(most, self._throttle.follower.available(now_ms) - self._requested_bytes))
+        self._requested_bytes += wanted
         return wanted
 
     def spend(self, partition: Partition, size_bytes: int, now_ms: int) -> None:
         """Charges the received record bytes to the throttle."""
-        if self._throttle.limits_follower and self._holds(partition):
+        if self._throttle.limits_follower and self._is_throttled(partition):
             self._throttle.follower.spend(size_bytes, now_ms)
 
     def ready_ms(self, partition: Partition, now_ms: int) -> int:
         """Returns the earliest time at which the partition may be fetched again."""
-        if not self._throttle.limits_follower or not self._holds(partition):
+        if not self._throttle.limits_follower or not self._is_throttled(partition):
             return now_ms
         return min(self._throttle.follower.ready_ms(now_ms), now_ms + RECHECK_MS)
 
-    def _holds(self, partition: Partition) -> bool:
+    def _is_throttled(self, partition: Partition) -> bool:
         """Returns whether the topic throttles this replica and the metadata shows it outside the ISR."""
         if not self._throttle.covers_follower(partition.topic, partition.key.partition):
             return False

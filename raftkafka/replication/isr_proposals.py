@@ -76,18 +76,18 @@ class IsrProposals:
         results: dict[PartitionKey, AlterPartitionResult] = {}
         if reply is not None and reply.error is ErrorCode.NONE:
             results = {PartitionKey(result.topic_id, result.partition): result for result in reply.partitions}
-        settled: list[Leader] = []
+        resolved: list[Leader] = []
         for key, (leader, proposal) in in_flight.items():
             if leader.pending is not proposal or leader.partition.leader is not leader:
                 continue  # Newer metadata has already resolved this proposal.
             result = results.get(key)
             if result is None:
-                self._again(leader, proposal, now_ms)
-            elif self._settle(leader, proposal, result, now_ms):
-                settled.append(leader)
-        return settled
+                self._retry(leader, proposal, now_ms)
+            elif self._apply_result(leader, proposal, result, now_ms):
+                resolved.append(leader)
+        return resolved
 
-    def _settle(self, leader: Leader, proposal: IsrProposal, result: AlterPartitionResult, now_ms: int) -> bool:
+    def _apply_result(self, leader: Leader, proposal: IsrProposal, result: AlterPartitionResult, now_ms: int) -> bool:
         partition = leader.partition
         if result.error is ErrorCode.NONE:
             if result.leader_epoch != leader.epoch or result.partition_epoch <= partition.partition_epoch:
@@ -105,10 +105,10 @@ class IsrProposals:
             self._paused[leader] = now_ms + INELIGIBLE_PAUSE_MS
             return True
         if result.error not in OUTCOME_UNKNOWN:
-            self._again(leader, proposal, now_ms)
+            self._retry(leader, proposal, now_ms)
         return False
 
-    def _again(self, leader: Leader, proposal: IsrProposal, now_ms: int) -> None:
+    def _retry(self, leader: Leader, proposal: IsrProposal, now_ms: int) -> None:
         self._queued.setdefault(leader.partition.key, (leader, proposal))
         self._send_after_ms = now_ms + RETRY_MS
 

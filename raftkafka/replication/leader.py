@@ -58,7 +58,7 @@ class FollowerProgress:
         self.last_fetch_ms = 0
         self.last_fetch_leader_end = UNKNOWN_OFFSET
 
-    def acknowledge(self, fetch_offset: int, *, leader_end_offset: int, now_ms: int) -> None:
+    def record_fetch(self, fetch_offset: int, *, leader_end_offset: int, now_ms: int) -> None:
         """Records a fetch. The follower has all records below `fetch_offset`.
 
         Under steady load a follower may never reach the log end offset. So if it has reached the offset at which the log ended at its
@@ -91,12 +91,12 @@ class Leader:
     __slots__ = (
         "_counts_maximal_isr",
         "_counts_whole_isr",
-        "_expands_early",
         "_freezes",
         "_lag_max_ms",
-        "_proposes_often",
         "_replicas",
-        "agreed",
+        "_unsafe_concurrent_proposals",
+        "_unsafe_expand_early",
+        "all_isr_fetched_in_epoch",
         "epoch",
         "expansion_blocked",
         "followers",
@@ -123,15 +123,15 @@ class Leader:
         self.expansion_blocked = False
         self.guards: Guards = {}
         """The verification guards of producers whose first batch of a transaction is waiting for the transaction coordinator."""
-        self.agreed = False
+        self.all_isr_fetched_in_epoch = False
         """Whether every ISR member has fetched from this leader in this epoch. If so, no member holds records that the leader lacks."""
         self._replicas = replicas
         self._lag_max_ms = lag_max_ms
         self._counts_maximal_isr = replicas.applies(Rule.COUNT_MAXIMAL_ISR)
         self._counts_whole_isr = replicas.applies(Rule.COUNT_WHOLE_ISR)
-        self._expands_early = not replicas.applies(Rule.EXPAND_PAST_EPOCH_START)
+        self._unsafe_expand_early = not replicas.applies(Rule.EXPAND_PAST_EPOCH_START)
         self._freezes = replicas.applies(Rule.FREEZE_UNDER_MIN_ISR)
-        self._proposes_often = not replicas.applies(Rule.ONE_PROPOSAL)
+        self._unsafe_concurrent_proposals = not replicas.applies(Rule.ONE_PROPOSAL)
         self.update(registration, now_ms)
 
     def update(self, registration: PartitionRegistration, now_ms: int) -> None:
@@ -163,15 +163,15 @@ class Leader:
         self.isr = isr
         self.maximal_isr = frozenset(isr)
         self.pending = None
-        if not self.agreed:
-            self.check_agreement()
+        if not self.all_isr_fetched_in_epoch:
+            self.check_isr_fetched()
 
-    def check_agreement(self) -> None:
+    def check_isr_fetched(self) -> None:
         """Sets `all_isr_fetched_in_epoch` once the last ISR member has fetched in this epoch."""
         if all(progress.log_end_offset != UNKNOWN_OFFSET or node_id not in self.isr for node_id, progress in self.followers.items()):
-            self.agreed = True
-            if self.partition.cut_acks:
-                self._replicas.touched[self.partition] = None
+            self.all_isr_fetched_in_epoch = True
+            if self.partition.truncated_waiters:
+                self._replicas.dirty[self.partition] = None
 
     @property
     def under_min_isr(self) -> bool:
@@ -211,14 +211,14 @@ class Leader:
         if len(self.isr) < self.min_isr and self._freezes:
             return False
         if not self._counts_whole_isr:
-            return self._advance_by_majority()
+            return self._unsafe_advance_by_majority()
         end_offset = self.partition.log.log_end_offset
         if end_offset <= self.partition.high_watermark:
             return False
-        new = self.partition.held_end_offset
+        new = self.partition.ack_end_offset
         for progress in self.followers.values():
             if progress.log_end_offset < new and (
-                progress.node_id in self.maximal_isr or self._is_about_to_join(progress, end_offset, now_ms)
+                progress.node_id in self.maximal_isr or self._is_joining_isr(progress, end_offset, now_ms)
             ):
                 new = progress.log_end_offset
         if new <= self.partition.high_watermark:
@@ -226,10 +226,10 @@ class Leader:
         self.partition.high_watermark = new
         return True
 
-    def _advance_by_majority(self) -> bool:
+    def _unsafe_advance_by_majority(self) -> bool:
         """Unsafe variant for a disabled COUNT_WHOLE_ISR rule: commits the records that a majority of the ISR holds, as a quorum would."""
         held = [progress.log_end_offset for progress in self.followers.values() if progress.node_id in self.maximal_isr]
-        held.append(self.partition.held_end_offset)
+        held.append(self.partition.ack_end_offset)
         held.sort(reverse=True)
         new = held[len(held) // 2]
         if new <= self.partition.high_watermark:
@@ -237,7 +237,7 @@ class Leader:
         self.partition.high_watermark = new
         return True
 
-    def _is_about_to_join(self, progress: FollowerProgress, end_offset: int, now_ms: int) -> bool:
+    def _is_joining_isr(self, progress: FollowerProgress, end_offset: int, now_ms: int) -> bool:
         """Returns whether a replica outside the ISR is caught up and eligible to join.
 
         The high watermark waits for such a replica. Otherwise it could stay ahead of the replica forever, and the replica could never join.
@@ -256,9 +256,9 @@ class Leader:
         if self._must_wait_to_propose or self.expansion_blocked or len(self.isr) > len(self.followers):
             return None
         high_watermark = self.partition.high_watermark
-        if high_watermark < self.start_offset and not (self.under_min_isr or self._expands_early):
+        if high_watermark < self.start_offset and not (self.under_min_isr or self._unsafe_expand_early):
             return None
-        enough = high_watermark if self._expands_early else max(high_watermark, self.start_offset)
+        enough = high_watermark if self._unsafe_expand_early else max(high_watermark, self.start_offset)
         end_offset = self.partition.log.log_end_offset
         joining = [
             progress.node_id
@@ -305,7 +305,7 @@ class Leader:
         """
         if self.partition.log.offline_reason is not None:
             return True
-        return self.pending is not None and not self._proposes_often
+        return self.pending is not None and not self._unsafe_concurrent_proposals
 
     def _propose(self, isr: tuple[NodeId, ...]) -> IsrProposal:
         key = self.partition.key

@@ -72,7 +72,7 @@ class MarkerService:
                 result.error_code = int(error.code)
                 continue
             if leader.partition.high_watermark <= appended.last_offset:
-                pending.waiters.append(AckWaiter(leader.partition, appended.last_offset + 1, result, pending, is_numbered=True))
+                pending.waiters.append(AckWaiter(leader.partition, appended.last_offset + 1, result, pending, is_idempotent=True))
         if pending.waiters:
             self._acknowledgements.wait(pending, instant.now_ms + timeout_ms, for_all=True)
         else:

@@ -21,7 +21,9 @@ EARLIEST_PENDING_UPLOAD = -6
 READ_COMMITTED = 1
 
 
-def list_offset(partition: Partition, timestamp: int, *, isolation_level: int, from_client: bool, may_lag: bool = False) -> ListedOffset:
+def list_offset(
+    partition: Partition, timestamp: int, *, isolation_level: int, from_client: bool, unsafe_ignore_lag: bool = False
+) -> ListedOffset:
     """Returns the offset for `timestamp`, which is a time in milliseconds or a special value. Clients see only committed offsets.
 
     `unsafe_ignore_lag` breaks a safety rule: it responds even if the high watermark may be below the previous leader's.
@@ -33,7 +35,7 @@ def list_offset(partition: Partition, timestamp: int, *, isolation_level: int, f
         end_offset = partition.high_watermark
         if isolation_level == READ_COMMITTED:
             end_offset = log.last_stable_offset(end_offset)
-    lagging = from_client and partition.high_watermark < leader.start_offset and not may_lag
+    lagging = from_client and partition.high_watermark < leader.start_offset and not unsafe_ignore_lag
     match timestamp:
         case _ if timestamp == LATEST:
             if lagging:

@@ -28,7 +28,7 @@ NO_REPLICA = -2
 is taken: it means that the request has no log start offset.)
 """
 
-NOT_AGREED = -1
+ISR_NOT_FETCHED = -1
 """Followers do not need the last stable offset, so the leader reuses that field of their fetch responses. It sends this value until every
 ISR member has fetched in its epoch, and its log end offset afterwards.
 """
@@ -41,11 +41,9 @@ class Partition:
         "acks",
         "bytes_in",
         "bytes_out",
-        "cut_acks",
         "disk_acks",
         "fetches",
         "high_watermark",
-        "is_agreed",
         "is_leaving",
         "key",
         "leader",
@@ -63,6 +61,8 @@ class Partition:
         "seen_log_start_offset",
         "state_changed",
         "topic",
+        "truncated_waiters",
+        "truncation_is_final",
     )
 
     def __init__(self, key: PartitionKey, topic: str, log: PartitionLog, *, high_watermark: int, min_insync_replicas: int) -> None:
@@ -82,9 +82,9 @@ class Partition:
         """The produce requests that wait for the high watermark, in offset order. They keep waiting after the leadership moves."""
         self.disk_acks: deque[AckWaiter] = deque()
         """The acks=1 requests that wait only for the local flush, because the topic sets `flush.messages`."""
-        self.cut_acks: list[AckWaiter] = []
+        self.truncated_waiters: list[AckWaiter] = []
         """The waiters whose records were truncated from this log. Another replica may still restore the records."""
-        self.is_agreed = False
+        self.truncation_is_final = False
         """On a follower: whether it has the leader's whole log and every ISR member has fetched from that leader. If so, truncated records
         cannot return. It is updated only while there are `truncated_waiters`.
         """
@@ -134,12 +134,12 @@ class Partition:
         return leader
 
     @property
-    def owes_answers(self) -> bool:
+    def has_pending_acks(self) -> bool:
         """Whether any produce request is waiting for the outcome of an append."""
-        return bool(self.acks or self.cut_acks or self.disk_acks)
+        return bool(self.acks or self.truncated_waiters or self.disk_acks)
 
     @property
-    def held_end_offset(self) -> int:
+    def ack_end_offset(self) -> int:
         """The offset (exclusive) up to which this replica may acknowledge records. Normally it is the log end offset.
 
         With `flush.messages`, at most `flush.messages` - 1 unflushed records may be acknowledged. This matches Apache Kafka, where the
@@ -152,24 +152,24 @@ class Partition:
         return min(log.log_end_offset, log.recovery_point + flush_messages - 1)
 
     @property
-    def is_held(self) -> bool:
+    def can_ack_whole_log(self) -> bool:
         """Whether this replica may acknowledge its whole log without waiting for a flush."""
-        return self.log.config.flush_messages == LONG_MAX or self.held_end_offset == self.log.log_end_offset
+        return self.log.config.flush_messages == LONG_MAX or self.ack_end_offset == self.log.log_end_offset
 
-    def want_disk(self) -> None:
+    def request_flush_if_needed(self) -> None:
         """Requests a flush if `flush.messages` requires one. This is needed after a restart or a config change, when no
         append triggers it.
         """
-        if not self.is_held and self.log.on_flush_wanted is not None:
+        if not self.can_ack_whole_log and self.log.on_flush_wanted is not None:
             self.log.on_flush_wanted(self.log)
 
-    def log_shortened(self) -> None:
+    def log_truncated(self) -> None:
         """Clamps the high watermark to the log after a truncation, and moves the waiters of removed records to `truncated_waiters`."""
         end_offset = self.log.log_end_offset
         self.high_watermark = max(self.log.log_start_offset, min(self.high_watermark, end_offset))
         for acks in (self.acks, self.disk_acks):
             while acks and acks[-1].required_offset > end_offset:
-                self.cut_acks.append(acks.pop())
+                self.truncated_waiters.append(acks.pop())
 
 
 class PendingProduce:
@@ -191,13 +191,13 @@ class AckWaiter:
     None once it is complete. `is_idempotent` says whether a retry is safe, because the broker would recognize it as a duplicate.
     """
 
-    __slots__ = ("header", "is_numbered", "leader_epoch", "partition", "request", "required_offset", "result")
+    __slots__ = ("header", "is_idempotent", "leader_epoch", "partition", "request", "required_offset", "result")
 
     def __init__(
-        self, partition: Partition, required_offset: int, result: ProducePartitionResult, request: PendingProduce, *, is_numbered: bool
+        self, partition: Partition, required_offset: int, result: ProducePartitionResult, request: PendingProduce, *, is_idempotent: bool
     ) -> None:
         self.partition = partition
-        self.is_numbered = is_numbered
+        self.is_idempotent = is_idempotent
         self.header = b""
         """The header of an idempotent producer's batch. If the batch is truncated, it leaves a gap in the producer's sequence."""
         self.leader_epoch = partition.leader_epoch

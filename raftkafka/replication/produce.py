@@ -72,13 +72,13 @@ class ProduceService:
                     raise gap
                 appended = self.append(leader, entry.records, needs_min_isr=acks == ACKS_ALL, wall_ms=wall_ms, now_ms=now_ms)
             except ApiError as error:
-                self.refuse(result, entry, error)
+                self.reject(result, entry, error)
                 continue
             except CorruptRecord as error:
-                self.refuse(result, entry, ApiError(ErrorCode.CORRUPT_MESSAGE, str(error)))
+                self.reject(result, entry, ApiError(ErrorCode.CORRUPT_MESSAGE, str(error)))
                 continue
             except Exception as error:
-                self.refuse(
+                self.reject(
                     result, entry, self._replicas.failures.refusal(error, part="produce", topic=entry.topic, partition=key.partition)
                 )
                 continue
@@ -86,11 +86,11 @@ class ProduceService:
             result.log_append_time_ms = appended.log_append_time_ms
             result.log_start_offset = appended.log_start_offset
             partition = leader.partition
-            held_end_offset = partition.high_watermark if acks == ACKS_ALL and self._waits else partition.held_end_offset
-            if acks and held_end_offset <= appended.last_offset:
-                is_numbered = entry.records[PRODUCER_ID_START] < NEGATIVE
-                waiter = AckWaiter(partition, appended.last_offset + 1, result, pending, is_numbered=is_numbered)
-                if is_numbered:
+            ack_end_offset = partition.high_watermark if acks == ACKS_ALL and self._waits else partition.ack_end_offset
+            if acks and ack_end_offset <= appended.last_offset:
+                is_idempotent = entry.records[PRODUCER_ID_START] < NEGATIVE
+                waiter = AckWaiter(partition, appended.last_offset + 1, result, pending, is_idempotent=is_idempotent)
+                if is_idempotent:
                     waiter.header = bytes(entry.records[:HEADER_SIZE])
                 pending.waiters.append(waiter)
         if not pending.waiters:
@@ -136,12 +136,12 @@ class ProduceService:
         if not appended.duplicate:
             leader.appended(end_offset, now_ms)
             leader.advance_high_watermark(now_ms)
-            self._replicas.touched[partition] = None
+            self._replicas.dirty[partition] = None
         return appended
 
-    def refuse(self, result: ProducePartitionResult, entry: ProduceEntry, error: ApiError) -> None:
+    def reject(self, result: ProducePartitionResult, entry: ProduceEntry, error: ApiError) -> None:
         """Writes an error into the result of an entry."""
-        self._replicas.traffic.refused(error, len(entry.records))
+        self._replicas.traffic.rejected(error, len(entry.records))
         self._gaps.rejected(entry.key.topic_id, entry.key.partition, entry.records, error.code)
         result.error_code = int(error.code)
         result.error_message = error.message or None

@@ -57,7 +57,7 @@ from raftkafka.replication.values import (
 from raftkafka.storage.partition_log import AppendResult, PartitionLog
 from raftkafka.storage.producers import AppendOrigin
 
-LOOK_US = 5
+CHECK_US = 5
 """The estimated time to check one partition for an ISR change."""
 LOG_START_CHECKPOINT_MS = 100
 """The delay between DeleteRecords and the checkpoint of the log start offsets. It is short so that a crash rarely restores
@@ -120,7 +120,7 @@ class ReplicaManager:
         """
         self.grace_ms: Callable[[int, int], int] = lambda since_ms, now_ms: 0
         """Returns how much of a follower's silence since a given time is excused because this broker was stalled or its host is slow."""
-        self.on_settled: Callable[[Iterable[Partition]], None] | None = None
+        self.on_processed: Callable[[Iterable[Partition]], None] | None = None
         """A hook for invariant checkers. It is called with the partitions that changed."""
         logs.on_replaced = self._log_replaced
 
@@ -132,7 +132,7 @@ class ReplicaManager:
         for node_id in delta.changed_brokers:
             self.unreachable.forget(node_id)
         if delta.changed_brokers:
-            self._slices.begin(self._expanding_all())
+            self._slices.begin(self._expand_all_isrs())
             self._deletions.brokers_changed()
         if self._next_isr_check_ms == FAR_FUTURE_MS:
             self._next_isr_check_ms = now_ms + self._settings.replica_lag_time_max_ms // 2
@@ -144,13 +144,13 @@ class ReplicaManager:
         if partition is not None:
             partition.log = log
             log.on_flushed = self._replicas.log_flushed
-            self._replicas.touched[partition] = None
+            self._replicas.dirty[partition] = None
 
     def alter_partition_reply(self, reply: AlterPartitionReply | None, now_ms: int) -> None:
         """Handles the controller's response to the last `SendAlterPartition`. `reply` is None if no response arrived."""
         for leader in self._proposals.reply(reply, now_ms):
             leader.partition.state_changed = True
-            self._replicas.touched[leader.partition] = None
+            self._replicas.dirty[leader.partition] = None
 
     def _expand(self, leader: Leader, fetching: NodeId = NO_NODE) -> None:
         proposal = leader.propose_expansion(fetching)
@@ -159,23 +159,23 @@ class ReplicaManager:
 
     def _submit(self, leader: Leader, proposal: IsrProposal) -> None:
         self._proposals.submit(leader, proposal)
-        if self.on_settled is not None:
-            self.on_settled((leader.partition,))
+        if self.on_processed is not None:
+            self.on_processed((leader.partition,))
 
-    def _expanding_all(self) -> Generator[int, None, None]:
+    def _expand_all_isrs(self) -> Generator[int, None, None]:
         for partition in list(self._replicas.by_key.values()):
             if partition.leader is not None:
                 self._expand(partition.leader)
-                self._reconsider(partition.leader)
-            yield LOOK_US
+                self._recheck_high_watermark(partition.leader)
+            yield CHECK_US
 
-    def _reconsider(self, leader: Leader) -> None:
+    def _recheck_high_watermark(self, leader: Leader) -> None:
         """Schedules a high watermark check if a replica is outside the ISR.
 
         A replica that is about to join holds the high watermark back. If it becomes ineligible, no other event would trigger the check.
         """
         if len(leader.isr) <= len(leader.followers):
-            self._replicas.touched[leader.partition] = None
+            self._replicas.dirty[leader.partition] = None
 
     def use_voters(self, voters: Callable[[], Collection[NodeId]]) -> None:
         """Sets the function that returns the voters of the metadata quorum."""
@@ -201,7 +201,7 @@ class ReplicaManager:
             self._produce.produce(entries, acks=acks, timeout_ms=timeout_ms, wall_ms=wall_ms, now_ms=now_ms, done=done)
         else:
             self.transactional.produce(entries, transaction, acks=acks, timeout_ms=timeout_ms, wall_ms=wall_ms, now_ms=now_ms, done=done)
-        if self._silent.next_look_ms == FAR_FUTURE_MS and self.owes_answers:
+        if self._silent.next_check_ms == FAR_FUTURE_MS and self.has_pending_acks:
             self._silent.begin(now_ms)
 
     def append_local(self, key: PartitionKey, batch: bytes, *, wall_ms: int, now_ms: int, has_own_epoch: bool = False) -> AppendResult:
@@ -262,10 +262,10 @@ class ReplicaManager:
         """Handles a follower's progress: advances the high watermark, and proposes an ISR expansion if the follower has caught up."""
         if self._deletions.waiting:
             self._deletions.low_watermark_moved(leader)
-        if not leader.agreed:
-            leader.check_agreement()
+        if not leader.all_isr_fetched_in_epoch:
+            leader.check_isr_fetched()
         if leader.advance_high_watermark(now_ms):
-            self._replicas.touched[leader.partition] = None
+            self._replicas.dirty[leader.partition] = None
         if len(leader.isr) <= len(leader.followers):
             self._expand(leader, follower)
 
@@ -277,8 +277,10 @@ class ReplicaManager:
         """Serves ListOffsets. A client (`replica_id` below 0) sees only committed offsets."""
         partition = self._replicas.find(key)
         partition.check_leader_epoch(current_leader_epoch)
-        may_lag = not self._replicas.applies(Rule.LATEST_AFTER_CATCH_UP)
-        return list_offset(partition, timestamp, isolation_level=isolation_level, from_client=replica_id < 0, may_lag=may_lag)
+        unsafe_ignore_lag = not self._replicas.applies(Rule.LATEST_AFTER_CATCH_UP)
+        return list_offset(
+            partition, timestamp, isolation_level=isolation_level, from_client=replica_id < 0, unsafe_ignore_lag=unsafe_ignore_lag
+        )
 
     def offset_for_leader_epoch(self, key: PartitionKey, *, current_leader_epoch: int, epoch: int) -> tuple[int, int]:
         """Returns the largest known epoch not above `epoch` and its end offset, or (-1, -1) if `epoch` is above all (KIP-279, KIP-320)."""
@@ -352,7 +354,7 @@ class ReplicaManager:
 
     def fetchers(self) -> list[LeaderFetcher]:
         """Returns the active fetchers, one per leader broker."""
-        return self._fetchers.at_work()
+        return self._fetchers.active()
 
     def waiting_requests(self) -> Mapping[str, tuple[int, int]]:
         """Returns the number of waiting requests and the number of their partitions, by API name."""
@@ -385,41 +387,41 @@ class ReplicaManager:
 
     # Pending work, timers and outputs.
 
-    def settle(self, now_ms: int) -> None:
+    def process_pending(self, now_ms: int) -> None:
         """Completes all requests that are now ready. The cost is proportional to the number of dirty partitions."""
         replicas = self._replicas
         replicas.throttle.now_ms = now_ms
         if replicas.flushed:
-            self._go_on_after_flush(now_ms)
-        while replicas.touched:
-            touched, replicas.touched = replicas.touched, {}
-            for partition in touched:
-                self._settle_partition(partition, now_ms)
-            self._fetches.settle()
-            if self.on_settled is not None:
-                self.on_settled(touched)
+            self._resume_after_flush(now_ms)
+        while replicas.dirty:
+            dirty, replicas.dirty = replicas.dirty, {}
+            for partition in dirty:
+                self._process_partition(partition, now_ms)
+            self._fetches.process_pending()
+            if self.on_processed is not None:
+                self.on_processed(dirty)
         self._proposals.send(now_ms)
         if replicas.log_starts_moved:
             replicas.log_starts_moved = False
             self._next_checkpoint_ms = min(self._next_checkpoint_ms, now_ms + LOG_START_CHECKPOINT_MS)
 
-    def _go_on_after_flush(self, now_ms: int) -> None:
+    def _resume_after_flush(self, now_ms: int) -> None:
         flushed, self._replicas.flushed = self._replicas.flushed, {}
         for key in flushed:
             partition = self._replicas.by_key.get(key)
             if partition is not None:
-                self._replicas.touched[partition] = None
+                self._replicas.dirty[partition] = None
                 self._fetchers.flushed(key)
         self._fetchers.send_all(now_ms)
 
-    def _settle_partition(self, partition: Partition, now_ms: int) -> None:
+    def _process_partition(self, partition: Partition, now_ms: int) -> None:
         leader = partition.leader
         if leader is not None:
             leader.advance_high_watermark(now_ms)
-        if partition.acks or partition.cut_acks or partition.disk_acks:
-            self._acknowledgements.settle(partition)
-        if partition.is_leaving and not partition.owes_answers:
-            self._transitions.gone(partition, now_ms)
+        if partition.acks or partition.truncated_waiters or partition.disk_acks:
+            self._acknowledgements.process_pending(partition)
+        if partition.is_leaving and not partition.has_pending_acks:
+            self._transitions.finish_leaving(partition, now_ms)
         end_moved = partition.log.log_end_offset != partition.seen_end_offset
         high_watermark_moved = partition.high_watermark != partition.seen_high_watermark
         state_changed = partition.state_changed
@@ -449,9 +451,9 @@ class ReplicaManager:
             self._expand(leader)
         if now_ms >= self._next_isr_check_ms:
             self._next_isr_check_ms = now_ms + self._settings.replica_lag_time_max_ms // 2
-            self._slices.begin(self._shrinking_all(now_ms))
-        if now_ms >= self._silent.next_look_ms:
-            self._go_on_without_the_silent(now_ms)
+            self._slices.begin(self._shrink_all_isrs(now_ms))
+        if now_ms >= self._silent.next_check_ms:
+            self._remove_silent_followers(now_ms)
         if now_ms >= self._next_checkpoint_ms:
             self._next_checkpoint_ms = now_ms + self._settings.high_watermark_checkpoint_interval_ms
             self.checkpoint_high_watermarks()
@@ -480,7 +482,7 @@ class ReplicaManager:
         partition = self._replicas.by_key.get(key)
         return partition is not None and self._replicas.is_probably_replaced(partition)
 
-    def _shrinking_all(self, now_ms: int) -> Generator[int, None, None]:
+    def _shrink_all_isrs(self, now_ms: int) -> Generator[int, None, None]:
         excused_at_ms = excused_ms = 0
         for partition in list(self._replicas.by_key.values()):
             if partition.leader is not None:
@@ -490,10 +492,10 @@ class ReplicaManager:
                 proposal = partition.leader.propose_shrink(now_ms - excused_ms)
                 if proposal is not None:
                     self._submit(partition.leader, proposal)
-                self._reconsider(partition.leader)
-            yield LOOK_US
+                self._recheck_high_watermark(partition.leader)
+            yield CHECK_US
 
-    def _go_on_without_the_silent(self, now_ms: int) -> None:
+    def _remove_silent_followers(self, now_ms: int) -> None:
         """Proposes to remove silent followers from the ISR of partitions on which a producer or a coordinator is waiting."""
         own = [self._replicas.by_key[key] for key in self._replicas.watched if key in self._replicas.by_key]
         waiting = [
@@ -501,7 +503,7 @@ class ReplicaManager:
             *(partition for partition in own if partition.high_watermark < partition.log.log_end_offset),
         ]
         leaders = [partition.leader for partition in waiting if partition.leader is not None]
-        silent = self._silent.look(leaders, now_ms, self.grace_ms)
+        silent = self._silent.check(leaders, now_ms, self.grace_ms)
         for leader in leaders if silent else ():
             proposal = leader.propose_without(silent)
             if proposal is not None:
@@ -512,7 +514,7 @@ class ReplicaManager:
         partition = self._replicas.by_key.get(key)
         if partition is not None:
             partition.state_changed = True
-            self._replicas.touched[partition] = None
+            self._replicas.dirty[partition] = None
 
     def checkpoint_high_watermarks(self) -> None:
         """Writes the checkpoints. Also detects log start offsets that retention advanced, and wakes idle consumers and followers."""
@@ -520,9 +522,9 @@ class ReplicaManager:
             if partition.log.log_start_offset != partition.seen_log_start_offset:
                 partition.seen_log_start_offset = partition.log.log_start_offset
                 self._moved_since_checkpoint = True
-                partition.log_shortened()
+                partition.log_truncated()
                 partition.state_changed = True
-                self._replicas.touched[partition] = None
+                self._replicas.dirty[partition] = None
         if self._moved_since_checkpoint:
             self._moved_since_checkpoint = False
             self._logs.checkpoint({key: partition.high_watermark for key, partition in self._replicas.by_key.items()})
@@ -537,11 +539,11 @@ class ReplicaManager:
             self._proposals.next_deadline_ms(),
             self._next_isr_check_ms,
             self._next_checkpoint_ms,
-            self._silent.next_look_ms,
+            self._silent.next_check_ms,
         )
 
     @property
-    def owes_answers(self) -> bool:
+    def has_pending_acks(self) -> bool:
         """Whether any produce request is waiting for an acknowledgement."""
         return len(self._acknowledgements.deadlines) > 0
 

@@ -28,6 +28,7 @@ class Replicas:
         "broker_epoch",
         "by_key",
         "checks_divergence",
+        "dirty",
         "disabled_rules",
         "failures",
         "flushed",
@@ -39,11 +40,10 @@ class Replicas:
         "node_id",
         "outputs",
         "rack_aware",
-        "serves_uncommitted",
         "throttle",
-        "touched",
         "traffic",
         "unreachable",
+        "unsafe_serve_uncommitted",
         "voters",
         "watched",
     )
@@ -61,7 +61,7 @@ class Replicas:
         self.disabled_rules = disabled_rules
         self.checks_divergence = self.applies(Rule.CHECK_DIVERGENCE)
         self.holds_at_stable_offset = self.applies(Rule.HOLD_AT_STABLE_OFFSET)
-        self.serves_uncommitted = not self.applies(Rule.SERVE_BELOW_HIGH_WATERMARK)
+        self.unsafe_serve_uncommitted = not self.applies(Rule.SERVE_BELOW_HIGH_WATERMARK)
         self._requires_active = self.applies(Rule.REFUSE_FENCED_IN_ISR)
         self._requires_broker_epoch = self.applies(Rule.REQUIRE_BROKER_EPOCH)
         self.rack_aware = rack_aware
@@ -75,7 +75,7 @@ class Replicas:
         """Returns the voters of the metadata quorum."""
         self.gaps = SequenceGaps()
         self.traffic = TrafficMeter()
-        self.touched: dict[Partition, None] = {}
+        self.dirty: dict[Partition, None] = {}
         self.has_lost_session = False
         """Whether the session with the controller has expired. If so, the controller may have moved this broker's leaderships."""
         self.flushed: dict[PartitionKey, None] = {}

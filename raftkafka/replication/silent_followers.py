@@ -16,7 +16,7 @@ from raftkafka.replication.fetch_context import FetchSessions
 from raftkafka.replication.leader import Leader
 from raftkafka.replication.values import FAR_FUTURE_MS
 
-LOOKS_PER_SILENCE = 8
+CHECKS_PER_TIMEOUT = 8
 
 
 class SilentFollowers:
@@ -26,20 +26,20 @@ class SilentFollowers:
         self._sessions = sessions
         self._silence_ms = silence_ms
         self._missed_since_ms: dict[NodeId, int] = {}
-        self.next_look_ms = FAR_FUTURE_MS
+        self.next_check_ms = FAR_FUTURE_MS
 
     def begin(self, now_ms: int) -> None:
         """Starts the periodic checks, because a request is waiting for an acknowledgement."""
-        if self.next_look_ms == FAR_FUTURE_MS:
+        if self.next_check_ms == FAR_FUTURE_MS:
             self._missed_since_ms.clear()
-            self.next_look_ms = now_ms + self._silence_ms // LOOKS_PER_SILENCE
+            self.next_check_ms = now_ms + self._silence_ms // CHECKS_PER_TIMEOUT
 
-    def look(self, leaders: list[Leader], now_ms: int, grace_ms: Callable[[int, int], int]) -> frozenset[NodeId]:
+    def check(self, leaders: list[Leader], now_ms: int, grace_ms: Callable[[int, int], int]) -> frozenset[NodeId]:
         """Returns the followers of these leaders that have been silent for too long. See `ReplicaManager.grace_ms`."""
         if not leaders:
-            self.next_look_ms = FAR_FUTURE_MS
+            self.next_check_ms = FAR_FUTURE_MS
             return frozenset()
-        self.next_look_ms = now_ms + self._silence_ms // LOOKS_PER_SILENCE
+        self.next_check_ms = now_ms + self._silence_ms // CHECKS_PER_TIMEOUT
         followers = {node_id: None for leader in leaders for node_id in leader.followers}
         heard = {node_id: self._heard_ms(node_id, now_ms) for node_id in followers}
         return frozenset(

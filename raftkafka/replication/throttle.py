@@ -26,7 +26,7 @@ LEADER_REPLICAS = "leader.replication.throttled.replicas"
 FOLLOWER_REPLICAS = "follower.replication.throttled.replicas"
 NO_LIMIT = 2**63 - 1
 MS_PER_SECOND = 1_000
-SAVED_MS = 1_000
+BURST_MS = 1_000
 """The burst size, as the time for which an unused rate accumulates."""
 
 Throttled = frozenset[int] | None
@@ -78,7 +78,7 @@ class ByteRate:
 
     def _grow(self, now_ms: int) -> None:
         grown = self._balance + self._limit * (now_ms - self._since_ms)
-        self._balance = min(grown, self._limit * SAVED_MS)
+        self._balance = min(grown, self._limit * BURST_MS)
         self._since_ms = now_ms
 
 

@@ -46,20 +46,20 @@ class TrafficMeter:
     __slots__ = (
         "_since_ms",
         "_taken_ms",
-        "_untold",
+        "_unreported",
         "busy",
         "joining",
         "moved_in_bytes",
         "moved_out_bytes",
-        "refusals",
         "rejected_bytes",
+        "rejections",
         "replicated_in_bytes",
         "replicated_out_bytes",
     )
 
     def __init__(self) -> None:
         self.busy: dict[Partition, None] = {}
-        self._untold: dict[Partition, tuple[int, int, int]] = {}
+        self._unreported: dict[Partition, tuple[int, int, int]] = {}
         self._since_ms: int | None = None
         self._taken_ms = 0
         self.replicated_in_bytes = self.replicated_out_bytes = 0
@@ -68,17 +68,17 @@ class TrafficMeter:
         """The share of the replicated bytes that went to replicas being added by a reassignment."""
         self.joining: dict[Partition, tuple[NodeId, ...]] = {}
         """The partitions that are being reassigned, with the brokers that are gaining a replica."""
-        self.refusals: Counter[Flaw] = Counter()
+        self.rejections: Counter[Flaw] = Counter()
         """The number of rejected records, by kind of defect."""
         self.rejected_bytes = 0
         """The total size of the batches that were rejected as too large."""
 
-    def began(self, partition: Partition, now_ms: int) -> None:
+    def leadership_gained(self, partition: Partition, now_ms: int) -> None:
         """Resets the partition's counters when this broker becomes its leader."""
         partition.led_since_ms = now_ms
         partition.bytes_in = partition.bytes_out = partition.requests = partition.reads = 0
         self.busy.pop(partition, None)
-        self._untold.pop(partition, None)
+        self._unreported.pop(partition, None)
 
     def sent(self, collected: Sequence[tuple[FetchedPartition, FetchPartitionResult]]) -> None:
         """Counts the results sent to a consumer. Reads from a follower (KIP-392) are excluded, because that load does not move with the
@@ -87,9 +87,9 @@ class TrafficMeter:
         for fetched, result in collected:
             partition = fetched.partition
             if result.records_size and partition is not None and partition.leader is not None:
-                self.gave(partition, result.records_size)
+                self.sent_to_consumer(partition, result.records_size)
 
-    def gave(self, partition: Partition, size_bytes: int) -> None:
+    def sent_to_consumer(self, partition: Partition, size_bytes: int) -> None:
         """Counts bytes that the leader sent to a consumer."""
         if not partition.requests:
             self.busy[partition] = None
@@ -117,42 +117,44 @@ class TrafficMeter:
         if node_id in self.joining.get(partition, ()):
             self.moved_in_bytes += size_bytes
 
-    def refused(self, error: ApiError, size_bytes: int) -> None:
+    def rejected(self, error: ApiError, size_bytes: int) -> None:
         """Counts a producer's batch that was rejected."""
         if error.flaw is Flaw.SIZE:
             self.rejected_bytes += size_bytes
         elif error.flaw is not None:
-            self.refusals[error.flaw] += len(error.record_errors) or 1
+            self.rejections[error.flaw] += len(error.record_errors) or 1
 
     def take(self, now_ms: int) -> CountedTraffic:
         """Returns the traffic since the last acknowledged heartbeat. The first call returns nothing, because the interval is unknown."""
         for partition in self.busy:
-            bytes_in, bytes_out, requests = self._untold.get(partition, (0, 0, 0))
-            self._untold[partition] = (bytes_in + partition.bytes_in, bytes_out + partition.bytes_out, requests + partition.requests)
+            bytes_in, bytes_out, requests = self._unreported.get(partition, (0, 0, 0))
+            self._unreported[partition] = (bytes_in + partition.bytes_in, bytes_out + partition.bytes_out, requests + partition.requests)
             partition.bytes_in = partition.bytes_out = partition.requests = partition.reads = 0
         self.busy.clear()
         self._taken_ms = now_ms
         if self._since_ms is None:
             self._since_ms = now_ms
-            self._untold.clear()
+            self._unreported.clear()
         interval_ms = now_ms - self._since_ms
         if interval_ms <= 0:
             return CountedTraffic()
-        named = self._untold
+        named = self._unreported
         if len(named) > MAX_REPORTED:
             named = dict(heapq.nlargest(MAX_REPORTED, named.items(), key=_weight))
         traffic = tuple(_report(partition, counts, now_ms, interval_ms) for partition, counts in named.items())
         return CountedTraffic(interval_ms=interval_ms, traffic=traffic, rest=self._sum_without(named))
 
     def _sum_without(self, named: dict[Partition, tuple[int, int, int]]) -> tuple[int, ...]:
-        others = [counts for partition, counts in self._untold.items() if partition not in named] if named is not self._untold else ()
+        others = (
+            [counts for partition, counts in self._unreported.items() if partition not in named] if named is not self._unreported else ()
+        )
         return tuple(map(sum, zip(*others, strict=True)))
 
-    def told(self) -> None:
+    def acknowledged(self) -> None:
         """Discards the counts of the last `take`, because the controller has acknowledged the heartbeat that carried them."""
         if self._since_ms is not None and self._taken_ms > self._since_ms:
             self._since_ms = self._taken_ms
-            self._untold.clear()
+            self._unreported.clear()
 
 
 def _weight(item: tuple[Partition, tuple[int, int, int]]) -> int:

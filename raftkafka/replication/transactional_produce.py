@@ -36,7 +36,7 @@ from raftkafka.replication.replicas import Replicas
 from raftkafka.replication.values import ProduceDone, ProduceEntry, ProducerTransaction
 from raftkafka.storage.record_batch import HEADER_SIZE, BatchHeader, ControlType, read_header
 
-ASK_AGAIN = frozenset(
+COORDINATOR_UNAVAILABLE = frozenset(
     {
         ErrorCode.COORDINATOR_LOAD_IN_PROGRESS,
         ErrorCode.COORDINATOR_NOT_AVAILABLE,
@@ -60,7 +60,7 @@ class _Request:
 
 
 @attrs.frozen(eq=False, kw_only=True)
-class _Asked:
+class _Verification:
     """The first batch of a transaction in a partition, waiting for verification."""
 
     index: int
@@ -82,7 +82,7 @@ class TransactionalProduce:
         self._replicas = replicas
         self._produce = produce
         self._markers = markers
-        self._held: dict[int, deque[_Request]] = {}
+        self._queues: dict[int, deque[_Request]] = {}
         """The queued requests of each producer id. The first is being verified, and the others wait behind it."""
 
     def produce(
@@ -98,12 +98,12 @@ class TransactionalProduce:
     ) -> None:
         """Like `ProduceService.produce`, but first verifies the batches that begin a transaction."""
         producer_id = _producer_id(entries)
-        asks = self.ask is not None and ((self.verifies and self._may_verify) or transaction.has_own_epoch)
-        problem = _problem(entries) if asks and len(entries) > 1 else None
+        needs_verification = self.ask is not None and ((self.verifies and self._may_verify) or transaction.has_own_epoch)
+        problem = _problem(entries) if needs_verification and len(entries) > 1 else None
         if problem is not None:
-            done([self._refused(entry, problem) for entry in entries])
+            done([self._error_result(entry, problem) for entry in entries])
             return
-        if not asks or (producer_id not in self._held and not self._begins_any(entries)):
+        if not needs_verification or (producer_id not in self._queues and not self._begins_any(entries)):
             self._produce.produce(entries, acks=acks, timeout_ms=timeout_ms, wall_ms=wall_ms, now_ms=now_ms, done=done)
             return
         # The records are copied because the receive buffer is reused.
@@ -111,12 +111,12 @@ class TransactionalProduce:
         request = _Request(
             entries=copies, transaction=transaction, acks=acks, timeout_ms=timeout_ms, done=done, results=[None] * len(entries)
         )
-        held = self._held.get(producer_id)
-        if held is not None:
-            held.append(request)
+        queue = self._queues.get(producer_id)
+        if queue is not None:
+            queue.append(request)
             return
-        self._held[producer_id] = deque((request,))
-        self._go_on(producer_id, Instant(now_ms, wall_ms))
+        self._queues[producer_id] = deque((request,))
+        self._process_queue(producer_id, Instant(now_ms, wall_ms))
 
     def _begins_any(self, entries: Sequence[ProduceEntry]) -> bool:
         return any(self._beginning(entry) is not None for entry in entries)
@@ -133,20 +133,20 @@ class TransactionalProduce:
             return None
         return partition.leader, header
 
-    def _go_on(self, producer_id: int, instant: Instant) -> None:
+    def _process_queue(self, producer_id: int, instant: Instant) -> None:
         """Processes a producer's queued requests until one needs verification or none is left."""
-        held = self._held[producer_id]
-        while held:
-            request = held[0]
-            asked = self._find_questions(request)
+        queue = self._queues[producer_id]
+        while queue:
+            request = queue[0]
+            asked = self._begin_verifications(request)
             if asked:
-                self._ask(producer_id, request, asked)
+                self._verify(producer_id, request, asked)
                 return
-            held.popleft()
+            queue.popleft()
             self._append(request, instant)
-        del self._held[producer_id]
+        del self._queues[producer_id]
 
-    def _find_questions(self, request: _Request) -> list[_Asked]:
+    def _begin_verifications(self, request: _Request) -> list[_Verification]:
         asked = []
         for index, entry in enumerate(request.entries):
             beginning = self._beginning(entry) if request.results[index] is None else None
@@ -157,16 +157,16 @@ class TransactionalProduce:
             if is_unknown and header.base_sequence != 0 and request.transaction.has_own_epoch:
                 text = f"the first batch of producer {header.producer_id} here has sequence {header.base_sequence}"
                 error = self._replicas.gaps.error_for(entry, leader.partition.log.producers)
-                self._refuse(request, index, error or ApiError(ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER, text))
+                self._reject(request, index, error or ApiError(ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER, text))
                 continue
             guard = leader.guards[header.producer_id] = Guard(header.producer_epoch)
             place = TopicPartition(leader.partition.topic, entry.key.partition)
-            asked.append(_Asked(index=index, leader=leader, header=header, guard=guard, partition=place))
+            asked.append(_Verification(index=index, leader=leader, header=header, guard=guard, partition=place))
         return asked
 
-    def _ask(self, producer_id: int, request: _Request, asked: Sequence[_Asked]) -> None:
+    def _verify(self, producer_id: int, request: _Request, asked: Sequence[_Verification]) -> None:
         assert self.ask is not None, "a batch waits for an answer to what nobody asked"
-        question = TransactionQuestion(
+        verification_request = TransactionQuestion(
             transactional_id=request.transaction.transactional_id,
             producer_id=producer_id,
             producer_epoch=asked[0].header.producer_epoch,
@@ -174,43 +174,43 @@ class TransactionalProduce:
             adds=request.transaction.has_own_epoch,
         )
 
-        def answered(codes: Mapping[TopicPartition, ErrorCode], instant: Instant) -> None:
+        def on_response(codes: Mapping[TopicPartition, ErrorCode], instant: Instant) -> None:
             for each in asked:
                 try:
-                    self._let_in(each, request.transaction, codes[each.partition], instant)
+                    self._apply_verification(each, request.transaction, codes[each.partition], instant)
                 except ApiError as error:
-                    self._refuse(request, each.index, error)
-            self._refuse_unasked_beginnings(request, {each.index for each in asked})
-            self._held[producer_id].popleft()
+                    self._reject(request, each.index, error)
+            self._reject_unverified(request, {each.index for each in asked})
+            self._queues[producer_id].popleft()
             self._append(request, instant)
-            self._go_on(producer_id, instant)
+            self._process_queue(producer_id, instant)
 
-        def answered_or_given_up(codes: Mapping[TopicPartition, ErrorCode], instant: Instant) -> None:
+        def on_response_guarded(codes: Mapping[TopicPartition, ErrorCode], instant: Instant) -> None:
             try:
-                answered(codes, instant)
+                on_response(codes, instant)
             except Exception:
-                self._held.pop(producer_id, None)  # Otherwise all retries of this producer would queue behind the failed request.
+                self._queues.pop(producer_id, None)  # Otherwise all retries of this producer would queue behind the failed request.
                 raise
 
-        self.ask(question, answered_or_given_up)
+        self.ask(verification_request, on_response_guarded)
 
-    def _refuse_unasked_beginnings(self, request: _Request, asked: Collection[int]) -> None:
+    def _reject_unverified(self, request: _Request, asked: Collection[int]) -> None:
         """Rejects batches that need verification now but did not need it when the request arrived.
 
         While they waited with the other batches, a marker may have ended their transaction, or this broker may have become their leader.
         """
         for index, entry in enumerate(request.entries):
             if index not in asked and request.results[index] is None and self._beginning(entry) is not None:
-                self._refuse(request, index, ApiError(ErrorCode.NOT_ENOUGH_REPLICAS, "the coordinator was not asked for this partition"))
+                self._reject(request, index, ApiError(ErrorCode.NOT_ENOUGH_REPLICAS, "the coordinator was not asked for this partition"))
 
-    def _let_in(self, asked: _Asked, transaction: ProducerTransaction, code: ErrorCode, instant: Instant) -> None:
+    def _apply_verification(self, asked: _Verification, transaction: ProducerTransaction, code: ErrorCode, instant: Instant) -> None:
         """Applies the coordinator's response to one batch. Raises `ApiError` if the batch must be rejected."""
         leader, producer_id = asked.leader, asked.header.producer_id
         is_guarded = leader.guards.get(producer_id) is asked.guard
         if is_guarded:
             del leader.guards[producer_id]
         if code is not ErrorCode.NONE:
-            raise _refusal(code, transaction)
+            raise _producer_error(code, transaction)
         if leader.partition.leader is not leader:
             raise ApiError(ErrorCode.NOT_LEADER_OR_FOLLOWER, "the leader has changed while the coordinator was asked")
         if not is_guarded:
@@ -248,12 +248,12 @@ class TransactionalProduce:
             done=done,
         )
 
-    def _refuse(self, request: _Request, index: int, error: ApiError) -> None:
-        request.results[index] = self._refused(request.entries[index], error)
+    def _reject(self, request: _Request, index: int, error: ApiError) -> None:
+        request.results[index] = self._error_result(request.entries[index], error)
 
-    def _refused(self, entry: ProduceEntry, error: ApiError) -> ProducePartitionResult:
+    def _error_result(self, entry: ProduceEntry, error: ApiError) -> ProducePartitionResult:
         result = ProducePartitionResult(topic=entry.topic, topic_id=entry.key.topic_id, partition=entry.key.partition)
-        self._produce.refuse(result, entry, error)
+        self._produce.reject(result, entry, error)
         return result
 
 
@@ -271,9 +271,9 @@ def _producer_id(entries: Sequence[ProduceEntry]) -> int:
     return read_header(entries[0].records).producer_id if entries and len(entries[0].records) >= HEADER_SIZE else -1
 
 
-def _refusal(code: ErrorCode, transaction: ProducerTransaction) -> ApiError:
+def _producer_error(code: ErrorCode, transaction: ProducerTransaction) -> ApiError:
     """Maps the coordinator's error to the error that the producer gets."""
-    if code in ASK_AGAIN or (code is ErrorCode.CONCURRENT_TRANSACTIONS and not transaction.has_own_epoch):
+    if code in COORDINATOR_UNAVAILABLE or (code is ErrorCode.CONCURRENT_TRANSACTIONS and not transaction.has_own_epoch):
         return ApiError(ErrorCode.NOT_ENOUGH_REPLICAS, f"Unable to verify the partition has been added to the transaction: {code.name}")
     if code is ErrorCode.PRODUCER_FENCED:
         return ApiError(ErrorCode.INVALID_PRODUCER_EPOCH, "the coordinator knows a newer epoch of the producer")

@@ -36,10 +36,10 @@ from raftkafka.replication.values import LeadershipGained, LeadershipLost, Topic
 SEND_EVERY_US = 500
 """How much work may pass between sending fetches, so that followers start fetching while other replicas are still being created."""
 CREATE_US = 300
-TAKE_UP_US = 50
+ASSUME_ROLE_US = 50
 REMOVE_US = 100
 CONFIGURE_US = 20
-LOOK_US = 1
+CHECK_US = 1
 """The estimated times to create a log, assume a role, remove a replica, reconfigure it, and find that nothing needs to be done."""
 
 TopicConfig = Callable[[MetadataImage, str], TopicReplicationConfig]
@@ -68,17 +68,17 @@ class Transitions:
         self._fetchers = fetchers
         self._lag_max_ms = lag_max_ms
         self._slices = slices
-        self._left: deque[Generator[int, None, None]] = deque()
+        self._pending: deque[Generator[int, None, None]] = deque()
         """The metadata changes that are not yet applied, oldest first."""
-        self._under_way = False
+        self._running = False
         self._spent_us = 0
-        self._untold: dict[str, int] = {}
+        self._suppressed_events: dict[str, int] = {}
         self._now_ms = 0
 
     @property
     def unfinished(self) -> bool:
         """Whether some replicas do not yet reflect the newest metadata."""
-        return bool(self._left)
+        return bool(self._pending)
 
     def apply(self, image: MetadataImage, delta: MetadataDelta, now_ms: int) -> None:
         """Applies the image to every changed partition. A small change is applied immediately, and a large one in steps."""
@@ -90,45 +90,45 @@ class Transitions:
         if is_first and own is not None:
             replicas.broker_epoch = own.broker_epoch
             self._logs.registered(own.broker_epoch)
-            self._left.append(self._set_strays_aside())
+            self._pending.append(self._set_strays_aside())
         if delta.removed_topics:
-            self._left.append(self._remove_topics(delta.removed_topics))
+            self._pending.append(self._remove_topics(delta.removed_topics))
         if delta.changed_partitions:
-            self._left.append(self._change(delta.changed_partitions, None if is_first else before))
+            self._pending.append(self._change(delta.changed_partitions, None if is_first else before))
         for resource_type, name in delta.changed_configs:
-            self._left.append(self._configure(resource_type, name))
+            self._pending.append(self._configure(resource_type, name))
             replicas.throttle.configure(image.configs, resource_type, name, now_ms)
-        if self._left and not self._under_way:
-            self._under_way = True
-            self._slices.begin(self._go_on())
+        if self._pending and not self._running:
+            self._running = True
+            self._slices.begin(self._apply_pending())
 
-    def _go_on(self) -> Generator[int, None, None]:
+    def _apply_pending(self) -> Generator[int, None, None]:
         """Applies all pending changes in order."""
         unsent_us = 0
         self._spent_us = 0
-        while self._left:
-            for bit_us in self._left[0]:
-                unsent_us += bit_us
-                self._spent_us += bit_us
+        while self._pending:
+            for step_us in self._pending[0]:
+                unsent_us += step_us
+                self._spent_us += step_us
                 if unsent_us >= SEND_EVERY_US:
                     unsent_us = 0
                     self._fetchers.send_all(self._now_ms)
-                yield bit_us
+                yield step_us
                 self._now_ms = max(self._now_ms, self._slices.now_ms)
-            self._left.popleft()
-        self._under_way = False
+            self._pending.popleft()
+        self._running = False
         self._fetchers.send_all(self._now_ms)
-        if self._untold:
-            self._replicas.outputs.append(observed("and-more-partitions", **self._untold))
-            self._untold = {}
+        if self._suppressed_events:
+            self._replicas.outputs.append(observed("and-more-partitions", **self._suppressed_events))
+            self._suppressed_events = {}
 
-    def _tell(self, kind: str, partition: Partition, **fields: object) -> None:
+    def _log_event(self, kind: str, partition: Partition, **fields: object) -> None:
         """Logs one event per partition while the change is small. In a large change, the remaining events are only counted."""
         if self._spent_us < AT_ONCE_US:
             self._replicas.outputs.append(observed(kind, partition=str(partition), **fields))
         else:
             name = kind.replace("-", "_")
-            self._untold[name] = self._untold.get(name, 0) + 1
+            self._suppressed_events[name] = self._suppressed_events.get(name, 0) + 1
 
     def _change(self, keys: Iterable[PartitionKey], before: MetadataImage | None) -> Generator[int, None, None]:
         """Updates these replicas to the newest metadata image.
@@ -140,13 +140,13 @@ class Transitions:
             registration = replicas.image.partition(key)
             partition = replicas.by_key.get(key)
             if registration is None or replicas.node_id not in registration.replicas:
-                if partition is not None and registration is not None and partition.owes_answers:
+                if partition is not None and registration is not None and partition.has_pending_acks:
                     self._leave(partition, registration, self._now_ms)
                 elif partition is not None:
                     self._remove(key, self._now_ms)
-                yield LOOK_US if partition is None else REMOVE_US
+                yield CHECK_US if partition is None else REMOVE_US
                 continue
-            cost_us = TAKE_UP_US
+            cost_us = ASSUME_ROLE_US
             if partition is None:
                 old = None if before is None else before.partition(key)
                 is_new = before is not None and (old is None or replicas.node_id not in old.replicas)
@@ -163,7 +163,7 @@ class Transitions:
                 key = PartitionKey(topic_id, index)
                 is_hosted = key in self._replicas.by_key
                 self._remove(key, self._now_ms)
-                yield REMOVE_US if is_hosted else LOOK_US
+                yield REMOVE_US if is_hosted else CHECK_US
 
     def _set_strays_aside(self) -> Generator[int, None, None]:
         """Sets aside the logs that the metadata does not assign to this broker. Their files are kept, because no deletion was requested."""
@@ -173,7 +173,7 @@ class Transitions:
                 why = "the metadata does not know it" if registration is None else "the metadata has no replica of it on this broker"
                 self._logs.set_aside(log.key, self._now_ms, why=why)
                 yield REMOVE_US
-            yield LOOK_US
+            yield CHECK_US
 
     def _host(
         self, key: PartitionKey, image: MetadataImage, registration: PartitionRegistration, now_ms: int, *, is_new: bool
@@ -200,7 +200,7 @@ class Transitions:
         partition = Partition(key, topic, log, high_watermark=high_watermark, min_insync_replicas=config.min_insync_replicas)
         replicas.by_key[key] = partition
         log.on_flushed = replicas.log_flushed
-        partition.want_disk()
+        partition.request_flush_if_needed()
         return partition
 
     def _update(self, partition: Partition, registration: PartitionRegistration, now_ms: int) -> None:
@@ -209,7 +209,7 @@ class Transitions:
         new_epoch = registration.leader_epoch > partition.leader_epoch or partition.is_leaving
         partition.is_leaving = self._replicas.node_id not in registration.replicas
         partition.leader_epoch = registration.leader_epoch
-        partition.is_agreed = partition.is_agreed and not new_epoch
+        partition.truncation_is_final = partition.truncation_is_final and not new_epoch
         if registration.leader == self._replicas.node_id:
             self._lead(partition, registration, now_ms)
         else:
@@ -217,7 +217,7 @@ class Transitions:
         partition.partition_epoch = registration.partition_epoch
         partition.state_changed = True
         self._replicas.traffic.reassigned(partition, registration.adding_replicas)
-        self._replicas.touched[partition] = None
+        self._replicas.dirty[partition] = None
 
     def _lead(self, partition: Partition, registration: PartitionRegistration, now_ms: int) -> None:
         leader = partition.leader
@@ -232,9 +232,9 @@ class Transitions:
         partition.leader_id = self._replicas.node_id
         partition.leader = Leader(partition, registration, self._replicas, lag_max_ms=self._lag_max_ms, now_ms=now_ms)
         if leader is None:
-            self._replicas.traffic.began(partition, now_ms)
+            self._replicas.traffic.leadership_gained(partition, now_ms)
         self._replicas.outputs.append(LeadershipGained(partition.key, partition.topic, registration.leader_epoch))
-        self._tell(
+        self._log_event(
             "became-leader",
             partition,
             leader_epoch=registration.leader_epoch,
@@ -257,7 +257,7 @@ class Transitions:
             self._replicas.outputs.append(observed("partition-offline", partition=str(partition), error=str(error)))
             return
         self._fetchers.assign(partition, registration.leader)
-        self._tell(
+        self._log_event(
             "became-follower",
             partition,
             leader=registration.leader,
@@ -276,10 +276,10 @@ class Transitions:
     def _leave(self, partition: Partition, registration: PartitionRegistration, now_ms: int) -> None:
         """Handles a replica that was removed while producers wait for its appends. It follows the leader until their outcome is known."""
         self._update(partition, registration, now_ms)
-        if not partition.owes_answers:
+        if not partition.has_pending_acks:
             self._remove(partition.key, now_ms)
 
-    def gone(self, partition: Partition, now_ms: int) -> None:
+    def finish_leaving(self, partition: Partition, now_ms: int) -> None:
         """Removes a replica that is no longer assigned to this broker, once its last waiting request is complete."""
         self._remove(partition.key, now_ms)
 
@@ -294,9 +294,9 @@ class Transitions:
         self._resign(partition)
         self._acknowledgements.removed(partition)
         partition.state_changed = True
-        replicas.touched[partition] = None
+        replicas.dirty[partition] = None
         replicas.watched.pop(key, None)
-        self._tell("replica-removed", partition)
+        self._log_event("replica-removed", partition)
         self._logs.delete(key, now_ms)
 
     def _configure(self, resource_type: int, name: str) -> Generator[int, None, None]:
@@ -314,13 +314,13 @@ class Transitions:
             if partition is None:
                 continue
             config = self._topic_config(self._replicas.image, partition.topic)
-            waited_for_disk = not partition.is_held
+            waited_for_disk = not partition.can_ack_whole_log
             partition.log.configure(config.log)
-            if waited_for_disk and partition.is_held:
+            if waited_for_disk and partition.can_ack_whole_log:
                 self._replicas.flushed[key] = None  # `flush.messages` was relaxed, so requests no longer wait for a flush.
-            partition.want_disk()
+            partition.request_flush_if_needed()
             partition.min_insync_replicas = config.min_insync_replicas
             if partition.leader is not None:
                 partition.leader.update_min_isr()
-                self._replicas.touched[partition] = None
+                self._replicas.dirty[partition] = None
             yield CONFIGURE_US

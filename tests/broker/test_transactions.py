@@ -185,7 +185,7 @@ def test_a_marker_that_fails_for_an_unforeseen_reason_is_written_again(monkeypat
 
 def test_a_batch_that_fails_when_its_coordinator_has_answered_can_be_sent_again(monkeypatch: pytest.MonkeyPatch) -> None:
     client = Client(has_own_epoch=True)
-    monkeypatch.setattr("raftkafka.replication.transactional_produce.TransactionalProduce._let_in", lambda *_: 1 / 0)
+    monkeypatch.setattr("raftkafka.replication.transactional_produce.TransactionalProduce._apply_verification", lambda *_: 1 / 0)
     with pytest.raises(AssertionError):  # no answer comes
         client.send()
     monkeypatch.undo()

@@ -79,12 +79,12 @@ class SlowWorld(World):
 
     busy = -1
 
-    def settle(self, node: Node) -> None:
+    def process_pending(self, node: Node) -> None:
         if node.node_id == self.busy:
             for output in node.manager.drain():
                 self._carry_out(node, output)
         else:
-            super().settle(node)
+            super().process_pending(node)
 
 
 def test_other_records_at_the_same_offset_are_not_taken_for_those_that_were_cut_off() -> None:
@@ -101,7 +101,7 @@ def test_other_records_at_the_same_offset_are_not_taken_for_those_that_were_cut_
     world.advance(50)
     assert (world[1].values(), world[1].partition().high_watermark, lost.times) == (["c"], 1, 0)
     world.busy = -1
-    world.settle(world[1])
+    world.process_pending(world[1])
     assert lost.produced.error_code == ErrorCode.NOT_LEADER_OR_FOLLOWER
 
 

@@ -26,7 +26,7 @@ def world() -> World:
 def delete(world: World, offset: int, *, timeout_ms: int = 500, node_id: int = 1) -> Answer:
     answer = Answer()
     world[node_id].manager.delete_records([(KEY, offset)], timeout_ms=timeout_ms, now_ms=world.now_ms, done=answer)
-    world.settle(world[node_id])
+    world.process_pending(world[node_id])
     return answer
 
 

@@ -58,7 +58,7 @@ class Session:
         answer = Answer()
         node = self.world[self.node_id]
         node.manager.fetch(request, version=17, now_ms=self.world.now_ms, done=answer)
-        self.world.settle(node)
+        self.world.process_pending(node)
         return answer
 
 
@@ -312,7 +312,7 @@ def test_sessions_are_bounded_and_only_old_ones_give_way() -> None:
 
 def test_partitions_in_the_sessions_of_clients_are_bounded_together(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(fetch_context, "MAX_PARTITIONS", 5)
-    monkeypatch.setattr(fetch_context, "MAX_PARTITIONS_OF_ONE", 4)
+    monkeypatch.setattr(fetch_context, "MAX_PARTITIONS_PER_SESSION", 4)
     world = committed("a")
     first = Session(world, 1, dict.fromkeys(range(3), 0))
     assert first.session_id != 0

@@ -65,7 +65,7 @@ def test_what_arrives_while_the_disk_is_busy_shares_the_next_flush() -> None:
     logs.tick(world.now_ms, world.now_ms)
     assert logs.drain() == []
     logs.persisted(persist.token)  # type: ignore[union-attr]
-    world.settle(world[1])
+    world.process_pending(world[1])
     assert (first.times, [answer.times for answer in others]) == (1, [0, 0, 0])
     assert world.flush(1) == 1
     assert [answer.produced.error_code for answer in others] == [0, 0, 0]
@@ -100,7 +100,7 @@ def test_setting_holds_for_what_was_there_before() -> None:
     world.produce(1, "a")
     log = world[1].partition().log
     log.configure(LogConfig(flush_messages=1))
-    world[1].partition().want_disk()
+    world[1].partition().request_flush_if_needed()
     assert log.recovery_point == 0
     world.flush(1)
     assert log.recovery_point == 1

@@ -120,7 +120,7 @@ def test_request_over_two_partitions_is_answered_when_both_are_committed() -> No
     answer = Answer()
     entries = [ProduceEntry(KEY, "events", batch("a")), ProduceEntry(other, "events", batch("b"))]
     world[1].manager.produce(entries, acks=-1, timeout_ms=1_000, wall_ms=world.now_ms, now_ms=world.now_ms, done=answer)
-    world.settle(world[1])
+    world.process_pending(world[1])
     assert answer.times == 0
     world.run()
     assert isinstance(answer.value, list) and answer.times == 1
@@ -260,7 +260,7 @@ def test_coordinator_hears_when_what_it_appended_is_committed() -> None:
     manager = world[1].manager
     manager.watch_high_watermark(KEY)
     result = manager.append_local(KEY, bytes(batch("a")), wall_ms=world.now_ms, now_ms=world.now_ms)
-    world.settle(world[1])
+    world.process_pending(world[1])
     assert result.base_offset == 0
     world[1].told.clear()
     world.run()

@@ -188,7 +188,7 @@ def test_request_without_an_answer_is_sent_again_unchanged(reply: AlterPartition
     world.advance(2_000)
     _, first = world.alter_requests.pop()
     world[1].manager.alter_partition_reply(reply, world.now_ms)
-    world.settle(world[1])
+    world.process_pending(world[1])
     world.advance(100)
     assert world.alter_requests[0][1] == first
 
@@ -264,7 +264,7 @@ def test_follower_must_have_reached_the_start_of_the_leader_epoch() -> None:
     world.create_topic(isr=(1, 2), epoch=2)
     leader = world[1].leader()
     assert (leader.start_offset, world[1].partition().high_watermark) == (3, 0)
-    leader.followers[NodeId(3)].acknowledge(1, leader_end_offset=3, now_ms=world.now_ms)
+    leader.followers[NodeId(3)].record_fetch(1, leader_end_offset=3, now_ms=world.now_ms)
     leader.followers[NodeId(3)].broker_epoch = world[3].broker_epoch
     assert leader.propose_expansion() is None
 

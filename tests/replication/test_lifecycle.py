@@ -181,7 +181,7 @@ def test_leader_that_takes_links_only_to_close_them_is_dialled_ever_less_often()
     for _ in range(10_000):
         world.now_ms += 1
         manager.tick(world.now_ms, world.now_ms)
-        manager.settle(world.now_ms)
+        manager.process_pending(world.now_ms)
         if any(isinstance(output, OpenLeaderLink) for output in manager.drain()):
             dialled += 1
             manager.leader_link_opened(NodeId(1), world.now_ms)

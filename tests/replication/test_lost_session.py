@@ -20,7 +20,7 @@ def lose_session(world: World, *, is_lost: bool = True) -> None:
     manager = world[1].manager
     manager.session_expired = lambda now_ms: is_lost
     manager.tick(world.now_ms, world.now_ms)
-    world.settle(world[1])
+    world.process_pending(world[1])
 
 
 def test_what_comes_is_refused_before_it_is_appended() -> None:

@@ -10,12 +10,12 @@ from raftkafka.base.ids import NodeId, PartitionKey
 from raftkafka.metadata.configs import CLUSTER_DEFAULT, ResourceType
 from raftkafka.metadata.records import ConfigRecord, PartitionChangeRecord
 from raftkafka.replication.throttle import (
+    BURST_MS,
     FOLLOWER_RATE,
     FOLLOWER_REPLICAS,
     LEADER_RATE,
     LEADER_REPLICAS,
     NO_LIMIT,
-    SAVED_MS,
     ByteRate,
 )
 from raftkafka.replication.values import ReplicaSettings
@@ -176,7 +176,7 @@ def test_what_passes_in_any_time_is_bounded(limit: int, steps: list[tuple[int, i
         total = 0
         for end_ms, size in passed[first:]:
             total += size
-            assert total <= limit * (end_ms - start_ms + SAVED_MS) / 1_000 + max(size for _, size in passed)
+            assert total <= limit * (end_ms - start_ms + BURST_MS) / 1_000 + max(size for _, size in passed)
 
 
 def test_without_a_limit_everything_passes() -> None:

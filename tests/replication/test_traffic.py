@@ -21,14 +21,14 @@ def counting(partitions: int = 1) -> World:
     for partition in range(partitions):
         world.create_topic(1, 2, 3, key=PartitionKey(TOPIC_ID, partition))
     world.run()
-    told(world, 1)
+    acknowledged(world, 1)
     return world
 
 
-def told(world: World, node_id: int) -> CountedTraffic:
+def acknowledged(world: World, node_id: int) -> CountedTraffic:
     """A heartbeat that is answered."""
     counted = world[node_id].manager.traffic.take(world.now_ms)
-    world[node_id].manager.traffic.told()
+    world[node_id].manager.traffic.acknowledged()
     return counted
 
 
@@ -43,23 +43,23 @@ def test_a_heartbeat_tells_what_producers_wrote_and_consumers_were_sent() -> Non
     answer = world.consume(1, 0)
     world.advance(200)
     assert answer.result.records_size == SIZE
-    counted = told(world, 1)
+    counted = acknowledged(world, 1)
     assert counted.interval_ms == 500
     assert counted.rest == ()
     (report,) = counted.traffic
     assert counts(report) == (SIZE, SIZE, 2)
     assert (report.topic_id, report.partition, report.leader_epoch, report.size) == (*KEY, 0, SIZE)
     world.advance(500)
-    assert told(world, 1) == CountedTraffic(interval_ms=500)
+    assert acknowledged(world, 1) == CountedTraffic(interval_ms=500)
 
 
 def test_followers_count_nothing() -> None:
     world = counting()
-    told(world, 2)
+    acknowledged(world, 2)
     world.produce(1, "a")
     world.advance(600)
     world.consume(2, 0)
-    assert told(world, 2) == CountedTraffic(interval_ms=600)
+    assert acknowledged(world, 2) == CountedTraffic(interval_ms=600)
 
 
 def test_counts_are_told_again_until_a_heartbeat_is_answered() -> None:
@@ -74,21 +74,21 @@ def test_counts_are_told_again_until_a_heartbeat_is_answered() -> None:
     assert again.interval_ms == again.traffic[0].led_ms == 2_000
     assert counts(again.traffic[0]) == (2 * SIZE, 0, 2)
     world.produce(1, "c")  # while the heartbeat is under way
-    meter.told()
+    meter.acknowledged()
     world.advance(500)
-    assert [counts(report) for report in told(world, 1).traffic] == [(SIZE, 0, 1)]
+    assert [counts(report) for report in acknowledged(world, 1).traffic] == [(SIZE, 0, 1)]
 
 
 def test_a_new_leader_says_how_long_it_leads() -> None:
     world = counting()
-    told(world, 2)
+    acknowledged(world, 2)
     world.produce(1, "a")
     world.advance(200)
     world.elect(2)
     world.run()
     world.produce(2, "b")
     world.advance(300)
-    (old,), (new,) = told(world, 1).traffic, told(world, 2).traffic
+    (old,), (new,) = acknowledged(world, 1).traffic, acknowledged(world, 2).traffic
     assert (old.led_ms, old.leader_epoch) == (0, 1)
     assert (new.led_ms, new.leader_epoch) == (300, 1)
     assert counts(new) == (SIZE, 0, 1)
@@ -105,14 +105,14 @@ def test_who_leads_again_does_not_tell_of_the_time_before() -> None:
     world.run()
     world.advance(100)
     world.produce(1, "b")
-    (report,) = told(world, 1).traffic
+    (report,) = acknowledged(world, 1).traffic
     assert counts(report) == (SIZE, 0, 1)
     assert report.led_ms == 100
 
 
 def test_the_first_heartbeat_of_a_process_says_nothing() -> None:
     world = World()
-    assert told(world, 1) == CountedTraffic()
+    assert acknowledged(world, 1) == CountedTraffic()
 
 
 def test_only_the_busiest_are_named_and_the_others_summed_up(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -121,7 +121,7 @@ def test_only_the_busiest_are_named_and_the_others_summed_up(monkeypatch: pytest
     for partition, payloads in enumerate(["x", "xxxx", "xxx", "xxxxx", "xx"]):
         world.produce(1, payloads, key=PartitionKey(TOPIC_ID, partition))
     world.advance(500)
-    counted = told(world, 1)
+    counted = acknowledged(world, 1)
     assert sorted(report.partition for report in counted.traffic) == [1, 3]
     assert counted.rest == (sum(len(batch(payload)) for payload in ("x", "xxx", "xx")), 0, 3)
 
@@ -150,4 +150,4 @@ def test_nothing_is_told_that_was_not_counted_in_the_time_that_is_said(steps: li
                     began_ms = world.now_ms - report.led_ms
                     assert report.led_ms == 0 or report.requests == sum(began_ms < at_ms <= world.now_ms for at_ms in produced)
                 if step == "told":
-                    meter.told()
+                    meter.acknowledged()

@@ -228,7 +228,7 @@ class World:
                 continue  # the broker has not yet applied its own registration
             node.manager.apply_metadata(node.image, delta if node.publishing else everything(node.image), self.now_ms)
             node.publishing = True
-        self.settle(node)
+        self.process_pending(node)
 
     def register(self, node: Node) -> None:
         node.broker_epoch = len(self.records)
@@ -299,7 +299,7 @@ class World:
         for persist in persists:
             node.disk.persist(persist)
             node.logs.persisted(persist.token)
-        self.settle(node)
+        self.process_pending(node)
         return len(persists)
 
     # Network and processes.
@@ -313,7 +313,7 @@ class World:
         for node in self.nodes.values():
             if node.links.pop(NodeId(node_id), None) is not None and node.node_id not in self.down:
                 node.manager.fetch_failed(NodeId(node_id), self.now_ms)
-                self.settle(node)
+                self.process_pending(node)
 
     def restart(self, node_id: int, *, power_failure: random.Random | None = None) -> None:
         """A new process with a new broker epoch on the old disk."""
@@ -370,7 +370,7 @@ class World:
         for node in self.nodes.values():
             if node.node_id not in self.down and node.manager.next_deadline_ms() <= self.now_ms:
                 node.manager.tick(self.now_ms, self.now_ms)
-                self.settle(node)
+                self.process_pending(node)
 
     def advance(self, duration_ms: int, *, step_ms: int = 10) -> None:
         """Lets time pass, in steps."""
@@ -380,13 +380,13 @@ class World:
             for node in self.nodes.values():
                 if node.node_id not in self.down and node.manager.next_deadline_ms() <= self.now_ms:
                     node.manager.tick(self.now_ms, self.now_ms)
-                    self.settle(node)
+                    self.process_pending(node)
             self.run()
 
-    def settle(self, node: Node) -> None:
+    def process_pending(self, node: Node) -> None:
         while len(node.slices):
             node.slices.run(self.now_ms)
-        node.manager.settle(self.now_ms)
+        node.manager.process_pending(self.now_ms)
         for output in node.manager.drain():
             self._carry_out(node, output)
 
@@ -417,7 +417,7 @@ class World:
         else:
             node.links[leader_id] = self.fetches
             node.manager.leader_link_opened(leader_id, self.now_ms)
-        self.settle(node)
+        self.process_pending(node)
 
     def _fetch(self, node: Node, leader_id: NodeId, frame: bytes, link: int) -> None:
         leader = self.nodes[leader_id]
@@ -432,7 +432,7 @@ class World:
             self.queue.append((leader_id, node.node_id, lambda: self._fetched(node, leader_id, b"".join(buffers), link)))
 
         leader.manager.fetch(request, version=18, now_ms=self.now_ms, done=done)
-        self.settle(leader)
+        self.process_pending(leader)
 
     def _fetched(self, node: Node, leader_id: NodeId, frame: bytes, link: int) -> None:
         if node.links.get(leader_id) != link:
@@ -440,7 +440,7 @@ class World:
         body = memoryview(frame)[4:]
         _, offset = read_response_header(body, 1, 18)
         node.manager.fetch_response(leader_id, decode_fetch_response(body, offset, 18), self.now_ms)
-        self.settle(node)
+        self.process_pending(node)
 
     # The controller's side of AlterPartition.
 
@@ -467,7 +467,7 @@ class World:
 
     def _replied(self, node: Node, reply: AlterPartitionReply) -> None:
         node.manager.alter_partition_reply(reply, self.now_ms)
-        self.settle(node)
+        self.process_pending(node)
 
     def _alter(self, node: Node, key: PartitionKey, new_isr: object, leader_epoch: int, partition_epoch: int) -> AlterPartitionResult:
         registration = self.image.partition(key)
@@ -518,7 +518,7 @@ class World:
         node = self.nodes[node_id]
         entry = ProduceEntry(key, TOPIC, records if records is not None else batch(*payloads))
         node.manager.produce([entry], acks=acks, timeout_ms=timeout_ms, wall_ms=self.now_ms, now_ms=self.now_ms, done=answer)
-        self.settle(node)
+        self.process_pending(node)
         return answer
 
     def consume(
@@ -551,5 +551,5 @@ class World:
             partitions=[wanted], max_wait_ms=max_wait_ms, min_bytes=min_bytes, rack_id=rack, isolation_level=isolation_level
         )
         node.manager.fetch(request, version=version, now_ms=self.now_ms, done=answer)
-        self.settle(node)
+        self.process_pending(node)
         return answer

@@ -93,9 +93,9 @@ class ReplicaCounts:
                 seen.bytes_in = seen.bytes_out = seen.requests = seen.reads = 0
         return counted
 
-    def told(self) -> None:
+    def acknowledged(self) -> None:
         """The heartbeat is answered."""
-        self._replicas.traffic.told()
+        self._replicas.traffic.acknowledged()
 
     def metadata_changes(self, before: MetadataImage, after: MetadataImage, delta: MetadataDelta) -> None:
         """Called before the replicas hear of it: what is counted for a leader is gone when it leads no more."""

@@ -173,6 +173,6 @@ def _traffic(parts: Parts) -> Bits:
         ("replicationbytesout", "Bytes that followers have fetched.", meter.replicated_out_bytes),
         ("reassignmentbytesin", "The part of it for replicas that a reassignment brings here.", meter.moved_in_bytes),
         ("reassignmentbytesout", "The part of it for replicas that a reassignment adds elsewhere.", meter.moved_out_bytes),
-        *((name, text, meter.refusals[flaw]) for flaw, name, text in FLAWS),
+        *((name, text, meter.rejections[flaw]) for flaw, name, text in FLAWS),
     ):
         yield from counter(f"{prefix}_{name}", text, [("", value)])

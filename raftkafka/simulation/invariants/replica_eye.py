@@ -75,7 +75,7 @@ class ReplicaEye:
         self.touched: dict[Partition, None] = {}
         """What `look` is to look at."""
         self._seen: dict[Partition, _Replica] = {}
-        parts.replicas.on_settled = self._note_touched
+        parts.replicas.on_processed = self._note_touched
 
     def look(self) -> None:
         """The node has settled."""

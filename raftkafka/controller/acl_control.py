@@ -1,6 +1,6 @@
-"""CreateAcls and DeleteAcls: rules are added one by one, and removed by filters.
+"""CreateAcls adds ACLs one by one, and DeleteAcls removes the ACLs that match filters.
 
-Sources: KIP-140, KIP-290; which rules are refused, and in which words, is Apache Kafka 4.3.1's.
+Sources: KIP-140, KIP-290. The validation and its error messages match Apache Kafka 4.3.1.
 """
 
 from __future__ import annotations
@@ -22,11 +22,11 @@ from raftkafka.protocol.messages.delete_acls import (
 )
 
 MAX_REMOVED = 10_000
-"""Rules that one request may remove."""
+"""The maximum number of ACLs that one request can delete."""
 
 
 class AclFilter(Protocol):
-    """What DescribeAcls and DeleteAcls ask for; None, and ANY, is all."""
+    """An ACL filter from DescribeAcls or DeleteAcls. None and ANY match everything."""
 
     resource_type_filter: int
     resource_name_filter: str | None
@@ -38,7 +38,7 @@ class AclFilter(Protocol):
 
 
 def matches(wanted: AclFilter, acl: Acl) -> bool:
-    """Whether a filter is about a rule. The pattern MATCH finds all rules that apply to the name."""
+    """Returns whether the filter matches the ACL. The pattern type MATCH finds every ACL that applies to the resource name."""
     return (
         wanted.resource_type_filter in (AclResource.ANY, acl.resource_type)
         and _names(wanted, acl)
@@ -56,7 +56,7 @@ def matching_acls(image: MetadataImage, wanted: AclFilter) -> list[Acl]:
 
 
 def check_filter(wanted: AclFilter) -> None:
-    """Refuses a filter with a number that stands for nothing."""
+    """Raises INVALID_REQUEST if the filter has an unknown enum value."""
     for name, value, known in (
         ("ResourceType", wanted.resource_type_filter, AclResource),
         ("PatternType", wanted.pattern_type_filter, Pattern),
@@ -68,7 +68,7 @@ def check_filter(wanted: AclFilter) -> None:
 
 
 def decide_create_acls(image: MetadataImage, request: CreateAclsRequest) -> Decision:
-    """Adds rules; one that exists is added with success, and changes nothing."""
+    """Creates ACLs. Creating an ACL that already exists succeeds and changes nothing."""
     results, records = [], []
     for creation in request.creations:
         try:
@@ -84,7 +84,7 @@ def decide_create_acls(image: MetadataImage, request: CreateAclsRequest) -> Deci
 
 
 def decide_delete_acls(image: MetadataImage, request: DeleteAclsRequest) -> Decision:
-    """Removes the rules that the filters are about: all of them, or, when they are too many, none."""
+    """Deletes all ACLs that match the filters. If there are more than `MAX_REMOVED`, rejects the request and deletes none."""
     results, removed = [], dict[Acl, None]()
     for wanted in request.filters:
         try:
@@ -102,7 +102,7 @@ def decide_delete_acls(image: MetadataImage, request: DeleteAclsRequest) -> Deci
 
 
 def acl_text(acl: Acl) -> str:
-    """A rule for people to read."""
+    """Returns a human-readable description of an ACL."""
     pattern = "" if acl.pattern == Pattern.LITERAL else " and all that begin so"
     where = "" if acl.host == WILDCARD else f" from {acl.host}"
     verb = "may" if acl.permission == Permission.ALLOW else "may not"

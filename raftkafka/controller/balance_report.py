@@ -1,7 +1,7 @@
-"""BalanceCluster: how the load is spread, and what the next round of balance would move; with `execute` the round is made now.
+"""BalanceCluster reports the load of each broker and the moves that the next balancing round would make. `execute` runs that round now.
 
-It is answered out of what the active controller knows. A round that is asked for is like those that come by themselves, but it waits
-for nothing, and is made also where `auto.leader.rebalance.enable` is off.
+The active controller answers from its in-memory load reports. A requested round plans the same moves as an automatic one. It does not wait
+for the imbalance to persist, and it runs even if `auto.leader.rebalance.enable` is false.
 """
 
 from __future__ import annotations
@@ -26,11 +26,11 @@ from raftkafka.protocol.messages.balance_cluster import (
 )
 
 MAX_PARTITIONS = 100
-"""So many partitions are listed, the hottest ones."""
+"""The response lists at most this many partitions, highest load first."""
 
 
 def decide_balance(image: MetadataImage, request: BalanceClusterRequest, balancer: Balancer, now_ms: int) -> Decision:
-    """The answer to a dry run is immediate; that to a round leaves when all live brokers know the new leaders, or at the timeout."""
+    """Handles BalanceCluster. The response to an executed round waits until all live brokers know the new leaders, or until the timeout."""
     if not request.execute:
         view, plan = balancer.plan(image, now_ms)
         return Decision(reply=_response(view, plan, balancer, now_ms))
@@ -57,7 +57,7 @@ def _response(view: LoadView, plan: BalanceRound, balancer: Balancer, now_ms: in
 
 
 def _brokers(view: LoadView, plan: BalanceRound) -> list[BalanceClusterBroker]:
-    """All registered brokers; the loads of those that are not active are not known."""
+    """Returns a row for each registered broker. The load of an inactive broker is unknown, and is reported as 0."""
     image = view.image
     leaders = _counts(partition.leader for _, partition in image.topics.partitions())
     replicas = _counts(replica for _, partition in image.topics.partitions() for replica in partition.replicas)

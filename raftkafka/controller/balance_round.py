@@ -1,12 +1,16 @@
-"""One round of balance as a plan: which leaderships go home, which move because of load, and why there are no more.
+"""Plans one balancing round: the preferred leader elections, the leader moves that spread load, and the reason for stopping there.
 
-Going home and spreading the load are two goals; so that they do not fight, the load comes first. A partition goes home if its first replica
-would then be within half the tolerance of the mean (or below half of what matters at all), or clearly no hotter than the broker that leads
-it now. Then the planner of loads moves what is still needed, but nothing that has just gone home. Where it finds nothing, a replica may
-move.
+Preferred leadership and even load are competing goals, and load takes priority. A partition returns to its preferred leader only if that
+broker's load would then be:
+- within half the tolerance of the mean, or
+- below half of `negligible_load`, or
+- clearly no higher than the current leader's load is now.
 
-Invariants (property tests): going home makes no broker hotter than half the tolerance allows, or than the one was that it cools; so it
-gives the planner of loads nothing to do, and under a steady load both come to rest.
+Next, `load_balance` plans the moves that are still needed, excluding partitions that have just returned to their preferred leader. If no
+leader move helps, `plan_replica` may move a replica.
+
+Invariant (property tests): a preferred leader election never raises a broker's load above half the tolerance, unless the broker that it
+relieves had a higher load still. It therefore creates no work for the load planner, and both converge under a steady load.
 """
 
 from __future__ import annotations
@@ -33,13 +37,13 @@ from raftkafka.controller.replica_cooling import cool
 from raftkafka.controller.replica_plan import PlacedBroker, PlacedPartition, ReplicaMove
 
 MAX_HOME = 1_000
-"""So many partitions go home in one decision, beside those that shift load."""
+"""The maximum number of preferred leader elections for idle partitions in one decision."""
 REPLICA_MIN_GAIN = 0.10
-"""A replica moves only if that cools the hotter of its two brokers by so much of the mean: it must be copied."""
+"""A replica move copies data, so it must lower the higher of the two brokers' loads by at least this fraction of the mean."""
 
 
 class MoveKind(enum.Enum):
-    """What moves."""
+    """Whether a move changes the leader or relocates a replica."""
 
     LEADER = "leader"
     REPLICA = "replica"
@@ -47,7 +51,7 @@ class MoveKind(enum.Enum):
 
 @attrs.frozen(kw_only=True)
 class PlannedMove:
-    """A leadership, or a replica, that moves from one broker to another. `replicas_after` is empty where only the leader changes."""
+    """A move of a leadership or a replica from one broker to another. `replicas_after` is empty for a leader move."""
 
     key: PartitionKey
     topic: str
@@ -60,7 +64,10 @@ class PlannedMove:
 
 @attrs.frozen(kw_only=True)
 class BalanceRound:
-    """The moves in their order, the loads before and after, and why there are no further moves. `shifting` are those that move load."""
+    """The plan for one round: the moves in order, the broker loads before and after, and the reason why there are no more moves.
+
+    `shifting` holds the moved partitions that have traffic.
+    """
 
     moves: tuple[PlannedMove, ...]
     before: Mapping[NodeId, float]
@@ -68,13 +75,13 @@ class BalanceRound:
     verdict: str
     shifting: frozenset[PartitionKey] = frozenset()
     more_go_home: bool = False
-    """Whether there may be others that would go home, had this not been enough for one decision."""
+    """Whether the limit per decision was reached, so that more preferred leader elections may be pending."""
     replica_move: ReplicaMove | None = None
-    """The move of kind REPLICA, if there is one: then it is the only one."""
+    """The replica move, if there is one. A round with a replica move has no other moves."""
 
 
 def plan_home(view: LoadView, away: Sequence[AwayLeader]) -> BalanceRound:
-    """All of these go home, whatever the load, as many as may in one decision."""
+    """Plans preferred leader elections for these partitions regardless of load, up to the limit per decision."""
     loads = broker_loads(view.brokers, view.partitions, view.rest)
     left_over, away = away[MAX_HOME:], away[:MAX_HOME]
     moves = tuple(_home_move(view, each, "") for each in away)
@@ -85,7 +92,9 @@ def plan_home(view: LoadView, away: Sequence[AwayLeader]) -> BalanceRound:
 
 
 def plan_round(view: LoadView, away: Sequence[AwayLeader], limits: BalanceLimits, *, spreads: bool = True) -> BalanceRound:
-    """Of the partitions that are away those go home that the load allows; then, if it `spreads`, the load is spread."""
+    """Moves leadership back to preferred replicas where the load allows it. Then, if `spreads` is set, moves leaders to even
+    out the load.
+    """
     before = broker_loads(view.brokers, view.partitions, view.rest)
     loads = dict(before)
     homes = _homes_within(view, away, limits, loads)
@@ -106,7 +115,7 @@ def plan_round(view: LoadView, away: Sequence[AwayLeader], limits: BalanceLimits
 
 
 def plan_replica(view: LoadView, plan: BalanceRound, limits: BalanceLimits) -> BalanceRound:
-    """Where no move of leaders helps: a replica that should move, or why none is."""
+    """Plans one replica move when no leader move helps. If there is none, adds the reason to the plan's verdict."""
 
     def without(reason: str) -> BalanceRound:
         return plan if reason == plan.verdict else attrs.evolve(plan, verdict=f"{plan.verdict}; {reason}")
@@ -151,7 +160,7 @@ def plan_replica(view: LoadView, plan: BalanceRound, limits: BalanceLimits) -> B
 
 
 def away_under_load(view: LoadView) -> list[AwayLeader]:
-    """Those of the partitions with traffic that their first replica could lead."""
+    """Returns the partitions with traffic that could return to their preferred leader now."""
     found = []
     for each in view.partitions:
         if each.leader != each.replicas[0] and each.replicas[0] in each.candidates and not each.resting:
@@ -162,7 +171,10 @@ def away_under_load(view: LoadView) -> list[AwayLeader]:
 
 
 def _homes_within(view: LoadView, away: Sequence[AwayLeader], limits: BalanceLimits, loads: dict[NodeId, float]) -> dict[PartitionKey, str]:
-    """Who may go home, with what is to be said of the load; `loads` becomes what it is then. Idle ones always may."""
+    """Returns the partitions that may return to their preferred leader, each with a note on the resulting load, and updates `loads`.
+
+    Idle partitions may always return.
+    """
     loaded = {each.key: each for each in view.partitions}
     homes = {each.key: "" for each in [each for each in away if each.key not in loaded][:MAX_HOME]}
     going = [loaded[each.key] for each in away if each.key in loaded and not loaded[each.key].resting]
@@ -183,7 +195,9 @@ def _homes_within(view: LoadView, away: Sequence[AwayLeader], limits: BalanceLim
 
 
 def _stays_home(loads: Mapping[NodeId, float], partition: LoadedPartition, min_gain: float) -> bool:
-    """Whether its first replica would be no hotter than its leader is, and so much cooler without it that no waver calls it back."""
+    """Returns whether the preferred leader would end up with so little load that normal fluctuation cannot move the
+    partition away again.
+    """
     at_home, elsewhere = loads[partition.replicas[0]], loads[partition.leader] - partition.shift
     return at_home <= elsewhere and at_home * (1 + WAVER) <= elsewhere * (1 - WAVER) + min_gain
 
@@ -205,5 +219,5 @@ def _load_move(view: LoadView, move: LeaderMove, before: Mapping[NodeId, float])
 
 
 def rate(load: float) -> str:
-    """A load for people."""
+    """Formats a load in MB/s or kB/s."""
     return f"{load / 1e6:.1f} MB/s" if load >= 1e5 else f"{load / 1e3:.1f} kB/s"

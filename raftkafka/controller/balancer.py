@@ -1,19 +1,22 @@
-"""When leaders are balanced, and what is remembered between the rounds: the machine around the planner (`balance_round`).
+"""Schedules balancing rounds and keeps the state between them. `balance_round` plans each round.
 
-With the strategy `preferred` leaders go home every `leader.imbalance.check.interval.seconds`, and at once when a broker has returned.
-With `load` there is a round every `leader.rebalance.load.interval.ms`, and going home is a part of it, at the same times.
+With the `preferred` strategy, preferred leader elections run every `leader.imbalance.check.interval.seconds`, and as soon as a broker has
+rejoined its ISRs. With the `load` strategy, a round runs every `leader.rebalance.load.interval.ms`. The preferred leader elections keep
+their schedule but become part of a round.
 
-Against moving for noise, since a move is felt by clients: a round moves because of load only when `HOT_ROUNDS` in a row, itself included,
-found the hottest broker too hot, and its load is not about to end; what has moved rests for a cooldown, and for two when it moves again
-soon; while a broker is coming home, nothing else moves.
+Clients notice every move, so the balancer avoids reacting to noise:
+- It moves leaders for load only after `HOT_ROUNDS` consecutive rounds found a broker overloaded, and only if that load is not already
+  dropping.
+- A moved partition gets a cooldown, which is doubled if the partition moves again soon.
+- Nothing moves for load while a returning broker is waiting for its preferred leader elections.
 
 Invariants
-- Nothing is moved by load before enough of it is known (`Loads.is_settled`): to a new controller all brokers report first, and a broker
-  that has returned does. As long as they do not, the checks send leaders home without regard to load.
-- What is remembered is lost with the leadership of the quorum, and nothing depends on it but how soon something moves again.
-- A round that moves nothing says nothing, except why it cannot, once.
+- Nothing moves for load until every live broker has sent enough reports (`Loads.is_settled`). This applies after a controller failover and
+  after a broker restart. Until then, the periodic checks elect preferred leaders regardless of load.
+- The balancer's state is lost in a controller failover. That only affects how soon a partition moves again.
+- A round without moves logs nothing, except that it logs each new reason for being stuck once.
 
-Where moving leaders cannot help for a while, one replica moves (`own_moves`).
+If leader moves do not help for several rounds, the balancer moves one replica (`auto_reassignment`).
 """
 
 from __future__ import annotations
@@ -38,26 +41,26 @@ from raftkafka.metadata.image import MetadataImage
 
 MAX_RECENT = 50
 HOT_ROUNDS = 5
-"""So many rounds in a row a broker is too hot before its leaders move: a burst of a few seconds ends by itself."""
+"""A broker must be overloaded for this many consecutive rounds before its leaders move, so that short bursts are ignored."""
 ALWAYS_HOT_ROUNDS = 3
-"""As many are enough when it was so in every round since this controller knows the loads: it has probably lasted for longer."""
+"""The lower threshold for a broker that was overloaded in every round that this controller has seen. That overload is probably older."""
 CORRECTION_ROUNDS = 2
-"""As many are enough after a move: it has lasted already, and was not cooled enough."""
+"""The lower threshold after a move. The overload has already proved to be lasting, and the move did not remove it."""
 RESTLESS_COOLDOWNS = 6
-"""What moves again within so many cooldowns rests for two."""
+"""A partition that moves again within this many cooldown periods gets a double cooldown."""
 STUCK_ROUNDS = 5
-"""So many rounds in a row find no leadership to move before a replica is."""
+"""The balancer considers a replica move after this many consecutive rounds found no useful leader move."""
 MAX_SAID = 20
-"""So many different reasons are said why a broker stays hot, until none is hot any more."""
+"""The maximum number of distinct reasons for being stuck that are logged until the overload ends."""
 MORE_HOME_MS = 1_000
-"""When the next ones go home where there are more than go in one decision."""
+"""The delay before the next preferred leader elections when they did not all fit into one decision."""
 OWN_MOVE_CHECK_MS = 1_000
-"""How often it is looked whether a replica has arrived."""
+"""How often the balancer checks whether its replica move has finished."""
 
 
 @attrs.frozen(kw_only=True)
 class RecentMove:
-    """A move that nobody asked for, and when it was decided."""
+    """An automatic move and the time at which it was decided."""
 
     at_ms: int
     move: PlannedMove
@@ -65,14 +68,14 @@ class RecentMove:
 
 @attrs.frozen(kw_only=True)
 class _Moved:
-    """When a partition was moved because of load, and until when it stays."""
+    """The time at which a partition with traffic was last moved, and the end of its cooldown."""
 
     at_ms: int
     rests_until_ms: int
 
 
 class Balancer:
-    """See the module. The active controller asks it for a decision when `next_deadline_ms` has come."""
+    """Decides when to balance. The active controller calls `decide` at `next_deadline_ms`."""
 
     def __init__(self, settings: ControllerSettings, loads: Loads) -> None:
         self._settings = settings
@@ -99,7 +102,7 @@ class Balancer:
         self._next_own_ms = FAR_FUTURE_MS
 
     def begin(self, image: MetadataImage, now_ms: int) -> None:
-        """This controller has become the active one; it remembers nothing, but finds in the metadata what was begun."""
+        """Resets the balancer when this controller becomes active, and resumes tracking a replica move that the metadata records."""
         self.homecomings.clear()
         self.recent.clear()
         self._moved.clear()
@@ -115,13 +118,13 @@ class Balancer:
                 self._next_round_ms = now_ms + self._settings.balance.load_interval_ms
 
     def next_deadline_ms(self) -> int:
-        """When `decide` has something to do; never when nothing is to move by itself."""
+        """Returns the time at which `decide` must be called next."""
         if not self._settings.auto_leader_rebalance_enable:
             return self._next_own_ms
         return min(self._next_check_ms, self._next_round_ms, self._next_own_ms, self.homecomings.next_due_ms())
 
     def decide(self, image: MetadataImage, now_ms: int) -> Decision:
-        """What is to move now, or what has ended."""
+        """Returns the decision that is due now: new moves, the cleanup after a replica move, or nothing."""
         if now_ms >= self._next_own_ms:
             own = own_move(image)
             self._next_own_ms = now_ms + OWN_MOVE_CHECK_MS if own is not None else FAR_FUTURE_MS
@@ -155,7 +158,7 @@ class Balancer:
         return self._carry_out(view, plan, now_ms, is_asked=False)
 
     def plan(self, image: MetadataImage, now_ms: int) -> tuple[LoadView, BalanceRound]:
-        """What would be done if it were decided now, whether or not it is time for it."""
+        """Returns the plan that a round would make now, regardless of the schedule."""
         view = self._view(image, now_ms)
         if not self._by_load:
             return view, self._go_home(view)
@@ -167,12 +170,12 @@ class Balancer:
         return view, plan
 
     def execute(self, image: MetadataImage, now_ms: int) -> tuple[LoadView, BalanceRound, Decision]:
-        """That, because somebody asks for it."""
+        """Plans and executes a round at an administrator's request."""
         view, plan = self.plan(image, now_ms)
         return view, plan, self._carry_out(view, plan, now_ms, is_asked=True)
 
     def resting_ms(self, key: PartitionKey, now_ms: int) -> int:
-        """For how long a partition will not be moved because of load."""
+        """Returns the partition's remaining cooldown, during which it is not moved for load."""
         moved = self._moved.get(key)
         return 0 if moved is None else max(moved.rests_until_ms - now_ms, 0)
 
@@ -191,7 +194,7 @@ class Balancer:
         return plan_home(view, self._away(view))
 
     def _round(self, view: LoadView) -> BalanceRound | None:
-        """A round by load: None when there is nothing to do yet."""
+        """Plans a round of the `load` strategy. Returns None if there is nothing to do yet."""
         is_hot = self._is_hot(view) and view.still_exceeds(self._limits.tolerance)
         self._hot_rounds = self._hot_rounds + 1 if is_hot else 0
         self._was_always_hot = self._was_always_hot and is_hot
@@ -212,11 +215,11 @@ class Balancer:
 
     @property
     def _is_lasting(self) -> bool:
-        """Whether the hottest broker was too hot for long enough to do something about it."""
+        """Whether the overload has lasted long enough to act on."""
         return self._hot_rounds >= (ALWAYS_HOT_ROUNDS if self._was_always_hot else HOT_ROUNDS)
 
     def _waits(self, view: LoadView, plan: BalanceRound) -> bool:
-        """Whether the hottest broker leads what will be able to move when it has rested."""
+        """Returns whether the most loaded broker leads a partition that can move once its cooldown ends."""
         hot = hottest(plan.after)
         return any(each.leader == hot and each.key in view.resting and len(each.candidates) > 1 for each in view.partitions)
 
@@ -246,7 +249,7 @@ class Balancer:
         return attrs.evolve(decision, observed=self._stuck(plan.verdict) if says else ())
 
     def _stuck(self, verdict: str) -> list[Observed]:
-        """Says why the hottest broker stays hot, when that reason is new."""
+        """Returns an event that explains why the overload persists, unless that reason was already logged."""
         reason = re.sub(r"[0-9.]+ %", "", verdict)
         if reason in self._said or len(self._said) >= MAX_SAID:
             return []

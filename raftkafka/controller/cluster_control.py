@@ -1,13 +1,15 @@
-"""Registration, heartbeats, fencing, controlled shutdown, unregistration: the life of brokers.
+"""The broker lifecycle: registration, heartbeats, fencing, controlled shutdown and unregistration.
 
 Invariants
-- A new broker epoch is given only when the old process is known to be gone: fenced, shutting down, its session over, or its connection
-  closed and nothing heard since. Whatever it still led moves away in the same decision.
-- A registered broker is fenced, until it has applied the metadata up to its own registration. Fencing and unfencing keep the epoch.
-- A registration that does not name the last broker epoch is *unclean*: the broker may have lost records, and leaves every ISR and ELR
-  (KIP-966). Who stopped cleanly, or was killed on a machine that stayed up, names it.
-- Who asks to be fenced keeps what it leads until every broker that could take over has spoken to this controller, or is fenced itself.
-- A broker that shuts down stays until it leads nothing and all live brokers know that.
+- A broker id gets a new broker epoch only if its previous process is considered gone. That process must be fenced or shutting down, its
+  session must have expired, or it must have been silent since its connection closed. Its remaining leaderships move in the same decision.
+- A newly registered broker stays fenced until it has applied the metadata up to its own registration. Fencing and unfencing do not change
+  the broker epoch.
+- A registration without the previous broker epoch is *unclean*: the broker may have lost records, so it leaves every ISR and ELR (KIP-966).
+  A broker sends its previous epoch after a graceful shutdown, or after a crash without a host reboot.
+- A broker that asks to be fenced keeps its leaderships until every broker that could take over has contacted this controller or is fenced.
+- A broker may finish its controlled shutdown only when it leads no partitions and all live brokers know that.
+
 Sources: KIP-631, KIP-841, KIP-966; Apache Kafka's ClusterControlManager, BrokerHeartbeatManager.
 """
 
@@ -35,7 +37,7 @@ from raftkafka.metadata.session_timeouts import granted_timeout_ms, timeout_reco
 
 
 def current_registration(image: MetadataImage, node_id: NodeId, broker_epoch: int) -> BrokerRegistration:
-    """The registration of a sender; refuses (BROKER_ID_NOT_REGISTERED, STALE_BROKER_EPOCH) one that is not the current process."""
+    """Returns the sender's registration. Raises BROKER_ID_NOT_REGISTERED, or STALE_BROKER_EPOCH if it is not the registered process."""
     broker = image.brokers.get(node_id)
     if broker is None:
         raise ApiError(ErrorCode.BROKER_ID_NOT_REGISTERED, f"No broker registration found for broker id {node_id}")
@@ -48,7 +50,7 @@ def current_registration(image: MetadataImage, node_id: NodeId, broker_epoch: in
 def decide_register(
     image: MetadataImage, request: RegisterBroker, sessions: BrokerSessions, settings: ControllerSettings, now_ms: int
 ) -> Decision:
-    """A reply with `broker_epoch` -1 stands for the offset of the decision (the controller fills it in)."""
+    """Registers a broker. A `broker_epoch` of -1 in the reply is a placeholder, which the controller replaces with the entry's offset."""
     _refuse_registration(image, request)
     old = image.brokers.get(request.node_id)
     if old is not None and old.incarnation_id == request.incarnation_id:
@@ -56,7 +58,8 @@ def decide_register(
         record = attrs.evolve(record, in_controlled_shutdown=old.in_controlled_shutdown)
         changes = []
         if old.fenced and request.previous_broker_epoch < 0 and settings.applies(Rule.EXCLUDE_UNCLEAN_FROM_ELR):
-            changes = changes_without(image, settings, request.node_id, unclean=True)  # it has opened its logs since, and misses something
+            # The broker has opened its logs since it first registered, and found that records are missing.
+            changes = changes_without(image, settings, request.node_id, unclean=True)
         return Decision(
             reply=RegisterBrokerReply(broker_epoch=old.broker_epoch),
             records=[*changes, record],
@@ -115,7 +118,9 @@ def _registration_record(request: RegisterBroker, *, broker_epoch: int, fenced: 
 def decide_heartbeat(
     image: MetadataImage, request: BrokerHeartbeat, sessions: BrokerSessions, settings: ControllerSettings, now_ms: int
 ) -> Decision:
-    """The next state of a broker: fenced, unfenced, shutting down, gone. Directories that have failed since come first."""
+    """Decides a broker's next state: fenced, unfenced, in controlled shutdown or allowed to exit. Handles newly failed
+    directories first.
+    """
     broker = image.brokers[request.node_id]
     if request.offline_directories:
         failed = decide_failed_directories(image, broker, request.offline_directories, settings)
@@ -137,8 +142,10 @@ def decide_heartbeat(
 
 
 def _successors_are_unheard(image: MetadataImage, broker: BrokerRegistration, sessions: BrokerSessions) -> bool:
-    """Whether some broker that counts as live has not spoken to this controller. A new process may run there, with an empty disk, that has
-    not registered yet: who certainly has his records does not leave them to it.
+    """Returns whether another active broker is currently out of contact with this controller.
+
+    That broker may have restarted with an empty disk and not registered yet. A broker that certainly has the records must not hand its
+    partitions over to it.
     """
     return any(other.is_active and sessions.is_away(node_id) for node_id, other in image.brokers.items() if node_id != broker.node_id)
 
@@ -156,7 +163,9 @@ def _decide_unfence(image: MetadataImage, broker: BrokerRegistration, settings: 
 def _decide_shutdown(
     image: MetadataImage, broker: BrokerRegistration, settings: ControllerSettings, *, caught_up: bool, now_ms: int
 ) -> Decision:
-    """A fenced broker may go at once. Another one first leaves all ISRs, and goes when all live brokers have applied that."""
+    """Handles a shutdown request. A fenced broker may exit now. Any other must first leave all ISRs and wait until live
+    brokers know that.
+    """
     granted = BrokerHeartbeatReply(is_caught_up=caught_up, is_fenced=broker.fenced, should_shutdown=True)
     if broker.fenced:
         return Decision(reply=granted)
@@ -176,7 +185,7 @@ def _decide_shutdown(
 
 
 def decide_fence(image: MetadataImage, node_id: NodeId, settings: ControllerSettings, *, why: str) -> Decision:
-    """Fences a broker and moves everything it leads, in one decision; nothing when it is fenced already."""
+    """Fences a broker and moves all of its leaderships in one decision. Does nothing if the broker is already fenced."""
     broker = image.brokers.get(node_id)
     if broker is None or broker.fenced:
         return Decision()
@@ -190,7 +199,7 @@ def decide_fence(image: MetadataImage, node_id: NodeId, settings: ControllerSett
 
 
 def decide_late_moves(image: MetadataImage, settings: ControllerSettings) -> Decision:
-    """What fenced brokers still lead, or are in the ISR of, moves: only where the rule is broken that this is one decision with fencing."""
+    """Removes a fenced broker from its leaderships and ISRs after the fact. Used only when FENCE_AND_MOVE_TOGETHER is turned off."""
     for node_id, broker in image.brokers.items():
         if broker.fenced and (changes := changes_without(image, settings, node_id, unclean=False)):
             return Decision(records=[*changes], observed=[*observe_changes(image, changes)])
@@ -198,7 +207,7 @@ def decide_late_moves(image: MetadataImage, settings: ControllerSettings) -> Dec
 
 
 def unregister_records(image: MetadataImage, node_id: NodeId, settings: ControllerSettings) -> Sequence[Record]:
-    """Forgets a broker for good: what it holds does not count any more. Refuses one that is not registered."""
+    """Returns the records that remove a broker permanently, including from all ISRs and ELRs. Raises if it is not registered."""
     broker = image.brokers.get(node_id)
     if broker is None:
         raise ApiError(ErrorCode.BROKER_ID_NOT_REGISTERED, f"Broker ID {node_id} is not currently registered")

@@ -1,8 +1,9 @@
-"""IncrementalAlterConfigs and AlterConfigs: dynamic configs of topics, brokers, groups and client metrics.
+"""IncrementalAlterConfigs and AlterConfigs: the dynamic configs of topics, brokers, groups and client metrics.
 
-Each resource of a request is answered on its own and changes as a whole or not at all. A changed `min.insync.replicas` or
-`unclean.leader.election.enable` is followed by the partition changes that it makes necessary, in the same decision.
-Sources: KIP-226, KIP-339, KIP-966 (`min.insync.replicas` only per topic and cluster-wide); Apache Kafka's ConfigurationControlManager.
+Each resource in a request gets its own result and changes atomically. If `min.insync.replicas` or `unclean.leader.election.enable` changes,
+the same decision includes the resulting partition changes.
+
+Sources: KIP-226, KIP-339, KIP-966 (`min.insync.replicas` is set per topic or cluster-wide); Apache Kafka's ConfigurationControlManager.
 """
 
 from __future__ import annotations
@@ -51,7 +52,7 @@ MAX_VALUE_BYTES = 32_767
 
 
 class Operation(enum.IntEnum):
-    """What an incremental change does to a config."""
+    """The operations of IncrementalAlterConfigs."""
 
     SET = 0
     DELETE = 1
@@ -61,7 +62,7 @@ class Operation(enum.IntEnum):
 
 @attrs.frozen(kw_only=True)
 class ConfigChange:
-    """A config of a resource as the request wants it."""
+    """One requested change to one config."""
 
     name: str
     operation: int
@@ -71,7 +72,7 @@ class ConfigChange:
 def decide_incremental_alter_configs(
     image: MetadataImage, request: IncrementalAlterConfigsRequest, settings: ControllerSettings
 ) -> Decision:
-    """Sets, deletes, appends to or subtracts from single configs."""
+    """Sets, deletes, appends to or subtracts from individual configs."""
     alteration = _Alteration(image)
     responses = []
     for resource in request.resources:
@@ -89,7 +90,7 @@ def decide_incremental_alter_configs(
 
 
 def decide_alter_configs(image: MetadataImage, request: AlterConfigsRequest, settings: ControllerSettings) -> Decision:
-    """The legacy form: what is given becomes all that the resource has."""
+    """Handles the legacy API, in which the given configs replace all dynamic configs of the resource."""
     alteration = _Alteration(image)
     responses = []
     for resource in request.resources:
@@ -111,7 +112,7 @@ def decide_alter_configs(image: MetadataImage, request: AlterConfigsRequest, set
 
 
 class _Alteration:
-    """The resources of one request."""
+    """Collects the config changes of one request."""
 
     def __init__(self, image: MetadataImage) -> None:
         self._image = image
@@ -119,7 +120,7 @@ class _Alteration:
         self._records: list[ConfigRecord] = []
 
     def add(self, resource_type: int, resource_name: str, changes: Sequence[ConfigChange]) -> ApiError | None:
-        """Adds the records of one resource, or returns why not."""
+        """Adds the records for one resource, or returns the error that rejects it."""
         resource = (resource_type, resource_name)
         try:
             if resource in self._seen:
@@ -188,7 +189,7 @@ def _records_of(image: MetadataImage, resource_type: int, resource_name: str, ch
 
 
 def changed_configs(resource_type: int, current: Mapping[str, str], changes: Iterable[ConfigChange]) -> dict[str, str]:
-    """All settings of a resource after these changes; refuses changes that cannot be made, whatever the values."""
+    """Returns the resource's configs after the changes. Rejects malformed changes, but does not validate the values."""
     after = dict(current)
     seen: set[str] = set()
     for change in changes:
@@ -207,14 +208,14 @@ def changed_configs(resource_type: int, current: Mapping[str, str], changes: Ite
 
 
 def _require_known_if_of_security(resource_type: int, name: str) -> None:
-    """Only of what is set now: a mistyped key that is stored already stands in nobody's way, and can be deleted."""
+    """Rejects an unknown security config. Only new values are checked, so a stored typo blocks nothing and can be deleted."""
     problem = refusal_of_security_key(name) if resource_type == ResourceType.BROKER and is_security_key(name) else None
     if problem is not None and dynamic_broker_def(name) is None:
         raise ApiError(ErrorCode.INVALID_REQUEST, f"{name}: {problem}")
 
 
 def check_configs(resource_type: int, resource_name: str, configs: Mapping[str, str]) -> None:
-    """Refuses settings that no resource of its kind may have."""
+    """Validates the configs for this resource type, and raises `ApiError` if one is invalid."""
     for value in configs.values():
         if len(value.encode()) > MAX_VALUE_BYTES:
             reason = f"The configuration value cannot be added because it exceeds the maximum value size of {MAX_VALUE_BYTES} bytes."
@@ -270,7 +271,7 @@ def _items(text: str) -> list[str]:
 
 
 def _must_stay(resource_type: int, resource_name: str, name: str) -> bool:
-    """The cluster-wide minimum that the elections rest on is not removed by leaving it out."""
+    """Returns whether AlterConfigs must keep an omitted config. Elections depend on the cluster-wide `min.insync.replicas`."""
     return resource_type == ResourceType.BROKER and resource_name == CLUSTER_DEFAULT and name == MIN_INSYNC_REPLICAS
 
 

@@ -1,14 +1,17 @@
-"""The quorum controller: decides about the cluster's metadata while its node leads the metadata quorum.
+"""The quorum controller, which manages the cluster metadata while its node is the leader of the metadata quorum.
 
-It decides against the *pending* image: the committed one plus its own decisions that are not committed yet. Each decision is appended to
-the metadata log as one entry, and replayed into `pending` at once. Losing the leadership drops `pending` and refuses all who wait.
+The controller makes decisions against the *pending* image: the committed metadata image plus its own uncommitted decisions. It appends each
+decision to the metadata log as one entry and replays it into `pending` immediately. When it loses leadership, it discards `pending` and
+fails the requests that are waiting for a commit.
 
 Invariants (ids: docs/invariants.md)
-- Q18: no response depends on an uncommitted record; a deposed controller answers NOT_CONTROLLER and nothing else.
-- `pending` equals the committed image once all appended decisions are committed; then it *is* that image.
-- A broker's fencing and all leaderships it loses are one entry.
-- What cannot be replayed is never written: `pending` takes a decision before the log does. Else no node could follow the log any more.
-- Nothing here is written without being decided; nothing changes but by replay and by what brokers report (`sessions`).
+- Q18: no response depends on an uncommitted record. A deposed controller responds with NOT_CONTROLLER instead.
+- Once all appended decisions are committed, `pending` is the committed image (the same object).
+- A broker's fencing and the resulting leader changes are one entry.
+- The controller replays a decision into `pending` before it appends it. An entry that cannot be replayed would stop every node, so it must
+  never reach the log.
+- Every write comes from a decision. State changes only through replay and through broker reports (`sessions`).
+
 Sources: KIP-500, KIP-631, KIP-868; Apache Kafka's QuorumController.
 """
 
@@ -86,7 +89,7 @@ from raftkafka.protocol.messages.unregister_broker import UnregisterBrokerReques
 from raftkafka.protocol.messages.update_features import UpdateFeaturesRequest
 
 LATE_MOVES_MS = 200
-"""How much later leaders move away from a fenced broker where that rule is broken."""
+"""The delay between fencing a broker and moving its leaderships when FENCE_AND_MOVE_TOGETHER is turned off."""
 
 
 _WITHOUT_TIMEOUT = (
@@ -98,20 +101,24 @@ _WITHOUT_TIMEOUT = (
     DeleteAclsRequest,
     AlterUserScramCredentialsRequest,
 )
-"""Changes that clients ask for without saying how long they wait. All live brokers know them when they are answered, or else are as good as
-gone: whoever asks any broker next reads what he has written. That holds also when there was nothing left to do: it may be the same request
-again, whose first answer was lost."""
+"""Admin requests that have no timeout field.
+
+The response waits until every live broker has applied the change, or for one session timeout. A client can therefore read its own write
+from any broker. The response also waits if the request changed nothing, because it may be a retry whose first response was lost.
+"""
 
 
 class ControllerLog(Protocol):
-    """The metadata log, as the controller writes it."""
+    """The controller's interface to the metadata log."""
 
     def append(self, records: Sequence[bytes], now_ms: int) -> int:
-        """Proposes one entry per item and returns the offset of the last; `ApiError(NOT_CONTROLLER)` when this node leads no more."""
+        """Proposes one entry per item and returns the last offset. Raises `ApiError(NOT_CONTROLLER)` if this node is no
+        longer the leader.
+        """
 
 
 class QuorumController:
-    """See the module. All methods are called by the node, which owns the committed image and the log."""
+    """The controller's state machine. The node calls all of its methods, and owns the committed image and the log."""
 
     def __init__(
         self,
@@ -139,7 +146,7 @@ class QuorumController:
         self._balancer = Balancer(settings, self._load_reports)
         self._waiting = WaitingAnswers()
         self._lost: dict[NodeId, tuple[bytes, int]] = {}
-        """The processes that ended before this controller became active, and when that was noticed."""
+        """The brokers that exited before this controller became active, each with its incarnation id and the time of detection."""
         self._unreachable: dict[NodeId, bytes] = {}
         """The incarnation ids of the processes that refuse connections and have none to this node."""
         self._observed: list[Observed] = []
@@ -150,7 +157,7 @@ class QuorumController:
 
     @property
     def active(self) -> bool:
-        """Whether this controller decides now."""
+        """Whether this is the active controller."""
         return self._active
 
     @property
@@ -161,7 +168,7 @@ class QuorumController:
     # --- leadership of the metadata quorum
 
     def gained_leadership(self, epoch: int, image: MetadataImage, now_ms: int, predecessor: tuple[NodeId, int] | None = None) -> None:
-        """This node leads the quorum in `epoch`, and `image` holds all that was committed before. See `BrokerSessions.begin`."""
+        """Activates the controller for `epoch`. `image` includes all earlier commits. See `BrokerSessions.begin` for `predecessor`."""
         self._active = True
         self._epoch = epoch
         self._pending = self._committed = image
@@ -180,16 +187,16 @@ class QuorumController:
                 self.broker_lost(node_id, incarnation_id, now_ms)
 
     def predecessor_unreachable(self, node_id: NodeId, now_ms: int) -> None:
-        """Every voter that elected this controller has lost its connections to the previous one, which is fenced at once.
+        """Fences the previous controller's broker immediately, because every voter that elected this one has lost its connections to it.
 
-        If it is alive, it has seen a majority disconnect and given up its lease. Any other broker that this controller has not heard yet
-        may hold a lease from the previous one, and is left to its session timeout.
+        If that broker is still alive, it has seen a majority disconnect and has given up its lease. Any other broker that has not contacted
+        this controller yet may still hold a lease from the previous one, so it gets its full session timeout.
         """
         if node_id in self._unreachable:
             self.broker_lost(node_id, self._unreachable[node_id], now_ms)
 
     def lost_leadership(self, now_ms: int) -> None:
-        """Another node leads, or none: what is pending is dropped, whoever waits is told NOT_CONTROLLER."""
+        """Deactivates the controller: discards uncommitted decisions, and fails their requests with NOT_CONTROLLER."""
         if not self._active:
             return
         self._active = False
@@ -198,7 +205,7 @@ class QuorumController:
         self._waiting.refuse_all()
 
     def committed(self, image: MetadataImage, offset: int, now_ms: int) -> None:
-        """Everything up to `offset` (inclusive) is committed, and `image` is the state after it."""
+        """Records that the log is committed up to and including `offset`, and sends the responses that waited for it."""
         self._committed = image
         if not self._active:
             return
@@ -209,34 +216,35 @@ class QuorumController:
         self._waiting.release_committed(offset)
         self._release_applied(now_ms)
 
-    # --- what brokers report
+    # --- reports from brokers
 
     def metadata_applied(self, node_id: NodeId, broker_epoch: int, offset: int, now_ms: int) -> None:
-        """A broker has applied the metadata log up to `offset` (inclusive); one of an earlier process is ignored."""
+        """Records that a broker has applied the metadata log up to and including `offset`. Ignores a stale broker epoch."""
         if self._active and self._sessions.applied(node_id, broker_epoch, offset):
             self._release_applied(now_ms)
 
     def broker_disconnected(self, node_id: NodeId, now_ms: int) -> None:
-        """Its connection closed: it may be gone, so a new process with its id need not wait for the session to end."""
+        """Records that a broker's connection closed. It may have exited, so a new process can register without waiting for the session."""
         self._sessions.suspect(node_id)
 
     def broker_unreachable(self, node_id: NodeId, incarnation_id: bytes, now_ms: int) -> None:
-        """The broker has no connection to this node, so no heartbeat can arrive, and it refuses new connections. It has probably crashed.
+        """Handles a broker that has no connection to this node and refuses new ones. It has probably crashed.
 
-        If it has its lease from this controller, it is fenced at once. A live broker gives up the lease when the connection closes.
+        If this controller granted its lease, the broker is fenced immediately. That is safe because a live broker gives up its lease when
+        the connection closes.
         """
         self._unreachable[node_id] = incarnation_id
         if self._active and self._sessions.was_heard(node_id):
             self.broker_lost(node_id, incarnation_id, now_ms)
 
     def broker_connected(self, node_id: NodeId) -> None:
-        """There is a connection between the broker and this node again."""
+        """Records that the broker is connected to this node again."""
         self._unreachable.pop(node_id, None)
 
     def broker_lost(self, node_id: NodeId, incarnation_id: bytes, now_ms: int) -> None:
-        """This process of the broker has ended: everything it leads moves at once. A later process is not touched by that.
+        """Fences a broker whose process has exited, which moves its leaderships. Does nothing if a newer process has registered.
 
-        What this node learns just before it becomes the active controller counts too: the lost node may have been the controller.
+        An inactive controller remembers the exit in case it is elected soon, because the lost node may have been the active controller.
         """
         if not self._active:
             self._lost[node_id] = (incarnation_id, now_ms)
@@ -250,7 +258,7 @@ class QuorumController:
     # --- requests
 
     def handle(self, request: ControllerRequest, done: Callable[[ControllerReply], None], now_ms: int) -> None:
-        """Decides; `done` gets the reply now or when it may leave."""
+        """Decides a request. Calls `done` with the response, either now or once the decision is committed or applied."""
         try:
             if not self._active:
                 raise ApiError(ErrorCode.NOT_CONTROLLER, "this node is not the active controller")
@@ -258,7 +266,7 @@ class QuorumController:
             if isinstance(request, _WITHOUT_TIMEOUT) and not getattr(request, "validate_only", False):
                 decision = attrs.evolve(decision, applied_by_ms=now_ms + self._sessions.longest_timeout_ms)
             offset = self._append(decision.records, now_ms)
-        except Exception as error:  # a decision changes nothing before it is appended
+        except Exception as error:  # This is safe to catch, because a decision changes nothing until it is appended.
             refusal = (
                 error if isinstance(error, ApiError) else self._failures.refusal(error, part="controller", request=type(request).__name__)
             )
@@ -332,7 +340,7 @@ class QuorumController:
                 assert_never(request)
 
     def _is_plain_renewal(self, request: BrokerHeartbeat) -> bool:
-        """Whether nothing uncommitted concerns this broker. Its response need not wait then, so a slow commit costs it no lease."""
+        """Returns whether no uncommitted record affects this broker. The response can then skip the commit, which protects its lease."""
         node_id = request.node_id
         return (
             not request.want_shutdown
@@ -348,13 +356,13 @@ class QuorumController:
         is_lengthened = timeout_ms > self._settings.broker_session_timeout_ms
         try:
             self._append([timeout_record(request.node_id, timeout_ms if is_lengthened else 0)], now_ms)
-        except ApiError:  # the leadership is being handed over, and may come back
+        except ApiError:  # Leadership is being transferred, but this node may remain the controller.
             self._sessions.restore_timeout(request.node_id, self._pending)
             raise
         self._observed.append(observed("session-timeout-changed", node=request.node_id, timeout_ms=timeout_ms))
 
     def _after_append(self, request: ControllerRequest, decision: Decision, offset: int, now_ms: int) -> Decision:
-        """Sessions follow registrations, and a reply that names its own offset gets it."""
+        """Updates the broker sessions after a decision is appended, and fills in the reply fields that depend on its offset."""
         match request:
             case BrokerHeartbeat():
                 if decision.records:
@@ -383,7 +391,7 @@ class QuorumController:
     def _answer(
         self, request: ControllerRequest, decision: Decision, offset: int, done: Callable[[ControllerReply], None], now_ms: int
     ) -> None:
-        """Lets the answer go when it may: see `waiting`."""
+        """Sends the response now if it can, and otherwise queues it (see `pending_responses`)."""
         if not self._active or self._answers_early or (decision.applied_by_ms is None and offset <= self._committed.offset):
             done(decision.reply)
             return
@@ -404,7 +412,9 @@ class QuorumController:
             self._release_applied(now_ms)
 
     def _release_applied(self, now_ms: int) -> None:
-        """Lets go what all live brokers have applied. A broker that may stop now is fenced at once, so that clients see it go."""
+        """Sends the responses that all live brokers have applied. Also fences brokers that may now shut down, so clients
+        stop using them.
+        """
         for node_id in self._waiting.release_applied(self._all_applied, now_ms):
             self._fence(node_id, "it shut down", now_ms)
 
@@ -418,25 +428,25 @@ class QuorumController:
     # --- the log
 
     def _append(self, records: Sequence[Record], now_ms: int) -> int:
-        """Writes one decision as one entry and replays it; returns its offset (the last appended one when there is nothing to write)."""
+        """Replays a decision, appends it as one entry and returns its offset. Without records, returns the last appended offset."""
         if records:
             if not self._bumps_leader_epochs:
                 records = without_epoch_bumps(self._pending, records)
             expected = self._appended_offset + 1
             pending, _ = self._pending.apply(records, expected, self._epoch)
             offset = self._log.append([encode_batch(records)], now_ms)
-            if offset != expected:  # the quorum has written an entry of its own between
+            if offset != expected:  # Raft has appended an entry of its own in the meantime.
                 pending, _ = self._pending.apply(records, offset, self._epoch)
             self.elections.decided(self._pending, records)
             self._pending, self._appended_offset = pending, offset
         return self._appended_offset
 
     def _carry_out(self, decision: Decision, now_ms: int) -> None:
-        """A decision that nobody asked for."""
+        """Appends a decision that the controller made on its own, without a request."""
         try:
             self._append(decision.records, now_ms)
         except ApiError:
-            return  # deposed: the node is about to say so, and the next controller decides anew
+            return  # This node was deposed and is about to be notified. The next controller will decide again.
         self._observed.extend(decision.observed)
         if self._moves_late:
             self._next_late_moves_ms = min(self._next_late_moves_ms, now_ms + LATE_MOVES_MS)
@@ -449,14 +459,14 @@ class QuorumController:
     def _unfenced(self) -> list[NodeId]:
         return [node_id for node_id, broker in self._pending.brokers.items() if not broker.fenced]
 
-    # --- time
+    # --- timeouts
 
     def stalled(self, duration_ms: int, now_ms: int) -> None:
-        """This process did not run for `duration_ms`, until now. No broker is blamed for that time."""
+        """Records that this process was paused for the last `duration_ms`. That time does not count against broker sessions."""
         self._sessions.stalled(duration_ms, now_ms)
 
     def tick(self, now_ms: int) -> None:
-        """Fences brokers whose session is over, each in a decision of its own, and sends leaders home."""
+        """Fences each broker whose session has expired in a separate decision, and runs the balancer."""
         if not self._active:
             return
         for node_id in self._sessions.expired(self._unfenced(), now_ms):
@@ -470,12 +480,12 @@ class QuorumController:
                 decision = self._balancer.decide(self._pending, now_ms)
             except Exception as error:
                 self._failures.refusal(error, part="balancer")
-                self._balancer.begin(self._pending, now_ms)  # from what it hears from now on
+                self._balancer.begin(self._pending, now_ms)  # Reset the balancer, whose state may be inconsistent.
             else:
                 self._carry_out(decision, now_ms)
 
     def next_deadline_ms(self) -> int:
-        """When `tick` has something to do."""
+        """Returns the time at which `tick` must be called next."""
         if not self._active:
             return FAR_FUTURE_MS
         return min(
@@ -486,13 +496,13 @@ class QuorumController:
         )
 
     def drain(self) -> list[Observed]:
-        """What happened since the last call."""
+        """Returns the events since the last call."""
         drained, self._observed = self._observed, []
         return drained
 
 
 def _bootstrap(settings: ControllerSettings) -> Decision:
-    """The first decision of a cluster: its features, and the cluster-wide `min.insync.replicas` that elections rest on."""
+    """Returns a new cluster's first decision: its feature levels and the cluster-wide `min.insync.replicas`, which elections need."""
     records: list[Record] = [FeatureLevelRecord(name=name, level=level) for name, level in sorted(settings.features.items()) if level]
     records.append(
         ConfigRecord(

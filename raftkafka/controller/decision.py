@@ -1,7 +1,7 @@
-"""A decision: what a decider wants written, and what is answered once it is.
+"""The result of handling a request: the records to write and the response to send afterwards.
 
-Deciders are functions of an image and a request. They only read; nothing changes before the records are replayed. The records of one
-decision are one entry of the metadata log: they take effect together or not at all.
+The `decide_*` functions compute a decision from a metadata image and a request. They do not modify any state, which only changes when the
+records are replayed. The records of a decision form one entry in the metadata log, so they take effect atomically.
 """
 
 from __future__ import annotations
@@ -17,9 +17,10 @@ from raftkafka.metadata.records import Record
 
 @attrs.frozen(kw_only=True)
 class Decision:
-    """The answer leaves when the records are committed; with `applied_by_ms`, when all live brokers have also applied them.
+    """Records to write, and a response that is sent once they are committed.
 
-    `applied_by_ms` is the time until which that is waited for. `late_reply` is answered when it passes first (default: `reply`).
+    If `applied_by_ms` is set, the response also waits until all live brokers have applied the records, but not beyond that time. After a
+    timeout the controller sends `late_reply`, or `reply` if there is none.
     """
 
     reply: Any = None

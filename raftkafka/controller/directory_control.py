@@ -1,13 +1,13 @@
-"""Log directories of brokers (KIP-858): one fails and takes its replicas with it; brokers say where their replicas are.
+"""Log directories (KIP-858): directory failures, and the assignment of replicas to directories that brokers report.
 
 Invariants
-- A replica whose directory has failed leads nothing and is in no ISR. It stays in the ELR: what it holds was not lost by that, and it may
-  lead again when the directory works again.
-- A directory's failure and all that follows from it are one decision, as fencing is.
-- A replica whose log was made anew, since it was in no directory of its broker any more, is in neither the ISR nor the ELR, nor the last
-  known leader: it has nothing.
+- A replica in a failed directory is neither a leader nor in the ISR. It stays in the ELR, because its data is not lost and it can lead
+  again if the directory recovers.
+- A directory failure and the resulting partition changes are one decision, as with fencing.
+- If a broker had to recreate a replica's log because none of its directories had it, the replica is empty. It is removed from the ISR and
+  the ELR, and is no longer the last known leader.
 
-Sources: KIP-858 (directory ids, assignments, failures), KIP-966 (who may be elected), KIP-1066 (cordoned directories).
+Sources: KIP-858 (directory ids, assignments, failures), KIP-966 (eligible leader replicas), KIP-1066 (cordoned directories).
 """
 
 from __future__ import annotations
@@ -33,10 +33,10 @@ from raftkafka.metadata.topics import PartitionRegistration
 def decide_failed_directories(
     image: MetadataImage, broker: BrokerRegistration, offline: Sequence[DirectoryId], settings: ControllerSettings
 ) -> Decision:
-    """What a broker has lost leaves its registration, and the replicas there lose ISR and leadership; nothing when that is known."""
+    """Removes newly failed directories from the broker's registration, and their replicas from ISRs and leaderships."""
     failed = tuple(directory for directory in broker.directories if directory in offline)
     working = tuple(directory for directory in broker.directories if directory not in offline)
-    if not failed or not working:  # without any the broker ends its process
+    if not failed or not working:  # A broker without a working directory exits.
         return Decision()
     record = BrokerDirectoriesRecord(
         node_id=broker.node_id,
@@ -57,7 +57,7 @@ def decide_failed_directories(
 
 
 def decide_assign_replicas(image: MetadataImage, request: AssignReplicas, settings: ControllerSettings) -> Decision:
-    """Notes where replicas are. What this makes possible (a leader for a partition that has none) or impossible happens at once."""
+    """Records the directory of each replica. Any resulting ISR change or leader election is part of the same decision."""
     broker = image.brokers[request.node_id]
     records: list[Record] = []
     changes: list[PartitionChangeRecord] = []
@@ -77,7 +77,7 @@ def decide_assign_replicas(image: MetadataImage, request: AssignReplicas, settin
 
 
 class _Assignment:
-    """The assignments of one broker."""
+    """Computes the partition changes for one broker's directory assignments."""
 
     def __init__(self, image: MetadataImage, broker: BrokerRegistration, settings: ControllerSettings) -> None:
         self._image = image
@@ -87,7 +87,7 @@ class _Assignment:
         self._live = active_brokers(image)
 
     def change(self, replica: AssignedReplica) -> PartitionChangeRecord | None:
-        """The record for one replica; None when the broker has none of the partition, or it is known to be there."""
+        """Returns the record for one replica, or None if the broker is not a replica of the partition or the directory is unchanged."""
         key = PartitionKey(replica.topic_id, replica.partition)
         partition = self._image.partition(key)
         node_id = self._broker.node_id
@@ -113,7 +113,11 @@ class _Assignment:
         return attrs.evolve(change, directories=tuple(assigned.directory(each) for each in replicas))
 
     def _target(self, partition: PartitionRegistration, replica: AssignedReplica) -> PartitionTarget:
-        """A replica of which no directory is known yet is a new one, or was left out when its broker registered."""
+        """Returns the replica's effect on the ISR and ELR.
+
+        A replica without a recorded directory does not count as recreated. It is either new, or was already removed when its broker
+        registered.
+        """
         broker = self._broker
         made_anew = replica.made_anew and partition.directory(broker.node_id) != NO_DIRECTORY_ID
         if broker.has_online(replica.directory) and not made_anew:

@@ -1,18 +1,21 @@
-"""Who leads a partition, and what becomes of its ISR and ELR: every change of a partition is computed here.
+"""Partition leader election and ISR and ELR maintenance. Every partition change is computed here.
 
-The rules, in order:
-1. A reassignment completes when all replicas that are to stay are in the ISR: the removed ones leave replicas and ISR. All that stay
-   hold what was committed then, so an acknowledgement is worth what it was.
-2. ELR (KIP-966): while the ISR is smaller than the effective `min.insync.replicas`, members that leave it become *eligible leader
-   replicas*: the high watermark stands still from then on, so they hold all that was committed. A replica that restarted without a clean
-   shutdown is no longer eligible. An ISR of that size or more empties the ELR.
-3. Election: the current leader stays while it is valid; else the first valid replica in assignment order; else the last known leader, when
-   ISR and ELR are both empty; else, only if the topic allows it, any live replica (unclean). Valid means live and in the ISR, or in
-   the ELR when the ISR is empty. The preferred election looks first at who is wanted (`replicas[0]` unless the target names another
-   replica), but never takes a leadership for nobody. A last known leader whose log is gone has nothing to go on from, and would have the
-   others cut off all that they have: the next replica takes its place.
-4. Who is elected from the ELR becomes the ISR. Who is elected uncleanly, or as last known leader, becomes the ISR in state RECOVERING.
-5. A new leader, or no leader, bumps the leader epoch. A smaller ISR alone does not (KAFKA-15021); a removed replica does.
+`change_partition` applies these rules in order:
+1. A reassignment completes when all target replicas are in the ISR. The replicas being removed then leave the replica list and the ISR.
+   Every remaining replica has all committed records, so durability is not reduced.
+2. ELR (KIP-966): if the ISR is smaller than the effective `min.insync.replicas`, members that leave it become *eligible leader replicas*.
+   The high watermark cannot advance in that state, so they have all committed records. A replica that restarts after an unclean shutdown
+   loses its eligibility. The ELR is cleared when the ISR reaches the minimum size again.
+3. Election. A replica is *valid* if it is live and in the ISR, or live and in the ELR when the ISR is empty. The first match wins:
+   - in a preferred election, the wanted replica (by default `replicas[0]`) if it is valid;
+   - the current leader, if it is valid;
+   - the first valid replica in assignment order;
+   - the last known leader, if the ISR and the ELR are both empty;
+   - any live replica, if unclean election is allowed.
+   If the last known leader has lost its log, the next replica takes its place. An empty leader would make the others truncate everything.
+4. A leader elected from the ELR becomes the only ISR member. So does an unclean or last known leader, which also starts as RECOVERING.
+5. A leader change, including a change to no leader, bumps the leader epoch. So does removing a replica. An ISR shrink alone does not
+   (KAFKA-15021).
 
 Sources: KIP-497, KIP-704, KIP-966; Vanlightly's specification of Kafka's replication, 6.5.4.
 """
@@ -31,7 +34,7 @@ from raftkafka.metadata.topics import RECOVERING, PartitionRegistration
 
 
 class Election(enum.Enum):
-    """What kind of election a change may end in."""
+    """The kind of election that a partition change may perform."""
 
     ONLINE = "online"
     PREFERRED = "preferred"
@@ -40,7 +43,7 @@ class Election(enum.Enum):
 
 @attrs.frozen(kw_only=True)
 class PartitionTarget:
-    """What a partition should become; None leaves that part as it is."""
+    """The requested state of a partition. A field that is None stays unchanged."""
 
     isr: NodeIds | None = None
     replicas: NodeIds | None = None
@@ -48,11 +51,11 @@ class PartitionTarget:
     adding_replicas: NodeIds | None = None
     leader_recovery_state: int | None = None
     wanted_leader: NodeId | None = None
-    """Whom the preferred election looks at first; None: the first replica."""
+    """The replica that a preferred election tries first. None means `replicas[0]`."""
     unclean_shutdown: NodeIds = ()
-    """Replicas that may have lost unsynced records, and so are not eligible."""
+    """Replicas that may have lost unflushed records, and therefore cannot be in the ELR."""
     emptied: NodeId | None = None
-    """A replica that has lost its log, and begins a new one."""
+    """A replica that has lost its log and is starting with an empty one."""
 
 
 def change_partition(
@@ -65,7 +68,7 @@ def change_partition(
     may_lead: Callable[[NodeId], bool],
     disabled_rules: Rules = NO_RULES,
 ) -> PartitionChangeRecord | None:
-    """The record that brings the partition to the target with the leader it then has; None when nothing changes."""
+    """Returns the record that moves the partition to the target state and elects its leader, or None if nothing changes."""
     change = _Change.begin(partition, target, disabled_rules)
     change.complete_reassignment()
     change.update_elr(min_isr, target.unclean_shutdown)
@@ -77,7 +80,7 @@ def change_partition(
 
 @attrs.define(eq=False, kw_only=True)
 class _Change:
-    """A partition on its way from `old` to its target."""
+    """A partition's state while the rules are applied to it, starting from `old`."""
 
     old: PartitionRegistration
     replicas: NodeIds
@@ -108,7 +111,7 @@ class _Change:
         )
 
     def complete_reassignment(self) -> None:
-        """Rule 1."""
+        """Completes the reassignment if all target replicas are in the ISR (rule 1)."""
         if not self.removing and not self.adding:
             return
         staying = tuple(replica for replica in self.replicas if replica not in self.removing)
@@ -121,7 +124,7 @@ class _Change:
         self.removing = self.adding = ()
 
     def update_elr(self, min_isr: int, unclean_shutdown: NodeIds) -> None:
-        """Rule 2."""
+        """Moves former ISR members into the ELR if the ISR is below the minimum size, and otherwise clears the ELR (rule 2)."""
         if len(self.isr) >= min(min_isr, len(self.replicas)) or Rule.KEEP_REMOVED_IN_ELR in self.disabled_rules:
             self.elr = ()
             return
@@ -131,12 +134,12 @@ class _Change:
         )
 
     def pass_over(self, emptied: NodeId | None) -> None:
-        """Rule 3, of a last known leader whose log is gone."""
+        """Replaces the last known leader with the next replica if it has lost its log (rule 3)."""
         if emptied is not None and self.last_known_elr == (emptied,):
             self.last_known_elr = (self.replicas[(self.replicas.index(emptied) + 1) % len(self.replicas)],)
 
     def elect(self, election: Election, may_lead: Callable[[NodeId], bool]) -> None:
-        """Rules 3 and 4."""
+        """Elects the leader and updates the ISR and the ELR to match (rules 3 and 4)."""
         leader, unclean = self._winner(election, may_lead)
         if leader == self.old.leader:
             return
@@ -154,15 +157,15 @@ class _Change:
             self.isr = (leader,)
             self.elr = tuple(replica for replica in self.elr if replica != leader)
         elif leader not in self.isr:
-            self.isr = (leader, *self.isr)  # only where the rule is broken that nobody else is elected
+            self.isr = (leader, *self.isr)  # Reached only if ELECT_FROM_ISR is turned off.
 
     def forget_elr_of_whole_isr(self, min_isr: int) -> None:
-        """Rule 2, for the ISR that the election has made: with enough members the high watermark moves on without the others."""
+        """Clears the ELR if the election restored the minimum ISR size, because the high watermark can then advance again (rule 2)."""
         if len(self.isr) >= min(min_isr, len(self.replicas)):
             self.elr = ()
 
     def _winner(self, election: Election, may_lead: Callable[[NodeId], bool]) -> tuple[NodeId, bool]:
-        """The leader (-1: nobody can) and whether it may lack committed records."""
+        """Returns the leader (`NO_NODE` if there is none) and whether it may lack committed records."""
 
         anybody = Rule.ELECT_FROM_ISR in self.disabled_rules
 
@@ -187,7 +190,7 @@ class _Change:
         return NO_NODE, False
 
     def to_record(self, key: PartitionKey) -> PartitionChangeRecord | None:
-        """What differs from the old state; rule 5."""
+        """Returns a record with the fields that differ from the old state. Setting `leader` bumps the leader epoch (rule 5)."""
         old = self.old
         removes = not set(self.replicas).issuperset(old.replicas) and Rule.BUMP_EPOCH_ON_REMOVAL not in self.disabled_rules
         changes_leader = self.leader != old.leader or removes

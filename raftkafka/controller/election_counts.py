@@ -1,4 +1,4 @@
-"""How often this controller has elected a leader that was not in sync: what operators look at first after a loss."""
+"""Counts elections of leaders from outside the ISR. Operators check these metrics first after data loss."""
 
 from __future__ import annotations
 
@@ -10,14 +10,14 @@ from raftkafka.metadata.records import NO_LEADER_CHANGE, PartitionChangeRecord, 
 
 
 class ElectionCounts:
-    """Counts since the process started. `unclean`: committed records may be lost; `from_eligible`: from the ELR (KIP-966), they are not."""
+    """Election counts since process start. `unclean` elections may lose committed records, but `from_eligible` ones (KIP-966) do not."""
 
     def __init__(self) -> None:
         self.unclean = 0
         self.from_eligible = 0
 
     def decided(self, before: MetadataImage, records: Sequence[Record]) -> None:
-        """These records are being written to a log that says `before`."""
+        """Counts the elections in `records`. `before` is the image without them."""
         for record in records:
             if not isinstance(record, PartitionChangeRecord) or record.leader in (NO_LEADER_CHANGE, NO_NODE):
                 continue

@@ -1,10 +1,10 @@
-"""UpdateFeatures: which levels of features a cluster may have, and changing one.
+"""UpdateFeatures: the supported feature levels and changes to them.
 
-`transaction.version`, `group.version` and `share.version` can be changed, and clients and coordinators follow them at once. Every other
-feature has the level that this program works by: a request that names it succeeds, any other is refused with the reason. All changes of a
-request are made, or none.
+`transaction.version`, `group.version` and `share.version` can be changed, and the change takes effect immediately. All other features are
+fixed at the level that raftkafka implements. A request for that level succeeds, and a request for another is rejected. The changes in a
+request are atomic.
 
-Sources: KIP-584, KIP-1022; the sentences are those of Apache Kafka 4.3.1's controller.
+Sources: KIP-584, KIP-1022. The error messages match the controller of Apache Kafka 4.3.1.
 """
 
 from __future__ import annotations
@@ -34,20 +34,20 @@ SUPPORTED_FEATURES: Mapping[str, tuple[int, int]] = MappingProxyType(
         "transaction.version": (0, 2),
     }
 )
-"""Feature levels that this program knows."""
+"""The lowest and the highest supported level of each feature."""
 GROUP_VERSION = "group.version"
-"""From 1 on there are consumer groups of the new protocol (KIP-848)."""
+"""Level 1 enables the new consumer group protocol (KIP-848)."""
 SHARE_VERSION = "share.version"
-"""From 1 on there are share groups (KIP-932)."""
+"""Level 1 enables share groups (KIP-932)."""
 CHANGEABLE = frozenset({"transaction.version", GROUP_VERSION, SHARE_VERSION})
 KRAFT_VERSION = "kraft.version"
-"""No record: it follows from how the voters are named."""
+"""This feature has no record. Its level depends on whether the voter set is static or dynamic."""
 
 _UPGRADE, _SAFE_DOWNGRADE, _UNSAFE_DOWNGRADE = 1, 2, 3
 
 
 def decide_update_features(image: MetadataImage, request: UpdateFeaturesRequest, now_ms: int) -> Decision:
-    """Sets all levels that are asked for; `ApiError` with INVALID_UPDATE_VERSION when one of them cannot be."""
+    """Sets all requested levels. Raises INVALID_UPDATE_VERSION if any of them is invalid."""
     names = [update.feature for update in request.feature_updates]
     if not names:
         raise ApiError(ErrorCode.INVALID_REQUEST, "No feature is to be updated.")
@@ -78,13 +78,13 @@ def decide_update_features(image: MetadataImage, request: UpdateFeaturesRequest,
 
 
 def refuse_update_features(request: UpdateFeaturesRequest, code: ErrorCode, message: str | None) -> UpdateFeaturesResponse:
-    """The error of the whole request, and of each feature: before version 2 clients look there."""
+    """Returns a response with the error at the top level and on each feature, where clients before version 2 look for it."""
     results = [UpdatableFeatureResult(feature=each.feature, error_code=code, error_message=message) for each in request.feature_updates]
     return UpdateFeaturesResponse(error_code=code, error_message=message, results=results)
 
 
 def _refusal(image: MetadataImage, update: FeatureUpdateKey) -> str | None:
-    """Why a feature cannot have that level."""
+    """Returns the reason why the feature cannot be set to the requested level, or None if it can."""
     name, level = update.feature, update.max_version_level
     if name not in SUPPORTED_FEATURES:
         return "This cluster does not support this feature."
@@ -93,10 +93,10 @@ def _refusal(image: MetadataImage, update: FeatureUpdateKey) -> str | None:
         return f"This cluster only supports versions {low}-{high}"
     if update.upgrade_type not in (_UPGRADE, _SAFE_DOWNGRADE, _UNSAFE_DOWNGRADE):
         return "The controller does not support the given upgrade type."
-    lowers = update.allow_downgrade or update.upgrade_type != _UPGRADE  # version 0 has no type
+    lowers = update.allow_downgrade or update.upgrade_type != _UPGRADE  # Version 0 of the request has no upgrade type.
     current = image.features.get(name, 0)
     if name == KRAFT_VERSION:
-        return None  # the broker that was asked has compared it
+        return None  # The forwarding broker has already checked this level.
     if level < current and not lowers:
         return "Can't downgrade the version of this feature without setting the upgrade type to either safe or unsafe downgrade."
     if level > current and lowers:

@@ -1,8 +1,10 @@
-"""AlterPartition: a leader proposes the ISR; the controller refuses what a stale or confused leader says, else records it.
+"""AlterPartition: a partition leader proposes a new ISR, and the controller validates and records it.
 
-The refusals and their order are Kafka's (KIP-497): the order matters, because each code tells the leader something else. A *higher* epoch
-than ours means that we are the stale one (NOT_CONTROLLER). A proposed member must be live, and the broker epoch of its last
-fetch must be that of its registration: it may have restarted with an empty disk since (KIP-841, KIP-903).
+The checks run in the same order as in Apache Kafka (KIP-497), because the leader reacts differently to each error code. An epoch that is
+*higher* than the controller's means that the controller is stale (NOT_CONTROLLER).
+
+Every proposed member must be live, and the broker epoch from its last fetch must match its registration. Otherwise it may have restarted
+with an empty disk since that fetch (KIP-841, KIP-903).
 """
 
 from __future__ import annotations
@@ -25,7 +27,7 @@ from raftkafka.metadata.topics import RECOVERED, RECOVERING, PartitionRegistrati
 
 
 def decide_alter_partition(image: MetadataImage, request: AlterPartition, settings: ControllerSettings) -> Decision:
-    """Each partition is answered on its own; the sender's broker epoch is checked first, by the caller."""
+    """Decides each partition independently. The caller has already checked the sender's broker epoch."""
     policy = TopicPolicy(image, settings)
     results: list[AlterPartitionResult] = []
     changes: list[PartitionChangeRecord] = []
@@ -78,7 +80,7 @@ def _decide_one(
     changed = partition.changed_by(change)
     result = _result(item, changed)
     if change.leader != NO_LEADER_CHANGE:
-        # The proposal completed a reassignment and the sender leads no more, or leads in a new epoch: it must wait for the metadata.
+        # The proposal completed a reassignment, which changed the leader or the leader epoch. The sender must wait for the new metadata.
         moved = changed.leader != sender
         result = attrs.evolve(result, error=ErrorCode.NEW_LEADER_ELECTED if moved else ErrorCode.FENCED_LEADER_EPOCH)
     return result, change
@@ -134,7 +136,7 @@ def _refuse_wrong_isr(
 
 
 def why_ineligible(image: MetadataImage, member: IsrMember, disabled_rules: Rules = NO_RULES) -> str:
-    """Why this broker may not be in an ISR now; empty when it may. Epoch -1 skips the comparison."""
+    """Returns the reason why the broker cannot be in an ISR, or "" if it can. A broker epoch of -1 skips the epoch check."""
     broker = image.brokers.get(member.node_id)
     if broker is None:
         return "not registered"
@@ -149,7 +151,7 @@ def why_ineligible(image: MetadataImage, member: IsrMember, disabled_rules: Rule
 
 
 def _observe_isr_changes(image: MetadataImage, changes: list[PartitionChangeRecord]) -> list[Observed]:
-    """One line per ISR that shrinks or grows, and per reassignment that this completes."""
+    """Returns one event for each ISR shrink or expansion, and one for each completed reassignment."""
     lines = []
     for change in changes:
         topic = image.topics.by_id[change.topic_id]

@@ -1,13 +1,13 @@
-"""Preferred-leader balance: leadership goes back to the first replica of each partition when that one is in the ISR again.
+"""Automatic preferred leader election: leadership returns to a partition's first replica once that replica is back in the ISR.
 
-After a broker was away, others lead what it led. A partition is *away* while its first replica does not lead it, though it could. Whether
-a broker's partitions go home depends on how many of those that prefer it are led by others: more than
-`leader.imbalance.per.broker.percentage`, as Kafka computed it before KRaft (0: every one goes home).
+While a broker is down, other brokers take over its leaderships. A leadership is *displaced* if the preferred replica could lead the
+partition but does not. A broker gets its leaderships back when other brokers lead more than `leader.imbalance.per.broker.percentage` of the
+partitions that prefer it, as in Apache Kafka before KRaft. With 0, every leadership returns.
 
-A broker that returns joins its ISRs one by one. `Homecomings` waits until it is in all of those that prefer it, or for `BATCH_MS`, so
-that its leaderships move in one decision.
+A restarted broker rejoins its ISRs one at a time. `PreferredLeaderElections` waits until the broker is in the ISR of every partition that
+prefers it, but for at most `BATCH_MS`, so that the leaderships move in one decision.
 
-Sources: KIP-460 (preferred elections); the imbalance of a broker as Kafka 3's KafkaController had it.
+Sources: KIP-460 (preferred elections); the imbalance ratio of Apache Kafka 3's KafkaController.
 """
 
 from __future__ import annotations
@@ -25,12 +25,12 @@ from raftkafka.metadata.records import NodeIds, PartitionChangeRecord, Record
 from raftkafka.metadata.topics import PartitionRegistration
 
 BATCH_MS = 1_000
-"""So long a broker that returns is waited for until it is in all of its ISRs."""
+"""The maximum time to wait for a restarted broker to rejoin all of its ISRs."""
 
 
 @attrs.frozen(kw_only=True)
 class AwayLeader:
-    """A partition that its first replica could lead, and another one does."""
+    """A partition that its preferred replica could lead, but another broker leads."""
 
     key: PartitionKey
     partition: PartitionRegistration
@@ -41,7 +41,7 @@ class AwayLeader:
 
 
 def away_leaders(image: MetadataImage, *, imbalance_percentage: int = 0, disabled_rules: Rules = NO_RULES) -> list[AwayLeader]:
-    """The partitions that should go home, of the brokers that are imbalanced enough."""
+    """Returns the partitions that should return to their preferred leader, for the brokers above the imbalance threshold."""
     live = active_brokers(image)
     away: dict[NodeId, list[AwayLeader]] = {}
     preferred_count: dict[NodeId, int] = {}
@@ -62,12 +62,12 @@ def away_leaders(image: MetadataImage, *, imbalance_percentage: int = 0, disable
 
 
 def candidates(partition: PartitionRegistration, disabled_rules: Rules) -> NodeIds:
-    """To whom a leadership may move for balance, if he may lead at all."""
+    """Returns the replicas to which the balancer may move leadership. The caller must still check that they are live."""
     return partition.isr if Rule.MOVE_INSIDE_ISR not in disabled_rules else partition.replicas
 
 
 class Homecomings:
-    """The brokers that are joining the ISRs of partitions that prefer them."""
+    """Schedules preferred leader elections for brokers that are rejoining their ISRs."""
 
     def __init__(self) -> None:
         self._missing: dict[NodeId, set[PartitionKey]] = {}
@@ -78,7 +78,7 @@ class Homecomings:
         self._due_ms.clear()
 
     def isr_changed(self, image: MetadataImage, records: Sequence[Record], now_ms: int) -> None:
-        """What is about to become of `image`: who joins the ISR of a partition that prefers it, and does not lead it, is coming home."""
+        """Schedules an election for each preferred replica that `records` add to an ISR. `image` is the state before the records."""
         for record in records:
             if not isinstance(record, PartitionChangeRecord) or record.isr is None:
                 continue
@@ -97,11 +97,11 @@ class Homecomings:
                 self._due_ms[home] = now_ms
 
     def next_due_ms(self) -> int:
-        """When the next broker's leaderships should move."""
+        """Returns the time at which the next broker's elections are due."""
         return min(self._due_ms.values(), default=FAR_FUTURE_MS)
 
     def take_due(self, now_ms: int) -> bool:
-        """Whether one is due; it is then no longer awaited."""
+        """Removes the brokers whose elections are due, and returns whether there were any."""
         due = [node_id for node_id, due_ms in self._due_ms.items() if due_ms <= now_ms]
         for node_id in due:
             del self._due_ms[node_id], self._missing[node_id]

@@ -1,7 +1,6 @@
-"""The partition changes that follow when a broker leaves, comes back or restarts: all of them, for one decision.
+"""Computes all partition changes that result from a broker leaving, returning or restarting, for use in one decision.
 
-Invariant: the records of a broker's fencing and of every leadership it loses are one entry of the metadata log, so that no node ever
-sees a fenced broker lead.
+Invariant: a broker's fencing and the resulting leader changes are one entry in the metadata log, so no node ever sees a fenced leader.
 """
 
 from __future__ import annotations
@@ -20,29 +19,29 @@ from raftkafka.metadata.records import NO_LEADER_CHANGE, PartitionChangeRecord, 
 from raftkafka.metadata.topics import PartitionRegistration, TopicImage
 
 MAX_LINES = 50
-"""How many leader changes of one decision are reported one by one."""
+"""The maximum number of leader changes that are logged individually for one decision."""
 
 
 def is_active(image: MetadataImage, node_id: NodeId) -> bool:
-    """Registered, unfenced and not shutting down: it may lead and be in an ISR."""
+    """Returns whether the broker is registered, unfenced and not shutting down. Only such a broker can lead or be in an ISR."""
     broker = image.brokers.get(node_id)
     return broker is not None and broker.is_active
 
 
 def active_brokers(image: MetadataImage) -> frozenset[NodeId]:
-    """All brokers that may lead and be in an ISR."""
+    """Returns all brokers that can lead or be in an ISR."""
     return frozenset(node_id for node_id, broker in image.brokers.items() if broker.is_active)
 
 
 def may_lead(image: MetadataImage, partition: PartitionRegistration, live: frozenset[NodeId]) -> Callable[[NodeId], bool]:
-    """Who may lead this partition: those of the live brokers whose log directory of it works (KIP-858)."""
+    """Returns a predicate that accepts the live brokers whose log directory for this partition is online (KIP-858)."""
     if not partition.directories:
         return live.__contains__
     return lambda node_id: node_id in live and image.brokers[node_id].has_online(partition.directory(node_id))
 
 
 def changes_without(image: MetadataImage, settings: ControllerSettings, node_id: NodeId, *, unclean: bool) -> list[PartitionChangeRecord]:
-    """The broker leaves all ISRs; `unclean`: it also may have lost unsynced records, and leaves all ELRs."""
+    """Returns the changes that remove a broker from all ISRs. With `unclean` it may have lost records, so it leaves all ELRs too."""
 
     def concerns(partition: PartitionRegistration) -> bool:
         return node_id in partition.isr or partition.leader == node_id or (unclean and node_id in partition.elr)
@@ -55,7 +54,7 @@ def changes_without(image: MetadataImage, settings: ControllerSettings, node_id:
 
 
 def changes_of_all(image: MetadataImage, settings: ControllerSettings, leaving: frozenset[NodeId]) -> list[PartitionChangeRecord]:
-    """ISRs that have only members who leave become empty at once: then all of them are eligible, not the last one alone."""
+    """Returns the changes that empty each ISR whose members are all leaving. They all enter the ELR, instead of only the last one."""
 
     def concerns(partition: PartitionRegistration) -> bool:
         return len(partition.isr) > 1 and leaving.issuperset(partition.isr)
@@ -64,7 +63,7 @@ def changes_of_all(image: MetadataImage, settings: ControllerSettings, leaving: 
 
 
 def changes_with(image: MetadataImage, settings: ControllerSettings, node_id: NodeId) -> list[PartitionChangeRecord]:
-    """The broker is (or becomes) live: partitions without a leader that it may lead get it."""
+    """Returns the changes that elect a leader for offline partitions, now that this broker is becoming live."""
 
     def concerns(partition: PartitionRegistration) -> bool:
         return partition.leader == NO_NODE and node_id in partition.replicas
@@ -75,7 +74,7 @@ def changes_with(image: MetadataImage, settings: ControllerSettings, node_id: No
 def changes_in_directories(
     image: MetadataImage, settings: ControllerSettings, node_id: NodeId, failed: Sequence[DirectoryId]
 ) -> list[PartitionChangeRecord]:
-    """`image` already has these directories out of the broker's registration: what it has there leaves all ISRs, and leads no more."""
+    """Returns the changes that remove the replicas in failed directories from ISRs and leaderships. `image` already has the failure."""
 
     def concerns(partition: PartitionRegistration) -> bool:
         return node_id in partition.isr and partition.directory(node_id) in failed
@@ -87,8 +86,11 @@ def changes_in_directories(
 
 
 def changes_of_policy(image: MetadataImage, settings: ControllerSettings, topics: Iterable[TopicImage]) -> list[PartitionChangeRecord]:
-    """`image` already has other `min.insync.replicas` or unclean settings for these topics: ELRs that are no longer needed go, and
-    partitions without a leader may get one. An ELR must not outlive its reason: with a smaller minimum the high watermark moves again."""
+    """Returns the changes that follow an update of `min.insync.replicas` or `unclean.leader.election.enable`, which `image` already has.
+
+    Offline partitions may get a leader, and ELRs may be cleared. With a lower minimum the high watermark can advance again, so the ELR
+    members would no longer have all committed records.
+    """
 
     def concerns(partition: PartitionRegistration) -> bool:
         return partition.leader == NO_NODE or bool(partition.elr)
@@ -130,7 +132,9 @@ def _changes(
 
 
 def without_epoch_bumps(image: MetadataImage, records: Sequence[Record]) -> list[Record]:
-    """The records, with whole partitions in place of changes whose replay would bump a leader epoch: only where that rule is broken."""
+    """Replaces leader changes with full partition records that keep the old leader epoch. Used only when BUMP_LEADER_EPOCH
+    is turned off.
+    """
     kept: list[Record] = []
     for record in records:
         if isinstance(record, PartitionChangeRecord) and record.leader != NO_LEADER_CHANGE:
@@ -144,7 +148,7 @@ def without_epoch_bumps(image: MetadataImage, records: Sequence[Record]) -> list
 
 
 def observe_changes(image: MetadataImage, changes: Sequence[PartitionChangeRecord]) -> Iterator[Observed]:
-    """One line per partition whose leader changes; beyond `MAX_LINES` only how many more there are."""
+    """Yields one event per leader change, up to `MAX_LINES`, and then one event with the number of remaining changes."""
     elected = [change for change in changes if change.leader != NO_LEADER_CHANGE]
     for change in elected[:MAX_LINES]:
         topic = image.topics.by_id[change.topic_id]

@@ -1,8 +1,8 @@
-"""ElectLeaders: an administrator asks for elections, preferred or unclean, of certain partitions or of all.
+"""ElectLeaders: an administrator requests preferred or unclean elections, for specific partitions or for all.
 
-Each partition is answered on its own: ELECTION_NOT_NEEDED when it has what is asked for (such partitions are left out when all were
-asked for), PREFERRED_LEADER_NOT_AVAILABLE or ELIGIBLE_LEADERS_NOT_AVAILABLE when nobody can be elected. An unclean election is done
-because it was asked for: `unclean.leader.election.enable` is about those that nobody asks for.
+Each partition gets its own result. ELECTION_NOT_NEEDED means that it already has a suitable leader, and is omitted if the request covers
+all partitions. PREFERRED_LEADER_NOT_AVAILABLE and ELIGIBLE_LEADERS_NOT_AVAILABLE mean that no replica can be elected. A requested unclean
+election ignores `unclean.leader.election.enable`, which only controls automatic elections.
 
 Sources: KIP-460; Apache Kafka's ReplicationControlManager.electLeaders.
 """
@@ -27,11 +27,11 @@ from raftkafka.protocol.messages.elect_leaders import (
 )
 
 ELECTIONS = {0: Election.PREFERRED, 1: Election.UNCLEAN}
-"""By the protocol's number."""
+"""The election types by their number in the protocol."""
 
 
 def decide_elect_leaders(image: MetadataImage, request: ElectLeadersRequest, settings: ControllerSettings, now_ms: int) -> Decision:
-    """Elects; the answer leaves when all live brokers know the new leaders, or at the request's timeout."""
+    """Runs the elections. The response waits until all live brokers know the new leaders, or until the request times out."""
     if request.election_type not in ELECTIONS:
         raise ApiError(ErrorCode.INVALID_REQUEST, f"Unknown election type {request.election_type}")
     elections = _Elections(image, settings, ELECTIONS[request.election_type])
@@ -55,7 +55,7 @@ def decide_elect_leaders(image: MetadataImage, request: ElectLeadersRequest, set
 
 
 class _Elections:
-    """The elections of one request."""
+    """Collects the elections of one request."""
 
     def __init__(self, image: MetadataImage, settings: ControllerSettings, election: Election) -> None:
         self._image = image
@@ -66,7 +66,7 @@ class _Elections:
         self.changes: dict[PartitionKey, PartitionChangeRecord] = {}
 
     def result(self, topic_name: str, index: int) -> PartitionResult:
-        """What becomes of one partition; a second election of it in one request is not needed."""
+        """Runs one partition's election and returns its result. A repeated partition gets ELECTION_NOT_NEEDED."""
         try:
             self._elect(topic_name, index)
         except ApiError as refusal:

@@ -1,7 +1,8 @@
-"""Leaderships that are to move to certain replicas, as one decision: for balance, which nobody asked for.
+"""Turns the balancer's planned leader moves into one decision.
 
-Invariant: leadership moves only to a live member of the ISR whose log directory works; where that does not hold (any more) nothing moves.
-Sources: KIP-460 (preferred elections), of which this is one with another wanted leader.
+Invariant: leadership moves only to a live ISR member whose log directory is online. A move that no longer meets this condition is skipped.
+
+Source: KIP-460. Each move is a preferred election with an explicitly chosen replica.
 """
 
 from __future__ import annotations
@@ -24,7 +25,7 @@ from raftkafka.metadata.records import PartitionChangeRecord
 
 @attrs.frozen(kw_only=True)
 class WantedLeader:
-    """A partition, who shall lead it, and why."""
+    """A partition, the broker that should lead it, and the reason."""
 
     key: PartitionKey
     target: NodeId
@@ -32,7 +33,7 @@ class WantedLeader:
 
 
 def decide_leader_moves(image: MetadataImage, wanted: Sequence[WantedLeader], settings: ControllerSettings) -> Decision:
-    """The moves that are possible, with a line for each that says why."""
+    """Returns a decision with the moves that are possible, and an event with the reason for each."""
     live = active_brokers(image)
     policy = TopicPolicy(image, settings)
     disabled_rules = settings.disabled_rules

@@ -1,13 +1,13 @@
-"""Brokers that were killed together leave the ISR together, though they come back one by one.
+"""Removes brokers that crashed together from an ISR in one step, even though they restart one at a time.
 
-A broker that registers anew leaves every ISR. After the end of all processes the first to return would leave an ISR of those that are still
-away; the last of these would be waited for, though whoever returned before has all records too. So when nobody of an ISR is there any more,
-all its members leave it in one change: each has what was committed until then, and is eligible to lead (KIP-966).
+A restarted broker leaves every ISR when it registers. After a full cluster crash, the first broker to return would thus leave an ISR of
+brokers that are still down. The partition would wait for the last of them, although the first broker has all records too. So when every
+member of an ISR is down, they all leave it in one change. Each has all committed records and enters the ELR (KIP-966).
 
-Who is away is known from sessions. To a controller that has just begun everybody is silent: then the registration waits until the others
-had the time for a heartbeat, or ask to register themselves.
+The sessions tell which brokers are down. A newly active controller has not heard from any broker yet, so it rejects the registration until
+the others have had time to send a heartbeat or to register.
 
-Only who has lost nothing counts on this: another broker has left the ISR by then, or leaves it alone.
+This only applies to a broker that has lost no data. After an unclean restart, a broker leaves the ISR on its own.
 """
 
 from __future__ import annotations
@@ -26,8 +26,10 @@ from raftkafka.metadata.records import BrokerRegistrationChangeRecord, Record
 def decide_leaving(
     image: MetadataImage, returning: NodeId, sessions: BrokerSessions, settings: ControllerSettings, now_ms: int
 ) -> tuple[MetadataImage, Decision]:
-    """What precedes the registration of a broker that returns and has lost nothing: ISRs of which nobody is left become empty, and who was
-    in them is fenced. Also the image after that. Refuses (to be tried again) while it is not clear who is away.
+    """Prepares for the registration of a restarted broker that has lost no data. Returns the resulting image and the decision.
+
+    Empties each ISR whose members are all down, and fences the brokers that are down. Raises a retriable error while it is still unclear
+    which brokers those are.
     """
     others = [node_id for node_id, broker in image.brokers.items() if broker.is_active and node_id != returning]
     if any(sessions.is_undecided(node_id, now_ms) for node_id in others):

@@ -1,24 +1,26 @@
-"""Load-aware balance: which leaderships to move so that no broker carries much more than its share.
+"""Load-aware leader balancing: chooses leader moves so that no broker has much more than the mean load.
 
-The goal is to lower the load of the hottest broker; the means are moves of leadership inside the ISR, which copy nothing.
+The goal is to lower the load of the hottest (most loaded) broker. Leadership only moves within the ISR, so no data is copied.
 
-What a partition costs. Its leader takes `bytes_in` from producers and sends them to each follower, sends `bytes_out` to consumers, and
-works for each request; a follower only takes `bytes_in`. What moves with a leadership is the difference of the two (`shift`).
+The cost model: a leader receives `bytes_in` from producers, sends them to each follower, sends `bytes_out` to consumers and pays a fixed
+cost per request. A follower only receives `bytes_in`. The difference is the load that moves with the leadership (`shift`).
 
-The algorithm, of one round
-1. Nothing is done while the hottest broker is within `tolerance` of the mean load, or the load is too small to matter.
-2. Of the partitions that the hottest broker leads and that did not move lately, each with each other live ISR member is a *move*; each with
-   a partition that comes back in exchange, a *swap*. Taken is what brings the higher of the two brokers lowest; of equals, what moves
-   least, and then what goes to the cooler broker, or rack. It must be worth its while (`_is_worth_it`), or nothing is done: then the reason
-   is given. Where the broker stays too hot all the same, it must outlast a waver of the loads too (`_outlasts_waver`).
-3. This is repeated on the loads as they will be, until the hottest broker is within half the tolerance, so that a load that wavers does not
-   cause a move every round; at most `max_moves` leaderships a round, none of them twice.
+One round works as follows:
+1. Stop if the hottest broker is within `tolerance` of the mean load, or if its load is negligible.
+2. List the possible steps for the hottest broker's partitions that are not in cooldown. A *move* gives a partition to another live ISR
+   member. A *swap* also takes a smaller partition back from that broker.
+3. Choose the step that minimizes the higher of the two brokers' loads. Break ties by the least load moved, then by the less loaded broker
+   and rack. The step must have a large enough gain (`_is_worth_it`). If the broker will stay overloaded anyway, the gain must also exceed
+   normal fluctuation (`_survives_fluctuation`). If no step qualifies, stop and report the reason.
+4. Repeat with the updated loads until the hottest broker is within *half* the tolerance, so that a fluctuating load does not cause a move
+   in every round. A round moves at most `max_moves` leaderships, and each at most once.
 
-Invariants (property tests): each step brings the higher of its two brokers lower, so the highest load never rises, and a round ends; a
-steady load comes to rest after a bounded number of moves, and then nothing moves. Leadership goes only to a live member of the ISR.
+Invariants (property tests): each step lowers the higher load of its two brokers, so the maximum load never rises and the round terminates.
+Under a steady load, the planner converges after a bounded number of moves. Leadership only moves to a live ISR member.
 
-Why it comes to rest: a step that shifts *s* from a broker with load *H* to one with *T* lowers the sum of the squares of all loads by
-2·s·(H - T - s). The gain is the smaller of *s* and *H - T - s*, so that is at least twice its square; and the sum has a lower bound.
+Why it converges: a step that shifts *s* from a broker with load *H* to a broker with load *T* lowers the sum of the squared loads by 2·s·(H
+- T - s). The gain is the smaller of *s* and *H - T - s*, so the sum drops by at least twice the squared gain. The sum has a lower bound, so
+the number of steps is finite.
 """
 
 from __future__ import annotations
@@ -32,24 +34,24 @@ import attrs
 from raftkafka.base.ids import NodeId, PartitionKey
 
 MORE = "more in the next round"
-"""The verdict of a round that is full."""
+"""The verdict of a round that reached `max_moves`."""
 
 REQUEST_COST_BYTES = 8 << 10
-"""A request costs the event loop about as much as so many bytes (some 50 us)."""
+"""One request costs the event loop about as much time as this many bytes (about 50 us)."""
 
 NO_FIXED_LOAD: Mapping[NodeId, float] = MappingProxyType({})
 NO_RACKS: Mapping[NodeId, str | None] = MappingProxyType({})
 
 WAVER = 0.10
-"""Loads that go up and down by so much of themselves are to be called steady: it must not pay to move back what has moved."""
+"""Hysteresis: load changes below this fraction count as normal fluctuation, and must never make it worthwhile to undo a move."""
 
 SWAPPED_PARTITIONS = 64
-"""For so many of the biggest partitions of the hottest broker exchanges are looked at; it bounds the time of a round."""
+"""Swaps are considered only for this many of the hottest broker's largest partitions, which bounds the time of a round."""
 
 
 @attrs.frozen(kw_only=True)
 class PartitionLoad:
-    """The rates of one partition, smoothed, per second; `size` is that of its log in bytes."""
+    """The smoothed per-second rates of one partition. `size` is the size of its log in bytes."""
 
     bytes_in: float = 0.0
     bytes_out: float = 0.0
@@ -57,18 +59,18 @@ class PartitionLoad:
     size: int = 0
 
     def of_leader(self, replica_count: int) -> float:
-        """What it costs to lead this, in bytes a second."""
+        """Returns the load on the partition's leader, in bytes per second."""
         return self.bytes_in * replica_count + self.bytes_out + self.requests * REQUEST_COST_BYTES
 
     @property
     def of_follower(self) -> float:
-        """What it costs to follow this."""
+        """The load on each follower, in bytes per second."""
         return self.bytes_in
 
 
 @attrs.frozen(kw_only=True)
 class LoadedPartition:
-    """A partition as the planner sees it. `candidates` are the live members of the ISR; `resting` when it moved lately or may not move."""
+    """The planner's view of a partition. `candidates` are the live ISR members. `pinned` means that it is in cooldown or cannot move."""
 
     key: PartitionKey
     name: str
@@ -87,18 +89,18 @@ class LoadedPartition:
 
 @attrs.frozen(kw_only=True)
 class BalanceLimits:
-    """When to move. Shares are of the mean load of a broker; `negligible_load` is in bytes a second of load."""
+    """The thresholds for moves. `tolerance` and `min_gain` are fractions of the mean broker load."""
 
     tolerance: float = 0.10
     min_gain: float = 0.03
     max_moves: int = 32
     negligible_load: float = 256 << 10
-    """While the hottest broker has less than this, nothing is hot."""
+    """No broker counts as overloaded below this load, in bytes per second."""
 
 
 @attrs.frozen(kw_only=True)
 class LeaderMove:
-    """One leadership to move, with the loads of the two brokers before and after its step."""
+    """One leader move, with the loads of both brokers before and after its step."""
 
     key: PartitionKey
     name: str
@@ -112,7 +114,7 @@ class LeaderMove:
 
 @attrs.frozen(kw_only=True)
 class BalancePlan:
-    """The moves in their order, and the loads before and after. `verdict` says why there is no further move."""
+    """The moves in order, and the broker loads before and after them. `verdict` explains why there are no more moves."""
 
     moves: tuple[LeaderMove, ...]
     before: Mapping[NodeId, float]
@@ -123,7 +125,7 @@ class BalancePlan:
 def broker_loads(
     brokers: Collection[NodeId], partitions: Sequence[LoadedPartition], fixed: Mapping[NodeId, float] = NO_FIXED_LOAD
 ) -> dict[NodeId, float]:
-    """What each of the live brokers carries; `fixed` is what a broker carries beside these partitions."""
+    """Returns the load of each live broker. `fixed` is each broker's load from sources other than these partitions."""
     loads = {node_id: fixed.get(node_id, 0.0) for node_id in sorted(brokers)}
     for partition in partitions:
         for replica in partition.replicas:
@@ -141,7 +143,7 @@ def plan_leaders(
     fixed: Mapping[NodeId, float] = NO_FIXED_LOAD,
     racks: Mapping[NodeId, str | None] = NO_RACKS,
 ) -> BalancePlan:
-    """One round for these live brokers; no moves when the load is balanced, negligible, or cannot be lowered by moving leaders."""
+    """Plans one round. The plan has no moves if the load is balanced or negligible, or if leader moves cannot lower it."""
     before = broker_loads(brokers, partitions, fixed)
     board = _Board(dict(before), partitions, racks)
     moves: list[LeaderMove] = []
@@ -161,11 +163,11 @@ def plan_leaders(
 
 
 Step = tuple[tuple[LoadedPartition, NodeId], ...]
-"""Leaderships that move together, each with its new leader: one from the hottest broker, and perhaps one back."""
+"""One move or swap, as (partition, new leader) pairs. The first partition leaves the hottest broker, and an optional second joins it."""
 
 
 class _Board:
-    """The loads and leaders as they will be after the moves so far."""
+    """The planner's working state: the loads and leaders after the moves planned so far."""
 
     def __init__(self, loads: dict[NodeId, float], partitions: Sequence[LoadedPartition], racks: Mapping[NodeId, str | None]) -> None:
         self.loads = loads
@@ -177,11 +179,11 @@ class _Board:
                 self._movable.setdefault(partition.leader, []).append(partition)
 
     def movable(self, leader: NodeId) -> Sequence[LoadedPartition]:
-        """What a broker leads and may still give away in this round, by shift."""
+        """Returns the partitions that the broker leads and can still give away in this round, sorted by `shift`."""
         return self._movable.get(leader, ())
 
     def rack_loads(self) -> dict[NodeId, float]:
-        """For each broker what all in its rack carry together."""
+        """Returns the total load of each broker's rack."""
         by_rack: dict[str | None, float] = {}
         for node_id, load in self.loads.items():
             rack = self._racks.get(node_id)
@@ -189,13 +191,16 @@ class _Board:
         return {node_id: by_rack[self._racks.get(node_id)] for node_id in self.loads}
 
     def could_cool(self, hot: NodeId) -> float:
-        """By how much at most the single moves from this broker could cool it together."""
+        """Returns an upper bound on the combined gain of all single moves away from this broker."""
         gap = self.loads[hot] - min(self.loads.values())
         return sum(max(min(each.shift, gap - each.shift), 0.0) for each in self.movable(hot) if len(each.candidates) > 1)
 
     def lowest(self, hot: NodeId) -> float:
-        """What this broker carries at least, whatever moves: it gives no more than makes the coolest that could lead it equal, and cools no
-        further than to the level of all whom its load can reach, from one broker to the next."""
+        """Returns a lower bound on this broker's load after any sequence of moves.
+
+        A partition can shed no more than the load gap to its least loaded candidate. The broker also cannot drop below the level that
+        results from sharing its load evenly with all less loaded brokers that it can reach through chains of moves.
+        """
         given = 0.0
         for each in self.movable(hot):
             coolest = min((self.loads[target] for target in each.candidates if target != hot), default=self.loads[hot])
@@ -208,7 +213,7 @@ class _Board:
         return max(self.loads[hot] - given, together / count)
 
     def _reached(self, hot: NodeId) -> set[NodeId]:
-        """Those that may lead what this broker leads, those that may lead what they lead, and so on."""
+        """Returns the brokers to which this broker can shift load, directly or through other brokers, including itself."""
         reached, found = {hot}, [hot]
         while found:
             new = {target for each in self.movable(found.pop()) for target in each.candidates} - reached
@@ -240,7 +245,7 @@ class _Board:
 
 
 def hottest(loads: Mapping[NodeId, float]) -> NodeId:
-    """The broker with the highest load; the lowest id of equals."""
+    """Returns the broker with the highest load. The lowest id wins a tie."""
     return min(loads, key=lambda node_id: (-loads[node_id], node_id))
 
 
@@ -249,7 +254,7 @@ def mean_load(loads: Mapping[NodeId, float]) -> float:
 
 
 def why_at_rest(loads: Mapping[NodeId, float], limits: BalanceLimits, tolerance: float) -> str:
-    """Why nothing needs to be done; empty when something does."""
+    """Returns the reason why no balancing is needed, or "" if it is needed."""
     if len(loads) < 2:
         return "there is no other live broker"
     highest = loads[hottest(loads)]
@@ -261,11 +266,11 @@ def why_at_rest(loads: Mapping[NodeId, float], limits: BalanceLimits, tolerance:
 
 
 def _best_step(board: _Board, limits: BalanceLimits) -> Step | None:
-    """What brings the higher of its two brokers lowest; None when nothing that does is worth its while.
+    """Returns the step that minimizes the higher load of its two brokers, or None if no step has enough gain.
 
-    A broker that can come to rest is kept there by the tolerance, which a waver does not exceed. One that cannot stays too hot whatever
-    moves, and each waver of what it carries is a chance to move something: so when it is about as cool as it can become, a step must
-    exceed that waver (`_outlasts_waver`).
+    Once a broker is balanced, the tolerance absorbs its load fluctuations. A broker that cannot be balanced stays above the tolerance, so
+    every fluctuation could trigger a move. When such a broker is near its lowest possible load, a step must therefore gain more than a
+    fluctuation (`_survives_fluctuation`).
     """
     hot = hottest(board.loads)
     hot_load, mean = board.loads[hot], mean_load(board.loads)
@@ -290,25 +295,31 @@ def _best_step(board: _Board, limits: BalanceLimits) -> Step | None:
 
 
 def _is_worth_it(*, gain: float, moving: float, min_gain: float, adds_up: bool) -> bool:
-    """Whether it cools the hotter of two brokers notably, and by more than what moves may waver; or, where small partitions add up to a
-    notable gain, by half at least of what moves."""
+    """Returns whether a step has enough gain.
+
+    The gain must reach `min_gain` and exceed the fluctuation of the moved load. If many small partitions add up to `min_gain`, a gain of
+    half the moved load is enough.
+    """
     return gain >= max(min_gain, WAVER * moving) or (adds_up and gain >= moving / 2)
 
 
 def _outlasts_waver(hot: float, target: float, shift: float) -> bool:
-    """Whether no waver of the loads of both brokers moves back what now shifts: it gains more than the hot one wavers by; or the two are so
-    far apart that no waver makes them equal, and the hot one stays the hotter."""
+    """Returns whether load fluctuation on the two brokers cannot undo this step.
+
+    That holds if the gain exceeds the hot broker's fluctuation. It also holds if the loads are too far apart for fluctuation to make them
+    equal, and the hot broker remains the more loaded one.
+    """
     gain = hot - max(hot - shift, target + shift)
     return gain >= WAVER * hot or (_is_apart(hot, target) and hot - shift >= target + shift)
 
 
 def _is_apart(higher: float, lower: float) -> bool:
-    """Whether the one load is higher than the other even when both waver."""
+    """Returns whether `higher` stays above `lower` even if both fluctuate."""
     return higher * (1 - WAVER) > lower * (1 + WAVER)
 
 
 def _steps(board: _Board, hot: NodeId) -> Iterator[tuple[Step, float]]:
-    """The moves and swaps between the hottest broker and each other that may be best for the two, with how much load each shifts."""
+    """Yields the most promising moves and swaps between the hottest broker and each other broker, with the net load that each shifts."""
     for target in board.loads:
         if target == hot:
             continue
@@ -324,7 +335,7 @@ def _steps(board: _Board, hot: NodeId) -> Iterator[tuple[Step, float]]:
 
 
 def _nearest(by_shift: Sequence[LoadedPartition], wanted: float) -> Sequence[LoadedPartition]:
-    """Of partitions sorted by their shift the two around the wanted one."""
+    """Returns the two partitions whose shifts are closest to `wanted` from below and from above. The input is sorted by shift."""
     at = bisect.bisect_left(by_shift, wanted, key=lambda each: each.shift)
     return by_shift[max(at - 1, 0) : at + 1]
 

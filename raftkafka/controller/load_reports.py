@@ -1,17 +1,19 @@
-"""The rates of partitions as their leaders report them in heartbeats, smoothed; in the memory of the active controller alone.
+"""Smoothed partition rates, computed from the traffic that leaders report in heartbeats. Only the active controller keeps them, in memory.
 
-A rate is smoothed exponentially over the time that it was counted in: of what was known, half is forgotten in `HALF_LIFE_MS`. What nobody
-could know (before this controller, before this broker) does not count as idleness: each load carries the *weight* of what it rests on, from
-0 (nothing) to 1, and the first report is believed as it is.
+Each rate is an exponentially weighted moving average with a half-life of `HALF_LIFE_MS`. Time before this controller or this broker started
+is unknown, and does not count as idle. To achieve that, each average has a *weight* from 0 to 1 that says how much history it covers. The
+first report is therefore taken at face value.
 
 Invariants (property tests)
-- A rate is never below 0 and never above the highest that was reported for the partition; a steady one is met within an eighth of what was
-  before after three half-lives, and at once when nothing was known.
-- Time is that of the reports: of a broker that said nothing for a while (paused, or its controller was) the next report is an average over
-  all of that, and weighs no more than the time since the last one. So nothing spikes, and what is told twice counts once.
-- A partition has one load. It moves with the leadership: the report of a higher leader epoch takes it over, one of a lower epoch is
-  ignored. Between two leaders it stays as it is for a while, and then fades.
-- A partition that its leader does not name is idle; it fades to nothing and is dropped. The cost of a report is that of what it names.
+- A rate is never negative and never exceeds the highest rate reported for the partition. After a change to a new steady rate, the error is
+  at most an eighth of the difference after three half-lives. Without history the rate is exact immediately.
+- The reports define the passage of time. After a pause of the broker or the controller, the next report is an average over the whole gap,
+  and it weighs no more than the time since the previous report. Pauses thus cause no spikes, and traffic that is reported twice counts
+  once.
+- A partition has one load, which follows its leadership. A report with a higher leader epoch takes the load over, and one with a lower
+  epoch is ignored. Between two leaders the load stays constant for a while and then decays.
+- A partition that its leader does not report is idle. Its load decays to zero and is then dropped. The cost of processing a report is
+  proportional to the number of partitions in it.
 """
 
 from __future__ import annotations
@@ -27,14 +29,14 @@ from raftkafka.metadata.control_messages import PartitionTraffic
 
 HALF_LIFE_MS = 2_000
 LATELY_HALF_LIFE_MS = 500
-"""By this half-life it is told whether a broker still has the load that the smoothed rates say."""
+"""The half-life of a second, faster average, which shows whether a broker's load has recently dropped."""
 STEADY_SHARE = 0.75
-"""What is above this share of the smoothed load may be noise."""
+"""A fast average above this fraction of the slow average counts as noise, and not as a drop."""
 SETTLED_REPORTS = 3
-"""So many reports of each broker are wanted before anything is moved by them."""
+"""The balancer waits for this many reports from each broker before it acts on them."""
 
 ORPHANED_MS = 2_000
-"""So long the load of a partition stays as it was while the next leader has not reported it."""
+"""How long a partition's load stays constant while its new leader has not reported it yet."""
 
 NEGLIGIBLE_BYTES_PER_SECOND, NEGLIGIBLE_REQUESTS_PER_SECOND = 1.0, 0.01
 NOTHING = PartitionLoad()
@@ -42,13 +44,13 @@ NOTHING = PartitionLoad()
 
 @attrs.define(eq=False)
 class _Rates:
-    """Smoothed rates and the weight of the time that they rest on."""
+    """Smoothed rates, and the weight of the history that they cover."""
 
     load: PartitionLoad = NOTHING
     weight: float = 0.0
 
     def add(self, counts: tuple[int, int, int], *, counted_ms: int, weighed_ms: int) -> None:
-        """Counts of `counted_ms`, which weigh like `weighed_ms`."""
+        """Adds counts that were measured over `counted_ms`, giving them the weight of `weighed_ms`."""
         kept = self.weight * _left_after(weighed_ms)
         new = 1.0 - _left_after(weighed_ms)
         self.weight = kept + new
@@ -63,14 +65,14 @@ class _Rates:
         )
 
     def after_idle(self, idle_ms: int) -> PartitionLoad:
-        """The rates when nothing has come for so long."""
+        """Returns the rates as they would be after `idle_ms` without traffic."""
         if idle_ms <= 0:
             return self.load
         share, load = self.weight * _left_after(idle_ms) / _weight_of(idle_ms, self.weight), self.load
         return PartitionLoad(bytes_in=load.bytes_in * share, bytes_out=load.bytes_out * share, requests=load.requests * share)
 
     def idle(self, idle_ms: int) -> None:
-        """Nothing has come for so long."""
+        """Decays the rates for `idle_ms` without traffic."""
         if idle_ms > 0:
             self.load = self.after_idle(idle_ms)
             self.weight = _weight_of(idle_ms, self.weight)
@@ -86,7 +88,7 @@ def _weight_of(elapsed_ms: int, before: float = 0.0) -> float:
 
 @attrs.define(eq=False, kw_only=True)
 class _Reporter:
-    """A broker that reports. Its clock is the time that its reports reach over, as far as this controller has not heard it before."""
+    """A broker that sends reports. `clock_ms` is the total time that its reports cover, without counting any period twice."""
 
     clock_ms: int = 0
     heard_ms: int | None = None
@@ -95,10 +97,10 @@ class _Reporter:
     swept_ms: int = 0
     lately: float = 0.0
     usually: float = 0.0
-    """All that the broker led, in bytes a second: followed closely, and as slowly as the rates of partitions."""
+    """The broker's total leader traffic in bytes per second, as a fast and a slow moving average."""
 
     def count_all(self, bytes_per_second: float, elapsed_ms: int) -> None:
-        """Takes note of the sum of a report."""
+        """Adds a report's total traffic to both averages."""
         if self.reports == 0:
             self.lately = self.usually = bytes_per_second
         self.lately += (bytes_per_second - self.lately) * (1.0 - math.exp2(-elapsed_ms / LATELY_HALF_LIFE_MS))
@@ -107,19 +109,19 @@ class _Reporter:
 
 @attrs.define(eq=False, kw_only=True)
 class _Known:
-    """The load of one partition. `reporter` is the leader that reported it last; None when that one leads no more, since `at_ms` then."""
+    """The load of one partition. `reporter` is the leader that last reported it, or None if that broker is no longer the leader."""
 
     rates: _Rates
     leader_epoch: int
     reporter: NodeId | None
     at_ms: int
-    """The reporter's clock at its last report, or this controller's when there is no reporter."""
+    """The reporter's clock at its last report. Without a reporter, the controller's time at which the partition lost it."""
 
     size: int
 
 
 class LoadReports:
-    """What brokers have reported to this controller."""
+    """The loads that brokers have reported to this controller."""
 
     def __init__(self) -> None:
         self._reporters: dict[NodeId, _Reporter] = {}
@@ -127,7 +129,7 @@ class LoadReports:
         self._now_ms = 0
 
     def begin(self, now_ms: int) -> None:
-        """A new controller knows nothing."""
+        """Discards all reports when this controller becomes active."""
         self._reporters.clear()
         self._known.clear()
         self._now_ms = now_ms
@@ -135,7 +137,7 @@ class LoadReports:
     def heard(
         self, node_id: NodeId, *, interval_ms: int, traffic: Sequence[PartitionTraffic], rest: tuple[int, ...] = (), now_ms: int
     ) -> None:
-        """The traffic of a heartbeat of this broker's current process, in the order of arrival. An interval of 0 is no report."""
+        """Records the traffic in a heartbeat from the broker's current process. An `interval_ms` of 0 means that it has no report."""
         self._now_ms = max(self._now_ms, now_ms)
         if interval_ms <= 0:
             return
@@ -157,7 +159,7 @@ class LoadReports:
         key = PartitionKey(traffic.topic_id, traffic.partition)
         known = self._known.get(key)
         if known is not None and traffic.leader_epoch < known.leader_epoch:
-            return  # its successor has reported already
+            return  # A newer leader has already reported this partition.
         if traffic.led_ms <= 0:
             if known is not None and known.reporter == node_id:
                 self._orphan(known, reporter.clock_ms - elapsed_ms)
@@ -177,7 +179,7 @@ class LoadReports:
         known.leader_epoch, known.at_ms, known.size = traffic.leader_epoch, reporter.clock_ms, traffic.size
 
     def _orphan(self, known: _Known, idle_until_ms: int) -> None:
-        """Its reporter leads it no more, since about now; that nothing came counts up to this time of the reporter's clock."""
+        """Marks a partition as having no reporter. The partition counts as idle until `idle_until_ms` on the old reporter's clock."""
         known.rates.idle(idle_until_ms - known.at_ms)
         known.reporter, known.at_ms = None, self._now_ms
 
@@ -191,7 +193,7 @@ class LoadReports:
             del self._known[key]
 
     def forget(self, node_id: NodeId) -> None:
-        """This broker is gone, or a new process has its id: what it led is without a leader until another one reports it."""
+        """Forgets a broker that is down or has restarted. Its partitions have no reporter until their new leaders report them."""
         reporter = self._reporters.pop(node_id, None)
         if reporter is not None:
             for known in self._known.values():
@@ -199,32 +201,32 @@ class LoadReports:
                     self._orphan(known, reporter.clock_ms)
 
     def is_settled(self, brokers: Collection[NodeId]) -> bool:
-        """Whether each of these brokers has reported often enough."""
+        """Returns whether each of these brokers has sent enough reports."""
         return all(node_id in self._reporters and self._reporters[node_id].reports >= SETTLED_REPORTS for node_id in brokers)
 
     def load_of(self, key: PartitionKey) -> PartitionLoad:
-        """The rates of a partition; zeros when it is idle or unknown."""
+        """Returns a partition's rates, which are zero if it is idle or unknown."""
         known = self._known.get(key)
         return NOTHING if known is None else self._load(known)
 
     def size_of(self, key: PartitionKey) -> int:
-        """The bytes of its log as its leader reported them last; 0 when it is unknown."""
+        """Returns the last reported size of the partition's log in bytes, or 0 if it is unknown."""
         known = self._known.get(key)
         return 0 if known is None else known.size
 
     def loaded(self) -> Iterator[tuple[PartitionKey, PartitionLoad]]:
-        """The partitions that are not idle, with their loads, in the order in which they were first reported."""
+        """Returns the partitions with traffic and their loads, in the order in which they were first reported."""
         return ((key, self._load(known)) for key, known in self._known.items())
 
     def share_left(self, node_id: NodeId) -> float:
-        """How much is left of the load that the smoothed rates say of a broker: 1 unless it is ending."""
+        """Returns the fraction of the broker's smoothed load that is still present. This is 1 unless the load has recently dropped."""
         reporter = self._reporters.get(node_id)
         if reporter is None or reporter.lately >= STEADY_SHARE * reporter.usually:
             return 1.0
         return reporter.lately / reporter.usually
 
     def rest_of(self, node_id: NodeId) -> PartitionLoad:
-        """What a broker leads beside the partitions that its reports name."""
+        """Returns the combined load of the partitions that the broker leads but does not list individually in its reports."""
         reporter = self._reporters.get(node_id)
         return NOTHING if reporter is None else reporter.rest.load
 

@@ -1,9 +1,9 @@
-"""What the balancer sees at one moment: the live brokers and the partitions with traffic, out of the metadata and the reports of load.
+"""The balancer's snapshot of the cluster: the live brokers and the partitions with traffic, from the metadata and the load reports.
 
-It is made for a round and dropped after it. Its cost is that of the partitions with traffic, never of the idle ones.
+A view is built for one round. Its cost depends only on the partitions with traffic, not on the idle ones.
 
-Invariant: a *candidate* for a leadership may lead the partition now (live, its log directory works), is in the ISR, and is not a broker
-whose directories are all cordoned: that one is being emptied.
+Invariant: a *candidate* for a leadership is live, is in the ISR and has the partition in an online log directory. A broker whose
+directories are all cordoned is being drained, so it is not a candidate for new leaderships.
 """
 
 from __future__ import annotations
@@ -21,12 +21,13 @@ from raftkafka.metadata.image import MetadataImage
 from raftkafka.metadata.topics import PartitionRegistration
 
 UNMOVED_TOPICS = frozenset({"__consumer_offsets"})
-"""Their load counts, but they do not move because of load: whoever leads such a partition coordinates groups, which would have to find him
-again. They only go home."""
+"""These topics count toward the load but never move because of it, since the groups would have to find their new coordinator. They still
+take part in preferred leader elections.
+"""
 
 
 class Loads(Protocol):
-    """What brokers have reported (`controller.load_reports`)."""
+    """The interface to the reported loads (`controller.load_reports`)."""
 
     def is_settled(self, brokers: Collection[NodeId]) -> bool: ...
 
@@ -42,7 +43,7 @@ class Loads(Protocol):
 
 
 class LoadView:
-    """See the module. `resting` are the partitions that moved lately."""
+    """The input for one balancing round. `in_cooldown` holds the partitions that moved recently."""
 
     def __init__(self, image: MetadataImage, loads: Loads, resting: Collection[PartitionKey], disabled_rules: Rules = NO_RULES) -> None:
         self.image = image
@@ -65,18 +66,20 @@ class LoadView:
         self.is_settled = loads.is_settled(self.brokers)
 
     def still_exceeds(self, tolerance: float) -> bool:
-        """Whether the hottest broker exceeds the mean by this also with what is left of its load: the smoothed rates tell of a burst for
-        long after it."""
+        """Returns whether the hottest broker is still above the tolerance if a recent drop in its load is taken into account.
+
+        The smoothed rates alone would keep showing a burst long after it has ended.
+        """
         loads = broker_loads(self.brokers, self.partitions, self.rest)
         hot = hottest(loads)
         return loads[hot] * self._loads.share_left(hot) > mean_load(loads) * (1 + tolerance)
 
     def topic_name(self, key: PartitionKey) -> str:
-        """The name of a partition's topic."""
+        """Returns the name of the partition's topic."""
         return self.image.topics.by_id[key.topic_id].name
 
     def _loaded(self, key: PartitionKey, partition: PartitionRegistration, load: PartitionLoad, *, rests: bool) -> LoadedPartition:
-        """One partition as the planner sees it; one without a leader, or in a reassignment, stays as it is."""
+        """Returns the planner's view of a partition. A partition that is offline or being reassigned is pinned."""
         can_lead = may_lead(self.image, partition, self.live)
         topic = self.topic_name(key)
         others = candidates(partition, self._disabled_rules) if topic not in UNMOVED_TOPICS else ()

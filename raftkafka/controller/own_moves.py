@@ -1,14 +1,14 @@
-"""Replicas that the controller moves by itself, one partition at a time: an ordinary reassignment with a throttle and a mark.
+"""Replica moves that the balancer starts by itself, one partition at a time. Each is a normal reassignment with a throttle and a marker.
 
-The decision that begins a move holds the reassignment, a throttle of the broker that gets the copy, and the *mark*: a dynamic config of all
-brokers, `leader.rebalance.replica.move`, which says what was begun. By the mark any later controller knows whose move it is, and lifts
-the throttle when it has ended, whoever ended it. If the broker that gets the copy goes away, the move is cancelled.
+The decision that starts a move contains the reassignment, a replication throttle on the target broker, and the *marker*. The marker is the
+cluster-wide dynamic config `leader.rebalance.replica.move`, which describes the move. It tells any later controller that the balancer owns
+this move, so that it removes the throttle however the reassignment ends. If the target broker goes down, the move is cancelled.
 
 Invariants
-- Nothing is begun while a broker is away, anything is being reassigned, or the topic or the broker has a throttle: those are an
-  administrator's.
-- What is lifted is what was set: an entry of the topic's list, and the broker's rate if it still is the one that was set.
-- There is at most one mark; reassignment, throttle and mark begin in one entry of the metadata log.
+- No move starts while a broker is down, a reassignment is in progress, or the topic or the target broker is throttled. The balancer does
+  not interfere with an administrator's reassignments and throttles.
+- The cleanup removes only what the move set: its entry in the topic's throttled replicas, and the broker's rate if that is unchanged.
+- There is at most one marker. The reassignment, the throttle and the marker are written in one entry of the metadata log.
 
 Sources: KIP-455 (reassignment), KIP-73 (throttles); docs/balancing.md.
 """
@@ -36,14 +36,14 @@ MARK = "leader.rebalance.replica.move"
 FOLLOWER_RATE = "follower.replication.throttled.rate"
 FOLLOWER_REPLICAS = "follower.replication.throttled.replicas"
 CATCH_UP_FACTOR = 2
-"""The throttle begins at so many times what is written to the partition at least: else the copy would never catch up."""
+"""The throttle is at least this multiple of the partition's produce rate, so that the new replica can catch up."""
 SLACK_FACTOR = 1.5
-"""When more is written than begun with, and the throttle is below so many times of it, it is raised."""
+"""The throttle is raised if the produce rate grows until the throttle is less than this multiple of it."""
 
 
 @attrs.frozen(kw_only=True)
 class OwnMove:
-    """A move that is under way: who gets the copy, and the rate that was set there."""
+    """An automatic replica move in progress: the partition, the target broker and the throttle rate that was set on it."""
 
     key: PartitionKey
     added: NodeId
@@ -51,17 +51,17 @@ class OwnMove:
 
     @property
     def text(self) -> str:
-        """As the mark says it."""
+        """The value of the marker config."""
         return f"{id_to_text(self.key.topic_id)}:{self.key.partition}:{self.added}:{self.rate}"
 
     @property
     def entry(self) -> str:
-        """As a topic's list of throttled replicas says it."""
+        """The move's entry in the topic's list of throttled replicas."""
         return f"{self.key.partition}:{self.added}"
 
 
 def own_move(image: MetadataImage) -> OwnMove | None:
-    """The move that a controller has begun by itself and not ended."""
+    """Returns the automatic move that the marker describes, or None if there is none."""
     mark = image.configs.get(ResourceType.BROKER, CLUSTER_DEFAULT).get(MARK)
     if mark is None:
         return None
@@ -70,11 +70,11 @@ def own_move(image: MetadataImage) -> OwnMove | None:
         key = PartitionKey(TopicId(id_from_text(topic_id)), int(partition))
         return OwnMove(key=key, added=NodeId(int(added)), rate=int(rate))
     except ValueError:
-        return None  # whoever wrote that, it was no controller
+        return None  # The value is malformed, so a controller did not write it.
 
 
 def why_no_move(image: MetadataImage) -> str:
-    """Why no replica may be moved now, whichever it is; empty when one may."""
+    """Returns the reason why no replica can be moved now, or "" if one can."""
     under_way = own_move(image)
     if under_way is not None:
         topic = image.topics.by_id.get(under_way.key.topic_id)
@@ -88,7 +88,7 @@ def why_no_move(image: MetadataImage) -> str:
 
 
 def why_not_this(image: MetadataImage, move: ReplicaMove) -> str:
-    """Why this move must not be made: a throttle that somebody has set would be touched."""
+    """Returns the reason why this move would overwrite an administrator's throttle, or "" if it would not."""
     topic = image.topics.by_id[move.key.topic_id].name
     if FOLLOWER_REPLICAS in image.configs.get(ResourceType.TOPIC, topic):
         return f"{topic} has throttled replicas, which are an administrator's"
@@ -101,7 +101,7 @@ def why_not_this(image: MetadataImage, move: ReplicaMove) -> str:
 def decide_begin(
     image: MetadataImage, move: ReplicaMove, settings: ControllerSettings, *, bytes_in: float, why: str, now_ms: int
 ) -> Decision:
-    """Begins a move of one replica; the caller has asked `why_no_move` and `why_not_this`."""
+    """Starts moving one replica. The caller has checked `why_no_move` and `throttle_conflict`."""
     topic = image.topics.by_id[move.key.topic_id].name
     decision = _reassign(image, topic, move.key.partition, move.new_replicas, settings, now_ms)
     if not decision.records:
@@ -126,8 +126,9 @@ def decide_begin(
 
 
 def decide_end(image: MetadataImage, settings: ControllerSettings, *, bytes_in: float = 0.0, now_ms: int) -> Decision:
-    """Lifts the throttle and takes the mark away when the move has ended; cancels it when it cannot end. While it goes on nothing is
-    decided but a higher throttle, when `bytes_in` says that too much is written for the one that was set.
+    """Removes the throttle and the marker once the move has ended, or cancels the move if the target broker is down.
+
+    While the move is in progress, raises the throttle if the produce rate `bytes_in` has outgrown it.
     """
     own = own_move(image)
     if own is None:
@@ -163,7 +164,7 @@ def _reassign(
 
 
 def _keep_up(image: MetadataImage, own: OwnMove, topic: str, bytes_in: float) -> Decision:
-    """A higher throttle, if the one that was set is still there and too low; the mark says the new one."""
+    """Raises the throttle and updates the marker if the throttle is too low, unless an administrator has changed it."""
     set_rate = image.configs.get(ResourceType.BROKER, str(own.added)).get(FOLLOWER_RATE)
     if SLACK_FACTOR * bytes_in <= own.rate or set_rate != str(own.rate):
         return Decision()

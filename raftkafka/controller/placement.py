@@ -1,16 +1,15 @@
-"""Where the replicas of new partitions go: striped over the brokers, spread over the racks.
+"""Replica placement for new partitions: replicas are striped over the brokers and spread over the racks.
 
 The algorithm
-1. Live brokers are shuffled inside their racks, and the racks are dealt out like cards, one broker of each in turn, into one *ring*.
-   Neighbours in the ring are in different racks as long as racks last.
-2. Partition `p` is led by the broker at position `p` of the ring: every live broker leads equally many, give or take one.
-3. Its followers are found by walking the ring from there: first the next brokers in racks that the partition is not in yet, then the
-   rest. Brokers that are fenced or shutting down come after all live ones: they are used only when the replication
-   factor needs them.
-4. After each full turn of the ring it is shuffled anew, so that not the same brokers always follow the same leader.
+1. Shuffle the live brokers within each rack, then build a *ring* by taking one broker from each rack in turn. Neighbours in the ring are in
+   different racks as far as possible.
+2. The broker at position `p` of the ring leads partition `p`. The leader counts of the live brokers therefore differ by at most one.
+3. Choose the followers by walking the ring from the leader: first brokers in racks that the partition does not use yet, then the others.
+   Brokers that are fenced or shutting down are used only if the replication factor requires them.
+4. Reshuffle the ring after each full turn, so that a leader does not always get the same followers.
 
-Invariants (tests): a replica set has no duplicates; its first member is live; it spans as many racks as it can; for one turn of the ring
-each live broker leads exactly once.
+Invariants (tests): a replica list has no duplicates, starts with a live broker and spans as many racks as possible. Each live broker leads
+exactly one partition per turn of the ring.
 """
 
 from __future__ import annotations
@@ -26,7 +25,7 @@ from raftkafka.base.ids import NodeId
 
 @attrs.frozen(kw_only=True)
 class UsableBroker:
-    """A registered broker, as placement sees it; `is_live` when it may lead now."""
+    """A registered broker as the placement sees it. `is_live` means that it can lead now."""
 
     node_id: NodeId
     rack: str | None
@@ -36,7 +35,9 @@ class UsableBroker:
 def place(
     brokers: Sequence[UsableBroker], *, partition_count: int, replication_factor: int, rng: random.Random
 ) -> list[tuple[NodeId, ...]]:
-    """The replicas of each new partition, the preferred leader first; refuses (INVALID_REPLICATION_FACTOR) what cannot be reached."""
+    """Returns the replicas of each new partition, preferred leader first. Raises INVALID_REPLICATION_FACTOR if there are too
+    few brokers.
+    """
     if not any(broker.is_live for broker in brokers):
         raise _refused(replication_factor, "All brokers are currently fenced, or have all their log directories cordoned.")
     if replication_factor > len(brokers):
@@ -63,7 +64,7 @@ def _refused(replication_factor: int, reason: str) -> ApiError:
 
 
 def _deal(brokers: Sequence[UsableBroker], rng: random.Random) -> list[UsableBroker]:
-    """Shuffles inside the racks and takes one of each rack in turn, the biggest racks first so that their rest is short."""
+    """Shuffles each rack and takes one broker from each in turn. The largest racks go first, to keep their leftover run short."""
     by_rack: dict[str | None, list[UsableBroker]] = {}
     for broker in sorted(brokers, key=lambda broker: broker.node_id):
         by_rack.setdefault(broker.rack, []).append(broker)

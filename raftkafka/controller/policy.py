@@ -1,7 +1,7 @@
-"""The two topic settings that elections depend on, as the metadata says them.
+"""Resolves the two topic configs that elections depend on.
 
-Precedence: topic override, then the cluster-wide dynamic default, then this controller's own property. A per-broker
-`min.insync.replicas` does not exist here, as in Kafka with eligible leader replicas: all nodes must agree on it (KIP-966).
+A topic override takes precedence over the cluster-wide dynamic default, which takes precedence over this controller's static config. As in
+Apache Kafka with ELR enabled, there is no per-broker `min.insync.replicas`, because all nodes must agree on the value (KIP-966).
 """
 
 from __future__ import annotations
@@ -15,7 +15,7 @@ UNCLEAN_LEADER_ELECTION = "unclean.leader.election.enable"
 
 
 class TopicPolicy:
-    """Answers for the topics of one image; remembers them, as one decision asks for every partition of a topic."""
+    """Looks up the election configs in one image. Results are cached, because a decision needs them for every partition of a topic."""
 
     __slots__ = ("_image", "_min_isr", "_settings", "_unclean")
 
@@ -26,7 +26,7 @@ class TopicPolicy:
         self._unclean: dict[str, bool] = {}
 
     def min_isr(self, topic: str, replication_factor: int) -> int:
-        """The effective `min.insync.replicas`: never more than there are replicas."""
+        """Returns the effective `min.insync.replicas`, which is capped at the replication factor."""
         configured = self._min_isr.get(topic)
         if configured is None:
             text = self._dynamic(topic, MIN_INSYNC_REPLICAS)
@@ -34,7 +34,7 @@ class TopicPolicy:
         return min(configured, replication_factor)
 
     def unclean_election(self, topic: str) -> bool:
-        """Whether a replica that may lack committed records may become leader when nobody else can."""
+        """Returns whether a replica that may lack committed records can become the leader when no other can."""
         allowed = self._unclean.get(topic)
         if allowed is None:
             text = self._dynamic(topic, UNCLEAN_LEADER_ELECTION)

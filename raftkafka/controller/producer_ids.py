@@ -1,4 +1,4 @@
-"""Blocks of producer ids for brokers: no id is ever given twice (KIP-730)."""
+"""Allocates blocks of producer ids to brokers. No id is allocated twice (KIP-730)."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ BLOCK_SIZE = 1_000
 
 
 def decide_allocate_producer_ids(image: MetadataImage, request: AllocateProducerIds) -> Decision:
-    """The next block; the ids from it on are gone even if the answer is lost."""
+    """Allocates the next block. Its ids are used up even if the response is lost."""
     first = image.next_producer_id
     record = ProducerIdsRecord(node_id=request.node_id, broker_epoch=request.broker_epoch, next_producer_id=first + BLOCK_SIZE)
     return Decision(reply=AllocateProducerIdsReply(first_producer_id=first, count=BLOCK_SIZE), records=[record])

@@ -1,6 +1,6 @@
-"""AlterClientQuotas: quotas of users, client ids and IP addresses are set and removed, each entity of a request on its own.
+"""AlterClientQuotas: sets and removes the quotas of users, client ids and IP addresses. Each entity gets its own result.
 
-Sources: KIP-546, KIP-599, KIP-612; which values are refused, and in which words, is Apache Kafka 4.3.1's.
+Sources: KIP-546, KIP-599, KIP-612. The validation and its error messages match Apache Kafka 4.3.1.
 """
 
 from __future__ import annotations
@@ -40,7 +40,7 @@ from raftkafka.protocol.messages.alter_client_quotas import (
 
 @attrs.frozen
 class _Kind:
-    """The values that a key may have: whole numbers to `largest`, or (None) any."""
+    """The type of a quota value: an integer up to `largest`, or any number if `largest` is None."""
 
     name: str
     largest: int | None
@@ -58,7 +58,7 @@ _IP_KEYS: Mapping[str, _Kind] = {CONNECTION_CREATION_RATE: _INT}
 
 
 def decide_alter_client_quotas(image: MetadataImage, request: AlterClientQuotasRequest) -> Decision:
-    """Sets and removes quotas; an entity that is refused leaves the others alone."""
+    """Sets and removes quotas. An invalid entity does not affect the others."""
     records: list[ClientQuotaRecord] = []
     entries = []
     seen: dict[QuotaEntity, None] = {}
@@ -88,14 +88,14 @@ def decide_alter_client_quotas(image: MetadataImage, request: AlterClientQuotasR
 
 
 def entity_data(parts: Sequence[EntityData]) -> list[EntityData]:
-    """The parts of an entity as an answer names them: in the order of their types, each once, unknown ones last."""
+    """Returns an entity's components in response order: sorted by type, without duplicates, and with unknown types last."""
     by_type = {part.entity_type: part for part in parts}
     known = [by_type.pop(entity_type) for entity_type in ENTITY_TYPES if entity_type in by_type]
     return [*known, *by_type.values()]
 
 
 def entity_text(entity: QuotaEntity) -> str:
-    """An entity for people to read: `user=alice,client-id=<default>`."""
+    """Formats an entity, for example `user=alice,client-id=<default>`."""
     return ",".join(f"{entity_type}={'<default>' if name is None else name}" for entity_type, name in entity)
 
 
@@ -135,7 +135,7 @@ def _checked_entity(parts: Sequence[EntityData]) -> QuotaEntity:
 
 
 def _check_address(address: str | None) -> None:
-    """A name is not resolved: what it means may differ from node to node."""
+    """Accepts only IP addresses. Host names are not resolved, because different nodes could get different results."""
     if address is None:
         return
     try:

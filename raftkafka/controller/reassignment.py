@@ -1,20 +1,24 @@
-"""AlterPartitionReassignments and ListPartitionReassignments: replicas of a partition move to other brokers, or become more or fewer.
+"""AlterPartitionReassignments and ListPartitionReassignments: moving replicas between brokers and changing the replication factor.
 
-A reassignment has three steps. (1) The target's new replicas are *added*, in the target's order, and those that the target lacks are
-marked as *removing* and go behind them, but stay. (2) The new ones catch up, and the leader proposes them for the ISR. (3) As soon as all
-of the target is in the ISR, the removing ones leave replicas and ISR, and the leader epoch is bumped (`election`, rule 1). Where nothing
-is missing, all is one change. Its progress is in the partition's registration alone, so it survives any controller, and goes on when
-brokers return.
+A reassignment has three steps:
+1. The replica list becomes the target list, followed by the replicas that are to be removed. New replicas are marked as *adding*, and the
+   outgoing ones as *removing*.
+2. The new replicas catch up, and the leader proposes them for the ISR.
+3. Once all target replicas are in the ISR, the removing replicas leave the replica list and the ISR, and the leader epoch is bumped
+   (`election`, rule 1).
+
+If all target replicas are already in the ISR, this is a single change. The progress is stored only in the partition's metadata, so it
+survives controller failovers and broker restarts.
 
 Invariants (ids: docs/invariants.md)
-- The *original* replicas are `replicas` without `adding_replicas`. A new target replaces the one of a reassignment under way; what that
-  one added and the new one lacks is removed like any other replica.
-- A cancel brings the original replicas back. It takes added ones out of the ISR at once only if enough remain that hold all committed
-  records: as many as `min.insync.replicas` asks for. Otherwise it turns the reassignment round, and the added ones leave when the
-  original ones are in the ISR. (Kafka takes them out at once; then one lossy crash may lose what the minimum promised to keep: D6.)
-- A cancel that leaves nobody of the ISR is an unclean election, and refused unless the topic allows that.
+- The *original* replicas are `replicas` minus `adding_replicas`. A new target replaces the target of a reassignment in progress. A replica
+  that only the old target added is then removed like any other.
+- Cancelling restores the original replicas. The added replicas leave the ISR immediately only if at least `min.insync.replicas` replicas
+  with all committed records remain. Otherwise the reassignment is reversed, and the added replicas leave once the original ones are in the
+  ISR. (Apache Kafka always removes them immediately, so one crash with data loss can then lose acknowledged records: D6.)
+- A cancellation that would empty the ISR needs an unclean election, and is rejected unless the topic allows that.
 
-The wording of refusals is Apache Kafka's. Sources: KIP-455, KIP-860 (`allow_replication_factor_change`); Apache Kafka's
+The error messages match Apache Kafka's. Sources: KIP-455, KIP-860 (`allow_replication_factor_change`); Apache Kafka's
 ReplicationControlManager, PartitionReassignmentReplicas, PartitionReassignmentRevert.
 """
 
@@ -52,7 +56,7 @@ from raftkafka.protocol.messages.list_partition_reassignments import (
 def decide_alter_reassignments(
     image: MetadataImage, request: AlterPartitionReassignmentsRequest, settings: ControllerSettings, now_ms: int
 ) -> Decision:
-    """Each partition is answered on its own; the answer leaves when all live brokers know of what was granted, or at the timeout."""
+    """Decides each partition independently. The response waits until all live brokers know the changes, or until the timeout."""
     alteration = _Alteration(image, settings, may_change_count=request.allow_replication_factor_change)
     responses = []
     for topic in request.topics:
@@ -71,7 +75,7 @@ def decide_alter_reassignments(
 
 
 class _Alteration:
-    """The partitions of one request."""
+    """Collects the reassignments of one request."""
 
     def __init__(self, image: MetadataImage, settings: ControllerSettings, *, may_change_count: bool) -> None:
         self._image = image
@@ -84,7 +88,7 @@ class _Alteration:
         self.observed: list[Observed] = []
 
     def result(self, topic_name: str, wanted: ReassignablePartition) -> ReassignablePartitionResponse:
-        """What becomes of one partition: its change is added, or the refusal is answered."""
+        """Adds one partition's change and returns its result, which may be an error."""
         try:
             self._alter(topic_name, wanted)
         except ApiError as refusal:
@@ -137,7 +141,7 @@ class _Alteration:
         return PartitionTarget(replicas=original, isr=isr, removing_replicas=(), adding_replicas=())
 
     def _must_keep_added(self, topic: TopicImage, partition: PartitionRegistration, original: NodeIds) -> bool:
-        """Whether without the added replicas fewer would hold all committed records than acks=all has promised."""
+        """Returns whether removing the added replicas would leave fewer complete replicas than acks=all guarantees."""
         complete = (*partition.isr, *partition.elr)
         remaining = [replica for replica in complete if replica in original]
         return len(remaining) < min(len(complete), self._policy.min_isr(topic.name, len(original)))
@@ -170,17 +174,17 @@ class _Alteration:
 
 
 def is_reassigning(partition: PartitionRegistration) -> bool:
-    """Whether a reassignment of the partition is under way."""
+    """Returns whether a reassignment of the partition is in progress."""
     return bool(partition.adding_replicas or partition.removing_replicas)
 
 
 def original_replicas(partition: PartitionRegistration) -> NodeIds:
-    """The replicas before the reassignment under way began; all of them when there is none."""
+    """Returns the replicas from before the current reassignment, or all replicas if there is none."""
     return tuple(replica for replica in partition.replicas if replica not in partition.adding_replicas)
 
 
 def list_reassignments(image: MetadataImage, request: ListPartitionReassignmentsRequest) -> Decision:
-    """The reassignments under way, of all topics or of those named; what is not there, or not being reassigned, is left out."""
+    """Lists the reassignments in progress, for all topics or the requested ones. Unknown topics and partitions are omitted."""
     listed = []
     if request.topics is None:
         listed = [_ongoing(topic, topic.partitions) for topic in image.topics.by_id.values()]

@@ -1,23 +1,23 @@
-"""A fair share of replicas for each broker, and none for one that goes: which replicas to move, as few as possible.
+"""Plans the fewest replica moves that give each broker an equal share of replicas, or that drain a broker.
 
-`fair_share` is for a broker that has come, `drain` for one that goes. Both only plan; a reassignment carries the plan out.
+Use `fair_share` after adding a broker and `drain` before removing one. Both only return a plan, which a reassignment then executes.
 
 The algorithm
-1. Each broker that takes replicas is to have `total / brokers` of them, rounded up or down. From the broker with the most a replica goes to
-   the one with the fewest that can take it; where racks forbid every direct move, by way of others (the shortest chain of moves, found
-   breadth first). This ends when no chain leads from a broker to one that has at least two fewer.
-2. Of the replicas that could make such a move the one is taken whose topic is the most unevenly spread between the two brokers, then the
-   one whose size brings their bytes nearest: each broker gets its share of every topic, and of the bytes.
-3. Preferred leaderships are levelled in the same way, by the order of replicas alone, which copies nothing; first of partitions that move
-   anyway.
-Draining puts each replica of the broker on the one with the fewest, in a rack that the partition is not in yet if there is one, and levels
-afterwards, but moves only what was drained.
+1. Each broker that accepts replicas should have `total / brokers` of them, rounded up or down. Move a replica from the broker with the most
+   to the broker with the fewest. If racks rule out a direct move, use the shortest chain of moves through other brokers (breadth-first
+   search). Stop when no chain leads from a broker to one with at least two replicas fewer.
+2. For each move, prefer the topic that is spread most unevenly between the two brokers, and then the partition whose size best evens out
+   their disk usage. Each broker thus gets its share of every topic and of the data.
+3. Even out the preferred leaderships in the same way by reordering replica lists, which copies no data. Prefer partitions that move anyway.
 
-Invariants (property tests): a partition has as many replicas as before, on different brokers, and never in fewer racks, unless the only
-broker of a rack is drained; without racks the brokers end within one of each other and no plan needs fewer moves; planned again nothing
-moves.
+Draining moves each of the broker's replicas to the broker with the fewest, in a rack that the partition does not use yet if possible. It
+then evens out the counts, moving only the drained replicas.
 
-Sources: docs/elastic.md. The chains are augmenting paths, as for semi-matchings of least cost (Harvey, Ladner, Lovász, Tamir 2006).
+Invariants (property tests): a partition keeps its replication factor and has its replicas on distinct brokers. It never spans fewer racks,
+unless a rack's only broker is drained. Without racks, the final replica counts differ by at most one and the number of moves is minimal.
+Planning again yields no moves.
+
+Sources: docs/elastic.md. The chains are augmenting paths, as in least-cost semi-matchings (Harvey, Ladner, Lovász, Tamir 2006).
 """
 
 from __future__ import annotations
@@ -41,7 +41,7 @@ from raftkafka.metadata.records import NodeIds
 
 
 def fair_share(brokers: Sequence[PlacedBroker], partitions: Sequence[PlacedPartition]) -> ReplicaPlan:
-    """As few moves as possible after which each broker that takes replicas has its share of replicas and of preferred leaderships."""
+    """Returns the fewest moves that give each broker that accepts replicas an equal share of replicas and preferred leaderships."""
     board = _Board(brokers, partitions, takers(brokers))
     for partition in partitions:
         if not partition.resting:
@@ -51,7 +51,7 @@ def fair_share(brokers: Sequence[PlacedBroker], partitions: Sequence[PlacedParti
 
 
 def drain(node_id: NodeId, brokers: Sequence[PlacedBroker], partitions: Sequence[PlacedPartition]) -> ReplicaPlan:
-    """Moves everything off one broker, evenly spread; refuses (INVALID_REPLICATION_FACTOR) when a partition has nowhere to go."""
+    """Plans moving all replicas off a broker, spread evenly. Raises INVALID_REPLICATION_FACTOR if too few brokers would remain."""
     board = _Board(brokers, partitions, [taker for taker in takers(brokers) if taker != node_id])
     for partition in partitions:
         if node_id in partition.replicas:
@@ -77,7 +77,7 @@ def _target_of_drained(board: _Board, partition: PlacedPartition, node_id: NodeI
 
 
 class _Board:
-    """Who has which replicas in the course of the planning."""
+    """The planner's working state: the replica assignment after the moves planned so far."""
 
     def __init__(self, brokers: Sequence[PlacedBroker], partitions: Sequence[PlacedPartition], targets: Sequence[NodeId]) -> None:
         self.racks = Racks(brokers)
@@ -98,7 +98,7 @@ class _Board:
             self._count_preferred(partition.replicas[0], 1)
 
     def release(self, partition: PlacedPartition, *, only: NodeId | None = None) -> None:
-        """From now on its replicas may be moved (or only that one), and its leadership."""
+        """Allows the planner to move this partition's preferred leadership and its replicas, or just the replica on `only`."""
         key = partition.key
         self._needed_racks[key] = self.racks.count(self.replicas[key])
         self._reorderable[key] = None
@@ -109,7 +109,7 @@ class _Board:
     # --- replicas
 
     def put(self, key: PartitionKey, source: NodeId, target: NodeId) -> None:
-        """A replica of `source` is on `target` instead, at its place in the order."""
+        """Moves a replica from `source` to `target`, keeping its position in the replica list."""
         before = self.replicas[key]
         self.replicas[key] = replaced(before, source, target)
         self._count(key, source, -1)
@@ -123,7 +123,7 @@ class _Board:
             self._movable[target].setdefault(key.topic_id, {})[key] = None
 
     def movable(self, source: NodeId, target: NodeId) -> PartitionKey | None:
-        """The best partition to move between these two; None when there is none."""
+        """Returns the best partition to move from `source` to `target`, or None if there is none."""
         wanted = (self.size[source] - self.size[target]) / max(1, self.count[source] - self.count[target])
         held = self._movable[source]
         by_surplus = sorted(held, key=lambda topic: (self._on(target, topic) - self._on(source, topic), topic))
@@ -142,13 +142,13 @@ class _Board:
     # --- preferred leaderships
 
     def promote(self, key: PartitionKey, source: NodeId, target: NodeId) -> None:
-        """`target` leads instead of `source` when both are well."""
+        """Makes `target` the preferred leader instead of `source`."""
         self._count_preferred(source, -1)
         self._count_preferred(target, 1)
         self.replicas[key] = (target, *(replica for replica in self.replicas[key] if replica != target))
 
     def promotable(self, source: NodeId, target: NodeId) -> PartitionKey | None:
-        """The best partition whose leadership `source` can leave to `target`."""
+        """Returns the best partition whose preferred leadership can move from `source` to `target`, or None."""
         first_of = [key for key in self._reorderable if self.replicas[key][0] == source and target in self.replicas[key]]
         return min(first_of, key=lambda key: (self.replicas[key] == self.original[key], key), default=None)
 
@@ -169,11 +169,11 @@ class _Board:
 
 
 Step = tuple[PartitionKey, NodeId, NodeId]
-"""A partition, and the brokers that it goes from and to."""
+"""A partition, the source broker and the target broker."""
 
 
 def _level(board: _Board) -> None:
-    """Levels first the replicas and then the preferred leaderships."""
+    """Evens out the replica counts, and then the preferred leader counts."""
     while any(_make(_replica_chain(board, donor), board.put) for donor in _by_count(board.takers, board.count, board.size)):
         pass
     while any(_make(_leader_chain(board, donor), board.promote) for donor in _by_count(board.takers, board.preferred, board.count)):
@@ -198,9 +198,9 @@ def _chain(
     count: dict[NodeId, int],
     edge: Callable[[NodeId, NodeId], PartitionKey | None],
 ) -> list[Step]:
-    """The shortest chain of moves from `donor` to a broker that has at least two fewer, the last move first; empty when there is none.
+    """Returns the shortest chain of moves from `donor` to a broker with at least two fewer, last move first, or [] if there is none.
 
-    No partition is in a chain twice: each of two moves of it may keep its racks, and both together cost it one.
+    A partition appears at most once in a chain. Two moves of one partition could each preserve its rack count but reduce it together.
     """
     if count[donor] < 2 + min(count.values()):
         return []
@@ -235,7 +235,7 @@ def _make(chain: list[Step], make: Callable[[PartitionKey, NodeId, NodeId], None
     return bool(chain)
 
 
-# --- the answer
+# --- building the plan
 
 
 def _plan(

@@ -1,13 +1,16 @@
-"""Replicas to move from the hottest broker where moving leaders cannot help: a follower, or a leader to where no copy is yet.
+"""Plans replica moves away from the hottest broker, for cases in which leader moves cannot help.
 
-A replica of the hottest broker goes to another live broker that has none of that partition. A follower takes with it what following costs;
-a leader takes everything, and its new broker is put first, so that it leads there. Taken is what cools the hotter of the two brokers
-most; of what cools nearly as well (`NEARLY`) the smallest, since it must be copied, and of equal targets the coolest. It must be worth its
-while (`BalanceLimits.min_gain` of the mean).
+A replica moves to a live broker that does not have the partition yet. Moving a follower shifts the follower's load. Moving a leader shifts
+the whole load, and the target goes first in the replica list so that it becomes the leader.
 
-Invariants (property tests): the highest load falls or nothing moves; a partition never gets fewer racks, nor two replicas on one broker.
+The planner looks for the move that most reduces the higher load of the two brokers. Among moves that are nearly as good
+(`NEAR_BEST_FRACTION`), it picks the smallest partition, because the data must be copied, and then the least loaded target. The gain must be
+at least `BalanceLimits.min_gain` of the mean load.
 
-The load after is that after the copy; the copy itself costs both brokers, which is why it is throttled and why few are moved at a time.
+Invariants (property tests): the maximum load falls, or nothing moves. A partition never spans fewer racks or has two replicas on one
+broker.
+
+The predicted loads apply after the copy has finished. The copy itself adds load to both brokers, which is why moves are throttled and few.
 """
 
 from __future__ import annotations
@@ -31,13 +34,13 @@ from raftkafka.controller.replica_plan import (
 )
 
 NEARLY = 0.8
-"""Of the best gain: what is enough to prefer a smaller copy."""
+"""A smaller partition is preferred if its move achieves at least this fraction of the best gain."""
 
 
 def cool(
     brokers: Sequence[PlacedBroker], partitions: Sequence[PlacedPartition], limits: BalanceLimits, *, max_moves: int = 1
 ) -> ReplicaPlan:
-    """At most so many replicas to move from whichever live broker is the hottest then; without moves the verdict says why."""
+    """Plans up to `max_moves` replica moves, each from the broker that is the hottest at that point. The verdict says why it stopped."""
     before = shares_of(brokers, partitions)
     moves: list[ReplicaMove] = []
     now = list(partitions)
@@ -67,7 +70,7 @@ def _live_loads(brokers: Sequence[PlacedBroker], partitions: Sequence[PlacedPart
 
 @attrs.frozen(kw_only=True)
 class _Option:
-    """A replica that might go, where to, and by how much the hotter of the two brokers would cool."""
+    """A possible replica move, and the amount by which it lowers the higher load of the two brokers."""
 
     partition: PlacedPartition
     target: NodeId

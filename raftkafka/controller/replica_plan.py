@@ -1,4 +1,4 @@
-"""What a planner of replicas sees and what it answers: brokers, partitions, and the moves with their reasons."""
+"""The inputs and outputs of the replica planners: brokers, partitions, and moves with their reasons."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from raftkafka.metadata.records import NodeIds
 
 @attrs.frozen(kw_only=True)
 class PlacedBroker:
-    """A registered broker. One that is not live, or takes no replicas (it is drained, or cordoned), keeps what it has."""
+    """A registered broker. A broker that is down, drained or cordoned gets no new replicas and keeps its current ones."""
 
     node_id: NodeId
     rack: str | None = None
@@ -23,7 +23,7 @@ class PlacedBroker:
 
 @attrs.frozen(kw_only=True)
 class PlacedPartition:
-    """A partition, its replicas with the preferred leader first. `resting` when its replicas may not be moved now. `size` in bytes."""
+    """A partition and its replicas, preferred leader first. `pinned` means that they must not move now. `size` is in bytes."""
 
     key: PartitionKey
     name: str
@@ -34,13 +34,13 @@ class PlacedPartition:
     resting: bool = False
 
     def load_on(self, replica: NodeId) -> float:
-        """What one of its replicas costs its broker, in bytes a second."""
+        """Returns the load that this partition puts on the given broker, in bytes per second."""
         return self.load.of_leader(len(self.replicas)) if replica == self.leader else self.load.of_follower
 
 
 @attrs.frozen(kw_only=True)
 class ReplicaMove:
-    """New replicas of a partition: others, or the same in another order. `why` is for people."""
+    """A new replica list for a partition, with different brokers or in a different order. `why` is a human-readable reason."""
 
     key: PartitionKey
     name: str
@@ -51,18 +51,18 @@ class ReplicaMove:
 
     @property
     def added(self) -> NodeIds:
-        """The brokers that get a copy."""
+        """The brokers that gain a replica."""
         return tuple(replica for replica in self.new_replicas if replica not in self.old_replicas)
 
     @property
     def removed(self) -> NodeIds:
-        """The brokers that give theirs up."""
+        """The brokers that lose a replica."""
         return tuple(replica for replica in self.old_replicas if replica not in self.new_replicas)
 
 
 @attrs.frozen(kw_only=True)
 class BrokerShare:
-    """What a broker has: replicas, preferred leaderships, bytes on disk, load in bytes a second."""
+    """A broker's totals: replicas, preferred leaderships, bytes on disk, and load in bytes per second."""
 
     replicas: int = 0
     preferred: int = 0
@@ -72,7 +72,7 @@ class BrokerShare:
 
 @attrs.frozen(kw_only=True)
 class ReplicaPlan:
-    """The moves in the order of the partitions, the shares of the brokers before and after, and why there are no further moves."""
+    """The moves in partition order, each broker's totals before and after them, and the reason why there are no more moves."""
 
     moves: tuple[ReplicaMove, ...]
     before: Mapping[NodeId, BrokerShare]
@@ -81,7 +81,7 @@ class ReplicaPlan:
 
 
 def shares_of(brokers: Sequence[PlacedBroker], partitions: Sequence[PlacedPartition]) -> dict[NodeId, BrokerShare]:
-    """What each of these brokers has now."""
+    """Returns the current totals of each broker."""
     shares = {broker.node_id: BrokerShare() for broker in sorted(brokers, key=lambda each: each.node_id)}
     for partition in partitions:
         for position, replica in enumerate(partition.replicas):
@@ -97,7 +97,7 @@ def shares_of(brokers: Sequence[PlacedBroker], partitions: Sequence[PlacedPartit
 
 
 def moved(partitions: Sequence[PlacedPartition], moves: Sequence[ReplicaMove]) -> list[PlacedPartition]:
-    """The partitions after the moves; one whose leader goes is led by its first replica then."""
+    """Returns the partitions after the moves. If a leader's replica moves away, the first replica becomes the leader."""
     targets = {move.key: move.new_replicas for move in moves}
     result = []
     for partition in partitions:
@@ -108,21 +108,21 @@ def moved(partitions: Sequence[PlacedPartition], moves: Sequence[ReplicaMove]) -
 
 
 def takers(brokers: Sequence[PlacedBroker]) -> list[NodeId]:
-    """The brokers that replicas may be moved to, in the order of their ids."""
+    """Returns the brokers that can receive replicas, sorted by id."""
     return sorted(broker.node_id for broker in brokers if broker.is_live and broker.takes_replicas)
 
 
 class Racks:
-    """How far apart replicas are. Brokers that say nothing of their rack share one."""
+    """Counts the racks of replica lists. All brokers without a rack count as one rack."""
 
     def __init__(self, brokers: Sequence[PlacedBroker]) -> None:
         self._rack_of = {broker.node_id: broker.rack for broker in brokers}
 
     def count(self, replicas: Sequence[NodeId]) -> int:
-        """In how many racks these replicas are."""
+        """Returns the number of distinct racks that these replicas are in."""
         return len({self._rack_of.get(replica) for replica in replicas})
 
 
 def replaced(replicas: NodeIds, source: NodeId, target: NodeId) -> NodeIds:
-    """The replicas with one at the place of another."""
+    """Returns the replica list with `target` in the position of `source`."""
     return tuple(target if replica == source else replica for replica in replicas)

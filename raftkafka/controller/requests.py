@@ -1,4 +1,4 @@
-"""The requests that the controller answers, and the one place where a refusal becomes an answer."""
+"""The request types that the controller handles, and the conversion of an error into each type's response."""
 
 from __future__ import annotations
 
@@ -57,7 +57,7 @@ from raftkafka.protocol.messages.unregister_broker import UnregisterBrokerReques
 from raftkafka.protocol.messages.update_features import UpdateFeaturesRequest
 
 ControlRequest = RegisterBroker | BrokerHeartbeat | AlterPartition | AllocateProducerIds | AssignReplicas
-"""What brokers ask on their own behalf."""
+"""Requests that brokers send on their own behalf."""
 
 AdminRequest = (
     CreateTopicsRequest
@@ -76,16 +76,16 @@ AdminRequest = (
     | DeleteAclsRequest
     | AlterUserScramCredentialsRequest
 )
-"""What clients ask, forwarded by the broker that they asked."""
+"""Requests from clients, which a broker forwards to the controller."""
 
 ControllerRequest = ControlRequest | AdminRequest
 
 ControllerReply = Any
-"""The reply value or response message that belongs to the request."""
+"""The reply or response message for a `ControllerRequest`."""
 
 
 def refusal_reply(request: ControllerRequest, refusal: ApiError) -> ControllerReply:
-    """The whole request is refused with one code: in the reply itself, or for each thing asked where the API has no place for it."""
+    """Returns a response that fails the whole request. APIs without a top-level error code get the error on each item."""
     code, message = refusal.code, refusal.message or None
     match request:
         case RegisterBroker():

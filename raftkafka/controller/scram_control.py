@@ -1,6 +1,6 @@
-"""AlterUserScramCredentials: users who log in with SCRAM are added, get another password, and are removed.
+"""AlterUserScramCredentials: creates, updates and deletes SCRAM credentials.
 
-Sources: KIP-554; which changes are refused, and in which words, is Apache Kafka 4.3.1's.
+Sources: KIP-554. The validation and its error messages match Apache Kafka 4.3.1.
 """
 
 from __future__ import annotations
@@ -32,7 +32,7 @@ def decide_decoy_key(image: MetadataImage, rng: random.Random) -> Decision:
 
 
 def decide_alter_scram(image: MetadataImage, request: AlterUserScramCredentialsRequest, rng: random.Random) -> Decision:
-    """Each user on its own; one that is named twice is refused, with two mechanisms too."""
+    """Decides each user independently. A user that appears twice is rejected, even with two different mechanisms."""
     changes = changes_of(request)
     times = Counter(change.name for change in changes)
     results: dict[str, AlterUserScramCredentialsResult] = {}

@@ -1,13 +1,13 @@
-"""What the active controller knows of each broker process beyond the metadata: when it was last heard, and what it has applied.
+"""Broker sessions: the active controller's in-memory record of each broker's last heartbeat and applied metadata offset.
 
-Only the lengthened session timeouts are replicated (`metadata.session_timeouts`). A new active controller begins with a full session for
-every broker, and learns the rest from heartbeats.
+Only extended session timeouts are replicated (`metadata.session_timeouts`). A newly active controller gives every broker a full session and
+learns everything else from heartbeats.
 
 Invariants
-- The recorded timeout of a broker is at least as long as every lease that the broker may still hold. It grows before a longer lease is
-  granted, and shrinks only after the longer leases have run out.
-- The controller does not count its own delays as a broker's silence: neither a stall of its process, nor the time for which it holds back
-  the response to a heartbeat until its records are committed.
+- A broker's recorded timeout is at least as long as any lease that the broker may still hold. It increases before a longer lease is
+  granted, and decreases only after the longer leases have expired.
+- The controller's own delays do not count against a broker's session. These are pauses of the controller's process, and the time for which
+  a heartbeat response waits for a commit.
 
 Sources: KIP-631 (heartbeats, sessions); Apache Kafka's BrokerHeartbeatManager.
 """
@@ -27,43 +27,46 @@ FAR_FUTURE_MS = 2**62
 
 @attrs.define(eq=False, kw_only=True)
 class Session:
-    """One broker process, identified by its broker epoch."""
+    """The session of one broker process, which is identified by its broker epoch."""
 
     broker_epoch: int
     last_contact_ms: int
     timeout_ms: int
-    """As recorded in the pending metadata."""
+    """The session timeout that the pending metadata records."""
     shorter_since_ms: int | None = None
-    """Since when the broker has asked for less than `timeout_ms`."""
+    """The time since which the broker has been requesting less than `timeout_ms`."""
     shorter_timeout_ms: int = 0
-    """The most that it has asked for since then."""
+    """The longest timeout that the broker has requested since `shorter_since_ms`."""
     awaited_offset: int | None = None
-    """The response to its last heartbeat waits until this offset is committed."""
+    """The offset that must be committed before the last heartbeat gets its response."""
     was_heard: bool = False
-    """Whether this controller has heard the process at all."""
+    """Whether this process has ever contacted this controller."""
     applied_offset: int = -1
     fencing_offset: int = -1
-    """Where the metadata last fenced or unfenced it, or where this controller began."""
+    """The offset at which the broker was last fenced or unfenced, or at which this controller became active."""
     suspected: bool = False
-    """Not heard since its connection closed, or never by this controller: a new incarnation need not wait for the session to end."""
+    """Whether the broker has been silent since its connection closed or this controller became active. A new process can then register
+    without waiting for the session to expire.
+    """
     has_ended: bool = False
-    """A new process with its id wants to register: this one is gone."""
+    """Whether a new process with the same broker id has tried to register, which means that this one has exited."""
 
 
 class BrokerSessions:
-    """The sessions of the registered brokers. A session is *valid* until its timeout after the last contact."""
+    """The sessions of all registered brokers. A session expires one timeout after the last contact."""
 
     def __init__(self, timeout_ms: int) -> None:
-        """`timeout_ms` is the shortest session timeout."""
+        """`timeout_ms` is the minimum session timeout."""
         self._timeout_ms = timeout_ms
         self._sessions: dict[NodeId, Session] = {}
         self._all_heard_by_ms = 0
 
     def begin(self, image: MetadataImage, now_ms: int, predecessor: tuple[NodeId, int] | None = None) -> None:
-        """Gives every registered broker a full session; whether its process is still the same one is not known yet.
+        """Starts a full session for every registered broker. Each is suspected until it contacts this controller.
 
-        `predecessor` is the controller before, and when it fell silent. The session of its broker counts from then, so that a node that
-        hangs costs its partitions no more for having been the controller. It still has the time to speak that everybody needs.
+        `predecessor` is the previous controller's node id and the time at which it went silent. The session of that node's broker starts at
+        that time, so that its partitions fail over as quickly as those of any other hung broker. It still gets the minimum time that every
+        broker needs to reach the new controller.
         """
         self._sessions = {
             node_id: Session(
@@ -81,11 +84,11 @@ class BrokerSessions:
 
     @property
     def longest_timeout_ms(self) -> int:
-        """After this long, every broker has either been heard or lost its session."""
+        """The longest session timeout. Within this time, every broker either sends a heartbeat or loses its session."""
         return max((session.timeout_ms for session in self._sessions.values()), default=self._timeout_ms)
 
     def registered(self, node_id: NodeId, broker_epoch: int, image: MetadataImage, now_ms: int) -> None:
-        """A broker has registered: a new process, or the same one again. A new process starts with the timeout of the previous one."""
+        """Records a new or repeated registration. A new process inherits the session timeout of the previous one."""
         session = self._sessions.get(node_id)
         if session is None or session.broker_epoch != broker_epoch:
             timeout_ms = self._recorded_timeout_ms(image, node_id)
@@ -96,14 +99,14 @@ class BrokerSessions:
         return max(self._timeout_ms, granted_timeout_ms(image.configs, node_id))
 
     def granted_ms(self, node_id: NodeId, wanted_ms: int, committed: MetadataImage) -> int:
-        """The timeout for a broker that asks for `wanted_ms`: no more than the next controller is certain to know of."""
+        """Returns the timeout to grant for `wanted_ms`. It never exceeds the committed timeout, which any later controller will know."""
         return min(self._bounded_ms(wanted_ms), self._recorded_timeout_ms(committed, node_id))
 
     def _bounded_ms(self, wanted_ms: int) -> int:
         return max(self._timeout_ms, min(wanted_ms, MAX_SESSION_TIMEOUT_MS))
 
     def adapt(self, node_id: NodeId, wanted_ms: int, now_ms: int) -> int | None:
-        """Follows the timeout that a heartbeat asks for: up at once, down with a delay. Returns a new timeout that must be recorded."""
+        """Adapts the timeout to a heartbeat's request, upward immediately and downward after a delay. Returns a changed value to record."""
         session, timeout_ms = self._sessions[node_id], self._bounded_ms(wanted_ms)
         if timeout_ms < session.timeout_ms:
             if session.shorter_since_ms is None:
@@ -118,11 +121,11 @@ class BrokerSessions:
         return timeout_ms
 
     def restore_timeout(self, node_id: NodeId, image: MetadataImage) -> None:
-        """The timeout that `adapt` returned could not be recorded."""
+        """Reverts the timeout after the value that `adapt` returned could not be recorded."""
         self._sessions[node_id].timeout_ms = self._recorded_timeout_ms(image, node_id)
 
     def awaits(self, node_id: NodeId, offset: int) -> None:
-        """The response to the broker's heartbeat waits until `offset` is committed."""
+        """Suspends the broker's session timeout while its heartbeat response waits for `offset` to be committed."""
         self._sessions[node_id].awaited_offset = offset
 
     def committed(self, offset: int, now_ms: int) -> None:
@@ -132,7 +135,7 @@ class BrokerSessions:
                 session.awaited_offset, session.last_contact_ms = None, now_ms
 
     def was_heard(self, node_id: NodeId) -> bool:
-        """Whether the broker's process has spoken to this controller."""
+        """Returns whether the broker's current process has contacted this controller."""
         session = self._sessions.get(node_id)
         return session is not None and session.was_heard
 
@@ -140,25 +143,25 @@ class BrokerSessions:
         self._sessions.pop(node_id, None)
 
     def heard(self, node_id: NodeId, now_ms: int, applied_offset: int) -> None:
-        """A contact that the caller has found to be of the current broker epoch."""
+        """Renews a session. The caller has checked the broker epoch."""
         session = self._sessions[node_id]
         session.last_contact_ms = now_ms
         session.suspected, session.was_heard = False, True
         session.applied_offset = max(session.applied_offset, applied_offset)
 
     def fencing_changed(self, node_id: NodeId, offset: int) -> None:
-        """The decision at `offset` fenced or unfenced a broker."""
+        """Records that the decision at `offset` fenced or unfenced the broker."""
         session = self._sessions.get(node_id)
         if session is not None:
             session.fencing_offset = offset
 
     def fencing_offset(self, node_id: NodeId) -> int:
-        """What a broker has to have applied to know whether it is fenced."""
+        """Returns the offset that the broker must have applied to know whether it is fenced."""
         session = self._sessions.get(node_id)
         return -1 if session is None else session.fencing_offset
 
     def applied(self, node_id: NodeId, broker_epoch: int, applied_offset: int) -> bool:
-        """Notes what a broker process has applied; whether that is news."""
+        """Records the offset that a broker process has applied. Returns whether the offset advanced."""
         session = self._sessions.get(node_id)
         if session is None or session.broker_epoch != broker_epoch or applied_offset <= session.applied_offset:
             return False
@@ -166,47 +169,47 @@ class BrokerSessions:
         return True
 
     def has_applied(self, node_id: NodeId, offset: int) -> bool:
-        """Whether a broker has applied the metadata up to and including `offset`."""
+        """Returns whether the broker has applied the metadata up to and including `offset`."""
         session = self._sessions.get(node_id)
         return session is not None and session.applied_offset >= offset
 
     def suspect(self, node_id: NodeId) -> None:
-        """The connection of that broker has closed."""
+        """Marks the broker as suspected because its connection has closed."""
         session = self._sessions.get(node_id)
         if session is not None:
             session.suspected = True
 
     def returned(self, node_id: NodeId, incarnation_id: bytes, image: MetadataImage) -> None:
-        """A process wants to register: if it is another than the registered one, that one has ended."""
+        """Handles a registration attempt. If it comes from a new process, marks the registered process as exited."""
         session, broker = self._sessions.get(node_id), image.brokers.get(node_id)
         if session is not None and broker is not None and broker.incarnation_id != incarnation_id:
             session.has_ended = True
 
     def is_away(self, node_id: NodeId) -> bool:
-        """Whether the process has ended, or is as silent as if it had."""
+        """Returns whether the broker's process has exited or is suspected of it."""
         session = self._sessions.get(node_id)
         return session is None or session.has_ended or session.suspected
 
     def is_undecided(self, node_id: NodeId, now_ms: int) -> bool:
-        """Whether a silent process may only not have had the time to speak to this controller."""
+        """Returns whether a silent broker may simply not have had time to contact this newly active controller."""
         session = self._sessions.get(node_id)
         return session is not None and session.suspected and not session.has_ended and now_ms < self._all_heard_by_ms
 
     def is_valid(self, node_id: NodeId, now_ms: int) -> bool:
-        """Whether the process may still be there."""
+        """Returns whether the broker's session has not expired and the broker is not suspected."""
         session = self._sessions.get(node_id)
         return session is not None and not session.suspected and now_ms < self._deadline_ms(node_id)
 
     def expired(self, unfenced: Iterable[NodeId], now_ms: int) -> list[NodeId]:
-        """Those of `unfenced` that were not heard for a whole session."""
+        """Returns the brokers in `unfenced` whose sessions have expired."""
         return [node_id for node_id in unfenced if now_ms >= self._deadline_ms(node_id)]
 
     def next_deadline_ms(self, unfenced: Iterable[NodeId]) -> int:
-        """When the first of `unfenced` is to be fenced."""
+        """Returns the earliest time at which the session of a broker in `unfenced` expires."""
         return min(map(self._deadline_ms, unfenced), default=FAR_FUTURE_MS)
 
     def stalled(self, duration_ms: int, now_ms: int) -> None:
-        """This controller did not run for `duration_ms`, until now."""
+        """Extends all sessions after this controller was paused for the last `duration_ms`."""
         self._all_heard_by_ms = min(self._all_heard_by_ms + duration_ms, now_ms + self.longest_timeout_ms // 4)
         for session in self._sessions.values():
             session.last_contact_ms = min(session.last_contact_ms + duration_ms, now_ms)

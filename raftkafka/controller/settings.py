@@ -1,4 +1,4 @@
-"""What the controller is configured with."""
+"""The controller's configuration."""
 
 from __future__ import annotations
 
@@ -14,21 +14,21 @@ from raftkafka.metadata.records import Record
 FEATURES: Mapping[str, int] = MappingProxyType(
     {"metadata.version": 30, "eligible.leader.replicas.version": 1, "group.version": 1, "share.version": 1, "transaction.version": 2}
 )
-"""Finalized by the first active controller of a new cluster."""
+"""The feature levels that the first active controller of a new cluster finalizes."""
 
 
 class BalanceStrategy(enum.Enum):
-    """What leaders are moved for by themselves (`leader.rebalance.strategy`)."""
+    """The goal of automatic leader balancing (`leader.rebalance.strategy`)."""
 
     PREFERRED = "preferred"
-    """Each partition is led by its first replica: Apache Kafka's."""
+    """The first replica leads each partition, as in Apache Kafka."""
     LOAD = "load"
-    """No broker carries much more than its share; where that allows it, each partition is led by its first replica."""
+    """No broker has much more than the mean load. Within that limit, the first replica leads each partition."""
 
 
 @attrs.frozen(kw_only=True)
 class BalanceSettings:
-    """The properties `leader.imbalance.per.broker.percentage` and `leader.rebalance...`; docs/balancing.md says what they do."""
+    """The configs `leader.imbalance.per.broker.percentage` and `leader.rebalance.*`, which docs/balancing.md describes."""
 
     imbalance_percentage: int = 0
     strategy: BalanceStrategy = BalanceStrategy.LOAD
@@ -43,13 +43,13 @@ class BalanceSettings:
 
 @attrs.frozen(kw_only=True)
 class ControllerSettings:
-    """Named after the properties that set them; the defaults are this project's."""
+    """The controller's configs. Each field is named after its property, and has raftkafka's default."""
 
     broker_session_timeout_ms: int = 3_000
     num_partitions: int = 1
     default_replication_factor: int = 1
     min_insync_replicas: int = 1
-    """The static value; the first active controller makes it the cluster-wide dynamic default, which rules from then on."""
+    """The static value. The first active controller stores it as the cluster-wide dynamic default, which applies from then on."""
     unclean_leader_election_enable: bool = False
     delete_topic_enable: bool = True
     auto_leader_rebalance_enable: bool = True
@@ -57,15 +57,15 @@ class ControllerSettings:
     balance: BalanceSettings = BalanceSettings()
     max_partitions_per_request: int = 10_000
     shutdown_wait_ms: int = 1_000
-    """How long a heartbeat that asks to shut down is held back at most, so that the broker need not ask again."""
+    """How long the controller may delay its response to a shutdown heartbeat, to save the broker a retry."""
     initial_records: tuple[Record, ...] = ()
-    """What else the first active controller of a new cluster writes: the users that formatting has named."""
+    """Additional records for the first decision of a new cluster: the SCRAM users that were given at formatting."""
     features: Mapping[str, int] = FEATURES
     static: Mapping[str, str] = MappingProxyType({})
-    """This node's properties file: what a new topic's settings fall back to."""
+    """This node's static configs, which provide the defaults of a new topic's configs."""
     disabled_rules: Rules = NO_RULES
-    """Rules broken on purpose; see `base.rules`."""
+    """Safety rules to turn off, for lessons and tests only. See `base.rules`."""
 
     def applies(self, rule: Rule) -> bool:
-        """Whether the rule is in force."""
+        """Returns whether the safety rule has been turned off. This is always False outside lessons and tests."""
         return rule not in self.disabled_rules

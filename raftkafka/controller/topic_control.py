@@ -1,7 +1,9 @@
-"""CreateTopics, DeleteTopics, CreatePartitions.
+"""CreateTopics and CreatePartitions.
 
-Each topic of a request is answered on its own; what is granted is one decision. The wording of refusals is Apache Kafka's, which its tools
-print. Sources: KIP-4, KIP-195, KIP-464 (defaults), KIP-516 (topic ids), KIP-525 (create answers with the configs).
+Each topic in a request gets its own result, and all successful changes form one decision. The error messages match Apache Kafka's, because
+its tools print them.
+
+Sources: KIP-4, KIP-195, KIP-464 (defaults), KIP-516 (topic ids), KIP-525 (configs in the CreateTopics response).
 """
 
 from __future__ import annotations
@@ -47,7 +49,7 @@ MAX_NAME_LENGTH = 249
 def decide_create_topics(
     image: MetadataImage, request: CreateTopicsRequest, settings: ControllerSettings, rng: random.Random, now_ms: int
 ) -> Decision:
-    """Creates the topics; the answer leaves when all live brokers have them, or at the request's timeout."""
+    """Creates the topics. The response waits until all live brokers know them, or until the request times out."""
     creation = _Creation(image, settings, rng)
     named_twice = set(repeated([topic.name for topic in request.topics]))
     results = [
@@ -64,7 +66,7 @@ def decide_create_topics(
 
 
 class _Creation:
-    """The topics of one request, one after the other: they must not collide with each other either."""
+    """Creates the topics of one request in order, and checks that their names do not collide with each other."""
 
     def __init__(self, image: MetadataImage, settings: ControllerSettings, rng: random.Random) -> None:
         self._image = image
@@ -148,7 +150,7 @@ def _refused(name: str, refusal: ApiError) -> CreatableTopicResult:
 
 
 def refuse_topic_name(name: str) -> None:
-    """Refuses (INVALID_TOPIC_EXCEPTION) what is not a legal topic name."""
+    """Raises INVALID_TOPIC_EXCEPTION if the name is not a legal topic name."""
     reason = ""
     if not name:
         reason = "the empty string is not allowed"
@@ -163,7 +165,7 @@ def refuse_topic_name(name: str) -> None:
 
 
 def _collision_key(name: str) -> str:
-    """Metric names do not tell '.' from '_'."""
+    """Returns the name as it appears in metrics, where '.' and '_' are the same."""
     return name.replace(".", "_")
 
 
@@ -172,7 +174,7 @@ _Settings = tuple[tuple[str, str], ...]
 
 @lru_cache(maxsize=32)
 def _described(overrides: _Settings, cluster: _Settings, static: _Settings) -> tuple[CreatableTopicConfigs, ...]:
-    """All settings of a topic, with where each comes from. That is most of the work of creating one, and the same for most of them."""
+    """Returns a topic's effective configs and their sources. This is cached, because it dominates topic creation and rarely differs."""
     return tuple(
         CreatableTopicConfigs(
             name=config.name, value=config.value, read_only=config.read_only, config_source=config.source, is_sensitive=config.sensitive
@@ -194,7 +196,7 @@ def _checked_configs(configs: Iterable[CreatableTopicConfig]) -> dict[str, str]:
 
 
 def _placed(image: MetadataImage, partition_count: int, replication_factor: int, rng: random.Random) -> list[NodeIds]:
-    """Replicas also go to brokers that are down, or on their way: they fetch what they missed when they are back."""
+    """Places the replicas. Brokers that are down or shutting down can get replicas too, and catch up when they return."""
     brokers = [UsableBroker(node_id=b.node_id, rack=b.rack, is_live=b.is_active) for b in image.brokers.values() if b.takes_replicas]
     return place(brokers, partition_count=partition_count, replication_factor=replication_factor, rng=rng)
 
@@ -219,7 +221,11 @@ def _manual_replica_sets(image: MetadataImage, topic: CreatableTopic) -> list[No
 def _checked_assignments(
     image: MetadataImage, assignments: Sequence[Sequence[int]], *, first_partition: int, replication_factor: int | None = None
 ) -> list[NodeIds]:
-    """Refuses (INVALID_REPLICA_ASSIGNMENT) replica lists that are empty, unequal, unknown, doubled, or without a live broker."""
+    """Validates manual assignments and returns them.
+
+    Raises INVALID_REPLICA_ASSIGNMENT if the lists differ in length, or if one is empty, has an unknown or duplicate broker, or has no live
+    broker.
+    """
     replica_sets = []
     for partition, brokers in enumerate(assignments, start=first_partition):
         replicas = tuple(NodeId(broker) for broker in brokers)
@@ -232,7 +238,7 @@ def _checked_assignments(
 
 
 def refuse_replicas(image: MetadataImage, replicas: NodeIds) -> None:
-    """Refuses (INVALID_REPLICA_ASSIGNMENT) a replica list that is empty, or names a broker twice or one that is not registered."""
+    """Raises INVALID_REPLICA_ASSIGNMENT if the replica list is empty, or has a duplicate or unregistered broker."""
     reason = _replicas_refusal(image, replicas)
     if reason:
         raise ApiError(ErrorCode.INVALID_REPLICA_ASSIGNMENT, reason)
@@ -266,7 +272,7 @@ def _assignment_refusal(image: MetadataImage, replicas: NodeIds, partition: int,
 def _partition_records(
     image: MetadataImage, topic_id: TopicId, first_partition: int, replica_sets: Sequence[NodeIds]
 ) -> list[PartitionRecord]:
-    """New partitions: the live replicas are the ISR, the first of them leads."""
+    """Returns the records of new partitions. The live replicas form the ISR, and the first of them is the leader."""
     active = {node_id for node_id, broker in image.brokers.items() if broker.is_active}
     records = []
     for partition, replicas in enumerate(replica_sets, start=first_partition):
@@ -278,7 +284,7 @@ def _partition_records(
 def decide_create_partitions(
     image: MetadataImage, request: CreatePartitionsRequest, settings: ControllerSettings, rng: random.Random, now_ms: int
 ) -> Decision:
-    """Adds partitions to topics; existing ones stay as they are. A topic that is named twice gets none, and is answered once."""
+    """Adds partitions to topics. A topic that appears twice in the request gets one error and no new partitions."""
     results = []
     records: list[Record] = []
     observations: list[Observed] = []

@@ -18,9 +18,9 @@ from raftkafka.protocol.messages.delete_topics import DeletableTopicResult, Dele
 
 
 def decide_delete_topics(image: MetadataImage, request: DeleteTopicsRequest, settings: ControllerSettings, now_ms: int) -> Decision:
-    """Removes topics with their partitions and configs; the answer leaves when all live brokers have removed them.
+    """Deletes topics with their partitions and configs. The response waits until all live brokers have applied the deletion.
 
-    What is named twice, also once by name and once by id, is answered once, and not removed.
+    A topic that appears twice, even once by name and once by id, gets one error and is not deleted.
     """
     wanted = Counter([(state.name, state.topic_id) for state in request.topics] + [(name, NO_TOPIC_ID) for name in request.topic_names])
     results: list[DeletableTopicResult] = []

@@ -1,9 +1,9 @@
-"""Answers that wait: until their records are committed, and some until all live brokers have applied them too.
+"""Responses that wait until their records are committed and, for some requests, applied by all live brokers.
 
 Invariants
-- An answer never leaves before everything it rests on is committed (Q18): not even a refusal such as "already exists", which may speak of
-  an uncommitted topic.
-- Answers whose condition is met leave in the order of their offsets.
+- No response is sent before all state that it depends on is committed (Q18). That includes errors: "topic already exists" may refer to an
+  uncommitted topic.
+- Responses that become ready are sent in offset order.
 """
 
 from __future__ import annotations
@@ -20,41 +20,41 @@ from raftkafka.controller.sessions import FAR_FUTURE_MS
 
 @attrs.define(eq=False, kw_only=True)
 class Answer:
-    """An answer on its way out."""
+    """A response that has not been sent yet."""
 
     offset: int
-    """The last offset that must be committed."""
+    """The offset that must be committed before the response is sent."""
     release: Callable[[Any], None]
     reply: Any
     refuse: Callable[[], Any]
-    """The answer if this controller is deposed first."""
+    """Builds the error response for the case that this controller is deposed first."""
     applied_by_ms: int | None = None
     late_reply: Any = None
     stops: NodeId | None = None
-    """The broker that this answer lets go: whether it has applied is not waited for."""
+    """The broker that this response allows to shut down. The response does not wait for that broker to apply the records."""
     is_promise: bool = False
-    """Whether it says that live brokers have applied it, which nobody can say once this controller is deposed."""
+    """Whether the response guarantees that live brokers have applied the change. A deposed controller must send an error instead."""
 
     @property
     def in_time(self) -> Any:
-        """What is said when the live brokers have not all applied it yet, and nobody waits any longer."""
+        """The response to send if the wait ends before all live brokers have applied the records."""
         return self.reply if self.late_reply is None else self.late_reply
 
 
 class WaitingAnswers:
-    """Answers by offset, then those whose records are committed but not yet applied everywhere."""
+    """The responses that are waiting for a commit, in offset order, and those that are waiting for brokers to apply it."""
 
     def __init__(self) -> None:
         self._uncommitted: deque[Answer] = deque()
         self._unapplied: list[Answer] = []
 
     def add(self, answer: Answer) -> None:
-        """Offsets never decrease from one `add` to the next."""
+        """Queues a response. Offsets must not decrease from one call to the next."""
         assert not self._uncommitted or self._uncommitted[-1].offset <= answer.offset
         self._uncommitted.append(answer)
 
     def release_committed(self, offset: int) -> None:
-        """Everything up to `offset` (inclusive) is committed."""
+        """Handles a commit up to and including `offset`: sends the responses that waited only for that."""
         ready = []
         while self._uncommitted and self._uncommitted[0].offset <= offset:
             answer = self._uncommitted.popleft()
@@ -66,7 +66,10 @@ class WaitingAnswers:
             answer.release(answer.reply)
 
     def release_applied(self, is_applied: Callable[[int, NodeId | None], bool], now_ms: int) -> list[NodeId]:
-        """`is_applied(offset, stops)`: whether all live brokers have applied up to and including it. Returns whom it lets go."""
+        """Sends the responses that all live brokers have applied or that have timed out. Returns the brokers that may now shut down.
+
+        `is_applied(offset, stops)` tells whether all live brokers except `stops` have applied the log up to and including `offset`.
+        """
         if not self._unapplied:
             return []
         kept, ready, stopped = [], [], []
@@ -89,7 +92,11 @@ class WaitingAnswers:
         return min((answer.applied_by_ms for answer in self._unapplied if answer.applied_by_ms is not None), default=FAR_FUTURE_MS)
 
     def refuse_all(self) -> None:
-        """This controller is deposed: nobody knows here whether what is uncommitted will be committed. What is committed stays so."""
+        """Completes all responses after this controller is deposed.
+
+        Uncommitted decisions fail, because their outcome is unknown. Committed decisions succeed, unless the response guarantees that
+        brokers have applied them.
+        """
         unapplied, self._unapplied = self._unapplied, []
         uncommitted, self._uncommitted = self._uncommitted, deque()
         for answer in unapplied:

@@ -16,7 +16,7 @@ from raftkafka.broker.peer_requests import CLIENT_PREFIX
 from raftkafka.client.connection import api_of
 from raftkafka.metadata.acls import AclResource, Operation, Permission
 from raftkafka.protocol.framing import encode_request, write_message
-from raftkafka.protocol.messages import alter_share_group_offsets, delete_share_group_offsets
+from raftkafka.protocol.messages import alter_share_group_offsets, delete_share_group_offsets, txn_offset_commit
 from raftkafka.protocol.messages.consumer_group_heartbeat import ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse
 from raftkafka.protocol.messages.create_acls import AclCreation, CreateAclsRequest, CreateAclsResponse
 from raftkafka.protocol.messages.create_topics import CreatableTopic, CreateTopicsRequest
@@ -393,3 +393,15 @@ def test_unauthorized_groups_and_resources_keep_their_place_in_the_response() ->
     assert [found.key for found in ask(FindCoordinatorRequest(coordinator_keys=names), 4).coordinators] == names
     resources = [AlterConfigsResource(resource_type=2, resource_name=name) for name in ("hidden", TOPIC)]
     assert [each.resource_name for each in ask(IncrementalAlterConfigsRequest(resources=resources), 1).responses] == ["hidden", TOPIC]
+
+
+def test_a_transactional_offset_commit_by_topic_id_needs_the_right_to_read_the_topic() -> None:
+    node = closed_node()
+    hidden_id = node.create_topic("hidden")
+    allow(node, "alice", Operation.WRITE, "t", AclResource.TRANSACTIONAL_ID)
+    allow(node, "alice", Operation.READ, "g", AclResource.GROUP)
+    partitions = [txn_offset_commit.TxnOffsetCommitRequestPartition()]
+    topics = [txn_offset_commit.TxnOffsetCommitRequestTopic(topic_id=hidden_id, partitions=partitions)]
+    request = txn_offset_commit.TxnOffsetCommitRequest(transactional_id="t", group_id="g", topics=topics)
+    (topic,) = node.request(request, txn_offset_commit.TxnOffsetCommitResponse, version=6, connection=connect(node, "alice")).topics
+    assert (topic.topic_id, topic.partitions[0].error_code) == (hidden_id, DENIED)

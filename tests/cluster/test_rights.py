@@ -262,6 +262,7 @@ def cases() -> list[Case]:
                 **txn,
             ),
             ((TXN, write), (GROUP, read), (TOPIC, read)),
+            version=5,
         ),
         Case(_of("describe_acls", "DescribeAclsRequest", **_filter("", "")), ((CLUSTER, describe),)),
         Case(_of("create_acls", "CreateAclsRequest", creations=[acl]), ((CLUSTER, alter),)),

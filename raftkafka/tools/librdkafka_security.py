@@ -14,6 +14,7 @@ from raftkafka.security.stores import PEM, StoreError, key_pem, trusted_pem
 from raftkafka.security.tls import TlsSettings
 from raftkafka.security.tls_versions import TLS_1_2, TLS_1_3, TLS_1_3_SUITES
 from raftkafka.tools.errors import ToolError
+from raftkafka.tools.librdkafka_tls13 import restrict_tls_1_3
 
 _NATIVE_TLS_KEYS = frozenset(
     """
@@ -59,11 +60,12 @@ def _has_native_login(settings: Mapping[str, str]) -> bool:
 
 def _tls_limits(tls: TlsSettings, settings: Mapping[str, str]) -> dict[str, str]:
     versions = tls.versions
-    if TLS_1_3 not in versions.client or versions.suites_1_3 != TLS_1_3_SUITES:
+    suites_1_3 = versions.suites_1_3 if TLS_1_3 in versions.client else ()
+    if set(suites_1_3) != set(TLS_1_3_SUITES) and not restrict_tls_1_3(suites_1_3):
         keys = " and ".join(key for key in ("ssl.protocol", "ssl.enabled.protocols", "ssl.cipher.suites") if settings.get(key))
         raise ToolError(
-            f"{keys}: this tool uses librdkafka, which always offers TLS 1.3 with {', '.join(TLS_1_3_SUITES)}. "
-            "Allow that version and those cipher suites, or remove the restriction."
+            f"{keys}: this tool uses librdkafka, whose TLS 1.3 settings could not be restricted in this process. "
+            f"Unset OPENSSL_CONF if it is set, or allow TLS 1.3 with {', '.join(TLS_1_3_SUITES)}."
         )
     suites = versions.suites_1_2 if TLS_1_2 in versions.client else _NO_TLS_1_2_SUITE
     limits = {"ssl.endpoint.identification.algorithm": "https" if tls.check_host_name else "none"}

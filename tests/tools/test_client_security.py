@@ -5,7 +5,11 @@ from __future__ import annotations
 import base64
 import http.server
 import json
+import os
+import socket
 import ssl
+import subprocess
+import sys
 import threading
 import time
 from collections.abc import Iterator, Mapping
@@ -175,10 +179,44 @@ def test_both_clients_reject_a_setting_that_they_cannot_honour(key: str, value: 
     assert str(ours.value) == str(librdkafkas.value) and "sesame" not in str(ours.value)
 
 
-def test_librdkafka_tools_reject_a_tls_limit_that_librdkafka_lacks(folder: Path) -> None:
+TLS_CLIENT = """
+import json, sys
+from confluent_kafka import Producer
+from raftkafka.tools.properties_file import librdkafka_settings
+producer = Producer(librdkafka_settings(json.loads(sys.argv[1])) | {"bootstrap.servers": sys.argv[2]})
+sys.stdin.read()
+"""
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("limit", "negotiated"),
+    [
+        ({}, "TLSv1.3"),
+        ({"ssl.protocol": "TLSv1.2"}, "TLSv1.2"),
+        ({"ssl.enabled.protocols": "TLSv1.2,TLSv1.1,TLSv1"}, "TLSv1.2"),
+        ({"ssl.cipher.suites": "TLS_AES_128_GCM_SHA256"}, "TLS_AES_128_GCM_SHA256"),
+    ],
+)
+def test_librdkafka_obeys_tls_limits(folder: Path, tmp_path: Path, limit: dict[str, str], negotiated: str) -> None:
+    settings = {"security.protocol": "SSL", "ssl.truststore.type": "PEM", "ssl.truststore.location": str(folder / "ca.pem")} | limit
+    (tmp_path / "node.pem").write_bytes(NODE_PEM)
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    context.load_cert_chain(tmp_path / "node.pem")
+    with socket.create_server(("127.0.0.1", 0)) as listener:
+        listener.settimeout(60)
+        command = [sys.executable, "-c", TLS_CLIENT, json.dumps(settings), f"127.0.0.1:{listener.getsockname()[1]}"]
+        with subprocess.Popen(command, stdin=subprocess.PIPE), context.wrap_socket(listener.accept()[0], server_side=True) as connection:
+            assert negotiated in connection.cipher()
+
+
+@pytest.mark.slow
+def test_a_tls_limit_is_rejected_when_librdkafka_cannot_be_restricted(folder: Path) -> None:
     settings = {"security.protocol": "SSL", "ssl.truststore.type": "PEM", "ssl.truststore.location": str(folder / "ca.pem")}
-    with pytest.raises(ToolError, match=r"^ssl\.enabled\.protocols: this tool uses librdkafka"):
-        librdkafka_settings(settings | {"ssl.enabled.protocols": "TLSv1.2"})
+    command = [sys.executable, "-c", TLS_CLIENT, json.dumps(settings | {"ssl.protocol": "TLSv1.2"}), ""]
+    done = subprocess.run(command, env=os.environ | {"OPENSSL_CONF": os.devnull}, input="", capture_output=True, text=True)
+    assert done.returncode == 1
+    assert "ssl.protocol: this tool uses librdkafka" in done.stderr
 
 
 def test_a_stray_line_of_a_private_key_is_not_printed(capsys: pytest.CaptureFixture[str]) -> None:

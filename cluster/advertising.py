@@ -19,7 +19,7 @@ _LISTENERS, _ADVERTISED, _PROTOCOLS = "listeners", "advertised.listeners", "list
 
 def checked_host(host: str) -> str:
     """A host that can be advertised, without brackets; `ClusterError` for what is none, or leads everywhere."""
-    from raftkafka.broker.listeners import HostPort, ListenerError, parse_host_port
+    from raftkafka.broker.config.listeners import HostPort, ListenerError, parse_host_port
 
     text = host.strip("[]")
     try:
@@ -46,7 +46,7 @@ def listener_settings(advertised: str, settings: Mapping[str, str]) -> dict[str,
     listener."""
     if not advertised or LISTENER in settings.get(_LISTENERS, ""):
         return {}
-    from raftkafka.broker.listeners import HostPort, parse_host_port  # a cluster that is not advertised starts without it
+    from raftkafka.broker.config.listeners import HostPort, parse_host_port  # a cluster that is not advertised starts without it
     from raftkafka.metadata.config_defs import BROKER_DEFS
 
     address = parse_host_port(advertised)

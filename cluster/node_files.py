@@ -23,7 +23,7 @@ from raftkafka.base.ids import DirectoryId, NodeId, id_from_text, random_id
 from raftkafka.base.java_properties import read_properties_text
 from raftkafka.base.text_files import UnreadableText, without_mark
 from raftkafka.base.whole_files import write_whole
-from raftkafka.broker.properties import PropertiesError, parse_properties, path_value, split_paths
+from raftkafka.broker.config.properties import PropertiesError, parse_properties, path_value, split_paths
 from raftkafka.cluster.layout import HOST, ClusterLayout, NodeLayout
 from raftkafka.cluster.securing import LISTENER as SECURED_LISTENER
 from raftkafka.cluster.securing import is_secured, node_settings, write_certificate

@@ -21,7 +21,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from raftkafka.base.java_properties import read_properties_text
-from raftkafka.broker.properties import parse_properties, path_value
+from raftkafka.broker.config.properties import parse_properties, path_value
 
 if TYPE_CHECKING:
     from raftkafka.client.security import ClientSecurity

@@ -9,7 +9,7 @@ import attrs
 
 from raftkafka.base.disk import Buffer, Persist
 from raftkafka.base.observed import Observed
-from raftkafka.broker.connection import Connection
+from raftkafka.broker.network.connection import Connection
 
 LinkId = NewType("LinkId", str)
 """An outbound connection, named by what it is for: `control/2` (to the controller listener of node 2) or `fetch/2`."""

@@ -27,26 +27,26 @@ from raftkafka.base.errors import DecodeError, DiskError, PeerError
 from raftkafka.base.ids import NO_NODE, NodeId
 from raftkafka.base.lane import Lane
 from raftkafka.base.observed import Observed, observed
-from raftkafka.broker.channel import FAR_FUTURE_MS
-from raftkafka.broker.config import BrokerConfig
-from raftkafka.broker.connection import Connection
-from raftkafka.broker.control import ControlMessage, ControlReply, ControlRequest, Forward, ForwardReply, RaftFrame
-from raftkafka.broker.control_links import Received
-from raftkafka.broker.early_requests import EarlyRequests
+from raftkafka.broker.components import Parts, Ports, assemble
+from raftkafka.broker.config.broker_config import BrokerConfig
+from raftkafka.broker.coordinators.share_groups import ShareGroups
+from raftkafka.broker.coordinators.transaction_bridge import TransactionFlow
 from raftkafka.broker.effects import CloseConnection, Flush, Halt, LinkId, NodeEffect
-from raftkafka.broker.fetch_links import LINK_PREFIX as FETCH_LINK_PREFIX
-from raftkafka.broker.held_requests import HeldRequests
-from raftkafka.broker.logins import Login
-from raftkafka.broker.metadata_flow import MetadataEffect, MetadataFlow
+from raftkafka.broker.membership.session import SessionState
+from raftkafka.broker.membership.shutdown import Shutdown, Step
 from raftkafka.broker.metrics.request_counts import rounded
-from raftkafka.broker.muted import MutedConnections
-from raftkafka.broker.parts import Parts, Ports, assemble
-from raftkafka.broker.replica_flow import ReplicaFlow
-from raftkafka.broker.router import concerns_replicas_only
-from raftkafka.broker.session import SessionState
-from raftkafka.broker.share_groups import ShareGroups
-from raftkafka.broker.shutdown import Shutdown, Step
-from raftkafka.broker.transaction_flow import TransactionFlow
+from raftkafka.broker.network.authentication import Login
+from raftkafka.broker.network.connection import Connection
+from raftkafka.broker.quorum.control_frames import ControlMessage, ControlReply, ControlRequest, Forward, ForwardReply, RaftFrame
+from raftkafka.broker.quorum.control_links import Received
+from raftkafka.broker.quorum.controller_channel import FAR_FUTURE_MS
+from raftkafka.broker.quorum.metadata_publisher import MetadataEffect, MetadataFlow
+from raftkafka.broker.quota.muted_connections import MutedConnections
+from raftkafka.broker.replicas.fetch_links import LINK_PREFIX as FETCH_LINK_PREFIX
+from raftkafka.broker.replicas.replica_bridge import ReplicaFlow
+from raftkafka.broker.requests.early_requests import EarlyRequests
+from raftkafka.broker.requests.held_requests import HeldRequests
+from raftkafka.broker.requests.router import concerns_replicas_only
 from raftkafka.coordinator.timers import Instant
 from raftkafka.metadata.control_messages import (
     AllocateProducerIds,

@@ -18,8 +18,8 @@ from collections.abc import Sequence
 from typing import Protocol
 
 from raftkafka.base.errors import DiskError
-from raftkafka.broker.connection import Connection
 from raftkafka.broker.effects import LinkId, NodeEffect
+from raftkafka.broker.network.connection import Connection
 
 
 class NodePort(Protocol):

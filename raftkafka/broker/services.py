@@ -10,18 +10,18 @@ import attrs
 from raftkafka.base.failures import Failures
 from raftkafka.base.ids import NodeId, TopicId
 from raftkafka.base.log_levels import LogLevels
-from raftkafka.broker.channel import ControllerChannel
-from raftkafka.broker.client_quotas import ClientQuotas
-from raftkafka.broker.config import BrokerConfig
-from raftkafka.broker.connection import Connection
-from raftkafka.broker.connection_limits import ConnectionLimits
-from raftkafka.broker.described_topics import DescribedTopics
+from raftkafka.broker.config.broker_config import BrokerConfig
+from raftkafka.broker.coordinators.producer_ids import ProducerIds
+from raftkafka.broker.membership.suspects import Suspects
 from raftkafka.broker.metrics.replica_counts import ReplicaCounts
 from raftkafka.broker.metrics.request_counts import PartitionResult, RequestCounts
-from raftkafka.broker.muted import MutedConnections, QuotaWait
-from raftkafka.broker.peer_requests import PeerLinks
-from raftkafka.broker.producer_ids import ProducerIds
-from raftkafka.broker.suspects import Suspects
+from raftkafka.broker.network.connection import Connection
+from raftkafka.broker.network.inter_broker_client import PeerLinks
+from raftkafka.broker.quorum.controller_channel import ControllerChannel
+from raftkafka.broker.quota.client_quotas import ClientQuotas
+from raftkafka.broker.quota.connection_limits import ConnectionLimits
+from raftkafka.broker.quota.muted_connections import MutedConnections, QuotaWait
+from raftkafka.broker.requests.topic_metadata_cache import DescribedTopics
 from raftkafka.group.coordinator import GroupCoordinator
 from raftkafka.metadata.brokers import BrokerRegistration, Endpoint
 from raftkafka.metadata.client_quotas import REQUEST_PERCENTAGE
@@ -34,7 +34,7 @@ from raftkafka.storage.log_manager import LogManager
 from raftkafka.transaction.coordinator import TransactionCoordinator
 
 if TYPE_CHECKING:  # it works with these services itself
-    from raftkafka.broker.share_groups import ShareGroups
+    from raftkafka.broker.coordinators.share_groups import ShareGroups
 
 
 @attrs.define(eq=False, kw_only=True)

@@ -41,7 +41,7 @@ def run_broker_command(arguments: Sequence[str]) -> int:
         print(f"{_usage()}\nError: {error}", file=sys.stderr)
         return 2
     gc.disable()  # Importing makes no cycles worth a collection; the server tunes the collector once it stands.
-    from raftkafka.broker.config_loader import ConfigError, load_config
+    from raftkafka.broker.config.loader import ConfigError, load_config
 
     try:
         config = load_config(path, overrides=overrides, environ=os.environ)

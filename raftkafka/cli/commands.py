@@ -79,7 +79,7 @@ def bench(quick: bool, output: Path | None, **only: bool) -> None:
 @commands.command("apis")
 def apis() -> None:
     """List the Kafka APIs that are served, with their versions and what is missing, as the Markdown table of docs/protocol.md."""
-    from raftkafka.broker.support import support_table
+    from raftkafka.broker.handlers.support_table import support_table
 
     click.echo(support_table())
 
@@ -95,7 +95,7 @@ def config_group() -> None:
 @click.argument("containing", default="")
 def config_keys(topic: bool, acting: bool, containing: str) -> None:
     """List keys with their types, defaults and allowed values, optionally only those CONTAINING a text."""
-    from raftkafka.broker.config import ACTING_KEYS
+    from raftkafka.broker.config.broker_config import ACTING_KEYS
     from raftkafka.metadata.config_defs import BROKER_DEFS, TOPIC_DEFS
 
     for name, definition in sorted((TOPIC_DEFS if topic else BROKER_DEFS).items()):
@@ -109,7 +109,7 @@ def config_keys(topic: bool, acting: bool, containing: str) -> None:
 @click.option("--override", "overrides", multiple=True, metavar="KEY=VALUE", help="As for raftkafka broker.")
 def config_check(path: str, overrides: tuple[str, ...]) -> None:
     """Check a properties file and the KAFKA_... variables without starting anything."""
-    from raftkafka.broker.config_loader import ConfigError, load_config
+    from raftkafka.broker.config.loader import ConfigError, load_config
 
     try:
         config = load_config(path, overrides=overrides, environ=os.environ)

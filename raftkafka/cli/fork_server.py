@@ -25,7 +25,7 @@ from raftkafka.operating_system import set_command_line
 
 LOADED = (
     "ctypes",
-    "raftkafka.broker.config_loader",
+    "raftkafka.broker.config.loader",
     "raftkafka.server.main",
     "raftkafka.server.film_route",
     "raftkafka.server.http_door",

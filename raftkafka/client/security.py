@@ -8,7 +8,7 @@ from collections.abc import Mapping
 
 import attrs
 
-from raftkafka.broker.config_providers import ProviderError, resolve_settings
+from raftkafka.broker.config.providers import ProviderError, resolve_settings
 from raftkafka.client.oauth_tokens import TokenError, TokenSource, token_source
 from raftkafka.client.security_keys import SecurityError as SecurityError
 from raftkafka.client.security_keys import security_keys

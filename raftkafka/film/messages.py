@@ -17,7 +17,7 @@ from typing import Any
 import attrs
 
 from raftkafka.base.errors import DecodeError, ErrorCode, PeerError
-from raftkafka.broker.control import Forward, ForwardReply, Hello, RaftFrame, decode_control
+from raftkafka.broker.quorum.control_frames import Forward, ForwardReply, Hello, RaftFrame, decode_control
 from raftkafka.metadata import control_messages as control
 from raftkafka.protocol.fetch_codec import FetchRequestData, FetchResponseData, decode_fetch_request, decode_fetch_response
 from raftkafka.protocol.framing import frames_of, read_message, read_request_body, read_request_header, read_response_header

@@ -19,11 +19,11 @@ from zlib import crc32
 from raftkafka.base.disk import Buffer
 from raftkafka.base.errors import DecodeError, DiskError
 from raftkafka.base.observed import Observed
-from raftkafka.broker.connection import Connection
 from raftkafka.broker.effects import Flush, LinkId, NodeEffect, SendOnLink
+from raftkafka.broker.network.connection import Connection
+from raftkafka.broker.network.peer_identity import NODE_CLIENT_ID
 from raftkafka.broker.node import BrokerNode
 from raftkafka.broker.node_port import NodePort
-from raftkafka.broker.peer_identity import NODE_CLIENT_ID
 from raftkafka.film.messages import Kind, Message, MessageReader
 from raftkafka.film.narrator import Narrator, TraceLine
 from raftkafka.film.replica_states import ReplicaStates

@@ -25,7 +25,7 @@ import attrs
 import h11
 import trio
 
-from raftkafka.broker.listeners import HostPort
+from raftkafka.broker.config.listeners import HostPort
 from raftkafka.security.basic import CHALLENGE, is_let_in
 from raftkafka.server.log import ServerLog
 

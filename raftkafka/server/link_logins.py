@@ -7,7 +7,7 @@ from collections.abc import Callable
 import trio
 
 from raftkafka.broker.effects import LinkId
-from raftkafka.broker.peer_identity import NODE_CLIENT_ID
+from raftkafka.broker.network.peer_identity import NODE_CLIENT_ID
 from raftkafka.client.login import log_in
 from raftkafka.security.exchange import ClientExchange, LoginRefused
 from raftkafka.server.stream import LENGTH_BYTES, StreamSocket

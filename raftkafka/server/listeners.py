@@ -23,9 +23,9 @@ import trio
 
 from raftkafka.base.errors import DecodeError, PeerError
 from raftkafka.base.ids import NodeId
-from raftkafka.broker.connection import Connection
-from raftkafka.broker.connection_limits import ADMITTED, Admission
-from raftkafka.broker.peer_identity import NotAPeer
+from raftkafka.broker.network.connection import Connection
+from raftkafka.broker.network.peer_identity import NotAPeer
+from raftkafka.broker.quota.connection_limits import ADMITTED, Admission
 from raftkafka.operating_system import port_owner_command
 from raftkafka.server.driver import NodeDriver
 from raftkafka.server.faults import Faults

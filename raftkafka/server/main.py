@@ -25,12 +25,12 @@ import trio
 from raftkafka.base.errors import CorruptRecord, DecodeError, DiskError
 from raftkafka.base.formats import NewerFormat
 from raftkafka.base.observed import Observed
-from raftkafka.broker.config import BrokerConfig
-from raftkafka.broker.control_links import leads_to_controller_listener
+from raftkafka.broker.bootstrap.formatting import FormatError, UnreadableDirectory, directories_of, required_identity
+from raftkafka.broker.config.broker_config import BrokerConfig
 from raftkafka.broker.effects import LinkId
-from raftkafka.broker.formatting import FormatError, UnreadableDirectory, directories_of, required_identity
+from raftkafka.broker.network.peer_identity import identify_peer
 from raftkafka.broker.node import BrokerNode
-from raftkafka.broker.peer_identity import identify_peer
+from raftkafka.broker.quorum.control_links import leads_to_controller_listener
 from raftkafka.metadata.configs import ResourceType
 from raftkafka.operating_system import raise_open_file_limit
 from raftkafka.security.exchange import ClientExchange

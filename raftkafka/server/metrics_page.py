@@ -8,9 +8,9 @@ from urllib.parse import parse_qs
 
 import trio
 
+from raftkafka.broker.components import Parts
 from raftkafka.broker.metrics.page import metrics_page
 from raftkafka.broker.metrics.text import Bits, chosen, family, gauge
-from raftkafka.broker.parts import Parts
 from raftkafka.operating_system import disk_io_bytes, open_file_limit, process_usage
 from raftkafka.server.http_door import Exchange, Route
 

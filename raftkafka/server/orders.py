@@ -23,11 +23,11 @@ from typing import TYPE_CHECKING, Any
 import attrs
 
 from raftkafka.base.errors import ApiError, DecodeError, DiskError, ErrorCode
-from raftkafka.broker.connection import Connection, ResponseSlot
 from raftkafka.broker.effects import CloseConnection, Flush, LinkId, NodeEffect
 from raftkafka.broker.handlers import handler
+from raftkafka.broker.network.connection import Connection, ResponseSlot
+from raftkafka.broker.network.peer_identity import NODE_CLIENT_ID, SASL_KEYS
 from raftkafka.broker.node_port import NodePort
-from raftkafka.broker.peer_identity import NODE_CLIENT_ID, SASL_KEYS
 from raftkafka.protocol.framing import RequestHeader, encode_response, read_request_body, read_request_header
 from raftkafka.protocol.registry import APIS
 

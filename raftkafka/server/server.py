@@ -26,8 +26,8 @@ import trio
 
 from raftkafka.base.disk import Disk
 from raftkafka.base.observed import Observed
+from raftkafka.broker.network.peer_identity import NotAPeer
 from raftkafka.broker.node_port import NodePort
-from raftkafka.broker.peer_identity import NotAPeer
 from raftkafka.server.clock import NodeClock
 from raftkafka.server.driver import NodeDriver
 from raftkafka.server.faults import Faults

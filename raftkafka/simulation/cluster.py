@@ -12,8 +12,8 @@ from collections.abc import Mapping
 from raftkafka.base.disk import Disk
 from raftkafka.base.errors import DiskError
 from raftkafka.base.ids import DirectoryId, NodeId, id_to_text, random_id
-from raftkafka.broker.config import BrokerConfig
-from raftkafka.broker.config_loader import config_from_properties
+from raftkafka.broker.config.broker_config import BrokerConfig
+from raftkafka.broker.config.loader import config_from_properties
 from raftkafka.broker.node import BrokerNode
 from raftkafka.raft.store import INITIAL_VOTERS_FILE, encode_initial_voters
 from raftkafka.raft.voters import Voter

@@ -22,8 +22,8 @@ from raftkafka.base.disk import Disk, Persist
 from raftkafka.base.errors import CorruptRecord, DecodeError, DiskError, PeerError
 from raftkafka.base.failures import UNFORESEEN
 from raftkafka.base.observed import Observed
-from raftkafka.broker.connection import Connection
 from raftkafka.broker.effects import CloseConnection, CloseLink, Flush, Halt, LinkId, NodeEffect, OpenLink, SendOnLink
+from raftkafka.broker.network.connection import Connection
 from raftkafka.broker.node import BrokerNode
 from raftkafka.broker.node_port import NodePort
 from raftkafka.protocol.framing import frames_of

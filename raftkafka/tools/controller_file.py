@@ -10,7 +10,7 @@ import attrs
 from raftkafka.base.errors import CorruptRecord
 from raftkafka.base.formats import NewerFormat
 from raftkafka.base.ids import ZERO_ID
-from raftkafka.broker.properties import split_paths
+from raftkafka.broker.config.properties import split_paths
 from raftkafka.storage.meta_properties import META_PROPERTIES_FILE, decode_meta_properties
 from raftkafka.tools.errors import ToolError
 

@@ -16,7 +16,7 @@ from typing import Any
 from raftkafka.base.java_properties import PropertiesError, load_properties, read_properties_text
 from raftkafka.base.java_text import split_list, trim_value
 from raftkafka.base.text_files import UnreadableText
-from raftkafka.broker.config_providers import ProviderError, resolve_settings
+from raftkafka.broker.config.providers import ProviderError, resolve_settings
 from raftkafka.tools.errors import ToolError, UsageError
 
 _RENAMED: Mapping[str, tuple[str, int]] = {

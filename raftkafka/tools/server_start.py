@@ -29,7 +29,7 @@ def main(arguments: Sequence[str]) -> int:
     if daemon:
         _start_in_background(path, overrides)
         return 0
-    from raftkafka.broker.config_loader import ConfigError, load_config
+    from raftkafka.broker.config.loader import ConfigError, load_config
 
     try:
         config = load_config(path, overrides=overrides, environ=os.environ)

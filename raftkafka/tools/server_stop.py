@@ -79,7 +79,7 @@ def _node_arguments(command: Sequence[str]) -> list[str]:
 
 
 def _described(process: psutil.Process, arguments: Sequence[str]) -> RunningNode:
-    from raftkafka.broker.properties import PropertiesError, parse_properties
+    from raftkafka.broker.config.properties import PropertiesError, parse_properties
 
     settings: dict[str, str] = {}
     pending = list(reversed(arguments))

@@ -21,8 +21,8 @@ from raftkafka.tools.feature_levels import LATEST_STABLE, metadata_level, print_
 from raftkafka.tools.subcommands import CommandParser
 
 if TYPE_CHECKING:
-    from raftkafka.broker.config import BrokerConfig
-    from raftkafka.broker.initial_voters import InitialVoters
+    from raftkafka.broker.bootstrap.initial_voters import InitialVoters
+    from raftkafka.broker.config.broker_config import BrokerConfig
 
 
 def main(arguments: Sequence[str]) -> int:
@@ -102,8 +102,8 @@ def _add_format(parser: CommandParser) -> None:
 
 
 def _format(given: argparse.Namespace) -> int:
-    from raftkafka.broker.formatting import FormatError, directories_of, format_directories, inspect_directories
-    from raftkafka.broker.initial_users import BadUser, parse_user
+    from raftkafka.broker.bootstrap.formatting import FormatError, directories_of, format_directories, inspect_directories
+    from raftkafka.broker.bootstrap.initial_users import BadUser, parse_user
 
     config = _load(given.config)
     _check_format(given, config)
@@ -134,7 +134,7 @@ def _format(given: argparse.Namespace) -> int:
 def _initial_voters(given: argparse.Namespace, config: BrokerConfig) -> InitialVoters | None:
     """What the node is to begin with; None where the properties name the voters."""
     from raftkafka.base.ids import DirectoryId, random_id
-    from raftkafka.broker.initial_voters import BadVoters, parse_initial_controllers, standalone, without_voters
+    from raftkafka.broker.bootstrap.initial_voters import BadVoters, parse_initial_controllers, standalone, without_voters
 
     if given.standalone:
         return standalone(config, DirectoryId(random_id(random.SystemRandom())))
@@ -179,7 +179,7 @@ def _check_format(given: argparse.Namespace, config: BrokerConfig) -> None:
 def _info(path: str) -> int:
     """Shows the directories; 1 when one is missing, not formatted, or does not belong to the others."""
     from raftkafka.base.ids import id_to_text
-    from raftkafka.broker.formatting import FormatError, inspect_directories
+    from raftkafka.broker.bootstrap.formatting import FormatError, inspect_directories
 
     config = _load(path)
     try:
@@ -214,7 +214,7 @@ def _info(path: str) -> int:
 
 
 def _load(path: str) -> BrokerConfig:
-    from raftkafka.broker.config_loader import ConfigError, load_config
+    from raftkafka.broker.config.loader import ConfigError, load_config
 
     try:
         return load_config(path, environ=os.environ)

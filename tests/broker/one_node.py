@@ -11,9 +11,9 @@ import attrs
 from raftkafka.base.disk import Persist
 from raftkafka.base.ids import DirectoryId, NodeId
 from raftkafka.base.observed import Observed
-from raftkafka.broker.config_loader import config_from_properties
-from raftkafka.broker.connection import Connection
+from raftkafka.broker.config.loader import config_from_properties
 from raftkafka.broker.effects import CloseConnection, Flush, Halt, OpenLink
+from raftkafka.broker.network.connection import Connection
 from raftkafka.broker.node import BrokerNode
 from raftkafka.protocol.framing import encode_request, read_message, read_response_header
 from raftkafka.protocol.messages.create_topics import CreatableTopic, CreatableTopicConfig, CreateTopicsRequest, CreateTopicsResponse

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from raftkafka.broker.connection import Connection
+from raftkafka.broker.network.connection import Connection
 from raftkafka.protocol.messages.produce import (
     PartitionProduceData,
     PartitionProduceResponse,

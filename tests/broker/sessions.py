@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from raftkafka.broker.session import ControllerSession
+from raftkafka.broker.membership.session import ControllerSession
 
 
 def session_of_one_of_three() -> ControllerSession:

@@ -8,8 +8,8 @@ import pytest
 
 from raftkafka.base.errors import ApiError, CorruptRecord, ErrorCode
 from raftkafka.base.ids import NO_TOPIC_ID, PartitionKey
+from raftkafka.broker.coordinators.share_state_messages import request_of
 from raftkafka.broker.handlers import OWN, SERVED
-from raftkafka.broker.share_state_messages import request_of
 from raftkafka.coordinator.share_states import StateApi, StateQuestion
 from raftkafka.protocol.messages.delete_topics import DeleteTopicsRequest, DeleteTopicsResponse, DeleteTopicState
 from raftkafka.protocol.messages.describe_producers import DescribeProducersRequest, DescribeProducersResponse

@@ -5,8 +5,8 @@ from __future__ import annotations
 import pytest
 
 from raftkafka.base.errors import ErrorCode
-from raftkafka.broker.connection import Connection
-from raftkafka.broker.dynamic_settings import MOVE_RATE
+from raftkafka.broker.config.dynamic import MOVE_RATE
+from raftkafka.broker.network.connection import Connection
 from raftkafka.protocol.framing import encode_request
 from raftkafka.protocol.messages.api_versions import ApiVersionsRequest
 from raftkafka.protocol.messages.create_topics import CreatableTopic, CreateTopicsRequest, CreateTopicsResponse

@@ -7,11 +7,11 @@ from unittest.mock import Mock
 
 from raftkafka.base.errors import ApiError, ErrorCode
 from raftkafka.base.ids import NO_NODE, DirectoryId, NodeId
-from raftkafka.broker.channel import RETRY_BACKOFF_MS, ControllerChannel
-from raftkafka.broker.config_loader import config_from_properties
-from raftkafka.broker.control import ControlReply, ControlRequest
-from raftkafka.broker.parts import Ports, assemble
-from raftkafka.broker.producer_ids import ProducerIds
+from raftkafka.broker.components import Ports, assemble
+from raftkafka.broker.config.loader import config_from_properties
+from raftkafka.broker.coordinators.producer_ids import ProducerIds
+from raftkafka.broker.quorum.control_frames import ControlReply, ControlRequest
+from raftkafka.broker.quorum.controller_channel import RETRY_BACKOFF_MS, ControllerChannel
 from raftkafka.metadata.control_messages import AllocateProducerIds, AllocateProducerIdsReply
 from raftkafka.simulation.disk import SimDisk
 from raftkafka.storage.meta_properties import MetaProperties

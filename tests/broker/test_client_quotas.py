@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from raftkafka.broker.connection import Connection
+from raftkafka.broker.network.connection import Connection
 from raftkafka.protocol.framing import encode_request
 from raftkafka.protocol.messages.alter_client_quotas import (
     AlterClientQuotasRequest,

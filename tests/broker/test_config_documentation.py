@@ -6,7 +6,7 @@ import re
 
 import pytest
 
-from raftkafka.broker.config import ACTING_KEYS
+from raftkafka.broker.config.broker_config import ACTING_KEYS
 from raftkafka.metadata.config_defs import BROKER_DEFS, DYNAMIC_ONLY_DEFS, GROUP_DEFS, TOPIC_DEFS
 from raftkafka.metadata.config_docs import BROKER_DOCS, GROUP_DOCS, TOPIC_DOCS, documentation
 from raftkafka.metadata.configs import ResourceType

@@ -6,8 +6,8 @@ from pathlib import Path
 
 import pytest
 
-from raftkafka.broker.config_loader import ConfigError, load_config
-from raftkafka.broker.config_providers import ProviderError, resolve_settings
+from raftkafka.broker.config.loader import ConfigError, load_config
+from raftkafka.broker.config.providers import ProviderError, resolve_settings
 
 PACKAGE = "org.apache.kafka.common.config.provider"
 PROVIDERS = {

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from typing import Any
 
-from raftkafka.broker.config_loader import config_from_properties
-from raftkafka.broker.connection_limits import Admission, ConnectionLimits
+from raftkafka.broker.config.loader import config_from_properties
+from raftkafka.broker.quota.connection_limits import Admission, ConnectionLimits
 from raftkafka.metadata.client_quotas import ClientQuotasImage
 from raftkafka.metadata.records import QuotaEntity
 from raftkafka.protocol.messages.incremental_alter_configs import (

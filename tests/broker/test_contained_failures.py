@@ -11,8 +11,8 @@ import pytest
 from raftkafka.base.errors import ErrorCode
 from raftkafka.base.failures import TOLD_EACH, UNFORESEEN, Failures
 from raftkafka.base.observed import Observed
-from raftkafka.broker.connection import Connection
 from raftkafka.broker.handlers import describe_cluster, handler
+from raftkafka.broker.network.connection import Connection
 from raftkafka.protocol.framing import encode_request
 from raftkafka.protocol.messages.create_topics import CreatableTopic, CreateTopicsRequest, CreateTopicsResponse
 from raftkafka.protocol.messages.delete_records import (
@@ -243,7 +243,7 @@ def test_deleted_records_whose_answer_fails(node: OneNode, monkeypatch: pytest.M
     [
         "raftkafka.controller.controller.decide_create_topics",
         "raftkafka.metadata.image.MetadataImage.apply",
-        "raftkafka.broker.controller_host._add_refused",
+        "raftkafka.broker.quorum.controller_host._add_refused",
     ],
 )
 def test_a_change_that_cannot_be_decided_is_refused_and_leaves_nothing(node: OneNode, monkeypatch: pytest.MonkeyPatch, place: str) -> None:

@@ -10,7 +10,7 @@ from hypothesis import strategies as st
 
 from raftkafka.base.errors import ErrorCode, PeerError
 from raftkafka.base.ids import DirectoryId, NodeId, TopicId
-from raftkafka.broker.control import ControlMessage, Forward, ForwardReply, Hello, RaftFrame, decode_control, encode_control
+from raftkafka.broker.quorum.control_frames import ControlMessage, Forward, ForwardReply, Hello, RaftFrame, decode_control, encode_control
 from raftkafka.metadata import control_messages as values
 from raftkafka.raft.messages import VoteRequest
 

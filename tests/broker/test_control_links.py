@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from raftkafka.base.ids import NodeId
-from raftkafka.broker.connection import Connection
-from raftkafka.broker.control import Hello, encode_control
-from raftkafka.broker.control_links import CONTACT_PATIENCE_MS, REDIAL_BACKOFF_MS, ControlLinks
 from raftkafka.broker.effects import CloseLink, LinkId, NodeEffect, OpenLink
+from raftkafka.broker.network.connection import Connection
+from raftkafka.broker.quorum.control_frames import Hello, encode_control
+from raftkafka.broker.quorum.control_links import CONTACT_PATIENCE_MS, REDIAL_BACKOFF_MS, ControlLinks
 
 TO_2 = LinkId("control/2")
 PROBE_4 = LinkId("probe/4")

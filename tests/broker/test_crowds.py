@@ -7,7 +7,7 @@ import itertools
 
 import pytest
 
-from raftkafka.broker.crowds import AT_ONCE, CODE
+from raftkafka.broker.requests.group_request_throttle import AT_ONCE, CODE
 from raftkafka.protocol.framing import encode_request
 from raftkafka.protocol.messages.consumer_group_heartbeat import ConsumerGroupHeartbeatRequest
 from raftkafka.protocol.messages.find_coordinator import FindCoordinatorRequest, FindCoordinatorResponse

@@ -8,8 +8,8 @@ import jwt
 import pytest
 from cryptography.hazmat.primitives.asymmetric import ec
 
-from raftkafka.broker.connection import Connection
-from raftkafka.broker.logins import MAX_DEFERRAL_MS
+from raftkafka.broker.network.authentication import MAX_DEFERRAL_MS
+from raftkafka.broker.network.connection import Connection
 from raftkafka.protocol.framing import encode_request, encode_response, read_request_header
 from raftkafka.protocol.messages.sasl_authenticate import SaslAuthenticateRequest, SaslAuthenticateResponse
 from raftkafka.protocol.messages.sasl_handshake import SaslHandshakeRequest, SaslHandshakeResponse

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import attrs
 
-from raftkafka.broker.described_topics import LEAST_PARTITIONS
+from raftkafka.broker.requests.topic_metadata_cache import LEAST_PARTITIONS
 from raftkafka.protocol.messages.metadata import MetadataRequest, MetadataRequestTopic, MetadataResponse, MetadataResponseTopic
 from tests.broker.one_node import OneNode
 

@@ -8,11 +8,11 @@ import attrs
 
 from raftkafka.base.errors import ErrorCode
 from raftkafka.base.ids import DirectoryId, NodeId, PartitionKey, TopicId
-from raftkafka.broker.adaptive_timeout import AdaptiveTimeout
-from raftkafka.broker.channel import ControllerChannel
-from raftkafka.broker.control import ControlRequest
-from raftkafka.broker.directory_reports import DirectoryReports
-from raftkafka.broker.lifecycle import BrokerLifecycle
+from raftkafka.broker.membership.adaptive_timeout import AdaptiveTimeout
+from raftkafka.broker.membership.directory_reports import DirectoryReports
+from raftkafka.broker.membership.lifecycle import BrokerLifecycle
+from raftkafka.broker.quorum.control_frames import ControlRequest
+from raftkafka.broker.quorum.controller_channel import ControllerChannel
 from raftkafka.metadata.control_messages import AssignReplicas, AssignReplicasReply
 from raftkafka.metadata.image import MetadataImage
 from raftkafka.metadata.records import PartitionRecord, RegisterBrokerRecord, TopicRecord

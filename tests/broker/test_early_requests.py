@@ -5,8 +5,8 @@ from __future__ import annotations
 import pytest
 
 from raftkafka.base.errors import PeerError
-from raftkafka.broker.connection import Connection
-from raftkafka.broker.early_requests import MAX_HELD_BYTES, EarlyRequests
+from raftkafka.broker.network.connection import Connection
+from raftkafka.broker.requests.early_requests import MAX_HELD_BYTES, EarlyRequests
 from raftkafka.protocol.messages.metadata import MetadataRequest, MetadataResponse
 from tests.broker.one_node import OneNode
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from raftkafka.broker.initial_users import INITIAL_USERS_FILE, BadUser, parse_user
+from raftkafka.broker.bootstrap.initial_users import INITIAL_USERS_FILE, BadUser, parse_user
 from raftkafka.metadata.records import encode_batch
 from raftkafka.metadata.scram import ScramUser
 from raftkafka.security.scram import credential_from, salted_password

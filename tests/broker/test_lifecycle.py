@@ -6,10 +6,10 @@ import attrs
 
 from raftkafka.base.errors import ErrorCode
 from raftkafka.base.ids import DirectoryId, NodeId
-from raftkafka.broker.adaptive_timeout import AdaptiveTimeout
-from raftkafka.broker.channel import ControllerChannel
-from raftkafka.broker.control import ControlRequest
-from raftkafka.broker.lifecycle import BrokerLifecycle, BrokerState, LifecycleSettings
+from raftkafka.broker.membership.adaptive_timeout import AdaptiveTimeout
+from raftkafka.broker.membership.lifecycle import BrokerLifecycle, BrokerState, LifecycleSettings
+from raftkafka.broker.quorum.control_frames import ControlRequest
+from raftkafka.broker.quorum.controller_channel import ControllerChannel
 from raftkafka.metadata.control_messages import BrokerHeartbeat, BrokerHeartbeatReply, RegisterBroker, RegisterBrokerReply
 from tests.broker.sessions import session_of_one_of_three
 

@@ -9,7 +9,7 @@ import pytest
 from raftkafka.base.errors import PeerError
 from raftkafka.base.ids import NodeId, PartitionKey, TopicId
 from raftkafka.base.slices import BIT_US
-from raftkafka.broker.lifecycle import BrokerState
+from raftkafka.broker.membership.lifecycle import BrokerState
 from raftkafka.broker.services import Services
 from raftkafka.protocol.framing import encode_request
 from raftkafka.protocol.messages.metadata import MetadataRequest

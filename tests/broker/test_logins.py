@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from raftkafka.base.errors import ErrorCode, PeerError
-from raftkafka.broker.connection import Connection
+from raftkafka.broker.network.connection import Connection
 from raftkafka.protocol.framing import encode_request
 from raftkafka.protocol.messages.api_versions import ApiVersionsRequest, ApiVersionsResponse
 from raftkafka.protocol.messages.metadata import MetadataRequest, MetadataResponse

@@ -11,7 +11,7 @@ import pytest
 from raftkafka.base import slices
 from raftkafka.base.ids import NodeId, TopicId
 from raftkafka.base.slices import BIT_US, run_through
-from raftkafka.broker.metadata_replay import load_snapshot, replay_entries, write_snapshot
+from raftkafka.broker.quorum.metadata_replay import load_snapshot, replay_entries, write_snapshot
 from raftkafka.metadata.image import ImageEntry, MetadataImage, to_snapshot
 from raftkafka.metadata.records import PartitionRecord, Record, TopicRecord, encode_batch
 from raftkafka.raft.driver import RaftDriver

@@ -10,7 +10,7 @@ from typing import Any
 import pytest
 
 from raftkafka.base.failures import UNFORESEEN
-from raftkafka.broker.connection import Connection
+from raftkafka.broker.network.connection import Connection
 from raftkafka.protocol.framing import encode_request, read_message, read_response_header
 from raftkafka.protocol.messages.find_coordinator import FindCoordinatorRequest, FindCoordinatorResponse
 from raftkafka.protocol.registry import APIS

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from raftkafka.base.errors import ErrorCode
-from raftkafka.broker.connection import Connection
+from raftkafka.broker.network.connection import Connection
 from raftkafka.protocol.framing import encode_request, read_message, read_response_header
 from raftkafka.protocol.messages.find_coordinator import FindCoordinatorRequest, FindCoordinatorResponse
 from raftkafka.protocol.messages.offset_commit import (

@@ -6,9 +6,9 @@ import random
 from typing import Any
 
 from raftkafka.base.ids import NodeId
-from raftkafka.broker.channel import FAR_FUTURE_MS, ControllerChannel
-from raftkafka.broker.control import ControlRequest, Forward, ForwardReply
-from raftkafka.broker.own_vote import RETRY_MS, OwnVote, OwnVoteSettings
+from raftkafka.broker.quorum.control_frames import ControlRequest, Forward, ForwardReply
+from raftkafka.broker.quorum.controller_channel import FAR_FUTURE_MS, ControllerChannel
+from raftkafka.broker.quorum.voter_auto_join import RETRY_MS, OwnVote, OwnVoteSettings
 from raftkafka.protocol.framing import read_message, write_message
 from raftkafka.protocol.messages.add_raft_voter import AddRaftVoterRequest, AddRaftVoterResponse
 from raftkafka.protocol.messages.remove_raft_voter import RemoveRaftVoterRequest

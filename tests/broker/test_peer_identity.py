@@ -7,11 +7,11 @@ from typing import Any, cast
 import pytest
 
 from raftkafka.base.ids import NodeId
-from raftkafka.broker.connection import Connection
-from raftkafka.broker.control import Hello, encode_control
-from raftkafka.broker.logins import Login
-from raftkafka.broker.peer_identity import NODE_CLIENT_ID, NotAPeer, identify_peer
-from raftkafka.broker.peer_requests import CLIENT_PREFIX
+from raftkafka.broker.network.authentication import Login
+from raftkafka.broker.network.connection import Connection
+from raftkafka.broker.network.inter_broker_client import CLIENT_PREFIX
+from raftkafka.broker.network.peer_identity import NODE_CLIENT_ID, NotAPeer, identify_peer
+from raftkafka.broker.quorum.control_frames import Hello, encode_control
 from raftkafka.metadata.acls import AclsImage
 from raftkafka.protocol.fetch_codec import FetchRequestData, encode_fetch_request
 from raftkafka.protocol.framing import start_request

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from raftkafka.broker.quota_lookup import SharedQuota, connection_rate_of, quota_of
+from raftkafka.broker.quota.lookup import SharedQuota, connection_rate_of, quota_of
 from raftkafka.metadata.client_quotas import ClientQuotasImage, quota_entity
 
 KEY = "producer_byte_rate"

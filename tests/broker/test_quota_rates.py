@@ -5,7 +5,7 @@ from __future__ import annotations
 from hypothesis import given
 from hypothesis import strategies as st
 
-from raftkafka.broker.quota_rates import SampledRate, TokenBucket
+from raftkafka.broker.quota.rates import SampledRate, TokenBucket
 
 WINDOW_COUNT, WINDOW_MS = 11, 1_000
 COVERED_S = WINDOW_COUNT * WINDOW_MS / 1_000

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from typing import Any
 
-from raftkafka.broker.connection import Connection, ResponseSlot
 from raftkafka.broker.handlers import SERVED
-from raftkafka.broker.request_order import READS, RequestOrder, must_wait
+from raftkafka.broker.network.connection import Connection, ResponseSlot
+from raftkafka.broker.requests.ordering import READS, RequestOrder, must_wait
 from raftkafka.protocol.framing import encode_request, read_message, read_response_header
 from raftkafka.protocol.messages.describe_groups import DescribeGroupsRequest, DescribeGroupsResponse
 from raftkafka.protocol.messages.find_coordinator import FindCoordinatorRequest, FindCoordinatorResponse

@@ -10,9 +10,9 @@ import pytest
 
 from raftkafka.base.errors import DecodeError, ErrorCode, PeerError
 from raftkafka.base.ids import NodeId
-from raftkafka.broker.connection import Connection
-from raftkafka.broker.control import Forward, ForwardReply, Hello, decode_control, encode_control
-from raftkafka.broker.peer_requests import CLIENT_PREFIX
+from raftkafka.broker.network.connection import Connection
+from raftkafka.broker.network.inter_broker_client import CLIENT_PREFIX
+from raftkafka.broker.quorum.control_frames import Forward, ForwardReply, Hello, decode_control, encode_control
 from raftkafka.client.connection import api_of
 from raftkafka.metadata.acls import AclResource, Operation, Permission
 from raftkafka.protocol.framing import encode_request, write_message

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import attrs
 
-from raftkafka.broker.channel import FAR_FUTURE_MS
-from raftkafka.broker.session import MAX_WAIT_MS, ControllerSession, SessionState
+from raftkafka.broker.membership.session import MAX_WAIT_MS, ControllerSession, SessionState
+from raftkafka.broker.quorum.controller_channel import FAR_FUTURE_MS
 
 TIMEOUT_MS = 3_000
 LEASE_MS = 2_400

@@ -5,8 +5,8 @@ from __future__ import annotations
 import pytest
 
 from raftkafka.base.errors import DecodeError
-from raftkafka.broker.connection import Connection
-from raftkafka.broker.router import MAX_REQUEST_BYTES
+from raftkafka.broker.network.connection import Connection
+from raftkafka.broker.requests.router import MAX_REQUEST_BYTES
 from raftkafka.protocol.framing import encode_request
 from raftkafka.protocol.messages.fetch import FetchPartition, FetchRequest, FetchResponse, FetchTopic
 from raftkafka.protocol.messages.metadata import MetadataRequest, MetadataRequestTopic

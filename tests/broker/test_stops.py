@@ -7,7 +7,7 @@ import random
 from raftkafka.base.disk import Persist
 from raftkafka.base.errors import DiskError
 from raftkafka.base.ids import DirectoryId, NodeId
-from raftkafka.broker.config_loader import config_from_properties
+from raftkafka.broker.config.loader import config_from_properties
 from raftkafka.broker.effects import Halt, NodeEffect
 from raftkafka.broker.node import BrokerNode
 from raftkafka.simulation.disk import SimDisk

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from raftkafka.broker.support import support_rows, support_table
+from raftkafka.broker.handlers.support_table import support_rows, support_table
 
 PAGE = Path(__file__).parents[2] / "docs" / "protocol.md"
 

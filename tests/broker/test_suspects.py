@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from raftkafka.base.ids import NodeId
-from raftkafka.broker.suspects import AT_ONCE, GRACE_MS, HOLD_MS, Suspects
+from raftkafka.broker.membership.suspects import AT_ONCE, GRACE_MS, HOLD_MS, Suspects
 from raftkafka.metadata.brokers import BrokerRegistration
 from raftkafka.metadata.image import MetadataImage
 

@@ -26,7 +26,7 @@ from cryptography.hazmat.primitives.serialization import pkcs12
 
 from raftkafka.base.ids import DirectoryId, NodeId
 from raftkafka.base.program import program
-from raftkafka.broker.environment import variable_of
+from raftkafka.broker.config.environment import variable_of
 from raftkafka.client.connection import api_of
 from raftkafka.cluster.bench.systems import wait_until
 from raftkafka.cluster.certificates import Authority

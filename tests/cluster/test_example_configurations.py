@@ -14,8 +14,8 @@ import pytest
 from confluent_kafka import KafkaError, KafkaException, Message, Producer
 from confluent_kafka.admin import AdminClient, NewTopic
 
-from raftkafka.broker.config_loader import config_from_entries
-from raftkafka.broker.properties import parse_properties
+from raftkafka.broker.config.loader import config_from_entries
+from raftkafka.broker.config.properties import parse_properties
 from raftkafka.metadata.config_defs import BROKER_DEFS
 from tests.cluster.real_cluster import eventually
 

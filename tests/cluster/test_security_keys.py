@@ -19,9 +19,9 @@ from typing import Any
 import attrs
 import pytest
 
-from raftkafka.broker.config_loader import ConfigError, config_from_properties
-from raftkafka.broker.properties import PropertyEntry
-from raftkafka.broker.property_checks import refusal_of_key
+from raftkafka.broker.config.loader import ConfigError, config_from_properties
+from raftkafka.broker.config.properties import PropertyEntry
+from raftkafka.broker.config.property_checks import refusal_of_key
 from raftkafka.cluster.bench.systems import wait_until
 from raftkafka.cluster.ports import unused_ports
 from raftkafka.metadata.acls import AclResource, Operation, Permission

@@ -7,10 +7,10 @@ import pytest
 
 from raftkafka.base.ids import NodeId
 from raftkafka.base.rules import BROKEN_RULES_KEY
-from raftkafka.broker.config import ACTING_KEYS, BrokerConfig
-from raftkafka.broker.config_loader import ConfigError, config_from_properties, load_config
-from raftkafka.broker.listeners import HostPort
-from raftkafka.broker.properties import path_value
+from raftkafka.broker.config.broker_config import ACTING_KEYS, BrokerConfig
+from raftkafka.broker.config.listeners import HostPort
+from raftkafka.broker.config.loader import ConfigError, config_from_properties, load_config
+from raftkafka.broker.config.properties import path_value
 from raftkafka.metadata.config_defs import BROKER_DEFS
 
 GOOD = {

@@ -18,8 +18,8 @@ import pytest
 import trio
 
 from raftkafka.base.ids import NodeId, id_from_text
-from raftkafka.broker.config_loader import load_config
-from raftkafka.broker.formatting import required_identity
+from raftkafka.broker.bootstrap.formatting import required_identity
+from raftkafka.broker.config.loader import load_config
 from raftkafka.cli.main import main
 from raftkafka.cluster import commands, processes
 from raftkafka.cluster.advertising import advertised_address, checked_host, listening_host

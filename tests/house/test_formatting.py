@@ -6,10 +6,10 @@ import attrs
 import pytest
 
 from raftkafka.base.ids import DirectoryId, NodeId, id_to_text
-from raftkafka.broker.config import BrokerConfig
-from raftkafka.broker.config_loader import config_from_properties
-from raftkafka.broker.formatting import FormatError, format_directories, inspect_directories, required_identity
-from raftkafka.broker.initial_voters import parse_initial_controllers, standalone, without_voters
+from raftkafka.broker.bootstrap.formatting import FormatError, format_directories, inspect_directories, required_identity
+from raftkafka.broker.bootstrap.initial_voters import parse_initial_controllers, standalone, without_voters
+from raftkafka.broker.config.broker_config import BrokerConfig
+from raftkafka.broker.config.loader import config_from_properties
 from raftkafka.raft.store import INITIAL_VOTERS_FILE, encode_initial_voters
 from raftkafka.raft.voters import Voter
 from raftkafka.storage.meta_properties import METADATA_DIRECTORY

@@ -9,8 +9,8 @@ import pytest
 
 import raftkafka
 from raftkafka.base.rules import BROKEN_RULES_KEY
-from raftkafka.broker.config import ACTING_KEYS, ATTRIBUTE_OF_KEY, DERIVED_KEYS, SECURITY_KEYS
-from raftkafka.broker.idle_keys import no_effect_notices, reason_without_effect
+from raftkafka.broker.config.broker_config import ACTING_KEYS, ATTRIBUTE_OF_KEY, DERIVED_KEYS, SECURITY_KEYS
+from raftkafka.broker.config.ignored_configs import no_effect_notices, reason_without_effect
 from raftkafka.metadata.config_defs import BROKER_DEFS, ConfigType
 from raftkafka.metadata.config_layers import BrokerLayers
 from raftkafka.metadata.topic_config import topic_settings
@@ -22,8 +22,8 @@ FALLBACK_KEYS = sorted(ACTING_KEYS - set(DERIVED_KEYS) - set(ATTRIBUTE_OF_KEY) -
 @pytest.mark.parametrize("key", sorted(BROKER_DEFS))
 def test_key_acts_or_says_why_not(key: str) -> None:
     acts, reason = key in ACTING_KEYS, reason_without_effect(key)
-    assert acts or reason, "a key that is set must act, or broker/idle_keys.py must say why it has no effect"
-    assert not (acts and reason), f"it acts, and broker/idle_keys.py says that it does not: {reason}"
+    assert acts or reason, "a key that is set must act, or broker/config/ignored_configs.py must say why it has no effect"
+    assert not (acts and reason), f"it acts, and broker/config/ignored_configs.py says that it does not: {reason}"
 
 
 def test_what_a_key_sets_is_read_somewhere() -> None:

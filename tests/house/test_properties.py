@@ -4,7 +4,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from raftkafka.broker.properties import PropertiesError, environment_key, parse_override, parse_properties
+from raftkafka.broker.config.properties import PropertiesError, environment_key, parse_override, parse_properties
 
 
 def read(text: str) -> dict[str, str]:

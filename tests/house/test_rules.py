@@ -10,7 +10,7 @@ from click.testing import CliRunner
 
 from raftkafka.base.rule_texts import RULE_TEXTS
 from raftkafka.base.rules import BROKEN_RULES_KEY, Rule, UnknownRule, names_of, rule_named, rules_named
-from raftkafka.broker.config_loader import ConfigError, config_from_properties
+from raftkafka.broker.config.loader import ConfigError, config_from_properties
 from raftkafka.cli.rules import rules, rules_document
 from raftkafka.simulation.cluster import SimCluster
 

@@ -6,10 +6,10 @@ from pathlib import Path
 import pytest
 from click.testing import CliRunner
 
-from raftkafka.broker import environment
-from raftkafka.broker.config import BrokerConfig
-from raftkafka.broker.config_loader import ConfigError, config_from_properties, load_config
-from raftkafka.broker.environment import read_variables, variable_of
+from raftkafka.broker.config import environment
+from raftkafka.broker.config.broker_config import BrokerConfig
+from raftkafka.broker.config.environment import read_variables, variable_of
+from raftkafka.broker.config.loader import ConfigError, config_from_properties, load_config
 from raftkafka.metadata.config_defs import BROKER_DEFS
 from raftkafka.security.jaas import module_of
 from raftkafka.security.listener_keys import AUTHORIZER_KEYS, LISTENER_KEYS, keys_of_listener, prefix_of

@@ -18,8 +18,8 @@ import pytest
 
 from raftkafka.base.java_properties import decode_properties, load_properties
 from raftkafka.base.java_text import split_list, trim
-from raftkafka.broker.config_providers import resolve_settings
-from raftkafka.broker.initial_users import parse_user
+from raftkafka.broker.bootstrap.initial_users import parse_user
+from raftkafka.broker.config.providers import resolve_settings
 from raftkafka.security.certificate_names import format_name
 from raftkafka.security.jaas import module_of, parse_jaas
 from raftkafka.security.principal_rules import PrincipalRules

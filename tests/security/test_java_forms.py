@@ -11,7 +11,7 @@ import pytest
 from cryptography import x509
 from cryptography.x509.oid import NameOID
 
-from raftkafka.broker.initial_users import BadUser, parse_user
+from raftkafka.broker.bootstrap.initial_users import BadUser, parse_user
 from raftkafka.cluster.certificates import ON_THIS_MACHINE, Authority
 from raftkafka.security.certificate_names import format_name
 from raftkafka.security.jaas import JaasError, module_of, parse_jaas

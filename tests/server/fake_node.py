@@ -8,8 +8,8 @@ from collections.abc import Callable, Sequence
 
 from raftkafka.base.disk import Persist
 from raftkafka.base.errors import DecodeError, DiskError
-from raftkafka.broker.connection import Connection, ResponseSlot
 from raftkafka.broker.effects import CloseConnection, Flush, Halt, LinkId, NodeEffect
+from raftkafka.broker.network.connection import Connection, ResponseSlot
 
 FAR_FUTURE_MS = 2**62
 

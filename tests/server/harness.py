@@ -12,8 +12,8 @@ import attrs
 import trio
 
 from raftkafka.base.ids import NodeId
-from raftkafka.broker.connection import Connection
-from raftkafka.broker.peer_identity import NotAPeer
+from raftkafka.broker.network.connection import Connection
+from raftkafka.broker.network.peer_identity import NotAPeer
 from raftkafka.server.disk import PosixDisk
 from raftkafka.server.listeners import Door, Identify
 from raftkafka.server.log import ServerLog

@@ -6,8 +6,8 @@ from collections.abc import Sequence
 from typing import Any
 
 from raftkafka.base.ids import NodeId
-from raftkafka.broker.connection import Connection
-from raftkafka.broker.peer_identity import NODE_CLIENT_ID
+from raftkafka.broker.network.connection import Connection
+from raftkafka.broker.network.peer_identity import NODE_CLIENT_ID
 from raftkafka.protocol.framing import encode_request, start_request
 from raftkafka.protocol.messages.metadata import MetadataRequest
 from raftkafka.server.camera import GROWTH_EVERY, Camera, Filmed, key_of

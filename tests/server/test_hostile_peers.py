@@ -11,9 +11,9 @@ import pytest
 import trio
 
 from raftkafka.base.ids import NodeId
-from raftkafka.broker.connection import Connection
-from raftkafka.broker.connection_limits import Admission
-from raftkafka.broker.peer_identity import NotAPeer
+from raftkafka.broker.network.connection import Connection
+from raftkafka.broker.network.peer_identity import NotAPeer
+from raftkafka.broker.quota.connection_limits import Admission
 from raftkafka.server import listeners
 
 from .harness import Client, eventually, served

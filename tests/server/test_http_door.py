@@ -11,7 +11,7 @@ import h11
 import pytest
 import trio
 
-from raftkafka.broker.listeners import HostPort
+from raftkafka.broker.config.listeners import HostPort
 from raftkafka.server import http_door
 from raftkafka.server.http_door import Exchange, HttpDoor, Route
 

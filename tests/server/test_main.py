@@ -10,9 +10,9 @@ from pathlib import Path
 import pytest
 
 from raftkafka.base.ids import ZERO_ID, id_to_text
-from raftkafka.broker.config import BrokerConfig
-from raftkafka.broker.config_loader import config_from_properties
-from raftkafka.broker.formatting import format_directories
+from raftkafka.broker.bootstrap.formatting import format_directories
+from raftkafka.broker.config.broker_config import BrokerConfig
+from raftkafka.broker.config.loader import config_from_properties
 from raftkafka.raft.frames import encode_frame
 from raftkafka.server.main import LOCK_FILE, DirectoryInUse, locked, run_broker, server_settings
 from raftkafka.storage.meta_properties import METADATA_DIRECTORY

@@ -12,8 +12,8 @@ from typing import Any
 
 from raftkafka.base.disk import Disk
 from raftkafka.base.errors import DiskError, ErrorCode
-from raftkafka.broker.connection import Connection
 from raftkafka.broker.effects import Flush, LinkId, NodeEffect
+from raftkafka.broker.network.connection import Connection
 from raftkafka.protocol.framing import RequestHeader, encode_response, read_request_body, read_request_header
 from raftkafka.protocol.messages.create_topics import CreatableTopicResult, CreateTopicsRequest, CreateTopicsResponse
 from raftkafka.protocol.messages.fetch import FetchableTopicResponse, FetchRequest, FetchResponse, PartitionData

@@ -8,8 +8,8 @@ from collections.abc import Callable, Sequence
 
 from raftkafka.base.disk import Disk, Persist
 from raftkafka.base.errors import DecodeError, DiskError
-from raftkafka.broker.connection import Connection
 from raftkafka.broker.effects import Flush, LinkId, NodeEffect, OpenLink, SendOnLink
+from raftkafka.broker.network.connection import Connection
 
 FAR_FUTURE_MS = 1 << 62
 CONTROL_PORT = 19092

@@ -5,8 +5,8 @@ from __future__ import annotations
 import attrs
 import pytest
 
-from raftkafka.broker.connection import Connection
-from raftkafka.broker.muted import MutedConnections, QuotaWait
+from raftkafka.broker.network.connection import Connection
+from raftkafka.broker.quota.muted_connections import MutedConnections, QuotaWait
 from raftkafka.controller import controller
 from raftkafka.controller.decision import Decision
 from raftkafka.metadata.image import MetadataImage

@@ -6,8 +6,8 @@ from __future__ import annotations
 import attrs
 import pytest
 
+from raftkafka.broker.coordinators.share_groups import ShareGroups
 from raftkafka.broker.node import BrokerNode
-from raftkafka.broker.share_groups import ShareGroups
 from raftkafka.simulation.profiles import load_profile
 from raftkafka.simulation.run import run_seed
 

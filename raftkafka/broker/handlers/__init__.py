@@ -12,8 +12,8 @@ from typing import Any
 
 import attrs
 
-from raftkafka.broker.context import RequestContext
 from raftkafka.broker.handlers.responder import Refuse, Respond
+from raftkafka.broker.requests.context import RequestContext
 from raftkafka.broker.services import Services
 
 SERVED: Mapping[int, str] = {

@@ -9,11 +9,11 @@ from __future__ import annotations
 
 from raftkafka.base.errors import ApiError, ErrorCode
 from raftkafka.base.ids import TopicPartition
-from raftkafka.broker.context import RequestContext
 from raftkafka.broker.handlers.responder import Respond
-from raftkafka.broker.old_clients import hide_fencing
+from raftkafka.broker.requests.auto_topic_creation import create_topics
+from raftkafka.broker.requests.context import RequestContext
+from raftkafka.broker.requests.legacy_errors import hide_fencing
 from raftkafka.broker.services import Services
-from raftkafka.broker.topic_creation import create_topics
 from raftkafka.coordinator.partitions import partition_for
 from raftkafka.group.coordinator import OFFSETS_TOPIC
 from raftkafka.protocol.messages.add_offsets_to_txn import AddOffsetsToTxnRequest, AddOffsetsToTxnResponse

@@ -13,11 +13,11 @@ from functools import partial
 
 from raftkafka.base.errors import ApiError, ErrorCode
 from raftkafka.base.ids import TopicPartition
-from raftkafka.broker.context import RequestContext
 from raftkafka.broker.handlers.responder import Respond
-from raftkafka.broker.old_clients import hide_fencing
+from raftkafka.broker.requests.auto_topic_creation import is_internal
+from raftkafka.broker.requests.context import RequestContext
+from raftkafka.broker.requests.legacy_errors import hide_fencing
 from raftkafka.broker.services import Services
-from raftkafka.broker.topic_creation import is_internal
 from raftkafka.protocol.messages.add_partitions_to_txn import (
     AddPartitionsToTxnPartitionResult,
     AddPartitionsToTxnRequest,

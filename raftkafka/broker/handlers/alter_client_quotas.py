@@ -6,9 +6,9 @@ Not implemented: host names as IP entities (an address is wanted; a name would b
 from __future__ import annotations
 
 from raftkafka.base.errors import ApiError
-from raftkafka.broker.context import RequestContext
-from raftkafka.broker.forwarding import forward
 from raftkafka.broker.handlers.responder import Respond
+from raftkafka.broker.requests.context import RequestContext
+from raftkafka.broker.requests.forwarding import forward
 from raftkafka.broker.services import Services
 from raftkafka.protocol.messages.alter_client_quotas import AlterClientQuotasRequest, AlterClientQuotasResponse, AlteredEntryData
 

@@ -6,10 +6,10 @@
 from __future__ import annotations
 
 from raftkafka.base.errors import ApiError, ErrorCode
-from raftkafka.broker.config_changes import check_change, divide, merge
-from raftkafka.broker.context import RequestContext
-from raftkafka.broker.forwarding import forward
+from raftkafka.broker.config.alter_validation import check_change, divide, merge
 from raftkafka.broker.handlers.responder import Respond
+from raftkafka.broker.requests.context import RequestContext
+from raftkafka.broker.requests.forwarding import forward
 from raftkafka.broker.services import Services
 from raftkafka.controller.config_control import ConfigChange, Operation
 from raftkafka.metadata.configs import ResourceType

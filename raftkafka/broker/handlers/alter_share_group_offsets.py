@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 from raftkafka.base.errors import ApiError, ErrorCode
-from raftkafka.broker.context import RequestContext
 from raftkafka.broker.handlers.responder import Respond
 from raftkafka.broker.handlers.share_group_heartbeat import require_share_groups
+from raftkafka.broker.requests.context import RequestContext
 from raftkafka.broker.services import Services
 from raftkafka.protocol.messages.alter_share_group_offsets import (
     AlterShareGroupOffsetsRequest,

@@ -14,9 +14,9 @@ from __future__ import annotations
 import re
 
 from raftkafka.base.errors import ApiError, ErrorCode
-from raftkafka.broker.context import RequestContext
 from raftkafka.broker.handlers import SERVED
 from raftkafka.broker.handlers.responder import Respond
+from raftkafka.broker.requests.context import RequestContext
 from raftkafka.broker.services import Services
 from raftkafka.controller.feature_control import SUPPORTED_FEATURES
 from raftkafka.protocol.messages.api_versions import (

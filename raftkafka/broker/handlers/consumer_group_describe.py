@@ -6,9 +6,9 @@
 from __future__ import annotations
 
 from raftkafka.base.errors import ApiError
-from raftkafka.broker.context import RequestContext
 from raftkafka.broker.handlers.consumer_group_heartbeat import require_consumer_groups
 from raftkafka.broker.handlers.responder import Respond
+from raftkafka.broker.requests.context import RequestContext
 from raftkafka.broker.services import Services
 from raftkafka.protocol.messages.consumer_group_describe import (
     ConsumerGroupDescribeRequest,

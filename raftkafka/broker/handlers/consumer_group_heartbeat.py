@@ -7,9 +7,9 @@
 from __future__ import annotations
 
 from raftkafka.base.errors import ApiError, ErrorCode
-from raftkafka.broker.context import RequestContext
+from raftkafka.broker.authorization.checks import client_of
 from raftkafka.broker.handlers.responder import Respond
-from raftkafka.broker.rights.judging import client_of
+from raftkafka.broker.requests.context import RequestContext
 from raftkafka.broker.services import Services
 from raftkafka.controller.feature_control import GROUP_VERSION
 from raftkafka.protocol.messages.consumer_group_heartbeat import ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse

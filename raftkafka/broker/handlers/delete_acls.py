@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 from raftkafka.base.errors import ApiError
-from raftkafka.broker.context import RequestContext
-from raftkafka.broker.forwarding import forward
 from raftkafka.broker.handlers.describe_acls import require_authorizer
 from raftkafka.broker.handlers.responder import Respond
+from raftkafka.broker.requests.context import RequestContext
+from raftkafka.broker.requests.forwarding import forward
 from raftkafka.broker.services import Services
 from raftkafka.protocol.messages.delete_acls import DeleteAclsFilterResult, DeleteAclsRequest, DeleteAclsResponse
 

@@ -10,10 +10,10 @@ from __future__ import annotations
 
 from raftkafka.base.errors import ApiError, ErrorCode
 from raftkafka.base.ids import PartitionKey
-from raftkafka.broker.context import RequestContext
 from raftkafka.broker.handlers.responder import Respond
+from raftkafka.broker.requests.auto_topic_creation import is_internal
+from raftkafka.broker.requests.context import RequestContext
 from raftkafka.broker.services import Services
-from raftkafka.broker.topic_creation import is_internal
 from raftkafka.protocol.messages.delete_records import (
     DeleteRecordsPartitionResult,
     DeleteRecordsRequest,

@@ -7,9 +7,9 @@ from __future__ import annotations
 
 from raftkafka.base.errors import ApiError, ErrorCode
 from raftkafka.base.ids import NO_NODE
-from raftkafka.broker.authorized_operations import cluster_operations
-from raftkafka.broker.context import RequestContext
+from raftkafka.broker.authorization.authorized_operations import cluster_operations
 from raftkafka.broker.handlers.responder import Respond
+from raftkafka.broker.requests.context import RequestContext
 from raftkafka.broker.services import Services
 from raftkafka.protocol.messages.describe_cluster import DescribeClusterBroker, DescribeClusterRequest, DescribeClusterResponse
 

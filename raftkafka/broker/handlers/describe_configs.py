@@ -11,9 +11,9 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from raftkafka.base.errors import ApiError, ErrorCode
-from raftkafka.broker.config_changes import broker_layers, describe_log_levels
-from raftkafka.broker.context import RequestContext
+from raftkafka.broker.config.alter_validation import broker_layers, describe_log_levels
 from raftkafka.broker.handlers.responder import Respond
+from raftkafka.broker.requests.context import RequestContext
 from raftkafka.broker.services import Services
 from raftkafka.controller.topic_control import refuse_topic_name
 from raftkafka.metadata.config_defs import ConfigType

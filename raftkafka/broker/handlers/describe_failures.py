@@ -6,8 +6,8 @@ It is not advertised, since Kafka's clients know nothing of it; `raftkafka clust
 from __future__ import annotations
 
 from raftkafka.base.errors import ApiError
-from raftkafka.broker.context import RequestContext
 from raftkafka.broker.handlers.responder import Respond
+from raftkafka.broker.requests.context import RequestContext
 from raftkafka.broker.services import Services
 from raftkafka.protocol.messages.describe_failures import DescribeFailuresRequest, DescribeFailuresResponse, FailurePlace
 

@@ -11,8 +11,8 @@ from collections.abc import Callable
 
 from raftkafka.base.errors import ApiError, DiskError, ErrorCode
 from raftkafka.base.ids import TopicPartition
-from raftkafka.broker.context import RequestContext
 from raftkafka.broker.handlers.responder import Respond
+from raftkafka.broker.requests.context import RequestContext
 from raftkafka.broker.services import Services
 from raftkafka.protocol.messages.describe_log_dirs import (
     DescribeLogDirsPartition,

@@ -8,12 +8,12 @@ from __future__ import annotations
 
 from raftkafka.base.errors import ApiError, ErrorCode
 from raftkafka.base.ids import NO_NODE
-from raftkafka.broker.authorized_operations import TOPIC_OPERATIONS
-from raftkafka.broker.context import RequestContext
+from raftkafka.broker.authorization.authorized_operations import TOPIC_OPERATIONS
+from raftkafka.broker.authorization.checks import client_of
 from raftkafka.broker.handlers.responder import Respond
-from raftkafka.broker.rights.judging import client_of
+from raftkafka.broker.requests.auto_topic_creation import code_of_missing, is_internal
+from raftkafka.broker.requests.context import RequestContext
 from raftkafka.broker.services import Services
-from raftkafka.broker.topic_creation import code_of_missing, is_internal
 from raftkafka.metadata.acls import AclResource, Operation
 from raftkafka.metadata.topics import PartitionRegistration, TopicImage
 from raftkafka.protocol.messages.describe_topic_partitions import (

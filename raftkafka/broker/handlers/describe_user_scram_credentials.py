@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections import Counter
 
 from raftkafka.base.errors import ApiError, ErrorCode
-from raftkafka.broker.context import RequestContext
 from raftkafka.broker.handlers.responder import Respond
+from raftkafka.broker.requests.context import RequestContext
 from raftkafka.broker.services import Services
 from raftkafka.protocol.messages.describe_user_scram_credentials import (
     CredentialInfo,

@@ -16,12 +16,12 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 
 from raftkafka.base.errors import DecodeError, ErrorCode
-from raftkafka.broker.connection import Connection
-from raftkafka.broker.context import RequestContext
-from raftkafka.broker.leader_hints import node_endpoints
+from raftkafka.broker.authorization.records import readable, refused_follower, sends_reader_away
 from raftkafka.broker.metrics.request_counts import FOLLOWERS_FETCH, ROUNDED, rounded
-from raftkafka.broker.old_clients import hide_storage_errors
-from raftkafka.broker.rights.records import readable, refused_follower, sends_reader_away
+from raftkafka.broker.network.connection import Connection
+from raftkafka.broker.requests.context import RequestContext
+from raftkafka.broker.requests.leader_hints import node_endpoints
+from raftkafka.broker.requests.legacy_errors import hide_storage_errors
 from raftkafka.broker.services import Services
 from raftkafka.metadata.client_quotas import CONSUMER_BYTE_RATE
 from raftkafka.protocol.fetch_codec import decode_fetch_request, encode_fetch_response

@@ -10,10 +10,10 @@ from __future__ import annotations
 
 from raftkafka.base.errors import ApiError, ErrorCode
 from raftkafka.base.ids import NO_NODE
-from raftkafka.broker.context import RequestContext
 from raftkafka.broker.handlers.responder import Respond
+from raftkafka.broker.requests.auto_topic_creation import create_topics
+from raftkafka.broker.requests.context import RequestContext
 from raftkafka.broker.services import Services
-from raftkafka.broker.topic_creation import create_topics
 from raftkafka.coordinator.partitions import partition_for
 from raftkafka.coordinator.share_states import SHARE_STATE_TOPIC
 from raftkafka.group.coordinator import OFFSETS_TOPIC

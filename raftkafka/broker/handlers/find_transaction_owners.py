@@ -7,8 +7,8 @@ broker can confirm the state of every requested partition of `__transaction_stat
 from __future__ import annotations
 
 from raftkafka.base.errors import ApiError
-from raftkafka.broker.context import RequestContext
 from raftkafka.broker.handlers.responder import Respond
+from raftkafka.broker.requests.context import RequestContext
 from raftkafka.broker.services import Services
 from raftkafka.coordinator.timers import Instant
 from raftkafka.protocol.messages.find_transaction_owners import FindTransactionOwnersRequest, FindTransactionOwnersResponse

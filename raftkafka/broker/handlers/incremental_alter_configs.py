@@ -10,10 +10,10 @@ Not implemented: other `listeners` while a broker runs (refused).
 from __future__ import annotations
 
 from raftkafka.base.errors import ApiError, ErrorCode
-from raftkafka.broker.config_changes import change_log_levels, check_change, divide, merge
-from raftkafka.broker.context import RequestContext
-from raftkafka.broker.forwarding import forward
+from raftkafka.broker.config.alter_validation import change_log_levels, check_change, divide, merge
 from raftkafka.broker.handlers.responder import Respond
+from raftkafka.broker.requests.context import RequestContext
+from raftkafka.broker.requests.forwarding import forward
 from raftkafka.broker.services import Services
 from raftkafka.controller.config_control import ConfigChange
 from raftkafka.metadata.configs import ResourceType

@@ -11,9 +11,9 @@
 from __future__ import annotations
 
 from raftkafka.base.errors import ApiError, ErrorCode
-from raftkafka.broker.context import RequestContext
 from raftkafka.broker.handlers.responder import Respond
-from raftkafka.broker.old_clients import hide_fencing
+from raftkafka.broker.requests.context import RequestContext
+from raftkafka.broker.requests.legacy_errors import hide_fencing
 from raftkafka.broker.services import Services
 from raftkafka.protocol.messages.init_producer_id import InitProducerIdRequest, InitProducerIdResponse
 

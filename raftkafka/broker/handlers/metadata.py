@@ -20,12 +20,12 @@ from collections.abc import Iterator, Sequence
 
 from raftkafka.base.errors import ApiError, ErrorCode
 from raftkafka.base.ids import NO_NODE, NO_TOPIC_ID, NodeId, PartitionKey, TopicId
-from raftkafka.broker.authorized_operations import cluster_operations, topic_operations
-from raftkafka.broker.context import RequestContext
+from raftkafka.broker.authorization.authorized_operations import cluster_operations, topic_operations
 from raftkafka.broker.handlers.responder import Respond
-from raftkafka.broker.requested_topics import FIRST_VERSION_WITH_TOPIC_IDS, normalize_topics
+from raftkafka.broker.requests.auto_topic_creation import code_of_missing, create_topics, is_internal
+from raftkafka.broker.requests.context import RequestContext
+from raftkafka.broker.requests.requested_topics import FIRST_VERSION_WITH_TOPIC_IDS, normalize_topics
 from raftkafka.broker.services import Services
-from raftkafka.broker.topic_creation import code_of_missing, create_topics, is_internal
 from raftkafka.metadata.brokers import BrokerRegistration
 from raftkafka.metadata.topics import PartitionRegistration, TopicImage
 from raftkafka.protocol.messages.metadata import (

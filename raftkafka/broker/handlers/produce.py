@@ -18,14 +18,14 @@ from collections.abc import Callable, Sequence
 from raftkafka.base.disk import Buffer
 from raftkafka.base.errors import ApiError, ErrorCode
 from raftkafka.base.ids import PartitionKey, TopicId
-from raftkafka.broker.connection import Connection
-from raftkafka.broker.context import RequestContext
-from raftkafka.broker.leader_hints import node_endpoints
+from raftkafka.broker.authorization.records import take_out_unwritable
 from raftkafka.broker.metrics.request_counts import rounded
-from raftkafka.broker.old_clients import hide_storage_errors
-from raftkafka.broker.rights.records import take_out_unwritable
+from raftkafka.broker.network.connection import Connection
+from raftkafka.broker.requests.auto_topic_creation import is_internal
+from raftkafka.broker.requests.context import RequestContext
+from raftkafka.broker.requests.leader_hints import node_endpoints
+from raftkafka.broker.requests.legacy_errors import hide_storage_errors
 from raftkafka.broker.services import Services
-from raftkafka.broker.topic_creation import is_internal
 from raftkafka.metadata.client_quotas import PRODUCER_BYTE_RATE
 from raftkafka.metadata.topics import TopicsImage
 from raftkafka.protocol.hot_path import NodeEndpoint

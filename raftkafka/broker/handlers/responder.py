@@ -17,9 +17,9 @@ import attrs
 
 from raftkafka.base.errors import ApiError, ErrorCode
 from raftkafka.base.failures import Failures
-from raftkafka.broker.connection import Connection
 from raftkafka.broker.metrics.request_counts import RequestCounts, rounded
-from raftkafka.broker.request_order import READS
+from raftkafka.broker.network.connection import Connection
+from raftkafka.broker.requests.ordering import READS
 from raftkafka.protocol.framing import RequestHeader, encode_response
 from raftkafka.protocol.schema import field_specs
 

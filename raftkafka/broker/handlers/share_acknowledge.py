@@ -6,11 +6,11 @@
 from __future__ import annotations
 
 from raftkafka.base.errors import ApiError
-from raftkafka.broker.context import RequestContext
+from raftkafka.broker.authorization.records import right_to_share
 from raftkafka.broker.handlers.responder import Respond
 from raftkafka.broker.handlers.share_fetch import name_leaders
 from raftkafka.broker.handlers.share_group_heartbeat import require_share_groups
-from raftkafka.broker.rights.records import right_to_share
+from raftkafka.broker.requests.context import RequestContext
 from raftkafka.broker.services import Services
 from raftkafka.protocol.messages import share_acknowledge
 from raftkafka.protocol.messages.share_acknowledge import ShareAcknowledgeRequest, ShareAcknowledgeResponse

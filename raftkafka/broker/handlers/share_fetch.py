@@ -12,11 +12,11 @@ from typing import Any
 
 from raftkafka.base.errors import ApiError, ErrorCode
 from raftkafka.base.ids import NO_NODE, NodeId, PartitionKey, TopicId
-from raftkafka.broker.context import RequestContext
+from raftkafka.broker.authorization.records import right_to_share, sends_reader_away
 from raftkafka.broker.handlers.fetch import consumed
 from raftkafka.broker.handlers.responder import Respond
 from raftkafka.broker.handlers.share_group_heartbeat import require_share_groups
-from raftkafka.broker.rights.records import right_to_share, sends_reader_away
+from raftkafka.broker.requests.context import RequestContext
 from raftkafka.broker.services import Services
 from raftkafka.protocol.messages import share_fetch
 from raftkafka.protocol.messages.share_fetch import ShareFetchRequest, ShareFetchResponse

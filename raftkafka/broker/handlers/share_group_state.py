@@ -11,11 +11,11 @@ from typing import Any
 
 from raftkafka.base.errors import ApiError, DecodeError, ErrorCode
 from raftkafka.base.ids import PartitionKey
-from raftkafka.broker.context import RequestContext
+from raftkafka.broker.coordinators.share_state_messages import asked_for, questions_in, response_of
 from raftkafka.broker.handlers.responder import Respond
 from raftkafka.broker.handlers.share_group_heartbeat import require_share_groups
+from raftkafka.broker.requests.context import RequestContext
 from raftkafka.broker.services import Services
-from raftkafka.broker.share_state_messages import asked_for, questions_in, response_of
 from raftkafka.coordinator.share_states import StateAnswer, StateApi
 from raftkafka.coordinator.timers import Instant
 from raftkafka.protocol.registry import APIS

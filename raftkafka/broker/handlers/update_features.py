@@ -7,9 +7,9 @@
 from __future__ import annotations
 
 from raftkafka.base.errors import ApiError, ErrorCode
-from raftkafka.broker.context import RequestContext
-from raftkafka.broker.forwarding import forward
 from raftkafka.broker.handlers.responder import Respond
+from raftkafka.broker.requests.context import RequestContext
+from raftkafka.broker.requests.forwarding import forward
 from raftkafka.broker.services import Services
 from raftkafka.controller.feature_control import KRAFT_VERSION, refuse_update_features
 from raftkafka.protocol.messages.update_features import UpdateFeaturesRequest, UpdateFeaturesResponse

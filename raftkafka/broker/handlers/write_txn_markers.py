@@ -9,9 +9,9 @@
 from __future__ import annotations
 
 from raftkafka.base.errors import ApiError
-from raftkafka.broker.context import RequestContext
+from raftkafka.broker.coordinators.marker_writes import write_markers
 from raftkafka.broker.handlers.responder import Respond
-from raftkafka.broker.marker_writes import write_markers
+from raftkafka.broker.requests.context import RequestContext
 from raftkafka.broker.services import Services
 from raftkafka.coordinator.timers import Instant
 from raftkafka.protocol.messages.write_txn_markers import (

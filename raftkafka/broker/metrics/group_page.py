@@ -6,8 +6,8 @@ from collections import Counter
 from collections.abc import Iterator, Mapping
 
 from raftkafka.base.ids import PartitionKey
+from raftkafka.broker.components import Parts
 from raftkafka.broker.metrics.text import Bits, Sample, gauge, gauges
-from raftkafka.broker.parts import Parts
 from raftkafka.group.classic_group import ClassicGroupState
 
 GROUP_STATES = (

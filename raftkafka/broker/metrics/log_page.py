@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
+from raftkafka.broker.components import Parts
 from raftkafka.broker.metrics.text import Bits, gauge, histogram
-from raftkafka.broker.parts import Parts
 
 
 def log_page(parts: Parts, now_ms: int) -> Bits:

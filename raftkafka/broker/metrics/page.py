@@ -8,7 +8,8 @@ from __future__ import annotations
 
 from collections.abc import Collection
 
-from raftkafka.broker.lifecycle import BrokerState
+from raftkafka.broker.components import Parts
+from raftkafka.broker.membership.lifecycle import BrokerState
 from raftkafka.broker.metrics.group_page import group_page
 from raftkafka.broker.metrics.log_page import log_page
 from raftkafka.broker.metrics.quorum_page import age_of_metadata_ms, controller_page, quorum_page
@@ -18,7 +19,6 @@ from raftkafka.broker.metrics.request_page import request_page, request_times_pa
 from raftkafka.broker.metrics.share_page import share_page
 from raftkafka.broker.metrics.text import Bits, counter, gauge
 from raftkafka.broker.metrics.thread_page import thread_page
-from raftkafka.broker.parts import Parts
 
 BROKER_STATES = {
     BrokerState.STARTING: 1,

@@ -10,9 +10,9 @@ from __future__ import annotations
 from collections.abc import Mapping
 from itertools import islice
 
+from raftkafka.broker.components import Parts
 from raftkafka.broker.metrics.recently import Grown, Key
 from raftkafka.broker.metrics.text import Bits, counter, family, gauge, histogram
-from raftkafka.broker.parts import Parts
 from raftkafka.raft.roles import Follower, Leader
 from raftkafka.raft.status import role_name
 

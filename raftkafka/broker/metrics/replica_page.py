@@ -7,8 +7,8 @@ from itertools import islice
 from typing import NamedTuple
 
 from raftkafka.base.errors import Flaw
+from raftkafka.broker.components import Parts
 from raftkafka.broker.metrics.text import Bits, Sample, counter, gauge, gauges
-from raftkafka.broker.parts import Parts
 from raftkafka.replication.partition import Partition
 
 PARTITIONS_PER_BIT = 25

@@ -17,7 +17,7 @@ from collections.abc import Callable, Iterable, Sequence
 from functools import cache
 from typing import Any, Protocol
 
-from raftkafka.broker.connection import Connection
+from raftkafka.broker.network.connection import Connection
 from raftkafka.protocol.primitives import Kept
 from raftkafka.protocol.schema import Array, field_specs
 

@@ -9,9 +9,9 @@ from collections import Counter, defaultdict
 from collections.abc import Callable, Collection, Iterator, Mapping
 
 from raftkafka.base.errors import ErrorCode
+from raftkafka.broker.components import Parts
 from raftkafka.broker.metrics.request_counts import FOLLOWERS_FETCH, Counted
 from raftkafka.broker.metrics.text import Bits, Sample, counter, gauge, gauges, histogram
-from raftkafka.broker.parts import Parts
 from raftkafka.protocol.registry import APIS
 
 FETCH_KEY = 1

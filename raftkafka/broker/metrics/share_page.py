@@ -6,10 +6,10 @@ from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Mapping
 
 from raftkafka.base.ids import TopicId
+from raftkafka.broker.components import Parts
 from raftkafka.broker.metrics.group_page import load_times
 from raftkafka.broker.metrics.replica_counts import EXPECTED_OF_FETCH
 from raftkafka.broker.metrics.text import Bits, Sample, counter, escaped, gauge, gauges, histogram
-from raftkafka.broker.parts import Parts
 from raftkafka.metadata.topics import TopicImage
 from raftkafka.share.counts import ShareCounts
 from raftkafka.share.led_partition import LedPartition

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
+from raftkafka.broker.components import Parts
 from raftkafka.broker.metrics.text import Bits, gauge
-from raftkafka.broker.parts import Parts
 
 NS_PER_MS = 1_000_000
 

@@ -11,8 +11,8 @@ from collections.abc import Iterable, Iterator, Mapping
 from typing import Any
 
 from raftkafka.base.ids import PartitionKey
-from raftkafka.broker.group_log import GroupLog
-from raftkafka.broker.parts import Parts
+from raftkafka.broker.components import Parts
+from raftkafka.broker.coordinators.coordinator_log import GroupLog
 from raftkafka.coordinator.records import LogEntry, LogRecord, decode_batches
 from raftkafka.group.state import GroupState
 from raftkafka.replication.partition import Partition

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 
 from raftkafka.base.ids import NodeId
-from raftkafka.broker.parts import Parts
+from raftkafka.broker.components import Parts
 from raftkafka.raft.driver import RaftDriver
 from raftkafka.raft.log import RaftLog
 from raftkafka.raft.messages import Entry, EntryKind

@@ -7,7 +7,7 @@ from collections.abc import Iterable
 import attrs
 
 from raftkafka.base.ids import NodeId
-from raftkafka.broker.parts import Parts
+from raftkafka.broker.components import Parts
 from raftkafka.coordinator.share_states import SHARE_STATE_TOPIC
 from raftkafka.group.coordinator import OFFSETS_TOPIC
 from raftkafka.replication.partition import Partition

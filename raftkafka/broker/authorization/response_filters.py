@@ -1,0 +1,89 @@
+"""What is taken out of answers, and the rights that answers tell: a client learns of nothing that it may not DESCRIBE."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import Any
+
+from raftkafka.base.errors import ErrorCode
+from raftkafka.broker.authorization.authorized_operations import (
+    CLUSTER_POSSIBLE,
+    GROUP_POSSIBLE,
+    NOT_REQUESTED,
+    TOPIC_POSSIBLE,
+)
+from raftkafka.broker.authorization.checks import Judge, Question, Verdict
+from raftkafka.metadata.acls import CLUSTER_NAME, AclResource, Operation
+from raftkafka.security.authorizer import Client
+
+Finish = Callable[[Client, Any], None]
+
+
+def finishing(finish: Finish) -> Judge:
+    """Lets the request pass, and looks at its answer."""
+
+    def judge(question: Question) -> Verdict:
+        client = question.client
+        return Verdict(question.request, finish=lambda response: finish(client, response))
+
+    return judge
+
+
+def only_described(field: str, resource_type: AclResource, name: str) -> Finish:
+    """Leaves out of a list what the client may not know of."""
+
+    def finish(client: Client, response: Any) -> None:
+        items = getattr(response, field) or []
+        setattr(response, field, [each for each in items if client.may(Operation.DESCRIBE, resource_type, getattr(each, name) or "")])
+
+    return finish
+
+
+def groups_for_who_sees_all(client: Client, response: Any) -> None:
+    """ListGroups: DESCRIBE on the cluster shows all groups."""
+    if not client.may_of_cluster(Operation.DESCRIBE):
+        only_described("groups", AclResource.GROUP, "group_id")(client, response)
+
+
+def topics_of_transactions(client: Client, response: Any) -> None:
+    """DescribeTransactions."""
+    for state in response.transaction_states:
+        only_described("topics", AclResource.TOPIC, "topic")(client, state)
+
+
+def described_groups(client: Client, response: Any) -> None:
+    """ConsumerGroupDescribe, ShareGroupDescribe: a group is shown to who may know all of its topics."""
+    for group in response.groups:
+        topics = {
+            part.topic_name
+            for member in group.members
+            for assignment in (member.assignment, getattr(member, "target_assignment", member.assignment))
+            for part in assignment.topic_partitions
+        }
+        topics.update(name for member in group.members for name in member.subscribed_topic_names)
+        if not all(client.may(Operation.DESCRIBE, AclResource.TOPIC, name) for name in topics):
+            group.error_code = ErrorCode.TOPIC_AUTHORIZATION_FAILED
+            group.error_message = "The group has described topic(s) that the client is not authorized to describe."
+            group.members = []
+
+
+def own_operations(client: Client, response: Any) -> None:
+    """What the client itself may do, where it has asked for that."""
+    if getattr(response, "cluster_authorized_operations", NOT_REQUESTED) != NOT_REQUESTED:
+        knows = client.may_of_cluster(Operation.DESCRIBE)
+        response.cluster_authorized_operations = client.operations(CLUSTER_POSSIBLE, AclResource.CLUSTER, CLUSTER_NAME) if knows else 0
+    for topic in getattr(response, "topics", ()):
+        if topic.topic_authorized_operations != NOT_REQUESTED:
+            topic.topic_authorized_operations = client.operations(TOPIC_POSSIBLE, AclResource.TOPIC, topic.name or "")
+    for group in getattr(response, "groups", ()):
+        if group.authorized_operations != NOT_REQUESTED:
+            group.authorized_operations = client.operations(GROUP_POSSIBLE, AclResource.GROUP, group.group_id)
+
+
+def configs_of_created(client: Client, response: Any) -> None:
+    """CreateTopics tells what a topic was made with; to see that is a right of its own."""
+    for topic in response.topics:
+        if topic.error_code == ErrorCode.NONE and not client.may(Operation.DESCRIBE_CONFIGS, AclResource.TOPIC, topic.name):
+            topic.topic_config_error_code = ErrorCode.TOPIC_AUTHORIZATION_FAILED
+            topic.num_partitions = topic.replication_factor = -1
+            topic.configs = None

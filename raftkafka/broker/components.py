@@ -1,0 +1,578 @@
+"""The parts of a node, put together from its configuration."""
+
+from __future__ import annotations
+
+import random
+from collections.abc import Callable, Collection, Sequence
+
+import attrs
+
+from raftkafka.base.disk import Disk
+from raftkafka.base.errors import ApiError, ErrorCode
+from raftkafka.base.failures import Failures
+from raftkafka.base.ids import NodeId, TopicId, TopicPartition, random_id
+from raftkafka.base.randomness import child_rng
+from raftkafka.base.slices import Slices
+from raftkafka.broker.bootstrap.initial_users import read_initial_users
+from raftkafka.broker.config.broker_config import BrokerConfig
+from raftkafka.broker.coordinators.coordinator_log import GroupLog
+from raftkafka.broker.coordinators.group_configs import SettingsInEffect, consumer_group_settings, share_group_settings
+from raftkafka.broker.coordinators.producer_ids import ProducerIds
+from raftkafka.broker.effects import CloseConnection, NodeEffect
+from raftkafka.broker.membership.adaptive_timeout import AdaptiveTimeout
+from raftkafka.broker.membership.directory_reports import DirectoryReports
+from raftkafka.broker.membership.lifecycle import BrokerLifecycle, LifecycleSettings
+from raftkafka.broker.membership.session import ControllerSession
+from raftkafka.broker.membership.stalls import Stalls
+from raftkafka.broker.membership.suspects import Suspects
+from raftkafka.broker.metrics.commit_times import CommitTimes
+from raftkafka.broker.metrics.node_counts import NodeCounts
+from raftkafka.broker.metrics.replica_counts import ReplicaCounts
+from raftkafka.broker.metrics.request_counts import RequestCounts
+from raftkafka.broker.network.authentication import Logins
+from raftkafka.broker.network.connection import Connection
+from raftkafka.broker.network.inter_broker_client import PeerRequests
+from raftkafka.broker.network.scram_users import ScramUsers
+from raftkafka.broker.quorum.control_frames import ControlRequest, Hello
+from raftkafka.broker.quorum.control_links import ControlLinks
+from raftkafka.broker.quorum.controller_channel import ControllerChannel
+from raftkafka.broker.quorum.controller_host import ControllerHost
+from raftkafka.broker.quorum.voter_auto_join import OwnVote, OwnVoteSettings
+from raftkafka.broker.quota.client_quotas import ClientQuotas
+from raftkafka.broker.quota.connection_limits import ConnectionLimits
+from raftkafka.broker.quota.mutation_quota import MutationQuota
+from raftkafka.broker.quota.muted_connections import MutedConnections
+from raftkafka.broker.requests.router import Router
+from raftkafka.broker.services import Services
+from raftkafka.controller.controller import QuorumController
+from raftkafka.controller.settings import BalanceSettings, BalanceStrategy, ControllerSettings
+from raftkafka.group.coordinator import GroupCoordinator
+from raftkafka.group.settings import GroupSettings
+from raftkafka.metadata.image import MetadataImage
+from raftkafka.metadata.records import ScramRecord
+from raftkafka.metadata.topic_config import TopicConfigResolver
+from raftkafka.metadata.topics import TopicsImage
+from raftkafka.raft.config import RaftConfig
+from raftkafka.raft.driver import RaftDriver
+from raftkafka.raft.lease import followed_epoch
+from raftkafka.raft.node import NotLeader
+from raftkafka.raft.voters import Voter
+from raftkafka.replication.replica_manager import ReplicaManager
+from raftkafka.replication.values import ReplicaSettings, TopicReplicationConfig
+from raftkafka.security.authorizer import Authorizer, authorizer_of, may_act_for_cluster
+from raftkafka.security.listener_keys import keys_of_listener
+from raftkafka.security.sasl import sasl_settings
+from raftkafka.storage.cleaner import CleanerSettings
+from raftkafka.storage.log_manager import LogManager, LogManagerSettings
+from raftkafka.storage.meta_properties import METADATA_DIRECTORY, MetaProperties
+from raftkafka.transaction.coordinator import TransactionCoordinator
+from raftkafka.transaction.settings import TransactionSettings
+
+TRANSACTION_VERSION = "transaction.version"
+"""The feature that says how transactions work; see KIP-890."""
+CORRELATION_ID_BYTES = 6
+"""So many of a process's random bytes are where its correlation ids begin; they fit into 63 bits for longer than it will run."""
+RACK_AWARE_SELECTOR = "org.apache.kafka.common.replica.RackAwareReplicaSelector"
+READ_FOLLOWER_LINGER_MS, UNREAD_FOLLOWER_LINGER_MS = 5, 100
+"""How long a high watermark waits for data that takes it to a follower: who sends consumers there (KIP-392) wants it soon. Otherwise the
+follower needs it at an election alone, where a lagging one costs a round trip; a message of its own after each batch would cost more than
+the batch does."""
+
+
+@attrs.define(eq=False, kw_only=True)
+class Parts:
+    """Everything that one node is made of. `controller` and `own_vote` exist on controllers, `lifecycle` and `directories` on
+    brokers.
+    """
+
+    services: Services
+    raft: RaftDriver
+    logs: LogManager
+    replicas: ReplicaManager
+    replica_counts: ReplicaCounts
+    counts: NodeCounts
+    groups: GroupCoordinator
+    group_log: GroupLog
+    transactions: TransactionCoordinator
+    transaction_log: GroupLog
+    peers: PeerRequests
+    channel: ControllerChannel
+    links: ControlLinks
+    router: Router
+    controller: QuorumController | None
+    controller_host: ControllerHost | None
+    lifecycle: BrokerLifecycle | None
+    directories: DirectoryReports | None
+    own_vote: OwnVote | None
+    logins: Logins | None
+    slices: Slices
+    stalls: Stalls
+    timeout: AdaptiveTimeout
+    emit: Callable[[NodeEffect], None]
+
+
+class MetadataLog:
+    """The controller's way to write: the Raft node of this process."""
+
+    def __init__(self, raft: RaftDriver, times: CommitTimes) -> None:
+        self._raft = raft
+        self._times = times
+
+    def append(self, records: Sequence[bytes], now_ms: int) -> int:
+        """Proposes entries; NOT_CONTROLLER when this node does not lead the quorum any more."""
+        try:
+            last_offset = self._raft.propose(records, now_ms)
+        except NotLeader as error:
+            raise ApiError(ErrorCode.NOT_CONTROLLER, f"node {error.leader_id} leads the metadata quorum") from None
+        self._times.written(last_offset, now_ms)
+        return last_offset
+
+
+class ImageTopics:
+    """The topics of the current image, as the coordinators ask for them."""
+
+    def __init__(self, image: Callable[[], MetadataImage]) -> None:
+        self._image = image
+        self._names: tuple[TopicsImage | None, frozenset[str]] = (None, frozenset())
+
+    def name_of(self, topic_id: TopicId) -> str | None:
+        topic = self._image().topics.by_id.get(topic_id)
+        return topic.name if topic is not None else None
+
+    def id_of(self, name: str) -> TopicId | None:
+        topic = self._image().topics.by_name.get(name)
+        return topic.topic_id if topic is not None else None
+
+    def partition_count(self, name: str) -> int:
+        topic = self._image().topics.by_name.get(name)
+        return len(topic.partitions) if topic is not None else 0
+
+    def names(self) -> Collection[str]:
+        topics = self._image().topics
+        known, names = self._names
+        if topics is not known:
+            self._names = topics, names if names == topics.by_name.keys() else frozenset(topics.by_name)
+        return self._names[1]
+
+    def version(self) -> object:
+        return self._image().topics
+
+    def leader_of(self, partition: TopicPartition) -> NodeId | None:
+        topic = self._image().topics.by_name.get(partition.topic)
+        registration = topic.partitions.get(partition.partition) if topic is not None else None
+        return registration.leader if registration is not None else None
+
+
+@attrs.frozen(kw_only=True)
+class Ports:
+    """What the parts call in the node that holds them."""
+
+    emit: Callable[[NodeEffect], None]
+    touch: Callable[[Connection], None]
+    send_control: Callable[[NodeId, int, ControlRequest], bool]
+    peer_restarted: Callable[[NodeId, bytes], None]
+    peer_unreachable: Callable[[NodeId], None]
+    peer_connected: Callable[[NodeId], None]
+    muted: MutedConnections
+    clock: Callable[[], int]
+
+
+def assemble(
+    *,
+    config: BrokerConfig,
+    disk: Disk,
+    rng: random.Random,
+    meta: MetaProperties,
+    ports: Ports,
+    request_timer: Callable[[], int] | None = None,
+    clock_ms: Callable[[], int] | None = None,
+) -> Parts:
+    """Builds the parts; nothing is read from disk and nothing is sent before the node starts."""
+    failures = Failures(ports.emit)
+    counts = NodeCounts(clock=ports.clock)
+    incarnation_id = random_id(rng)
+    slices = Slices()
+    voters = {node_id: (address.host, address.port) for node_id, address in sorted(config.quorum_voters.items())}
+    raft = _raft(config, disk, rng, meta, voters)
+    topic_configs = TopicConfigResolver(node_id=config.node_id, static=config.static)
+    logs = _logs(config, disk, topic_configs, rng)
+    logs.failures = failures
+    stalls, timeout = Stalls(), AdaptiveTimeout(config.broker_session_timeout_ms)
+    channel = ControllerChannel(
+        send=ports.send_control,
+        first_correlation_id=int.from_bytes(incarnation_id[:CORRELATION_ID_BYTES]),
+        clock=ports.clock,
+        on_round_trip=timeout.observe,
+    )
+    lifecycle: BrokerLifecycle | None = None
+    directories: DirectoryReports | None = None
+
+    def broker_epoch() -> int:
+        return lifecycle.broker_epoch if lifecycle is not None else -1
+
+    def session_lost(now_ms: int) -> bool:
+        return lifecycle is not None and lifecycle.session.is_lost(now_ms)
+
+    def session_expired(now_ms: int) -> bool:
+        return lifecycle is not None and lifecycle.session.is_expired(now_ms)
+
+    def knows_rights(now_ms: int) -> bool:
+        return not session_lost(now_ms) and (lifecycle is None or lifecycle.is_waited_for)
+
+    replicas = _replicas(config, logs, topic_configs, rng, slices, failures)
+    replicas.session_expired = lambda now_ms: lifecycle is not None and lifecycle.session.is_expired(now_ms)
+    replicas.use_voters(lambda: raft.state.voters)
+    replicas.grace_ms = lambda since_ms, now_ms: stalls.total_ms(since_ms) + timeout.extra_ms(now_ms)
+    replica_counts = ReplicaCounts(config.node_id, replicas)
+    logs.high_watermark_of = replicas.hosted_high_watermark
+    logs.retention.on_log_start_moved = replicas.log_start_moved
+    group_log = GroupLog(replicas)
+    topics = ImageTopics(lambda: services.image)
+    groups = GroupCoordinator(
+        log=group_log,
+        topics=topics,
+        slices=slices,
+        settings=_group_settings(config),
+        rng=child_rng(rng),
+        consumer_settings=SettingsInEffect(consumer_group_settings, lambda: services.config, lambda: services.image),
+        share_settings=SettingsInEffect(share_group_settings, lambda: services.config, lambda: services.image),
+        session_lost=session_lost,
+        session_expired=session_expired,
+        failures=failures,
+    )
+    producer_ids = ProducerIds(channel, node_id=config.node_id, broker_epoch=broker_epoch)
+    transaction_log = GroupLog(replicas)
+    transactions = TransactionCoordinator(
+        log=transaction_log,
+        topics=topics,
+        slices=slices,
+        settings=_transaction_settings(config),
+        cluster_version=lambda: services.image.features.get(TRANSACTION_VERSION, 0),
+        allocate_producer_id=producer_ids.allocate,
+        session_lost=session_lost,
+        session_expired=session_expired,
+        failures=failures,
+    )
+    services = Services(
+        node_id=config.node_id,
+        config=config,
+        cluster_id=meta.cluster_id,
+        image=MetadataImage(cluster_id=meta.cluster_id),
+        raft=raft,
+        logs=logs,
+        replicas=replicas,
+        replica_counts=replica_counts,
+        requests=RequestCounts(clock_ms),
+        groups=groups,
+        transactions=transactions,
+        channel=channel,
+        producer_ids=producer_ids,
+        suspects=Suspects(),
+        quotas=ClientQuotas(window_count=config.quota_window_num, window_ms=config.quota_window_size_seconds * 1_000),
+        connections=ConnectionLimits(config),
+        muted=ports.muted,
+        clock=ports.clock,
+        request_timer=request_timer,
+        close_connection=lambda connection, reason: ports.emit(CloseConnection(connection, reason)),
+        failures=failures,
+        authorizer=authorizer_of(config.security_keys, lambda: services.image.acls),
+        knows_rights=knows_rights,
+    )
+    if config.is_broker:
+        lifecycle = BrokerLifecycle(
+            _lifecycle_settings(config, meta, incarnation_id, logs),
+            channel,
+            applied_offset=lambda: services.applied_offset,
+            ready=lambda: services.has_roles,
+            lost=lambda: logs.lost,
+            session=_session(config, raft, lambda: services.applied_offset),
+            timeout=timeout,
+            untold_failures=lambda: directories.untold_failures() if directories is not None else (),
+            followed_epoch=lambda: followed_epoch(raft.state),
+            traffic=replica_counts,
+        )
+        directories = DirectoryReports(
+            node_id=config.node_id,
+            logs=logs,
+            channel=channel,
+            lifecycle=lifecycle,
+            image=lambda: services.image,
+            failure_timeout_ms=config.log_dir_failure_timeout_ms,
+        )
+    log = MetadataLog(raft, counts.commits)
+    controller = _controller(config, meta, log, read_initial_users(disk, config), rng, failures) if config.is_controller else None
+    return Parts(
+        services=services,
+        raft=raft,
+        logs=logs,
+        replicas=replicas,
+        replica_counts=replica_counts,
+        counts=counts,
+        groups=groups,
+        group_log=group_log,
+        transactions=transactions,
+        transaction_log=transaction_log,
+        peers=PeerRequests(
+            node_id=config.node_id,
+            incarnation_id=incarnation_id,
+            endpoint_of=lambda node_id: services.endpoint(node_id, config.inter_broker_listener_name),
+            emit=ports.emit,
+            failures=failures,
+        ),
+        channel=channel,
+        links=ControlLinks(
+            hello=Hello(cluster_id=meta.cluster_id, node_id=config.node_id, incarnation_id=incarnation_id),
+            peers=voters,
+            redial_backoff_ms=config.controller_quorum_retry_backoff_ms,
+            contacts=_contacts(config),
+            emit=ports.emit,
+            touch=ports.touch,
+            restarted=ports.peer_restarted,
+            unreachable=ports.peer_unreachable,
+            connected=ports.peer_connected,
+            learned=raft.met,
+            admits=lambda connection: may_act_for_cluster(services.authorizer, connection.principal, connection.client_host),
+        ),
+        router=Router(services, ports.touch, slices),
+        controller=controller,
+        controller_host=_controller_host(config, controller, raft, meta, failures, services.authorizer) if controller is not None else None,
+        lifecycle=lifecycle,
+        directories=directories,
+        own_vote=OwnVote(_own_vote_settings(config, meta), raft, channel, ports.emit) if config.is_controller else None,
+        logins=_logins(config, services, rng, ports),
+        slices=slices,
+        stalls=stalls,
+        timeout=timeout,
+        emit=ports.emit,
+    )
+
+
+def _contacts(config: BrokerConfig) -> list[tuple[str, int]]:
+    """Whom to ask for the quorum; this node itself, which is often among them, knows nothing that it does not."""
+    own = config.controller_endpoint
+    return [(each.host, each.port) for each in config.quorum_contacts if own is None or (each.host, each.port) != (own.host, own.port)]
+
+
+def _raft(config: BrokerConfig, disk: Disk, rng: random.Random, meta: MetaProperties, voters: dict[NodeId, tuple[str, int]]) -> RaftDriver:
+    timeout_ms = config.controller_quorum_election_timeout_ms
+    is_given = "controller.quorum.fetch.timeout.ms" in config.static
+    silence_ms = config.controller_quorum_fetch_timeout_ms if is_given else 2 * timeout_ms
+    return RaftDriver(
+        node_id=config.node_id,
+        directory_id=meta.directory_id,
+        voters={node_id: Voter(endpoints=((config.controller_listener_name, host, port),)) for node_id, (host, port) in voters.items()},
+        disk=disk,
+        directory=f"{config.metadata_log_dir}/{METADATA_DIRECTORY}",
+        config=RaftConfig(
+            election_timeout_min_ms=timeout_ms,
+            election_timeout_max_ms=2 * timeout_ms,
+            check_quorum_timeout_ms=silence_ms,
+            disabled_rules=config.disabled_rules,
+        ),
+        rng=child_rng(rng),
+    )
+
+
+def _session(config: BrokerConfig, raft: RaftDriver, applied_offset: Callable[[], int]) -> ControllerSession:
+    return ControllerSession(
+        timeout_ms=config.broker_session_timeout_ms,
+        applied_offset=applied_offset,
+        is_irreplaceable=lambda: len(raft.state.voters) == 1 and config.node_id in raft.state.voters,
+        disabled_rules=config.disabled_rules,
+    )
+
+
+def _own_vote_settings(config: BrokerConfig, meta: MetaProperties) -> OwnVoteSettings:
+    endpoint = config.controller_endpoint
+    return OwnVoteSettings(
+        node_id=config.node_id,
+        directory_id=meta.directory_id,
+        cluster_id=meta.cluster_id,
+        endpoints=((endpoint.name, endpoint.host, endpoint.port),) if endpoint is not None else (),
+        joins=config.controller_quorum_auto_join_enable,
+    )
+
+
+def _controller(
+    config: BrokerConfig,
+    meta: MetaProperties,
+    log: MetadataLog,
+    users: Sequence[ScramRecord],
+    rng: random.Random,
+    failures: Failures,
+) -> QuorumController:
+    return QuorumController(
+        node_id=config.node_id,
+        cluster_id=meta.cluster_id,
+        log=log,
+        settings=ControllerSettings(
+            broker_session_timeout_ms=config.broker_session_timeout_ms,
+            num_partitions=config.num_partitions,
+            default_replication_factor=config.default_replication_factor,
+            min_insync_replicas=config.min_insync_replicas,
+            unclean_leader_election_enable=config.unclean_leader_election_enable,
+            delete_topic_enable=config.delete_topic_enable,
+            auto_leader_rebalance_enable=config.auto_leader_rebalance_enable,
+            leader_imbalance_check_interval_ms=config.leader_imbalance_check_interval_seconds * 1000,
+            balance=_balance_settings(config),
+            static=config.static,
+            initial_records=tuple(users),
+            disabled_rules=config.disabled_rules,
+        ),
+        rng=child_rng(rng),
+        failures=failures,
+    )
+
+
+def _balance_settings(config: BrokerConfig) -> BalanceSettings:
+    return BalanceSettings(
+        imbalance_percentage=config.leader_imbalance_per_broker_percentage,
+        strategy=BalanceStrategy(config.leader_rebalance_strategy),
+        load_interval_ms=config.leader_rebalance_load_interval_ms,
+        tolerance_percentage=config.leader_rebalance_load_tolerance_percentage,
+        cooldown_ms=config.leader_rebalance_load_cooldown_ms,
+        max_moves=config.leader_rebalance_load_moves_max,
+        min_bytes_per_second=config.leader_rebalance_load_min_bytes_per_second,
+        moves_replicas=config.leader_rebalance_replica_moves_enable,
+        replica_throttle_bytes_per_second=config.leader_rebalance_replica_throttle_bytes_per_second,
+    )
+
+
+def _logins(config: BrokerConfig, services: Services, rng: random.Random, ports: Ports) -> Logins | None:
+    """The logins of the listeners with SASL; None where there is none."""
+    names = [each.name for each in config.listeners if each.security_protocol.startswith("SASL")]
+    if not names:
+        return None
+    keys = config.security_keys
+    users = ScramUsers(lambda: services.image)
+    return Logins(
+        settings={name: sasl_settings(keys_of_listener(name, keys)) for name in names},
+        controller_listener=config.controller_listener_name,
+        credential_of=users.credential,
+        decoys_of=users.decoys,
+        rng=child_rng(rng),
+        delay_ms=config.connection_failed_authentication_delay_ms,
+        max_bytes=config.sasl_server_max_receive_size,
+        emit=ports.emit,
+        touch=ports.touch,
+        close=services.close_connection,
+        mute=ports.muted.mute,
+    )
+
+
+def _controller_host(
+    config: BrokerConfig,
+    controller: QuorumController,
+    raft: RaftDriver,
+    meta: MetaProperties,
+    failures: Failures,
+    authorizer: Authorizer | None,
+) -> ControllerHost:
+    mutations = MutationQuota(
+        window_count=config.controller_quota_window_num,
+        window_ms=config.controller_quota_window_size_seconds * 1_000,
+        default_partitions=config.num_partitions,
+    )
+    return ControllerHost(controller, raft, meta.cluster_id, mutations, failures, authorizer)
+
+
+def _group_settings(config: BrokerConfig) -> GroupSettings:
+    return GroupSettings(
+        initial_rebalance_delay_ms=config.group_initial_rebalance_delay_ms,
+        min_session_timeout_ms=config.group_min_session_timeout_ms,
+        max_session_timeout_ms=config.group_max_session_timeout_ms,
+        max_size=config.group_max_size,
+        offset_metadata_max_bytes=config.offset_metadata_max_bytes,
+        offsets_retention_ms=config.offsets_retention_minutes * 60_000,
+        offsets_retention_check_interval_ms=config.offsets_retention_check_interval_ms,
+        offset_commit_timeout_ms=config.offsets_commit_timeout_ms,
+        disabled_rules=config.disabled_rules,
+    )
+
+
+def _transaction_settings(config: BrokerConfig) -> TransactionSettings:
+    return TransactionSettings(
+        max_timeout_ms=config.transaction_max_timeout_ms,
+        id_expiration_ms=config.transactional_id_expiration_ms,
+        timeout_check_interval_ms=config.transaction_abort_timed_out_transaction_cleanup_interval_ms,
+        expiry_check_interval_ms=config.transaction_remove_expired_transaction_cleanup_interval_ms,
+        disabled_rules=config.disabled_rules,
+    )
+
+
+def _lifecycle_settings(
+    config: BrokerConfig, meta: MetaProperties, incarnation_id: bytes, logs: LogManager
+) -> Callable[[], LifecycleSettings]:
+    def settings() -> LifecycleSettings:
+        return LifecycleSettings(
+            node_id=config.node_id,
+            cluster_id=meta.cluster_id,
+            incarnation_id=incarnation_id,
+            listeners=config.advertised_listeners,
+            rack=config.broker_rack,
+            directories=logs.placement.online_ids() or (meta.directory_id,),
+            previous_broker_epoch=logs.previous_broker_epoch,
+            heartbeat_interval_ms=config.broker_heartbeat_interval_ms,
+            registration_timeout_ms=config.initial_broker_registration_timeout_ms,
+            controlled_shutdown=config.controlled_shutdown_enable,
+        )
+
+    return settings
+
+
+def _logs(config: BrokerConfig, disk: Disk, topic_configs: TopicConfigResolver, rng: random.Random) -> LogManager:
+    defaults = topic_configs.settings(MetadataImage(cluster_id="").configs, "").log
+    settings = LogManagerSettings(
+        default_config=defaults,
+        retention_check_interval_ms=config.log_retention_check_interval_ms,
+        checkpoint_interval_ms=min(config.log_flush_offset_checkpoint_interval_ms, config.log_flush_start_offset_checkpoint_interval_ms),
+        cleaner=cleaner_settings(config),
+        disabled_rules=config.disabled_rules,
+    )
+    logs = LogManager(disk=disk, log_dirs=config.log_dirs, settings=settings, rng=child_rng(rng))
+    logs.placement.cordon(config.cordoned_log_dirs)
+    return logs
+
+
+def cleaner_settings(config: BrokerConfig) -> CleanerSettings:
+    """What the log.cleaner keys say, static or dynamic."""
+    return CleanerSettings(
+        enabled=config.log_cleaner_enable,
+        backoff_ms=config.log_cleaner_backoff_ms,
+        dedupe_buffer_bytes=config.log_cleaner_dedupe_buffer_size,
+        io_max_bytes_per_second=config.log_cleaner_io_max_bytes_per_second,
+    )
+
+
+def _replicas(
+    config: BrokerConfig, logs: LogManager, topic_configs: TopicConfigResolver, rng: random.Random, slices: Slices, failures: Failures
+) -> ReplicaManager:
+    def topic_config(image: MetadataImage, topic: str) -> TopicReplicationConfig:
+        settings = topic_configs.settings(image.configs, topic)
+        return TopicReplicationConfig(min_insync_replicas=settings.min_insync_replicas, log=settings.log)
+
+    rack_aware = config.replica_selector_class == RACK_AWARE_SELECTOR
+    return ReplicaManager(
+        node_id=config.node_id,
+        logs=logs,
+        settings=ReplicaSettings(
+            replica_lag_time_max_ms=config.replica_lag_time_max_ms,
+            follower_silence_ms=config.replica_fetch_wait_max_ms + config.broker_session_timeout_ms,
+            fetch_wait_max_ms=config.replica_fetch_wait_max_ms,
+            fetch_min_bytes=config.replica_fetch_min_bytes,
+            fetch_max_bytes=config.replica_fetch_max_bytes,
+            fetch_response_max_bytes=config.replica_fetch_response_max_bytes,
+            fetch_backoff_ms=config.replica_fetch_backoff_ms,
+            fetch_timeout_ms=config.replica_socket_timeout_ms,
+            high_watermark_checkpoint_interval_ms=config.replica_high_watermark_checkpoint_interval_ms,
+            client_fetch_max_bytes=config.fetch_max_bytes,
+            fetch_session_slots=config.max_incremental_fetch_session_cache_slots,
+            high_watermark_linger_ms=READ_FOLLOWER_LINGER_MS if rack_aware else UNREAD_FOLLOWER_LINGER_MS,
+            rack_aware_selector=rack_aware,
+            disabled_rules=config.disabled_rules,
+        ),
+        topic_config=topic_config,
+        rng=child_rng(rng),
+        slices=slices,
+        failures=failures,
+    )

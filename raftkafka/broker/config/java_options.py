@@ -1,0 +1,99 @@
+"""The security settings in `KAFKA_OPTS`, which holds the JVM options of an Apache Kafka broker.
+
+`-Djava.security.auth.login.config=FILE` names a JAAS file. Its section `<listener>.KafkaServer`, or else `KafkaServer`, supplies the
+`sasl.jaas.config` of each mechanism for which a listener does not have that key. Options that configure Java's TLS are rejected.
+
+`KAFKA_OPTS` is often set for Apache's command line tools, so it is read only as far as a listener of this node depends on it.
+
+Sources: KIP-85, KIP-103; the file syntax of javax.security.auth.login.Configuration.
+"""
+
+from __future__ import annotations
+
+import re
+from pathlib import Path
+
+from raftkafka.base.text_files import UnreadableText, read_text_file
+from raftkafka.broker.config.properties import PropertyEntry
+from raftkafka.broker.config.security_checks import NodeSecurity
+from raftkafka.security.jaas import MECHANISMS_OF_MODULE
+from raftkafka.security.listener_keys import JAAS_CONFIG, prefix_of
+
+JAVA_OPTIONS = "KAFKA_OPTS"
+_JAAS_OPTION = "-Djava.security.auth.login.config"
+_TLS_OPTIONS = ("-Djavax.net.ssl.", "-Djdk.tls.", "-Dcom.sun.net.ssl.", "-Djava.security.properties")
+_SECTION = "KafkaServer"
+_TOKEN = re.compile(r"""(//[^\n]*|/\*.*?(?:\*/|\Z))|"(?:\\.|[^"\\\n])*"?|'(?:\\.|[^'\\\n])*'?|[^"'/{};]+|.""", re.DOTALL)
+"""A comment (group 1), a quoted string, or other text. Braces and semicolons are tokens of their own."""
+
+
+class JavaOptionError(ValueError):
+    """An option cannot be enforced. The message never contains a value from the JAAS file."""
+
+
+def entries_of_java_options(options: str, node: NodeSecurity) -> list[PropertyEntry]:
+    """The per-listener JAAS keys that these JVM options add to a node's configuration. Raises `JavaOptionError`."""
+    values = {name: value for name, _, value in (word.replace('"', "").replace("'", "").partition("=") for word in options.split())}
+    for name in values:
+        if name.startswith(_TLS_OPTIONS) and any(protocol.endswith("SSL") for protocol in node.protocols.values()):
+            raise JavaOptionError(
+                f"{name} configures Java's TLS, which is not used here. Use KAFKA_SSL_ENABLED_PROTOCOLS, KAFKA_SSL_CIPHER_SUITES, "
+                "KAFKA_SSL_KEYSTORE_LOCATION or KAFKA_SSL_TRUSTSTORE_LOCATION instead."
+            )
+    path = values.get(_JAAS_OPTION, "").removeprefix("=").removeprefix("file:")
+    missing = [(name, each) for name in node.protocols for each in node.mechanisms(name) if _key(name, each) not in node.keys]
+    if not path or not missing:
+        return []
+    sections = _read_sections(Path(path))
+    entries = []
+    for listener, mechanism in missing:
+        section = next((name for name in (f"{listener.lower()}.{_SECTION}", _SECTION) if name in sections), _SECTION)
+        line = _line_of(mechanism, sections.get(section, []), where=f"{path}, section {section}")
+        if line is not None:
+            entries.append(PropertyEntry(_key(listener, mechanism), line, f"${JAVA_OPTIONS} ({path}, section {section})"))
+    return entries
+
+
+def _key(listener: str, mechanism: str) -> str:
+    return f"{prefix_of(listener)}{mechanism.lower()}.{JAAS_CONFIG}"
+
+
+def _line_of(mechanism: str, lines: list[str], *, where: str) -> str | None:
+    """The one login module entry of a section that configures this mechanism."""
+    modules = [line.split()[0] for line in lines]
+    if any(module not in MECHANISMS_OF_MODULE for module in modules):
+        raise JavaOptionError(f"{where}: only these login modules are supported: {', '.join(MECHANISMS_OF_MODULE)}.")
+    matching = [line for line, module in zip(lines, modules, strict=True) if mechanism in MECHANISMS_OF_MODULE[module]]
+    if len(matching) > 1:
+        raise JavaOptionError(f"{where}: the login module of {mechanism} appears more than once. Merge its entries.")
+    return matching[0] if matching else None
+
+
+def _read_sections(path: Path) -> dict[str, list[str]]:
+    """The entries of each section of a JAAS file, in the form that `sasl.jaas.config` takes."""
+    advice = "Correct the file, or set KAFKA_LISTENER_NAME_<LISTENER>_<MECHANISM>_SASL_JAAS_CONFIG instead."
+    try:
+        text = read_text_file(path)
+    except (OSError, UnreadableText) as error:
+        reason = error.strerror if isinstance(error, OSError) else error
+        raise JavaOptionError(f"the JAAS file {path} cannot be read: {reason}. {advice}") from None
+    malformed = JavaOptionError(f'{path} is not a JAAS file of the form Name {{ module flag option="value"; }};. {advice}')
+    sections: dict[str, list[str]] = {}
+    section: list[str] | None = None
+    pending = ""
+    for token in _TOKEN.finditer(text):
+        if token[0] not in ("{", "}", ";"):
+            pending += " " if token[1] else token[0]
+            continue
+        words, pending = pending.strip(), ""
+        if token[0] == "{" and section is None and words and words.strip('"') not in sections:
+            section = sections[words.strip('"')] = []
+        elif token[0] == ";" and section is not None and words:
+            section.append(f"{words};")
+        elif token[0] == "}" and section is not None and not words:
+            section = None
+        elif token[0] != ";" or words:
+            raise malformed
+    if section is not None or pending.strip():
+        raise malformed
+    return sections

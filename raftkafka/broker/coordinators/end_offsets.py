@@ -1,0 +1,53 @@
+"""Where partitions end, as their leaders say it, here and on other brokers."""
+
+from __future__ import annotations
+
+import contextlib
+from collections.abc import Callable, Mapping, Sequence
+
+from raftkafka.base.errors import ApiError, ErrorCode
+from raftkafka.base.ids import NO_NODE, NodeId, PartitionKey
+from raftkafka.broker.components import Parts
+from raftkafka.protocol.messages.list_offsets import ListOffsetsPartition, ListOffsetsRequest, ListOffsetsResponse, ListOffsetsTopic
+from raftkafka.replication.offset_queries import LATEST
+
+LIST_OFFSETS_KEY = 2
+
+
+def ask_end_offsets(
+    parts: Parts, keys: Sequence[PartitionKey], done: Callable[[Mapping[PartitionKey, int]], None], *, deadline_ms: int
+) -> None:
+    """`done` gets the ends that are known by then; a partition whose leader cannot say it is left out."""
+    services = parts.services
+    found: dict[PartitionKey, int] = {}
+    by_leader: dict[NodeId, list[PartitionKey]] = {}
+    for key in keys:
+        registration = services.image.partition(key)
+        if registration is not None and registration.leader != NO_NODE:
+            by_leader.setdefault(registration.leader, []).append(key)
+    for key in by_leader.pop(services.node_id, ()):
+        with contextlib.suppress(ApiError):
+            offset = services.replicas.list_offsets(key, LATEST, isolation_level=0, current_leader_epoch=-1, replica_id=-1).offset
+            found[key] = offset
+    unanswered = len(by_leader)
+    if not unanswered:
+        done(found)
+
+    def answered(response: ListOffsetsResponse | None) -> None:
+        nonlocal unanswered
+        unanswered -= 1
+        for topic in response.topics if response is not None else ():
+            known = services.image.topics.by_name.get(topic.name)
+            for partition in topic.partitions:
+                if known is not None and partition.error_code == ErrorCode.NONE:
+                    found[PartitionKey(known.topic_id, partition.partition_index)] = partition.offset
+        if not unanswered:
+            done(found)
+
+    for leader, led in by_leader.items():
+        topics: dict[str, list[ListOffsetsPartition]] = {}
+        for topic_id, number in led:
+            asked = ListOffsetsPartition(partition_index=number, timestamp=LATEST)
+            topics.setdefault(services.image.topics.by_id[topic_id].name, []).append(asked)
+        request = ListOffsetsRequest(topics=[ListOffsetsTopic(name=name, partitions=partitions) for name, partitions in topics.items()])
+        parts.peers.ask(leader, LIST_OFFSETS_KEY, request, answered, deadline_ms=deadline_ms)

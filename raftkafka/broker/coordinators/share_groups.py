@@ -1,0 +1,235 @@
+"""Share groups on this node, and between nodes: who asks for the state of a share-partition finds its coordinator here.
+
+    coordinator of a group ──initialize, delete, summarize──▶ share coordinators
+    leader of a partition  ──read, write───────────────────▶
+
+What concerns this node itself takes no detour over a socket, and waits for the next `settle` all the same: no part is entered at its work.
+All of it is made when somebody first needs it.
+"""
+
+from __future__ import annotations
+
+from collections import deque
+from collections.abc import Callable, Collection, Mapping, Sequence
+from functools import partial
+from typing import TYPE_CHECKING
+
+from raftkafka.base.errors import ApiError, ErrorCode
+from raftkafka.base.ids import NO_NODE, NodeId, PartitionKey, TopicId
+from raftkafka.broker.coordinators.coordinator_log import GroupLog
+from raftkafka.broker.coordinators.end_offsets import ask_end_offsets
+from raftkafka.broker.coordinators.group_configs import SettingsInEffect, share_settings
+from raftkafka.broker.quorum.controller_channel import FAR_FUTURE_MS
+from raftkafka.broker.requests.auto_topic_creation import create_topics
+from raftkafka.coordinator.partitions import partition_for
+from raftkafka.coordinator.share_states import SHARE_STATE_TOPIC, Answered, Questions, ShareKey, StateAnswer, StateApi
+from raftkafka.coordinator.timers import Instant
+
+if TYPE_CHECKING:
+    from raftkafka.broker.components import Parts
+    from raftkafka.broker.network.connection import Connection
+    from raftkafka.share.coordinator import ShareCoordinator
+    from raftkafka.share.leader import ShareLeader
+
+TIMEOUT_MS = 5_000
+"""So long a broker waits for the answer of another. One that has died is noticed much sooner."""
+
+
+class ShareGroups:
+    """The two machines of share groups, and the questions under way between them."""
+
+    def __init__(self, parts: Parts) -> None:
+        self._parts = parts
+        self.log = GroupLog(parts.replicas)
+        """`__share_group_state`, as far as this broker leads it."""
+        self._leader: ShareLeader | None = None
+        self._coordinator: ShareCoordinator | None = None
+        self._local: deque[Callable[[Instant], None]] = deque()
+        parts.groups.ask_share_states = self.ask
+        parts.groups.ask_end_offsets = self.ask_end_offsets
+
+    @property
+    def leader(self) -> ShareLeader:
+        """Serves members."""
+        if self._leader is None:
+            from raftkafka.broker.coordinators.share_log_reader import ReplicasAsSharedLog
+            from raftkafka.share.leader import ShareLeader
+
+            services = self._parts.services
+            self._leader = ShareLeader(
+                log=ReplicasAsSharedLog(self._parts.replicas),
+                ask=self.ask,
+                settings=SettingsInEffect(share_settings, lambda: services.config, lambda: services.image),
+                session_limit=lambda: services.config.group_share_max_share_sessions,
+                has_topic=lambda topic_id: topic_id in services.image.topics.by_id,
+                session_lost=self._session_lost,
+                session_expired=self._session_expired,
+                disabled_rules=services.config.disabled_rules,
+                failures=services.failures,
+            )
+        return self._leader
+
+    @property
+    def coordinator(self) -> ShareCoordinator:
+        """Keeps the states of share-partitions."""
+        if self._coordinator is None:
+            from raftkafka.share.coordinator import ShareCoordinator
+
+            services = self._parts.services
+            self._coordinator = ShareCoordinator(
+                log=self.log,
+                partition_count=self._partition_count,
+                slices=self._parts.slices,
+                commit_timeout_ms=services.config.share_coordinator_write_timeout_ms,
+                session_lost=self._session_lost,
+                session_expired=self._session_expired,
+                disabled_rules=services.config.disabled_rules,
+                failures=services.failures,
+            )
+        return self._coordinator
+
+    @property
+    def in_use(self) -> tuple[ShareLeader | None, ShareCoordinator | None]:
+        """Those that somebody has needed until now, for who only looks."""
+        return self._leader, self._coordinator
+
+    def _session_lost(self, now_ms: int) -> bool:
+        """Whether the controller may take this broker for dead."""
+        return self._parts.lifecycle is not None and self._parts.lifecycle.session.is_lost(now_ms)
+
+    def _session_expired(self, now_ms: int) -> bool:
+        """Whether the session has lapsed for longer than requests wait for it."""
+        return self._parts.lifecycle is not None and self._parts.lifecycle.session.is_expired(now_ms)
+
+    def _partition_count(self) -> int:
+        topic = self._parts.services.image.topics.by_name.get(SHARE_STATE_TOPIC)
+        return 0 if topic is None else len(topic.partitions)
+
+    # --- the node's side
+
+    @property
+    def has_work(self) -> bool:
+        """Whether something waits for `settle`."""
+        return bool(self._local) or (self._leader is not None and self._leader.has_work)
+
+    def settle(self, instant: Instant) -> bool:
+        """Does what concerns this node; whether anything has moved."""
+        moved = self.has_work
+        while self._local:
+            self._parts.services.failures.call(self._local.popleft(), instant, part="share-groups")
+        if self._leader is not None:
+            self._leader.settle(instant)
+        if self._coordinator is not None:
+            for event in self._coordinator.drain():
+                self._parts.emit(event)
+        return moved
+
+    def tick(self, now_ms: int, wall_ms: int) -> None:
+        """Runs what is due."""
+        if self._leader is not None:
+            self._leader.tick(Instant(now_ms, wall_ms))
+        if self._coordinator is not None:
+            self._coordinator.tick(now_ms, wall_ms)
+
+    def next_deadline_ms(self) -> int:
+        """When `tick` has something to do."""
+        return min(
+            FAR_FUTURE_MS if self._leader is None else self._leader.next_deadline_ms(),
+            FAR_FUTURE_MS if self._coordinator is None else self._coordinator.next_deadline_ms(),
+        )
+
+    def connection_closed(self, connection: Connection, now_ms: int) -> None:
+        """Members who spoke on it are gone."""
+        if self._leader is not None:
+            self._leader.connection_closed(connection, Instant(now_ms, now_ms + self.log.wall_offset_ms))
+
+    def high_watermark_advanced(self, key: PartitionKey) -> None:
+        """There may be new records for members."""
+        if self._leader is not None:
+            self._leader.high_watermark_advanced(key)
+
+    def leadership_lost(self, key: PartitionKey, now_ms: int, wall_ms: int) -> None:
+        """This broker does not lead a partition any more that members may read."""
+        if self._leader is not None:
+            self._leader.leadership_lost(key, Instant(now_ms, wall_ms))
+
+    def topics_deleted(self, topics: Collection[TopicId]) -> None:
+        """The states of their partitions go too, and so do their counters."""
+        if self._leader is not None:
+            self._leader.counts.topics_deleted(topics)
+        if self._coordinator is not None:
+            self._coordinator.topics_deleted(topics)
+
+    # --- asking for states
+
+    def ask(self, api: StateApi, group_id: str, questions: Questions, answered: Answered) -> None:
+        """See `coordinator.share_states.AskStates`."""
+        self._local.append(lambda instant: self._ask_now(api, group_id, questions, answered, instant))
+
+    def _ask_now(self, api: StateApi, group_id: str, questions: Questions, answered: Answered, instant: Instant) -> None:
+        if not self._partition_count():
+            self._create_topic(api, group_id, questions, answered, instant)
+            return
+        topic = self._parts.services.image.topics.by_name[SHARE_STATE_TOPIC]
+        by_leader: dict[NodeId, list[PartitionKey]] = {}
+        for key in questions:
+            number = partition_for(str(ShareKey(group_id, key)), len(topic.partitions))
+            by_leader.setdefault(topic.partitions[number].leader, []).append(key)
+        answers: dict[PartitionKey, StateAnswer] = {}
+
+        def collect(some: Mapping[PartitionKey, StateAnswer], later: Instant) -> None:
+            answers.update(some)
+            if len(answers) == len(questions):
+                answered(answers, later)
+
+        for leader, keys in by_leader.items():
+            self._ask_node(leader, api, group_id, {key: questions[key] for key in keys}, collect, instant)
+
+    def _create_topic(self, api: StateApi, group_id: str, questions: Questions, answered: Answered, instant: Instant) -> None:
+        """The first share group of a cluster brings the topic along."""
+
+        def created(refusals: dict[str, ApiError]) -> None:
+            if self._partition_count():
+                self.ask(api, group_id, questions, answered)
+                return
+            refusal = refusals.get(SHARE_STATE_TOPIC)
+            answer = _not_available(f"{SHARE_STATE_TOPIC} is being created" if refusal is None else refusal.message)
+            self._local.append(partial(answered, dict.fromkeys(questions, answer)))
+
+        create_topics(self._parts.services, [SHARE_STATE_TOPIC], created, now_ms=instant.now_ms)
+
+    def _ask_node(
+        self,
+        leader: NodeId,
+        api: StateApi,
+        group_id: str,
+        questions: Questions,
+        done: Answered,
+        instant: Instant,
+    ) -> None:
+        if leader == NO_NODE:
+            done(dict.fromkeys(questions, _not_available("the share coordinator's partition has no leader now")), instant)
+        elif leader == self._parts.services.node_id:
+
+            def told(answers: Mapping[PartitionKey, StateAnswer], _: Instant) -> None:
+                self._local.append(partial(done, answers))
+
+            self.coordinator.ask(api, group_id, questions, told, instant)
+        else:
+            from raftkafka.broker.coordinators.share_state_messages import answers_in, request_of
+
+            def answered(response: object | None) -> None:
+                lost = dict.fromkeys(questions, _not_available("the share coordinator did not answer"))
+                self._local.append(partial(done, lost if response is None else {**lost, **answers_in(response)}))
+
+            self._parts.peers.ask(leader, api, request_of(api, group_id, questions), answered, deadline_ms=instant.now_ms + TIMEOUT_MS)
+
+    # --- asking where logs end
+
+    def ask_end_offsets(self, keys: Sequence[PartitionKey], done: Callable[[Mapping[PartitionKey, int]], None]) -> None:
+        """See `group.group_table.AskEndOffsets`."""
+        self._local.append(lambda instant: ask_end_offsets(self._parts, keys, done, deadline_ms=instant.now_ms + TIMEOUT_MS))
+
+
+def _not_available(reason: str) -> StateAnswer:
+    return StateAnswer(error_code=ErrorCode.COORDINATOR_NOT_AVAILABLE, error_message=reason)

@@ -1,0 +1,281 @@
+"""Logins on the listeners with SASL: who is on a connection is found out before anything else is read from it.
+
+The order is ApiVersions (may be left out), SaslHandshake, tokens, then everything else. A client that has to log in again before its
+session ends does so on the open connection (KIP-368).
+
+Invariants
+- Before a login succeeds nothing but the requests of the login and ApiVersions is looked at, on no listener and at no time; another one
+  closes the connection by its key alone.
+- Whatever is wrong with a credential, the client hears the same, after the same time.
+- A credential that cannot be checked yet is held. If that takes too long, the connection is closed without an error code, because clients
+  retry after a disconnect but not after a failed authentication.
+- A session that has ended closes its connection at the next request. No timer does.
+
+Sources: KIP-12, KIP-43, KIP-152, KIP-368; Apache Kafka's order of checks.
+"""
+
+from __future__ import annotations
+
+import random
+from collections.abc import Callable, Mapping
+
+import attrs
+
+from raftkafka.base.errors import DecodeError, ErrorCode, PeerError
+from raftkafka.base.observed import Observed, observed
+from raftkafka.broker.network.connection import Connection, ResponseSlot
+from raftkafka.broker.quorum.controller_channel import FAR_FUTURE_MS
+from raftkafka.protocol.framing import RequestHeader, encode_response, read_request_body, read_request_header
+from raftkafka.protocol.messages.sasl_authenticate import SaslAuthenticateResponse
+from raftkafka.protocol.messages.sasl_handshake import SaslHandshakeResponse
+from raftkafka.protocol.registry import APIS
+from raftkafka.security.exchange import LoginDeferred, LoginRefused, ServerExchange
+from raftkafka.security.oauth import TokenKeys
+from raftkafka.security.sasl import CredentialOf, SaslSettings
+from raftkafka.security.scram_decoys import Decoys
+
+HANDSHAKE, API_VERSIONS, AUTHENTICATE = 17, 18, 36
+MIN_REAUTH_MS = 1_000
+"""A client that begins anew more often is refused."""
+MAX_DEFERRAL_MS = 30_000
+DEFERRAL_POLL_MS = 50
+_RAW = RequestHeader(AUTHENTICATE, -1, 0, None)
+"""Of a token after version 0 of the handshake: it has no header, and its answer has none."""
+
+
+@attrs.define(eq=False)
+class Login:
+    """What is known of one connection. `of_nodes`: on the listener of controllers, where no other request of Kafka's comes."""
+
+    settings: SaslSettings
+    token_keys: TokenKeys
+    of_nodes: bool
+    mechanism: str = ""
+    raw: bool = False
+    exchange: ServerExchange | None = None
+    principal: str = ""
+    begun_ms: int = -MIN_REAUTH_MS
+    ends_ms: int = FAR_FUTURE_MS
+
+
+@attrs.frozen
+class _Refusal:
+    """An answer that waits, and the end of the connection behind it."""
+
+    due_ms: int
+    connection: Connection
+    slot: ResponseSlot | None
+    answer: bytes
+    reason: str
+
+
+@attrs.frozen(kw_only=True)
+class _Deferral:
+    """A SaslAuthenticate request whose credential cannot be checked yet."""
+
+    header: RequestHeader
+    token: bytes
+    reason: str
+    is_ready: Callable[[], bool]
+    expires_ms: int
+
+
+class Logins:
+    """The logins of a node. `settings` has the listeners with SASL by their names."""
+
+    def __init__(
+        self,
+        *,
+        settings: Mapping[str, SaslSettings],
+        controller_listener: str,
+        credential_of: CredentialOf,
+        decoys_of: Callable[[str], Decoys],
+        rng: random.Random,
+        delay_ms: int,
+        max_bytes: int,
+        emit: Callable[[Observed], None],
+        touch: Callable[[Connection], None],
+        close: Callable[[Connection, str], None],
+        mute: Callable[[Connection, int], None],
+    ) -> None:
+        self.token_keys = {listener: TokenKeys() for listener in settings}
+        """The JWKS of each listener. Listeners do not share keys, because they may trust different issuers."""
+        self.settings = settings
+        self.max_bytes = max_bytes
+        self._controller_listener = controller_listener
+        self._credential_of = credential_of
+        self._decoys_of = decoys_of
+        self._rng = rng
+        self._delay_ms = delay_ms
+        self._emit = emit
+        self._touch = touch
+        self._close = close
+        self._mute = mute
+        self._refusals: list[_Refusal] = []
+        self._deferrals: dict[Connection, _Deferral] = {}
+        self._poll_ms = FAR_FUTURE_MS
+
+    def opened(self, connection: Connection) -> None:
+        """A connection that has to log in, if its listener asks for that."""
+        settings = self.settings.get(connection.listener)
+        if settings is not None:
+            token_keys = self.token_keys[connection.listener]
+            connection.login = Login(settings, token_keys, of_nodes=connection.listener == self._controller_listener)
+
+    def check(self, login: Login, frame: memoryview) -> None:
+        """Raises `PeerError` when a frame may not come now: before it is kept, copied or read."""
+        if login.principal or (login.raw and login.exchange is not None):
+            return
+        key = int.from_bytes(frame[:2], "big")
+        if len(frame) > self.max_bytes:
+            raise PeerError(f"{len(frame)} bytes before a login; sasl.server.max.receive.size allows {self.max_bytes}")
+        allowed = (HANDSHAKE, AUTHENTICATE) if login.of_nodes or login.exchange is not None else (HANDSHAKE, AUTHENTICATE, API_VERSIONS)
+        if key not in allowed:
+            raise PeerError(f"it asks for API {key} before it has logged in; a client needs security.protocol=SASL_PLAINTEXT or SASL_SSL")
+
+    def take(self, connection: Connection, login: Login, frame: memoryview, now_ms: int, wall_ms: int) -> bool:
+        """Whether a frame belonged to a login; any other one is for the rest of the node. Raises `DecodeError`, `PeerError`."""
+        self.check(login, frame)
+        if connection in self._deferrals:
+            raise PeerError("the client sent a request before the response to its SaslAuthenticate request")
+        if login.raw and login.exchange is not None:
+            self._token(connection, login, _RAW, bytes(frame), now_ms, wall_ms)
+            return True
+        key = int.from_bytes(frame[:2], "big")
+        if login.principal:
+            if login.of_nodes:
+                return False
+            if key not in (HANDSHAKE, AUTHENTICATE):
+                if now_ms >= login.ends_ms:
+                    raise PeerError("its session has ended, and it has not logged in again")
+                return False
+        elif key == API_VERSIONS:
+            return False
+        header, offset = read_request_header(frame)
+        if not APIS[key].supports(header.api_version):
+            raise DecodeError(f"version {header.api_version} of {APIS[key].name} is not served here")
+        request = read_request_body(header, frame, offset)
+        if key == HANDSHAKE:
+            self._handshake(connection, login, header, request.mechanism, now_ms)
+        elif login.exchange is None:
+            refused = SaslAuthenticateResponse(error_code=ErrorCode.ILLEGAL_SASL_STATE, error_message="SaslHandshake comes first")
+            self._answer(connection, header, refused, now_ms)
+        else:
+            self._token(connection, login, header, bytes(request.auth_bytes), now_ms, wall_ms)
+        return True
+
+    def tick(self, now_ms: int, wall_ms: int) -> None:
+        """Resumes deferred authentications, sends the errors whose delay has passed, and closes their connections."""
+        if now_ms >= self._poll_ms:
+            self._resume_deferred(now_ms, wall_ms)
+        due = [each for each in self._refusals if each.due_ms <= now_ms]
+        if due:
+            self._refusals = [each for each in self._refusals if each.due_ms > now_ms]
+        for refusal in due:
+            if not refusal.connection.closed:
+                if refusal.slot is not None:
+                    refusal.slot.complete([refusal.answer])
+                self._close(refusal.connection, refusal.reason)
+
+    def next_deadline_ms(self) -> int:
+        return min(self._poll_ms, min((each.due_ms for each in self._refusals), default=FAR_FUTURE_MS))
+
+    def _resume_deferred(self, now_ms: int, wall_ms: int) -> None:
+        for connection, deferral in list(self._deferrals.items()):
+            if not (connection.closed or deferral.is_ready() or now_ms >= deferral.expires_ms):
+                continue
+            del self._deferrals[connection]
+            if connection.closed or connection.login is None:
+                continue
+            try:
+                if not deferral.is_ready():
+                    raise PeerError(f"its token could not be checked within {MAX_DEFERRAL_MS} ms: {deferral.reason}")
+                self._token(connection, connection.login, deferral.header, deferral.token, now_ms, wall_ms)
+            except PeerError as error:
+                self._close(connection, str(error))
+            except Exception as error:  # as in a request, a bug costs only this connection
+                self._close(connection, f"its authentication failed unexpectedly: {error!r}")
+        self._poll_ms = now_ms + DEFERRAL_POLL_MS if self._deferrals else FAR_FUTURE_MS
+
+    def _handshake(self, connection: Connection, login: Login, header: RequestHeader, mechanism: str, now_ms: int) -> None:
+        enabled = list(login.settings.mechanisms)
+        if login.principal and now_ms < login.begun_ms + MIN_REAUTH_MS:
+            self._answer(connection, header, SaslHandshakeResponse(error_code=ErrorCode.ILLEGAL_SASL_STATE, mechanisms=enabled), now_ms)
+            return
+        if login.principal and mechanism != login.mechanism:
+            raise PeerError(f"it logged in with {login.mechanism}, and wants to go on with {mechanism}")
+        if mechanism not in enabled:
+            refused = SaslHandshakeResponse(error_code=ErrorCode.UNSUPPORTED_SASL_MECHANISM, mechanisms=enabled)
+            self._refuse(connection, header, refused, f"the mechanism {mechanism!r} is not enabled", now_ms)
+            return
+        login.mechanism, login.raw, login.begun_ms = mechanism, header.api_version == 0, now_ms
+        login.exchange = login.settings.server(
+            mechanism,
+            credential_of=self._credential_of,
+            token_keys=login.token_keys,
+            nonce=b"%048x" % self._rng.getrandbits(192),
+            decoys_of=self._decoys_of,
+        )
+        self._answer(connection, header, SaslHandshakeResponse(mechanisms=enabled), now_ms)
+
+    def _token(self, connection: Connection, login: Login, header: RequestHeader, token: bytes, now_ms: int, wall_ms: int) -> None:
+        assert login.exchange is not None
+        try:
+            answer, known = login.exchange.step(token, wall_ms)
+            principal = f"User:{known.name}" if known is not None else ""
+            if known is not None and login.principal not in ("", principal):
+                raise PeerError(f"it was {login.principal}, and wants to go on as {principal}")
+        except LoginDeferred as deferred:
+            self._deferrals[connection] = _Deferral(
+                header=header, token=token, reason=str(deferred), is_ready=deferred.is_ready, expires_ms=now_ms + MAX_DEFERRAL_MS
+            )
+            self._poll_ms = min(self._poll_ms, now_ms + DEFERRAL_POLL_MS)
+            return
+        except LoginRefused as refusal:
+            login.exchange = None
+            self._refuse(connection, header, _failed(login.mechanism), str(refusal), now_ms)
+            return
+        lifetime_ms = 0
+        if known is not None:
+            lifetime_ms = _lifetime_ms(login.settings.max_reauth_ms[login.mechanism], known.expires_ms, wall_ms)
+            login.ends_ms = now_ms + lifetime_ms if lifetime_ms else FAR_FUTURE_MS
+            login.exchange = None
+            login.principal = connection.principal = principal
+            connection.let_in()
+        self._answer(connection, header, SaslAuthenticateResponse(auth_bytes=answer, session_lifetime_ms=lifetime_ms), now_ms)
+
+    def _answer(self, connection: Connection, header: RequestHeader, response: object, now_ms: int) -> None:
+        slot = connection.reserve(api_key=header.api_key, now_ms=now_ms, changes=False)
+        slot.complete([_encoded(header, response)])
+        self._touch(connection)
+
+    def _refuse(self, connection: Connection, header: RequestHeader, response: object, reason: str, now_ms: int) -> None:
+        """After a while: who guesses has to wait, and how long an answer took says nothing. A raw token gets no answer."""
+        self._emit(observed("authentication-failed", listener=connection.listener, peer=connection.peer, reason=reason))
+        slot = None if header is _RAW else connection.reserve(api_key=header.api_key, now_ms=now_ms, changes=False)
+        answer = b"" if slot is None else _encoded(header, response)
+        due_ms = now_ms + self._delay_ms
+        self._refusals.append(_Refusal(due_ms, connection, slot, answer, reason))
+        self._mute(connection, due_ms + 1)
+
+
+def _encoded(header: RequestHeader, response: object) -> bytes:
+    if header is _RAW:
+        token = response.auth_bytes if isinstance(response, SaslAuthenticateResponse) else b""
+        return len(token).to_bytes(4, "big") + token
+    return encode_response(header, response)
+
+
+def _failed(mechanism: str) -> SaslAuthenticateResponse:
+    reason = f"Authentication failed during authentication due to invalid credentials with SASL mechanism {mechanism}"
+    if mechanism == "PLAIN":
+        reason = "Authentication failed: Invalid username or password"
+    return SaslAuthenticateResponse(error_code=ErrorCode.SASL_AUTHENTICATION_FAILED, error_message=reason)
+
+
+def _lifetime_ms(max_reauth_ms: int, expires_ms: int | None, wall_ms: int) -> int:
+    """How long the session lasts; 0 without an end."""
+    ends = [max_reauth_ms] if max_reauth_ms else []
+    if expires_ms is not None:
+        ends.append(max(1, expires_ms - wall_ms))
+    return min(ends, default=0)

@@ -1,0 +1,189 @@
+"""Requests that one broker sends to another, in Kafka's protocol: what coordinators and the leaders of partitions ask of each other.
+
+One link for each broker that is asked, opened with the first question. Answers come in any order, so that a slow one holds up nobody.
+
+Invariants
+- `done` is called exactly once for every request, and never before `ask` has returned: with the response, or with None when the link has
+  ended or the time is up. Nobody knows then whether the broker has acted on it.
+- Nothing that was sent on a link which has ended counts at the other side after something sent on its successor (`PeerLinks`).
+"""
+
+from __future__ import annotations
+
+from collections import deque
+from collections.abc import Callable
+from typing import Any
+
+import attrs
+
+from raftkafka.base.errors import PeerError
+from raftkafka.base.failures import Failures
+from raftkafka.base.ids import NodeId
+from raftkafka.broker.effects import CloseLink, LinkId, NodeEffect, OpenLink, SendOnLink
+from raftkafka.broker.network.connection import Connection
+from raftkafka.broker.quorum.controller_channel import FAR_FUTURE_MS
+from raftkafka.metadata.brokers import Endpoint
+from raftkafka.protocol.framing import encode_request, read_message, read_response_header
+from raftkafka.protocol.registry import APIS
+
+LINK_PREFIX = "peer/"
+CLIENT_PREFIX = "raftkafka/peer/"
+"""How the client id of such a link begins; then follow the node, its process, and how many links there were before."""
+
+Done = Callable[[Any | None], None]
+
+
+@attrs.define(eq=False)
+class _Pending:
+    api_key: int
+    version: int
+    done: Done
+    deadline_ms: int
+
+
+@attrs.define(eq=False)
+class _Link:
+    number: int
+    open: bool = False
+    unsent: list[bytes] = attrs.field(factory=list)
+    pending: dict[int, _Pending] = attrs.field(factory=dict)
+
+
+class PeerRequests:
+    """The links of this node. `endpoint_of` says where a broker is reached."""
+
+    def __init__(
+        self,
+        *,
+        node_id: NodeId,
+        incarnation_id: bytes,
+        endpoint_of: Callable[[NodeId], Endpoint | None],
+        emit: Callable[[NodeEffect], None],
+        failures: Failures,
+    ) -> None:
+        self._failures = failures
+        self._name = f"{CLIENT_PREFIX}{node_id}/{incarnation_id.hex()}/"
+        self._endpoint_of = endpoint_of
+        self._emit = emit
+        self._links: dict[NodeId, _Link] = {}
+        self._link_count = 0
+        self._next_correlation_id = 0
+        self._lost: deque[Done] = deque()
+        self._deadline_ms = FAR_FUTURE_MS
+
+    def owns(self, link_id: LinkId) -> bool:
+        """Whether a link belongs here."""
+        return link_id.startswith(LINK_PREFIX)
+
+    def ask(self, to: NodeId, api_key: int, message: object, done: Done, *, deadline_ms: int) -> None:
+        """Sends a request in the newest version."""
+        link = self._links.get(to) or self._open(to)
+        if link is None:
+            self._lost.append(done)
+            return
+        self._next_correlation_id = (self._next_correlation_id + 1) & 0x7FFFFFFF
+        version = APIS[api_key].max_version
+        frame = encode_request(api_key, version, self._next_correlation_id, f"{self._name}{link.number}", message)
+        link.pending[self._next_correlation_id] = _Pending(api_key, version, done, deadline_ms)
+        self._deadline_ms = min(self._deadline_ms, deadline_ms)
+        if link.open:
+            self._emit(SendOnLink(_link_id(to), (frame,)))
+        else:
+            link.unsent.append(frame)
+
+    def _open(self, to: NodeId) -> _Link | None:
+        endpoint = self._endpoint_of(to)
+        if endpoint is None:
+            return None
+        self._link_count += 1
+        link = self._links[to] = _Link(self._link_count)
+        self._emit(OpenLink(_link_id(to), endpoint.host, endpoint.port))
+        return link
+
+    def link_opened(self, link_id: LinkId) -> None:
+        """The other side listens: what waited goes out."""
+        link = self._links[_node_of(link_id)]
+        link.open = True
+        if link.unsent:
+            self._emit(SendOnLink(link_id, tuple(link.unsent)))
+            link.unsent.clear()
+
+    def link_closed(self, link_id: LinkId) -> None:
+        """The link has ended or could not be opened."""
+        self._lose(self._links.pop(_node_of(link_id)))
+
+    def _lose(self, link: _Link) -> None:
+        self._lost.extend(pending.done for pending in link.pending.values())
+        link.pending.clear()
+
+    def link_frame(self, link_id: LinkId, frame: memoryview) -> None:
+        """A response."""
+        link = self._links[_node_of(link_id)]
+        correlation_id = int.from_bytes(frame[:4], "big")
+        pending = link.pending.pop(correlation_id, None)
+        if pending is None:
+            return  # it was given up
+        _, offset = read_response_header(frame, pending.api_key, pending.version)
+        response_class: type[Any] = APIS[pending.api_key].response
+        response, _ = read_message(response_class, pending.version, frame, offset)
+        self._failures.call(pending.done, response, part="peer-request")
+
+    def broker_left(self, node_id: NodeId) -> None:
+        """The broker's process is gone, or is fenced: nobody waits for its answers, and its successor gets another link."""
+        link = self._links.pop(node_id, None)
+        if link is not None:
+            self._emit(CloseLink(_link_id(node_id)))
+            self._lose(link)
+
+    def settle(self) -> bool:
+        """Tells those whose request is lost; whether there were any."""
+        if not self._lost:
+            return False
+        lost, self._lost = self._lost, deque()
+        for done in lost:
+            self._failures.call(done, None, part="peer-request")
+        return True
+
+    def tick(self, now_ms: int) -> None:
+        """Gives up what has waited too long, with its link: the broker may stand still."""
+        if now_ms < self._deadline_ms:
+            return
+        late = [node_id for node_id, link in self._links.items() if any(each.deadline_ms <= now_ms for each in link.pending.values())]
+        for node_id in late:
+            self.broker_left(node_id)
+        deadlines = [pending.deadline_ms for link in self._links.values() for pending in link.pending.values()]
+        self._deadline_ms = min(deadlines, default=FAR_FUTURE_MS)
+
+    def next_deadline_ms(self) -> int:
+        return self._deadline_ms if not self._lost else 0
+
+
+def _link_id(node_id: NodeId) -> LinkId:
+    return LinkId(f"{LINK_PREFIX}{node_id}")
+
+
+def _node_of(link_id: LinkId) -> NodeId:
+    return NodeId(int(link_id.removeprefix(LINK_PREFIX)))
+
+
+class PeerLinks:
+    """The connections on which other brokers ask this one: their answers leave in any order, and the newest of a process ends the others.
+
+    What was sent on an older one and comes late was sent again, or given up: a marker among it could end a transaction of later.
+    """
+
+    def __init__(self) -> None:
+        self._newest: dict[str, tuple[int, Connection]] = {}
+
+    def seen(self, connection: Connection, client_id: str) -> None:
+        """A request has come; raises `PeerError`, which closes the connection, when there is a newer one of the same process."""
+        process, _, number = client_id.rpartition("/")
+        if not number.isdecimal() or len(number) > 18:
+            return
+        newest = self._newest.get(process)
+        if newest is not None and newest[0] > int(number):
+            raise PeerError("this broker has opened another link since")
+        connection.is_peer = True
+        if newest is None or newest[1] is not connection:
+            self._newest = {name: each for name, each in self._newest.items() if not each[1].closed and each[1] is not connection}
+            self._newest[process] = (int(number), connection)

@@ -1,0 +1,296 @@
+"""From committed entries of the metadata log to the image, and from the image to everything that lives by it.
+
+Invariants
+- The image holds exactly the committed entries, each applied once, in order (D15). What is long is replayed in slices, and the image is the
+  one before until that is done.
+- The controller on this node becomes active when the image has reached the first entry of its own epoch: then it holds everything that any
+  earlier controller was promised (Raft, section 8).
+- Replicas and groups see their first image when it holds this broker's own registration and all logs are open, as if everything in it had
+  just changed.
+- When very many partitions change at once, their replicas take up their roles in slices, each from the newest image.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from itertools import islice
+
+import attrs
+
+from raftkafka.base.ids import NodeId, PartitionKey
+from raftkafka.base.observed import observed
+from raftkafka.base.rules import Rule
+from raftkafka.base.slices import Work
+from raftkafka.broker.components import Parts
+from raftkafka.broker.config.dynamic import DynamicSettings
+from raftkafka.broker.coordinators.transaction_bridge import TransactionFlow
+from raftkafka.broker.quorum.metadata_replay import load_snapshot, replay_entries, write_snapshot
+from raftkafka.coordinator.share_states import SHARE_STATE_TOPIC
+from raftkafka.group.coordinator import OFFSETS_TOPIC
+from raftkafka.metadata.image import MetadataDelta, MetadataImage
+from raftkafka.raft import effects
+from raftkafka.raft.messages import Entry
+from raftkafka.transaction.coordinator import TRANSACTIONS_TOPIC
+
+SHORT_BYTES = 8_000
+"""So much metadata is replayed at once: some 200 records."""
+
+AT_ONCE, BROUGHT_AT_ONCE, US_PER_ROLE = 100, 12, 60
+"""More replicas than this take up their roles in slices; so many in one bit; and about how long it takes one."""
+
+MetadataEffect = effects.Committed | effects.SnapshotLoaded | effects.LeadershipGained | effects.LeadershipLost
+
+
+class MetadataFlow:
+    """Gathers what the Raft node reports (`take`) and applies it (`settle`)."""
+
+    def __init__(self, parts: Parts, transactions: TransactionFlow) -> None:
+        self._transactions = transactions
+        self.serving = False
+        """Whether clients may be answered: since the image has first held this broker's own registration, unfenced."""
+        self._parts = parts
+        self._settings = DynamicSettings(parts)
+        self._entries: list[Entry] = []
+        self._snapshot: bytes | None = None
+        """One that replaces everything; the entries come after it."""
+        self._replaying: Work | None = None
+        self._replayed: tuple[MetadataImage, MetadataDelta | None] | None = None
+        self._writing: Work | None = None
+        self._gained: effects.LeadershipGained | None = None
+        self._active = False
+        self._publishing = False
+        self._bringing: dict[Work, None] = {}
+        """Works that bring replicas to their roles."""
+        self._applied_late: dict[PartitionKey, None] = {}
+        """Partitions that changed while logs were still to be created: only then is known where those are."""
+        self._bytes_since_snapshot = 0
+        self._snapshot_ms: int | None = None
+        """When the last snapshot was taken, or the first entry was applied."""
+
+    def take(self, effect: MetadataEffect, now_ms: int) -> None:
+        """Remembers an effect; only a snapshot and the loss of leadership act at once."""
+        match effect:
+            case effects.Committed():
+                self._entries.extend(effect.entries)
+                self._parts.counts.commits.committed(effect.entries[-1].offset, now_ms, leads=self._gained is not None)
+            case effects.SnapshotLoaded():
+                self._entries.clear()
+                self._snapshot = effect.data
+                self._replayed = None
+                for work in (self._replaying, self._writing):
+                    if work is not None:
+                        self._parts.slices.cancel(work)
+                self._replaying = self._writing = None
+            case effects.LeadershipGained():
+                self._gained = effect
+            case effects.LeadershipLost():
+                self._gained = None
+                self._active = False
+                self._parts.counts.commits.deposed()
+                if self._parts.controller is not None:
+                    self._parts.controller.lost_leadership(now_ms)
+
+    def settle(self, now_ms: int) -> bool:
+        """Applies what was gathered; whether the image changed or the controller became active."""
+        moved = False
+        if self._replaying is None and self._replayed is None and (self._snapshot is not None or self._entries):
+            self._replay()
+        if self._replayed is not None:
+            (image, delta), self._replayed = self._replayed, None
+            self._publish(image, delta, now_ms)
+            if delta is not None:
+                self._maybe_snapshot(now_ms)
+            moved = True
+        gained = self._gained
+        if gained is not None and not self._active and self._may_control(gained.start_offset):
+            self._active = True
+            assert self._parts.controller is not None
+            self._parts.controller.gained_leadership(gained.epoch, self._parts.services.image, now_ms, self._predecessor(gained, now_ms))
+            if gained.predecessor is not None and gained.predecessor_is_unreachable:
+                self._parts.controller.predecessor_unreachable(gained.predecessor.node_id, now_ms)
+            moved = True
+        if not self._publishing and self._holds_own_registration() and self._parts.logs.ready:
+            self._publishing = True
+            image = self._parts.services.image
+            self._publish_to_broker(image, everything_but_partitions(image), now_ms)
+            self._bring(key for key, _ in image.topics.partitions())
+            moved = True
+        if self._publishing and not self.serving:
+            broker = self._parts.services.image.brokers.get(self._parts.services.config.node_id)
+            self.serving = broker is not None and not broker.fenced
+        services = self._parts.services
+        if self._publishing and not services.has_roles and self._has_applied_all:
+            services.has_roles = True
+            moved = True
+        if services.applied_offset != services.image.offset and self._has_applied_all:
+            services.applied_offset = services.image.offset
+            self._look_at_directories(self._applied_late)
+            self._applied_late = {}
+            moved = True
+        return moved
+
+    def _predecessor(self, gained: effects.LeadershipGained, now_ms: int) -> tuple[NodeId, int] | None:
+        """The previous controller and when it fell silent, not counting the time for which this node was stalled itself."""
+        if gained.predecessor is None:
+            return None
+        node_id, heard_ms = gained.predecessor
+        return node_id, min(now_ms, heard_ms + self._parts.stalls.total_ms(heard_ms))
+
+    def _replay(self) -> None:
+        """Makes an image of what was gathered: now when that is short, or else in slices, while more is gathered."""
+        work: Work
+        if self._snapshot is not None:
+            size_bytes = len(self._snapshot)
+            work = self._replay_snapshot(self._snapshot)
+            self._snapshot = None
+        else:
+            entries, self._entries = self._entries, []
+            size_bytes = sum(len(entry.data) for entry in entries)
+            self._bytes_since_snapshot += size_bytes
+            work = self._replay_entries(entries)
+        if size_bytes <= SHORT_BYTES:
+            for _ in work:
+                pass
+        else:
+            self._replaying = self._parts.slices.add(work)
+
+    def _replay_snapshot(self, data: bytes) -> Work:
+        image = yield from load_snapshot(data)
+        self._replayed, self._replaying = (image, None), None
+
+    def _replay_entries(self, entries: Sequence[Entry]) -> Work:
+        image, delta = yield from replay_entries(self._parts.services.image, entries)
+        self._replayed, self._replaying = (image, delta), None
+
+    def _publish(self, image: MetadataImage, delta: MetadataDelta | None, now_ms: int) -> None:
+        """`delta` is None when a snapshot replaced the image: then everything may have changed."""
+        before = self._parts.services.image
+        self._parts.services.image = image
+        self._parts.services.suspects.image_changed(image)
+        if self._active and self._parts.controller is not None:
+            self._parts.controller.committed(image, image.offset, now_ms)
+        if self._publishing:
+            delta = delta or replaced(before, image)
+            self._parts.replica_counts.metadata_changes(before, image, delta)
+            if len(delta.changed_partitions) > AT_ONCE:
+                hosted = [key for key in delta.changed_partitions if self._parts.replicas.partition(key) is not None]
+                others = {key: None for key in delta.changed_partitions if self._parts.replicas.partition(key) is None}
+                delta = attrs.evolve(delta, changed_partitions=others)
+                self._bring(hosted)
+            self._publish_to_broker(image, delta, now_ms)
+
+    @property
+    def _has_applied_all(self) -> bool:
+        return not self._bringing and self._parts.replicas.has_applied_all
+
+    def _bring(self, keys: Iterable[PartitionKey]) -> None:
+        """Gives these replicas the roles that they have in the newest image, in slices."""
+
+        def work() -> Work:
+            for some in batched(keys, BROUGHT_AT_ONCE):
+                image, now_ms = self._parts.services.image, self._parts.slices.now_ms
+                self._parts.replicas.apply_metadata(image, attrs.evolve(NOTHING, changed_partitions=dict.fromkeys(some)), now_ms)
+                self._look_at_directories(dict.fromkeys(some))
+                yield US_PER_ROLE * len(some)
+            del self._bringing[added]
+
+        added = self._parts.slices.add(work())
+        self._bringing[added] = None
+
+    def _publish_to_broker(self, image: MetadataImage, delta: MetadataDelta, now_ms: int) -> None:
+        parts = self._parts
+        for log, name in (
+            (parts.group_log, OFFSETS_TOPIC),
+            (parts.transaction_log, TRANSACTIONS_TOPIC),
+            (parts.services.share.log, SHARE_STATE_TOPIC),
+        ):
+            topic = image.topics.by_name.get(name)
+            log.topic_id = topic.topic_id if topic is not None else None
+        parts.replicas.apply_metadata(image, delta, now_ms)
+        self._look_at_directories(delta.changed_partitions)
+        if not parts.replicas.has_applied_all:
+            self._applied_late.update(delta.changed_partitions)
+        self._settings.apply(image, delta)
+        self._transactions.metadata_changed(delta)
+        if delta.removed_topics:
+            removed = {topic.name: topic.topic_id for topic in delta.removed_topics.values()}
+            parts.groups.topics_deleted(removed, now_ms=now_ms, wall_ms=now_ms + parts.group_log.wall_offset_ms)
+            parts.services.share.topics_deleted(removed.values())
+
+    def _look_at_directories(self, keys: Mapping[PartitionKey, None]) -> None:
+        if self._parts.directories is not None and keys:
+            self._parts.directories.metadata_changed(keys)
+
+    def _may_control(self, start_offset: int) -> bool:
+        services = self._parts.services
+        return services.image.offset >= start_offset or Rule.CATCH_UP_BEFORE_CONTROLLING in services.config.disabled_rules
+
+    def _holds_own_registration(self) -> bool:
+        lifecycle = self._parts.lifecycle
+        return lifecycle is not None and 0 <= lifecycle.broker_epoch <= self._parts.services.image.offset
+
+    def _maybe_snapshot(self, now_ms: int) -> None:
+        """By size, or by age as soon as there is something new: a log in which nothing happens needs no other snapshot."""
+        config = self._parts.services.config
+        if self._snapshot_ms is None:
+            self._snapshot_ms = now_ms
+        interval_ms = config.metadata_log_max_snapshot_interval_ms
+        is_old = interval_ms > 0 and now_ms - self._snapshot_ms >= interval_ms
+        if self._writing is not None or (
+            self._bytes_since_snapshot < config.metadata_log_max_record_bytes_between_snapshots and not is_old
+        ):
+            return
+        image = self._parts.services.image
+        self._bytes_since_snapshot = 0
+        self._snapshot_ms = now_ms
+        self._writing = self._parts.slices.add(self._write_snapshot(image))
+
+    def _write_snapshot(self, image: MetadataImage) -> Work:
+        data = yield from write_snapshot(image)
+        self._writing = None
+        self._parts.raft.save_snapshot(image.offset + 1, image.epoch, data, self._parts.slices.now_ms)
+        self._parts.emit(observed("metadata-snapshot", end_offset=image.offset + 1))
+
+
+NOTHING = MetadataDelta(
+    changed_partitions={}, created_topics={}, removed_topics={}, changed_brokers={}, changed_configs={}, features_changed=False
+)
+
+
+def everything(image: MetadataImage) -> MetadataDelta:
+    """A delta that says that all of an image is new."""
+    return attrs.evolve(everything_but_partitions(image), changed_partitions={key: None for key, _ in image.topics.partitions()})
+
+
+def everything_but_partitions(image: MetadataImage) -> MetadataDelta:
+    """As `everything`, but of the partitions, which may be very many, it says nothing."""
+    return MetadataDelta(
+        changed_partitions={},
+        created_topics=image.topics.by_id,
+        removed_topics={},
+        changed_brokers=dict.fromkeys(image.brokers),
+        changed_configs=dict.fromkeys(image.configs.by_resource),
+        features_changed=True,
+        quotas_changed=True,
+    )
+
+
+def replaced(before: MetadataImage, after: MetadataImage) -> MetadataDelta:
+    """A delta from one image to another that did not come from it record by record."""
+    whole = everything(after)
+    return MetadataDelta(
+        changed_partitions=whole.changed_partitions,
+        created_topics={topic_id: topic for topic_id, topic in after.topics.by_id.items() if topic_id not in before.topics.by_id},
+        removed_topics={topic_id: topic for topic_id, topic in before.topics.by_id.items() if topic_id not in after.topics.by_id},
+        changed_brokers=dict.fromkeys((*before.brokers, *after.brokers)),
+        changed_configs=dict.fromkeys((*before.configs.by_resource, *after.configs.by_resource)),
+        features_changed=True,
+        quotas_changed=True,
+    )
+
+
+def batched(keys: Iterable[PartitionKey], size: int) -> Iterator[list[PartitionKey]]:
+    """The keys in lists of `size`."""
+    rest = iter(keys)
+    while some := list(islice(rest, size)):
+        yield some

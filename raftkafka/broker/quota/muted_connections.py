@@ -1,0 +1,133 @@
+"""Connections that are not listened to for a while, since their clients went beyond a quota (KIP-219).
+
+A shell reads no more from a connection with `muted` set. What it has read already is kept here, and served when the time is over.
+
+Invariants
+- The requests of a connection are served in their order, muted or not.
+- A connection that is muted again while it waits waits until the later of the two times.
+- A wait never outlasts its quota: it ends when the quota is removed, and shrinks in proportion when the quota is raised.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import NamedTuple
+
+from raftkafka.base.errors import DecodeError, PeerError
+from raftkafka.broker.network.connection import Connection
+from raftkafka.replication.deadlines import Deadlines
+
+MAX_HELD_BYTES = 64 << 20
+"""Of all connections together. A shell that stops reading holds at most what one turn brought."""
+
+Serve = Callable[[Connection, memoryview, int], None]
+QuotaLimit = Callable[[str, str], float | None]
+"""Returns the current limit for a quota key and a client id, or None if there is no such quota."""
+
+
+class QuotaWait(NamedTuple):
+    """A wait for a quota, with the limit from which it was computed."""
+
+    key: str
+    client_id: str
+    limit: float
+    until_ms: int
+
+
+class MutedConnections:
+    """Who is muted until when, and the frames that wait.
+
+    `serve` takes a frame at a time; `unmuted` lets the shell read on; `refused` closes a connection whose bytes are nonsense;
+    `another_deadline` is called when there is one.
+    """
+
+    def __init__(
+        self,
+        *,
+        serve: Serve,
+        unmuted: Callable[[Connection], None],
+        refused: Callable[[Connection, str], None],
+        another_deadline: Callable[[], None],
+    ) -> None:
+        self._serve = serve
+        self._unmuted = unmuted
+        self._refused = refused
+        self._another_deadline = another_deadline
+        self._deadlines: Deadlines[Connection] = Deadlines(granularity_ms=1)
+        self._held: dict[Connection, list[bytearray]] = {}
+        self._held_bytes = 0
+        self._quota_waits: dict[Connection, dict[tuple[str, str], QuotaWait]] = {}
+        self._fixed_until_ms: dict[Connection, int] = {}
+        """Waits that no quota change shortens, such as the delay after a failed authentication."""
+
+    def mute(self, connection: Connection, until_ms: int) -> None:
+        """Listens to it again at `until_ms`, not before."""
+        if not connection.closed:
+            self._fixed_until_ms[connection] = max(until_ms, self._fixed_until_ms.get(connection, 0))
+            self._schedule(connection)
+
+    def throttle(self, connection: Connection, wait: QuotaWait) -> None:
+        """Mutes a connection that has exceeded a quota."""
+        if connection.closed:
+            return
+        waits = self._quota_waits.setdefault(connection, {})
+        earlier = waits.get((wait.key, wait.client_id))
+        if earlier is None or earlier.until_ms < wait.until_ms:
+            waits[wait.key, wait.client_id] = wait
+        self._schedule(connection)
+
+    def quotas_changed(self, limit_of: QuotaLimit, now_ms: int) -> None:
+        """Shortens the waits whose quota was raised or removed. A lower quota applies from the connection's next request on."""
+        for connection, waits in self._quota_waits.items():
+            for name, wait in waits.items():
+                limit = limit_of(wait.key, wait.client_id)
+                if limit is None:
+                    waits[name] = wait._replace(until_ms=now_ms)
+                elif limit > wait.limit:
+                    waits[name] = wait._replace(limit=limit, until_ms=now_ms + round((wait.until_ms - now_ms) * wait.limit / limit))
+            self._schedule(connection)
+
+    def _schedule(self, connection: Connection) -> None:
+        quota_ms = max((wait.until_ms for wait in self._quota_waits.get(connection, {}).values()), default=0)
+        self._deadlines.set(connection, max(quota_ms, self._fixed_until_ms.get(connection, 0)))
+        connection.muted = True
+        self._another_deadline()
+
+    def _unmute(self, connection: Connection) -> None:
+        connection.muted = False
+        self._quota_waits.pop(connection, None)
+        self._fixed_until_ms.pop(connection, None)
+
+    def hold(self, connection: Connection, frame: memoryview) -> None:
+        """Keeps a copy of a frame for later; raises `PeerError`, which closes the connection, when too much is waiting."""
+        if self._held_bytes + len(frame) > MAX_HELD_BYTES:
+            raise PeerError("it is muted by a quota, and too much waits already")
+        self._held.setdefault(connection, []).append(bytearray(frame))
+        self._held_bytes += len(frame)
+
+    def closed(self, connection: Connection) -> None:
+        """Forgets a connection."""
+        if connection.muted:
+            self._unmute(connection)
+            self._deadlines.discard(connection)
+            self._take(connection)
+
+    def next_deadline_ms(self) -> int:
+        """When the first is to be listened to again."""
+        return self._deadlines.earliest_ms
+
+    def tick(self, now_ms: int) -> None:
+        """Listens again to those whose time is over, and serves what waits of them; who is muted by that gets the rest back by `hold`."""
+        for connection in self._deadlines.expire(now_ms):
+            self._unmute(connection)
+            self._unmuted(connection)
+            try:
+                for frame in self._take(connection):
+                    self._serve(connection, memoryview(frame), now_ms)
+            except (DecodeError, PeerError) as error:
+                self._refused(connection, str(error))
+
+    def _take(self, connection: Connection) -> list[bytearray]:
+        frames = self._held.pop(connection, [])
+        self._held_bytes -= sum(map(len, frames))
+        return frames

@@ -330,7 +330,7 @@ def assemble(
             restarted=ports.peer_restarted,
             unreachable=ports.peer_unreachable,
             connected=ports.peer_connected,
-            learned=raft.met,
+            learned=raft.add_contact,
             admits=lambda connection: may_act_for_cluster(services.authorizer, connection.principal, connection.client_host),
         ),
         router=Router(services, ports.touch, slices),

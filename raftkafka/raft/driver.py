@@ -29,10 +29,10 @@ from raftkafka.base.observed import observed
 from raftkafka.base.rules import Rule
 from raftkafka.raft.config import RaftConfig
 from raftkafka.raft.effects import (
+    ApplicationEffect,
     Barrier,
     DriverEffect,
     NodeEffect,
-    OwnerEffect,
     SendAtOnce,
     SendMessage,
     WriteEntries,
@@ -49,13 +49,13 @@ from raftkafka.raft.voters import Voter, VoterSet
 
 
 @attrs.frozen
-class _Gate:
+class _QueuedBarrier:
     """A barrier in the queue. Later effects wait until the first `written` writes of the store are durable."""
 
     written: int
 
 
-_Queued: TypeAlias = OwnerEffect | _Gate
+_Queued: TypeAlias = ApplicationEffect | _QueuedBarrier
 
 
 class RaftDriver:
@@ -78,7 +78,7 @@ class RaftDriver:
         self._node = RaftNode(node_id=node_id, directory_id=directory_id, voters=voters, config=config, rng=rng)
         self._store = RaftStore(disk, directory, syncs_before_renaming=config.applies(Rule.SYNC_BEFORE_RENAMING))
         self._queue: deque[_Queued] = deque()
-        self._at_once: list[OwnerEffect] = []
+        self._at_once: list[ApplicationEffect] = []
         self._next_token = 1
         self._persisting: int | None = None
         self._failure: DiskError | None = None
@@ -91,8 +91,8 @@ class RaftDriver:
         Raises `CorruptRecord` if durable data is missing, and `NewerFormat` if a newer release wrote the files.
         """
         loaded = self._store.load()
-        if loaded.cut_bytes:
-            self._queue.append(observed("torn-tail-cut", bytes=loaded.cut_bytes))
+        if loaded.truncated_bytes:
+            self._queue.append(observed("torn-tail-cut", bytes=loaded.truncated_bytes))
         self._node.start(
             epoch=loaded.epoch,
             voted_for=loaded.voted_for,
@@ -110,9 +110,9 @@ class RaftDriver:
         self._node.receive(source, message, now_ms)
         self._write()
 
-    def met(self, node_id: NodeId) -> None:
+    def add_contact(self, node_id: NodeId) -> None:
         """Adds a node that was discovered by its address. An observer can ask this node for the current leader."""
-        self._node.met(node_id)
+        self._node.add_contact(node_id)
 
     def peer_lost(self, node_id: NodeId, now_ms: int) -> None:
         """Reports that the peer's process has probably exited: its connection was closed and a new connection was refused."""
@@ -140,7 +140,7 @@ class RaftDriver:
         assert token == self._persisting, f"persisted {token}, but {self._persisting} is under way"
         self._persisting = None
         self._store.complete_persist()
-        self._node.log_persisted(self._store.stable_end_offset)
+        self._node.log_persisted(self._store.durable_end_offset)
         self._write()
 
     # -- requests from the application
@@ -154,7 +154,7 @@ class RaftDriver:
     def add_voter(self, node_id: NodeId, voter: Voter, now_ms: int) -> int:
         """Starts promoting a caught-up observer to a voter. The change is complete when the entry at the returned offset is committed.
 
-        Raises `NotLeader` or `ChangeRefused`.
+        Raises `NotLeader` or `VoterChangeRejected`.
         """
         offset = self._node.add_voter(node_id, voter, now_ms)
         self._write()
@@ -180,7 +180,7 @@ class RaftDriver:
         return self._node.transfer_leadership(to, now_ms)
 
     @property
-    def hands_over(self) -> bool:
+    def is_transferring_leadership(self) -> bool:
         """Whether this node is a leader that is transferring leadership, and therefore rejects proposals."""
         role = self._node.state.role
         return isinstance(role, Leader) and role.transfer is not None
@@ -214,7 +214,7 @@ class RaftDriver:
         Raises `DiskError` if a write has failed since the last call. The state in memory no longer matches the files in that case, and the
         driver must not be used again.
         """
-        self._node.settle()
+        self._node.send_pending()
         self._write()
         if self._failure is not None:
             raise self._failure
@@ -222,13 +222,13 @@ class RaftDriver:
         self._at_once.clear()
         while self._queue:
             effect = self._queue[0]
-            if isinstance(effect, _Gate):
-                if effect.written > self._store.stable:
+            if isinstance(effect, _QueuedBarrier):
+                if effect.written > self._store.durable_writes:
                     break
             else:
                 out.append(effect)
             self._queue.popleft()
-        if self._persisting is None and self._store.written > self._store.stable:
+        if self._persisting is None and self._store.written > self._store.durable_writes:
             writes, syncs = self._store.begin_persist()
             self._persisting = self._next_token
             self._next_token += 1
@@ -245,16 +245,16 @@ class RaftDriver:
         if not self._node.state.effects or self._failure is not None:
             return
         try:
-            self._carry_out(self._node.take_effects())
+            self._execute(self._node.take_effects())
         except DiskError as error:
             self._failure = error
 
-    def _carry_out(self, effects: Sequence[NodeEffect]) -> None:
+    def _execute(self, effects: Sequence[NodeEffect]) -> None:
         store = self._store
         for effect in effects:
             match effect:
                 case SendAtOnce():
-                    (self._at_once if store.vote_is_stable else self._queue).append(SendMessage(effect.to, effect.message))
+                    (self._at_once if store.vote_is_durable else self._queue).append(SendMessage(effect.to, effect.message))
                 case WriteVote(epoch=epoch, voted_for=voted_for):
                     store.write_vote(epoch, voted_for)
                 case WriteEntries(start_offset=start_offset, entries=entries):
@@ -262,6 +262,6 @@ class RaftDriver:
                 case WriteSnapshot(snapshot=snapshot, reset=reset):
                     store.write_snapshot(snapshot, reset=reset)
                 case Barrier():
-                    self._queue.append(_Gate(store.written))
+                    self._queue.append(_QueuedBarrier(store.written))
                 case _:
                     self._queue.append(effect)

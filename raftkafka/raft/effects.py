@@ -63,7 +63,7 @@ class SnapshotLoaded:
     data: bytes = attrs.field(repr=False)
 
 
-class HeardLeader(NamedTuple):
+class LeaderContact(NamedTuple):
     """A leader and the time of the last contact with it."""
 
     node_id: NodeId
@@ -76,7 +76,7 @@ class LeadershipGained:
 
     epoch: int
     start_offset: int
-    predecessor: HeardLeader | None = None
+    predecessor: LeaderContact | None = None
     """The previous leader, if it is known. See `lease.predecessor`."""
     predecessor_is_unreachable: bool = False
     """Whether every voter that elected this leader has lost its connections to the predecessor."""
@@ -137,6 +137,6 @@ class Barrier:
     """Wait until all earlier writes are durable before executing the effects that follow."""
 
 
-OwnerEffect = SendMessage | Committed | SnapshotLoaded | LeadershipGained | LeadershipLost | LeaderChanged | VotersChanged | Observed
-NodeEffect = OwnerEffect | SendAtOnce | WriteVote | WriteEntries | WriteSnapshot | Barrier
-DriverEffect = OwnerEffect | Persist
+ApplicationEffect = SendMessage | Committed | SnapshotLoaded | LeadershipGained | LeadershipLost | LeaderChanged | VotersChanged | Observed
+NodeEffect = ApplicationEffect | SendAtOnce | WriteVote | WriteEntries | WriteSnapshot | Barrier
+DriverEffect = ApplicationEffect | Persist

@@ -31,7 +31,7 @@ from raftkafka.raft.state import RaftState
 from raftkafka.raft.voters import encode_voters
 
 
-def patience_ended(state: RaftState, now_ms: int) -> None:
+def on_election_timeout(state: RaftState, now_ms: int) -> None:
     """Handles the election timeout of a node that is not the leader."""
     match state.role:
         case Follower(leader_id=leader_id):
@@ -41,8 +41,8 @@ def patience_ended(state: RaftState, now_ms: int) -> None:
             state.observe("round-undecided", epoch=state.epoch)
         case _:
             pass
-    if state.may_stand:
-        ask_for_pre_votes(state, now_ms)
+    if state.may_campaign:
+        start_pre_vote(state, now_ms)
     else:
         announce_observer(state, now_ms)
 
@@ -65,29 +65,29 @@ def send_leader_hint(state: RaftState, to: NodeId) -> None:
         state.send(to, LeaderHint(epoch=state.epoch, leader_id=state.leader_id, voters=encode_voters(state.voters)))
 
 
-def ask_for_pre_votes(state: RaftState, now_ms: int) -> None:
+def start_pre_vote(state: RaftState, now_ms: int) -> None:
     """Becomes Prospective and asks the voters whether they would vote for this node. The epoch does not change. (Thesis 9.6, KIP-996)"""
     if not state.config.applies(Rule.PRE_VOTE):
-        ask_for_votes(state, now_ms)
+        start_election(state, now_ms)
         return
     state.set_leader(None)
     state.role = Prospective(deadline_ms=now_ms + state.round_timeout_ms(), votes=state.own_vote())
     state.observe("prospective", epoch=state.epoch)
-    _ask(state, pre_vote=True, transfer=False)
+    _request_votes(state, pre_vote=True, transfer=False)
     _count_votes(state, now_ms)
 
 
-def ask_for_votes(state: RaftState, now_ms: int, *, transfer: bool = False) -> None:
+def start_election(state: RaftState, now_ms: int, *, transfer: bool = False) -> None:
     """Becomes Candidate: increments the epoch, votes for itself, and requests votes once its own vote is durable. (Paper 5.2)"""
     state.write_vote(state.epoch + 1, state.node_id)
     state.role = Candidate(deadline_ms=now_ms + state.round_timeout_ms(), votes=state.own_vote(), started_ms=now_ms)
     state.set_leader(None)
     state.observe("candidate", epoch=state.epoch)
-    _ask(state, pre_vote=False, transfer=transfer)
+    _request_votes(state, pre_vote=False, transfer=transfer)
     _count_votes(state, now_ms)
 
 
-def _ask(state: RaftState, *, pre_vote: bool, transfer: bool) -> None:
+def _request_votes(state: RaftState, *, pre_vote: bool, transfer: bool) -> None:
     request = VoteRequest(
         epoch=state.epoch,
         last_epoch=state.log.last_epoch,
@@ -109,7 +109,7 @@ def on_vote_response(state: RaftState, source: NodeId, response: VoteResponse, n
     round_matches = isinstance(role, Prospective if response.pre_vote else Candidate) and response.request_epoch == state.epoch
     if round_matches and source in state.voters:
         assert isinstance(role, Prospective | Candidate)
-        if state.is_vote_of(source, response.directory_id):
+        if state.counts_as_voter(source, response.directory_id):
             role.votes[source] = response.granted
             if response.granted and isinstance(role, Candidate):
                 role.leader_heard_ms = max(role.leader_heard_ms, now_ms - response.leader_silence_ms)
@@ -124,13 +124,13 @@ def _count_votes(state: RaftState, now_ms: int) -> None:
     role = state.role
     assert isinstance(role, Prospective | Candidate)
     granted = sum(role.votes.values())
-    hopeless = sum(1 for voter in state.other_voters if not role.votes.get(voter, voter not in state.lost_peers))
+    rejected = sum(1 for voter in state.other_voters if not role.votes.get(voter, voter not in state.lost_peers))
     if granted >= state.majority:
         if isinstance(role, Prospective):
-            ask_for_votes(state, now_ms)
+            start_election(state, now_ms)
         else:
             become_leader(state, now_ms)
-    elif len(state.voters) - hopeless < state.majority:
+    elif len(state.voters) - rejected < state.majority:
         state.observe("round-lost", epoch=state.epoch, round="pre-vote" if isinstance(role, Prospective) else "vote")
         state.role = Unattached(deadline_ms=now_ms + state.short_timeout_ms())
         state.failed_rounds = min(state.failed_rounds + 1, 8)
@@ -152,7 +152,7 @@ def become_leader(state: RaftState, now_ms: int) -> None:
     state.set_leader(state.node_id)
     state.emit(gained)
     append_single(state, EntryKind.LEADER_CHANGE)
-    if state.history.is_named and state.history.last_change < 0 and state.log.start_offset == 0:
+    if state.history.is_dynamic and state.history.last_change < 0 and state.log.start_offset == 0:
         # Copy the initial voter set into the log, because nodes that join later do not have the initial-voters file.
         append_single(state, EntryKind.VOTERS, encode_voters(state.voters))
 
@@ -162,22 +162,20 @@ def become_leader(state: RaftState, now_ms: int) -> None:
 
 def on_vote_request(state: RaftState, source: NodeId, request: VoteRequest, now_ms: int) -> None:
     """Grants or rejects a vote or a pre-vote."""
-    refusal = _refusal(state, source, request, now_ms)
+    rejection = _rejection_reason(state, source, request, now_ms)
     if request.pre_vote:
-        _answer_pre_vote(state, source, request, refusal, now_ms)
+        _respond_to_pre_vote(state, source, request, rejection, now_ms)
         return
     adopts_epoch = request.epoch > state.epoch and (request.transfer or not state.follows_live_leader(now_ms))
     if adopts_epoch:
-        state.become_unattached(
-            request.epoch, deadline_ms=_deadline_after_losing_epoch(state, now_ms), reason=f"node {source} asks for votes"
-        )
-    if refusal is None:
+        state.become_unattached(request.epoch, deadline_ms=_deadline_in_new_epoch(state, now_ms), reason=f"node {source} asks for votes")
+    if rejection is None:
         state.write_vote(request.epoch, source)
         state.role = Unattached(deadline_ms=now_ms + state.election_timeout_ms())
-    _answer(state, source, request, refusal, now_ms)
+    _respond(state, source, request, rejection, now_ms)
 
 
-def _answer_pre_vote(state: RaftState, source: NodeId, request: VoteRequest, refusal: str | None, now_ms: int) -> None:
+def _respond_to_pre_vote(state: RaftState, source: NodeId, request: VoteRequest, rejection: str | None, now_ms: int) -> None:
     """Responds to a pre-vote request. The epoch and the vote do not change, but this node may adjust its own timing:
 
     - If it grants the pre-vote, it delays or abandons its own attempt so that the requester can go first.
@@ -185,33 +183,33 @@ def _answer_pre_vote(state: RaftState, source: NodeId, request: VoteRequest, ref
     - If it is the leader, it sends the requester a heartbeat.
     """
     role = state.role
-    if refusal is None and isinstance(role, Unattached):
+    if rejection is None and isinstance(role, Unattached):
         role.deadline_ms = max(role.deadline_ms, now_ms + state.short_timeout_ms())
-    elif refusal is None and isinstance(role, Prospective) and _goes_first(state, source, request):
+    elif rejection is None and isinstance(role, Prospective) and _wins_tie(state, source, request):
         state.observe("stepped-back", epoch=state.epoch, for_node=source)
         state.role = Unattached(deadline_ms=now_ms + state.round_timeout_ms())
-    elif not isinstance(role, Leader) and not state.follows_live_leader(now_ms) and _log(request) < _own_log(state):
+    elif not isinstance(role, Leader) and not state.follows_live_leader(now_ms) and _candidate_log(request) < _own_log(state):
         soon_ms = state.rng.randint(state.config.first_election_min_ms, state.config.first_election_max_ms)
         role.deadline_ms = min(role.deadline_ms, now_ms + soon_ms)
     elif isinstance(role, Leader) and source in role.replicas:
         role.replicas[source].heartbeat_due = True
-    _answer(state, source, request, refusal, now_ms)
-    if refusal is not None and not state.is_vote_of(source, request.directory_id):
+    _respond(state, source, request, rejection, now_ms)
+    if rejection is not None and not state.counts_as_voter(source, request.directory_id):
         # The requester does not know that it is no longer a voter. It must ask the leader for the log, as observers do.
         send_leader_hint(state, source)
 
 
-def _answer(state: RaftState, source: NodeId, request: VoteRequest, refusal: str | None, now_ms: int) -> None:
+def _respond(state: RaftState, source: NodeId, request: VoteRequest, rejection: str | None, now_ms: int) -> None:
     round_name = "pre-vote" if request.pre_vote else "vote"
-    if refusal is None:
+    if rejection is None:
         state.observe(f"{round_name}-granted", to=source, epoch=request.epoch)
     else:
-        state.observe(f"{round_name}-refused", to=source, epoch=request.epoch, reason=refusal)
+        state.observe(f"{round_name}-refused", to=source, epoch=request.epoch, reason=rejection)
     response = VoteResponse(
         epoch=state.epoch,
         request_epoch=request.epoch,
         pre_vote=request.pre_vote,
-        granted=refusal is None,
+        granted=rejection is None,
         directory_id=state.directory_id,
         leader_silence_ms=leader_silence_ms(state, now_ms),
         leader_is_unreachable=leader_is_unreachable(state),
@@ -219,14 +217,14 @@ def _answer(state: RaftState, source: NodeId, request: VoteRequest, refusal: str
     state.send(source, response)
 
 
-def _refusal(state: RaftState, source: NodeId, request: VoteRequest, now_ms: int) -> str | None:
+def _rejection_reason(state: RaftState, source: NodeId, request: VoteRequest, now_ms: int) -> str | None:
     """Returns the reason to reject the vote request, or None if this node grants it."""
     rules = state.config
     if request.epoch < state.epoch:
         return f"its epoch is below {state.epoch}"
     if not request.transfer and state.follows_live_leader(now_ms):
         return "a leader is alive"
-    if rules.applies(Rule.COMPARE_LOGS) and _log(request) < _own_log(state):
+    if rules.applies(Rule.COMPARE_LOGS) and _candidate_log(request) < _own_log(state):
         return f"this log goes further, to {state.log.end_offset} in epoch {state.log.last_epoch}"
     if request.pre_vote or request.epoch > state.epoch or not rules.applies(Rule.VOTE_ONCE_PER_EPOCH):
         return None
@@ -237,7 +235,7 @@ def _refusal(state: RaftState, source: NodeId, request: VoteRequest, now_ms: int
     return None
 
 
-def _log(request: VoteRequest) -> tuple[int, int]:
+def _candidate_log(request: VoteRequest) -> tuple[int, int]:
     return (request.last_epoch, request.end_offset)
 
 
@@ -245,12 +243,12 @@ def _own_log(state: RaftState) -> tuple[int, int]:
     return (state.log.last_epoch, state.log.end_offset)
 
 
-def _goes_first(state: RaftState, source: NodeId, request: VoteRequest) -> bool:
+def _wins_tie(state: RaftState, source: NodeId, request: VoteRequest) -> bool:
     """Returns whether the requester wins the tie between two concurrent pre-votes. The more up-to-date log wins, then the lower id."""
-    return (*_log(request), -source) > (*_own_log(state), -state.node_id)
+    return (*_candidate_log(request), -source) > (*_own_log(state), -state.node_id)
 
 
-def _deadline_after_losing_epoch(state: RaftState, now_ms: int) -> int:
+def _deadline_in_new_epoch(state: RaftState, now_ms: int) -> int:
     """Returns the election deadline after adopting a higher epoch. A follower or an unattached node keeps its current deadline."""
     match state.role:
         case Unattached(deadline_ms=deadline_ms) | Follower(deadline_ms=deadline_ms):

@@ -15,21 +15,21 @@ from __future__ import annotations
 from raftkafka.base.errors import PeerError
 from raftkafka.base.ids import NodeId
 from raftkafka.base.rules import Rule
-from raftkafka.raft.effects import HeardLeader, WriteEntries
+from raftkafka.raft.effects import LeaderContact, WriteEntries
 from raftkafka.raft.messages import AppendRequest, AppendResponse, SnapshotRequest
 from raftkafka.raft.roles import Follower, Leader
 from raftkafka.raft.snapshots import on_snapshot_request
 from raftkafka.raft.state import RaftState
 
 
-def hear_leader(state: RaftState, source: NodeId, epoch: int, now_ms: int) -> Follower | None:
+def accept_leader(state: RaftState, source: NodeId, epoch: int, now_ms: int) -> Follower | None:
     """Follows the sender of a leader's message and resets the election timeout. Returns the Follower role, or None if `epoch` is stale."""
     if epoch < state.epoch:
         return None
     role = state.role
     if epoch == state.epoch and isinstance(role, Leader):
         raise PeerError(f"node {source} sends as the leader of epoch {epoch}, which this node leads")
-    state.last_leader = HeardLeader(source, now_ms)
+    state.last_leader = LeaderContact(source, now_ms)
     if epoch > state.epoch or not isinstance(role, Follower):
         return state.become_follower(epoch, source, now_ms)
     if role.leader_id != source:
@@ -43,36 +43,36 @@ def hear_leader(state: RaftState, source: NodeId, epoch: int, now_ms: int) -> Fo
 def on_append_request(state: RaftState, source: NodeId, request: AppendRequest, now_ms: int) -> None:
     """Handles entries or a heartbeat from a leader (the paper's AppendEntries receiver)."""
     log = state.log
-    role = hear_leader(state, source, request.epoch, now_ms)
+    role = accept_leader(state, source, request.epoch, now_ms)
     if role is None:
-        _refuse(state, source, request)
+        _reject(state, source, request)
         return
     role.leader_high_watermark = max(role.leader_high_watermark, request.high_watermark)
     if request.base_offset > log.start_offset and not _has_previous(state, request):
-        _refuse(state, source, request)
+        _reject(state, source, request)
         return
-    _take_entries(state, request)
-    known_equal = max(request.base_offset + len(request.entries), log.start_offset)
-    send, promised = state.send, known_equal
+    _append_entries(state, request)
+    match_offset = max(request.base_offset + len(request.entries), log.start_offset)
+    send, acknowledged_offset = state.send, match_offset
     if not request.entries:  # A heartbeat: respond immediately, and acknowledge only the entries that are already durable.
-        send, promised = state.send_at_once, min(known_equal, state.persisted_end_offset)
+        send, acknowledged_offset = state.send_at_once, min(match_offset, state.persisted_end_offset)
     response = AppendResponse(
         epoch=state.epoch,
         accepted=True,
         base_offset=request.base_offset,
-        end_offset=promised,
+        end_offset=acknowledged_offset,
         diverging_epoch=-1,
         diverging_end_offset=-1,
         directory_id=state.directory_id,
         round_ms=request.round_ms,
     )
     send(source, response)
-    state.advance_high_watermark(min(request.high_watermark, known_equal))
+    state.advance_high_watermark(min(request.high_watermark, match_offset))
 
 
 def on_snapshot_from_leader(state: RaftState, source: NodeId, request: SnapshotRequest, now_ms: int) -> None:
     """Handles a snapshot chunk, unless it comes from a stale leader."""
-    role = hear_leader(state, source, request.epoch, now_ms)
+    role = accept_leader(state, source, request.epoch, now_ms)
     if role is not None:
         on_snapshot_request(state, role, source, request)
 
@@ -85,16 +85,16 @@ def _has_previous(state: RaftState, request: AppendRequest) -> bool:
     return matches or not state.config.applies(Rule.CHECK_PREVIOUS_ENTRY)
 
 
-def _take_entries(state: RaftState, request: AppendRequest) -> None:
+def _append_entries(state: RaftState, request: AppendRequest) -> None:
     """Skips the entries that the log or the snapshot already has, truncates the log at the first conflict, and appends the rest."""
     log = state.log
-    new = 0
+    skipped = 0
     for entry in request.entries:
         if entry.offset >= log.end_offset or (entry.offset >= log.start_offset and log.epoch_at(entry.offset) != entry.epoch):
             break
-        new += 1
-    entries = request.entries[new:]
-    start_offset = request.base_offset + new
+        skipped += 1
+    entries = request.entries[skipped:]
+    start_offset = request.base_offset + skipped
     if not entries and state.config.applies(Rule.TRUNCATE_ON_CONFLICT):
         return
     if start_offset < log.end_offset:
@@ -103,12 +103,12 @@ def _take_entries(state: RaftState, request: AppendRequest) -> None:
             state.emit(WriteEntries(start_offset, ()))  # Reached only if the safety rule is turned off.
     if entries:
         log.append(entries)
-        state.note_voters(entries)
+        state.apply_voter_entries(entries)
         state.emit(WriteEntries(start_offset, entries))
         state.barrier()
 
 
-def _refuse(state: RaftState, source: NodeId, request: AppendRequest) -> None:
+def _reject(state: RaftState, source: NodeId, request: AppendRequest) -> None:
     epoch, end_offset = state.log.end_offset_for(request.previous_epoch)
     response = AppendResponse(
         epoch=state.epoch,

@@ -13,21 +13,21 @@ Nodes exchange only durations, so their clocks do not need to be synchronized.
 from __future__ import annotations
 
 from raftkafka.base.ids import NodeId
-from raftkafka.raft.effects import HeardLeader
+from raftkafka.raft.effects import LeaderContact
 from raftkafka.raft.roles import Candidate, Follower, Leader
 from raftkafka.raft.state import RaftState
 
 
-def quorum_silence_ms(state: RaftState, now_ms: int, *, asker: NodeId | None = None) -> int:
+def quorum_silence_ms(state: RaftState, now_ms: int, *, requester: NodeId | None = None) -> int:
     """Returns the time since a majority of the voters last confirmed this leader. Returns `now_ms` if this node is not the leader.
 
-    `asker` is a voter that was following this leader when it sent a request, and that measures the result from its own send time. It
+    `requester` is a voter that was following this leader when it sent a request, and that measures the result from its own send time. It
     therefore counts as confirming now. With three voters, this avoids charging a slow network's delay to the lease twice.
     """
     role = state.role
     if not isinstance(role, Leader):
         return now_ms
-    confirmed_ms = [now_ms if each.node_id == asker else each.confirmed_ms for each in role.replicas.values() if each.is_voter]
+    confirmed_ms = [now_ms if each.node_id == requester else each.confirmed_ms for each in role.replicas.values() if each.is_voter]
     if state.is_voter:
         confirmed_ms.append(now_ms)
     confirmed_ms.sort(reverse=True)
@@ -49,7 +49,7 @@ def leader_is_unreachable(state: RaftState) -> bool:
     return state.last_leader is not None and state.last_leader.node_id in state.lost_peers
 
 
-def predecessor(state: RaftState) -> HeardLeader | None:
+def predecessor(state: RaftState) -> LeaderContact | None:
     """Returns the previous leader and the latest time at which this candidate or one of its voters may have heard from it.
 
     Returns None if the previous leader is unknown or has taken part in this election.
@@ -57,4 +57,4 @@ def predecessor(state: RaftState) -> HeardLeader | None:
     role, last = state.role, state.last_leader
     if last is None or not isinstance(role, Candidate) or last.node_id in role.votes:
         return None
-    return HeardLeader(last.node_id, max(last.heard_ms, role.leader_heard_ms))
+    return LeaderContact(last.node_id, max(last.heard_ms, role.leader_heard_ms))

@@ -34,10 +34,10 @@ from raftkafka.raft.state import RaftState
 from raftkafka.raft.voters import Voter, VoterSet, encode_voters
 
 
-class Refusal(enum.Enum):
+class VoterChangeError(enum.Enum):
     """The reason why the leader rejected a voter change. The first four are retriable."""
 
-    CHANGE_UNDER_WAY = "another change of the voters is not committed yet"
+    CHANGE_IN_PROGRESS = "another change of the voters is not committed yet"
     EPOCH_NOT_COMMITTED = "the leader has not committed an entry of its own epoch yet"
     NOT_CAUGHT_UP = "the node does not observe, or has not caught up"
     NO_MAJORITY_LEFT = "too few of the voters that would be left are there"
@@ -46,77 +46,82 @@ class Refusal(enum.Enum):
     LAST_VOTER = "the last voter cannot be removed"
 
     @property
-    def passes(self) -> bool:
+    def is_retriable(self) -> bool:
         """Whether the same request may succeed later."""
-        return self in (Refusal.CHANGE_UNDER_WAY, Refusal.EPOCH_NOT_COMMITTED, Refusal.NOT_CAUGHT_UP, Refusal.NO_MAJORITY_LEFT)
+        return self in (
+            VoterChangeError.CHANGE_IN_PROGRESS,
+            VoterChangeError.EPOCH_NOT_COMMITTED,
+            VoterChangeError.NOT_CAUGHT_UP,
+            VoterChangeError.NO_MAJORITY_LEFT,
+        )
 
 
-class ChangeRefused(Exception):
+class VoterChangeRejected(Exception):
     """The leader rejected a voter change. The change definitely did not happen."""
 
     definite = True
 
-    def __init__(self, refusal: Refusal) -> None:
-        super().__init__(refusal.value)
-        self.refusal = refusal
+    def __init__(self, reason: VoterChangeError) -> None:
+        super().__init__(reason.value)
+        self.reason = reason
 
 
 def add_voter(state: RaftState, node_id: NodeId, voter: Voter, now_ms: int) -> int:
-    """Appends an entry that promotes an observer to a voter, and returns its offset. Raises `ChangeRefused`."""
+    """Appends an entry that promotes an observer to a voter, and returns its offset. Raises `VoterChangeRejected`."""
     if node_id in state.history.current:
-        raise ChangeRefused(Refusal.DUPLICATE_VOTER)
-    _require_no_change_under_way(state)
+        raise VoterChangeRejected(VoterChangeError.DUPLICATE_VOTER)
+    _require_no_pending_change(state)
     role = state.role
     assert isinstance(role, Leader)
     replica = role.replicas.get(node_id)
-    if replica is None or not voter.has(replica.directory_id):
-        raise ChangeRefused(Refusal.NOT_CAUGHT_UP)
+    if replica is None or not voter.matches_directory(replica.directory_id):
+        raise VoterChangeRejected(VoterChangeError.NOT_CAUGHT_UP)
     if now_ms - replica.last_caught_up_ms > state.config.election_timeout_min_ms or replica.last_caught_up_ms < 0:
-        raise ChangeRefused(Refusal.NOT_CAUGHT_UP)
+        raise VoterChangeRejected(VoterChangeError.NOT_CAUGHT_UP)
     return _change(state, {**state.history.current, node_id: attrs.evolve(voter, directory_id=replica.directory_id)}, now_ms)
 
 
 def remove_voter(state: RaftState, node_id: NodeId, directory_id: bytes | None, now_ms: int) -> int:
-    """Appends an entry that demotes a voter to an observer, and returns its offset. Raises `ChangeRefused`.
+    """Appends an entry that demotes a voter to an observer, and returns its offset. Raises `VoterChangeRejected`.
 
     A `directory_id` of None matches any directory.
     """
     voters = state.history.current
     if node_id not in voters or (None not in (directory_id, known := voters[node_id].directory_id) and directory_id != known):
-        raise ChangeRefused(Refusal.VOTER_NOT_FOUND)
+        raise VoterChangeRejected(VoterChangeError.VOTER_NOT_FOUND)
     if len(voters) == 1:
-        raise ChangeRefused(Refusal.LAST_VOTER)
-    _require_no_change_under_way(state)
-    left = {each: voter for each, voter in voters.items() if each != node_id}
-    _require_majority(state, left, now_ms)
-    return _change(state, left, now_ms)
+        raise VoterChangeRejected(VoterChangeError.LAST_VOTER)
+    _require_no_pending_change(state)
+    remaining = {each: voter for each, voter in voters.items() if each != node_id}
+    _require_majority(state, remaining, now_ms)
+    return _change(state, remaining, now_ms)
 
 
 def update_voter(state: RaftState, node_id: NodeId, voter: Voter, now_ms: int) -> int:
-    """Appends an entry that updates a voter's endpoints, and returns its offset. Raises `ChangeRefused`. (KIP-853, UpdateRaftVoter)
+    """Appends an entry that updates a voter's endpoints, and returns its offset. Raises `VoterChangeRejected`. (KIP-853, UpdateRaftVoter)
 
     The entry also records the voter's directory id if the voter set did not have one.
     """
-    if not state.is_vote_of(node_id, voter.directory_id):
-        raise ChangeRefused(Refusal.VOTER_NOT_FOUND)
+    if not state.counts_as_voter(node_id, voter.directory_id):
+        raise VoterChangeRejected(VoterChangeError.VOTER_NOT_FOUND)
     if state.voters[node_id] == voter:
         return state.history.last_change  # This is a retry. The first response may have been lost.
-    _require_no_change_under_way(state)
+    _require_no_pending_change(state)
     role = state.role
     assert isinstance(role, Leader)
     directory_id = state.directory_id if node_id == state.node_id else role.replicas[node_id].directory_id
     if voter.directory_id != directory_id:
-        raise ChangeRefused(Refusal.NOT_CAUGHT_UP)
+        raise VoterChangeRejected(VoterChangeError.NOT_CAUGHT_UP)
     return _change(state, {**state.voters, node_id: voter}, now_ms)
 
 
-def _require_no_change_under_way(state: RaftState) -> None:
+def _require_no_pending_change(state: RaftState) -> None:
     role = state.role
     assert isinstance(role, Leader)
     if state.history.last_change >= state.high_watermark:
-        raise ChangeRefused(Refusal.CHANGE_UNDER_WAY)
+        raise VoterChangeRejected(VoterChangeError.CHANGE_IN_PROGRESS)
     if state.high_watermark <= role.start_offset:
-        raise ChangeRefused(Refusal.EPOCH_NOT_COMMITTED)
+        raise VoterChangeRejected(VoterChangeError.EPOCH_NOT_COMMITTED)
 
 
 def _require_majority(state: RaftState, voters: VoterSet, now_ms: int) -> None:
@@ -127,11 +132,11 @@ def _require_majority(state: RaftState, voters: VoterSet, now_ms: int) -> None:
     role = state.role
     assert isinstance(role, Leader)
     since_ms = now_ms - state.config.election_timeout_min_ms
-    answering = sum(
+    responding = sum(
         1 for each, replica in role.replicas.items() if each in voters and replica.is_voter and replica.last_fetch_ms >= since_ms
     )
-    if answering + (state.node_id in voters) <= len(voters) // 2:
-        raise ChangeRefused(Refusal.NO_MAJORITY_LEFT)
+    if responding + (state.node_id in voters) <= len(voters) // 2:
+        raise VoterChangeRejected(VoterChangeError.NO_MAJORITY_LEFT)
 
 
 def _change(state: RaftState, voters: VoterSet, now_ms: int) -> int:
@@ -142,5 +147,5 @@ def _change(state: RaftState, voters: VoterSet, now_ms: int) -> int:
         if node_id not in role.replicas:
             role.replicas[node_id] = new_replica(state, node_id, now_ms=now_ms)
     for node_id, replica in role.replicas.items():
-        replica.is_voter = state.is_vote_of(node_id, replica.directory_id)
+        replica.is_voter = state.counts_as_voter(node_id, replica.directory_id)
     return offset

@@ -26,7 +26,7 @@ from typing import NamedTuple
 
 import attrs
 
-NOT_SAID = -1
+ABSENT = -1
 """The value of a field that the sender omitted because it runs an older release."""
 
 
@@ -91,7 +91,7 @@ class AppendRequest:
     previous_epoch: int
     entries: tuple[Entry, ...]
     high_watermark: int
-    round_ms: int = NOT_SAID
+    round_ms: int = ABSENT
     """The start of the current heartbeat round, on the leader's clock. The response echoes it. See `lease`."""
 
 
@@ -112,7 +112,7 @@ class AppendResponse:
     diverging_epoch: int
     diverging_end_offset: int
     directory_id: bytes
-    round_ms: int = NOT_SAID
+    round_ms: int = ABSENT
 
 
 @attrs.frozen(kw_only=True)
@@ -146,7 +146,7 @@ class SnapshotRequest:
     data: bytes
     voters: bytes = b""
     """The encoded voter set at the end of the snapshot. Empty if the static voter set applies."""
-    round_ms: int = NOT_SAID
+    round_ms: int = ABSENT
 
 
 @attrs.frozen(kw_only=True)
@@ -157,7 +157,7 @@ class SnapshotResponse:
     end_offset: int
     next_position: int
     directory_id: bytes
-    round_ms: int = NOT_SAID
+    round_ms: int = ABSENT
 
 
 @attrs.frozen(kw_only=True)

@@ -72,7 +72,7 @@ class RaftNode:
         """
         state = self.state
         if initial_voters is not None:
-            state.history = VoterHistory(initial_voters, is_named=True)
+            state.history = VoterHistory(initial_voters, is_dynamic=True)
             state.voters_changed()
         start_offset, start_epoch = (snapshot.end_offset, snapshot.epoch) if snapshot is not None else (0, 0)
         state.log = RaftLog(start_offset=start_offset, start_epoch=start_epoch, entries=entries)
@@ -82,16 +82,16 @@ class RaftNode:
         if snapshot is not None and snapshot.voters:
             state.history.reset(decode_voters(snapshot.voters))
             state.voters_changed()
-        state.note_voters(entries)
+        state.apply_voter_entries(entries)
         state.high_watermark = state.persisted_end_offset = start_offset
         state.observe("started", epoch=epoch, start_offset=start_offset, end_offset=state.log.end_offset)
         state.barrier()
         if snapshot is not None:
             state.emit(SnapshotLoaded(snapshot.end_offset, snapshot.epoch, snapshot.data))
-        if not state.may_stand:
+        if not state.may_campaign:
             election.announce_observer(state, now_ms)
         elif state.is_voter and not state.other_voters:
-            election.ask_for_pre_votes(state, now_ms)
+            election.start_pre_vote(state, now_ms)
         else:
             state.role = Unattached(deadline_ms=now_ms + state.short_timeout_ms())
 
@@ -122,11 +122,11 @@ class RaftNode:
                 self._on_leader_hint(message)
             case Resigned():
                 if message.epoch == state.epoch:
-                    self._leader_gone(source, now_ms)
+                    self._on_leader_lost(source, now_ms)
             case _:
                 assert_never(message)
 
-    def met(self, node_id: NodeId) -> None:
+    def add_contact(self, node_id: NodeId) -> None:
         """Adds a reachable node that an observer can ask for the current leader."""
         self.state.contacts[node_id] = None
 
@@ -138,7 +138,7 @@ class RaftNode:
         """
         state = self.state
         state.lost_peers[node_id] = None
-        self._leader_gone(node_id, now_ms)
+        self._on_leader_lost(node_id, now_ms)
         role = state.role
         if isinstance(role, Leader) and (replica := role.replicas.get(node_id)) is not None:
             if replica.is_voter:
@@ -168,7 +168,7 @@ class RaftNode:
         if isinstance(role, Leader):
             replication.leader_tick(self.state, role, now_ms)
         elif now_ms >= role.deadline_ms:
-            election.patience_ended(self.state, now_ms)
+            election.on_election_timeout(self.state, now_ms)
 
     def log_persisted(self, end_offset: int) -> None:
         """Records that the local log is durable below `end_offset`.
@@ -179,7 +179,7 @@ class RaftNode:
         if end_offset >= state.log.start_offset:
             state.persisted_end_offset = max(state.persisted_end_offset, min(end_offset, state.log.end_offset))
         if isinstance(state.role, Leader):
-            replication.count_copies(state)
+            replication.maybe_commit(state)
 
     def propose(self, records: Sequence[bytes], now_ms: int) -> int:
         """Appends the records as one atomic batch and returns the offset of its last entry. Raises `NotLeader`."""
@@ -187,17 +187,17 @@ class RaftNode:
         return replication.append_batch(self.state, records)
 
     def add_voter(self, node_id: NodeId, voter: Voter, now_ms: int) -> int:
-        """Starts promoting an observer to a voter and returns the offset of the change. Raises `NotLeader` or `ChangeRefused`."""
+        """Starts promoting an observer to a voter and returns the offset of the change. Raises `NotLeader` or `VoterChangeRejected`."""
         self._require_leadership()
         return membership.add_voter(self.state, node_id, voter, now_ms)
 
     def remove_voter(self, node_id: NodeId, directory_id: bytes | None, now_ms: int) -> int:
-        """Starts demoting a voter to an observer and returns the offset of the change. Raises `NotLeader` or `ChangeRefused`."""
+        """Starts demoting a voter to an observer and returns the offset of the change. Raises `NotLeader` or `VoterChangeRejected`."""
         self._require_leadership()
         return membership.remove_voter(self.state, node_id, directory_id, now_ms)
 
     def update_voter(self, node_id: NodeId, voter: Voter, now_ms: int) -> int:
-        """Starts updating a voter's endpoints and returns the offset of the change. Raises `NotLeader` or `ChangeRefused`."""
+        """Starts updating a voter's endpoints and returns the offset of the change. Raises `NotLeader` or `VoterChangeRejected`."""
         self._require_leadership()
         return membership.update_voter(self.state, node_id, voter, now_ms)
 
@@ -208,9 +208,9 @@ class RaftNode:
         if role.transfer is not None:
             raise NotLeader(None, self.state.epoch)
 
-    def settle(self) -> None:
+    def send_pending(self) -> None:
         """Emits the entries and heartbeats that the leader needs to send as a result of the inputs since the last call."""
-        replication.send_what_is_missing(self.state)
+        replication.send_to_replicas(self.state)
 
     def next_deadline_ms(self) -> int:
         """Returns the time at which `tick` must be called next."""
@@ -225,7 +225,7 @@ class RaftNode:
     def _on_observe_request(self, source: NodeId, request: ObserveRequest, now_ms: int) -> None:
         state = self.state
         role = state.role
-        if isinstance(role, Leader) and not state.is_vote_of(source, request.directory_id):
+        if isinstance(role, Leader) and not state.counts_as_voter(source, request.directory_id):
             role.replicas[source] = replication.new_replica(state, source, directory_id=request.directory_id, now_ms=now_ms)
             state.observe("observer-joined", node=source, end_offset=request.end_offset)
         else:
@@ -246,24 +246,24 @@ class RaftNode:
 
     def _on_snapshot_response(self, source: NodeId, response: SnapshotResponse, now_ms: int) -> None:
         state = self.state
-        replica = replication.hear_replica(state, source, response, now_ms)
+        replica = replication.record_response(state, source, response, now_ms)
         if replica is not None and snapshots.on_snapshot_response(state, replica, response):
-            replication.count_copies(state)
+            replication.maybe_commit(state)
 
     def _on_timeout_now(self, source: NodeId, message: TimeoutNow, now_ms: int) -> None:
         state = self.state
-        if message.epoch == state.epoch and state.leader_id == source and state.may_stand:
+        if message.epoch == state.epoch and state.leader_id == source and state.may_campaign:
             state.observe("told-to-lead", by=source, epoch=state.epoch)
-            election.ask_for_votes(state, now_ms, transfer=True)
+            election.start_election(state, now_ms, transfer=True)
 
-    def _leader_gone(self, node_id: NodeId, now_ms: int) -> None:
+    def _on_leader_lost(self, node_id: NodeId, now_ms: int) -> None:
         """If `node_id` is this node's leader, turns off leader stickiness and shortens the election timeout."""
         state = self.state
         role = state.role
         if isinstance(role, Follower) and role.leader_id == node_id and not role.leader_lost:
             role.leader_lost = True
-            patience_ms = state.rng.randint(state.config.leader_lost_min_ms, state.config.leader_lost_max_ms)
-            role.deadline_ms = min(role.deadline_ms, now_ms + patience_ms)
+            timeout_ms = state.rng.randint(state.config.leader_lost_min_ms, state.config.leader_lost_max_ms)
+            role.deadline_ms = min(role.deadline_ms, now_ms + timeout_ms)
             state.observe("leader-gone", leader=node_id, epoch=state.epoch)
 
     def transfer_leadership(self, to: NodeId | None, now_ms: int) -> bool:

@@ -36,8 +36,8 @@ class RecoveredLog:
     start_epoch: int
     entries: list[Entry] = attrs.Factory(list)
     segments: list[tuple[SegmentFile, int]] = attrs.Factory(list)
-    cut_bytes: int = 0
-    broken: _Broken | None = None
+    truncated_bytes: int = 0
+    damage: _Damage | None = None
 
     @property
     def end_offset(self) -> int:
@@ -49,12 +49,12 @@ class RecoveredLog:
 
 
 @attrs.define(eq=False, kw_only=True)
-class _Broken:
-    """The first missing or corrupt entry is at `offset`. `stable_offset` is the highest durable offset that a later frame records."""
+class _Damage:
+    """The first missing or corrupt entry is at `offset`. `durable_offset` is the highest durable offset that a later frame records."""
 
     offset: int
     where: str
-    stable_offset: int = -1
+    durable_offset: int = -1
 
 
 def recover_log(disk: Disk, files: Sequence[SegmentFile], *, start_offset: int, start_epoch: int) -> RecoveredLog:
@@ -66,14 +66,14 @@ def recover_log(disk: Disk, files: Sequence[SegmentFile], *, start_offset: int, 
         _begin_segment(log, file)
         end_offset, position = _read_frames(log, file, data)
         if position < len(data):
-            _note_broken(log, end_offset, f"{file.path} at byte {position}")
-            _look_behind(log, data, position)
-            log.cut_bytes += len(data) - position
+            _record_damage(log, end_offset, f"{file.path} at byte {position}")
+            _scan_after_damage(log, data, position)
+            log.truncated_bytes += len(data) - position
         log.segments.append((file, min(end_offset, log.end_offset)))
-    broken = log.broken
-    if broken is not None and broken.stable_offset > broken.offset:
+    damage = log.damage
+    if damage is not None and damage.durable_offset > damage.offset:
         raise CorruptRecord(
-            f"{broken.where}: offset {broken.offset} is damaged or missing, but the log had been stable to {broken.stable_offset}"
+            f"{damage.where}: offset {damage.offset} is damaged or missing, but the log had been stable to {damage.durable_offset}"
         )
     return log
 
@@ -96,48 +96,48 @@ def _read_segment(disk: Disk, file: SegmentFile) -> bytes:
 
 def _begin_segment(log: RecoveredLog, file: SegmentFile) -> None:
     """Discards what earlier segments hold at or after this segment's base offset, including any damage there."""
-    if log.broken is not None and file.base_offset <= log.broken.offset:
-        log.broken = None
+    if log.damage is not None and file.base_offset <= log.damage.offset:
+        log.damage = None
     log.segments = [(earlier, min(end_offset, file.base_offset)) for earlier, end_offset in log.segments]
     if file.base_offset < log.end_offset:
         del log.entries[max(0, file.base_offset - log.start_offset) :]
     if file.base_offset > log.end_offset:
-        _note_broken(log, log.end_offset, f"before {file.path}")
+        _record_damage(log, log.end_offset, f"before {file.path}")
 
 
 def _read_frames(log: RecoveredLog, file: SegmentFile, data: bytes) -> tuple[int, int]:
     """Reads a segment up to the first frame that is corrupt or out of order. Returns the offset and the byte position where it stopped."""
     position, offset = 0, file.base_offset
     while (frame := decode_frame(data, position)) is not None:
-        (stable_offset, base_offset, epoch, kind, records), next_position = frame
+        (durable_offset, base_offset, epoch, kind, records), next_position = frame
         if base_offset != offset:
             break
         kind = kind_of_entries(file.path, kind)
-        if log.broken is not None:
-            log.broken.stable_offset = max(log.broken.stable_offset, stable_offset)
+        if log.damage is not None:
+            log.damage.durable_offset = max(log.damage.durable_offset, durable_offset)
         else:
-            _take_batch(log, base_offset, epoch, kind, records)
+            _append_batch(log, base_offset, epoch, kind, records)
         position, offset = next_position, offset + len(records)
     return offset, position
 
 
-def _take_batch(log: RecoveredLog, base_offset: int, epoch: int, kind: EntryKind, records: list[Any]) -> None:
+def _append_batch(log: RecoveredLog, base_offset: int, epoch: int, kind: EntryKind, records: list[Any]) -> None:
     last = len(records) - 1
     for i, record in enumerate(records):
         if base_offset + i >= log.start_offset:
             log.entries.append(Entry(base_offset + i, epoch, kind, record, i == last))
 
 
-def _note_broken(log: RecoveredLog, offset: int, where: str) -> None:
-    if log.broken is None:
-        log.broken = _Broken(offset=offset, where=where)
+def _record_damage(log: RecoveredLog, offset: int, where: str) -> None:
+    if log.damage is None:
+        log.damage = _Damage(offset=offset, where=where)
 
 
-def _look_behind(log: RecoveredLog, data: bytes, position: int) -> None:
+def _scan_after_damage(log: RecoveredLog, data: bytes, position: int) -> None:
     """Scans for valid frames after a corrupt one, to learn how much of the log had been durable."""
-    assert log.broken is not None
+    assert log.damage is not None
     while (found := next_frame_position(data, position)) is not None:
         frame = decode_frame(data, found)
         assert frame is not None
-        (stable_offset, *_), position = frame
-        log.broken.stable_offset = max(log.broken.stable_offset, stable_offset)
+        (durable_offset, *_), position = frame
+        log.damage.durable_offset = max(log.damage.durable_offset, durable_offset)

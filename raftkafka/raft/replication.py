@@ -9,7 +9,7 @@ Rules and sources
 - Thesis 10.2.2 (pipelining): once a follower has accepted a request, the leader sends further requests without waiting for responses.
 - Thesis 6.2 (check quorum), KIP-595: the leader resigns if a majority stops responding.
 
-Only `send_what_is_missing` sends entries, high watermark updates and heartbeats. The driver calls it once after a group of proposals and
+Only `send_to_replicas` sends entries, high watermark updates and heartbeats. The driver calls it once after a group of proposals and
 responses, so they can share messages.
 """
 
@@ -21,11 +21,11 @@ from raftkafka.base.errors import PeerError
 from raftkafka.base.ids import NodeId
 from raftkafka.base.rules import Rule
 from raftkafka.raft.effects import WriteEntries
-from raftkafka.raft.messages import NOT_SAID, AppendRequest, AppendResponse, Entry, EntryKind, SnapshotResponse, TimeoutNow
+from raftkafka.raft.messages import ABSENT, AppendRequest, AppendResponse, Entry, EntryKind, SnapshotResponse, TimeoutNow
 from raftkafka.raft.roles import Leader, Replica
 from raftkafka.raft.snapshots import begin_snapshot, send_chunk
 from raftkafka.raft.state import RaftState
-from raftkafka.raft.transfer import tell_transfer_target
+from raftkafka.raft.transfer import maybe_send_timeout_now
 
 
 def new_leader(state: RaftState, now_ms: int, *, election_ms: int) -> Leader:
@@ -44,7 +44,7 @@ def new_replica(state: RaftState, node_id: NodeId, *, directory_id: bytes | None
     return Replica(
         node_id=node_id,
         directory_id=directory_id,
-        is_voter=state.is_vote_of(node_id, directory_id),
+        is_voter=state.counts_as_voter(node_id, directory_id),
         next_offset=state.log.end_offset,
         contact_ms=now_ms,
     )
@@ -69,7 +69,7 @@ def append_batch(state: RaftState, records: Sequence[bytes]) -> int:
 
 def _append(state: RaftState, entries: list[Entry]) -> None:
     state.log.append(entries)
-    state.note_voters(entries)
+    state.apply_voter_entries(entries)
     state.emit(WriteEntries(entries[0].offset, tuple(entries)))
     if not state.config.applies(Rule.LEADER_COUNTS_ITSELF):
         state.persisted_end_offset = state.log.end_offset
@@ -78,13 +78,13 @@ def _append(state: RaftState, entries: list[Entry]) -> None:
 # -- sending requests
 
 
-def send_what_is_missing(state: RaftState) -> None:
+def send_to_replicas(state: RaftState) -> None:
     """Sends each replica the entries, snapshot chunk or heartbeat that it needs, within the flow control limits."""
     role = state.role
     if isinstance(role, Leader):
         for replica in role.replicas.values():
             _send_to(state, role, replica)
-        tell_transfer_target(state, role)
+        maybe_send_timeout_now(state, role)
 
 
 def _send_to(state: RaftState, role: Leader, replica: Replica) -> None:
@@ -103,11 +103,11 @@ def _send_to(state: RaftState, role: Leader, replica: Replica) -> None:
 
 
 def _send_pipelined(state: RaftState, role: Leader, replica: Replica) -> None:
-    silent = True
+    sent_nothing = True
     while replica.next_offset < state.log.end_offset and len(replica.in_flight) < state.config.max_in_flight:
         _send_append(state, role, replica)
-        silent = False
-    if silent and (replica.heartbeat_due or replica.sent_high_watermark < state.high_watermark):
+        sent_nothing = False
+    if sent_nothing and (replica.heartbeat_due or replica.sent_high_watermark < state.high_watermark):
         _send_append(state, role, replica, without_entries=True)
 
 
@@ -134,16 +134,16 @@ def _send_append(state: RaftState, role: Leader, replica: Replica, *, without_en
 
 def on_append_response(state: RaftState, source: NodeId, response: AppendResponse, now_ms: int) -> None:
     """Advances the replica's progress if it accepted the request, or backs up `next_offset` if it rejected it."""
-    replica = hear_replica(state, source, response, now_ms)
+    replica = record_response(state, source, response, now_ms)
     if replica is None:
         return
     if response.accepted:
         _on_accepted(state, replica, response.end_offset, now_ms)
     elif replica.snapshot is None and (response.base_offset > replica.match_offset or response.end_offset < replica.match_offset):
-        _move_back(state, replica, response)
+        _back_up_next_offset(state, replica, response)
 
 
-def hear_replica(state: RaftState, source: NodeId, response: AppendResponse | SnapshotResponse, now_ms: int) -> Replica | None:
+def record_response(state: RaftState, source: NodeId, response: AppendResponse | SnapshotResponse, now_ms: int) -> Replica | None:
     """Records a response from a replica and returns the replica's state.
 
     Returns None if the response is not for the current leader, or if its higher epoch has just made this node step down.
@@ -163,11 +163,11 @@ def hear_replica(state: RaftState, source: NodeId, response: AppendResponse | Sn
     if replica.directory_id != directory_id:
         if replica.directory_id is not None:
             replica = state.role.replicas[source] = new_replica(state, source, now_ms=now_ms)
-        replica.directory_id, replica.is_voter = directory_id, state.is_vote_of(source, directory_id)
+        replica.directory_id, replica.is_voter = directory_id, state.counts_as_voter(source, directory_id)
         if source in state.voters and not replica.is_voter:
             state.observe("another-directory", node=source)
     replica.contact_ms = now_ms
-    replica.confirmed_ms = now_ms if response.round_ms == NOT_SAID else max(replica.confirmed_ms, response.round_ms)
+    replica.confirmed_ms = now_ms if response.round_ms == ABSENT else max(replica.confirmed_ms, response.round_ms)
     return replica
 
 
@@ -181,11 +181,11 @@ def _on_accepted(state: RaftState, replica: Replica, end_offset: int, now_ms: in
         replica.snapshot = None
     while replica.in_flight and replica.in_flight[0] <= end_offset:
         replica.in_flight.popleft()
-    _note_caught_up(state, replica, now_ms)
-    count_copies(state)
+    _update_caught_up_time(state, replica, now_ms)
+    maybe_commit(state)
 
 
-def _note_caught_up(state: RaftState, replica: Replica, now_ms: int) -> None:
+def _update_caught_up_time(state: RaftState, replica: Replica, now_ms: int) -> None:
     """Updates the last time at which the replica had all of the leader's entries (Kafka's lastCaughtUpTimestamp)."""
     if replica.match_offset >= state.log.end_offset:
         replica.last_caught_up_ms = now_ms
@@ -195,7 +195,7 @@ def _note_caught_up(state: RaftState, replica: Replica, now_ms: int) -> None:
     replica.last_fetch_end_offset = state.log.end_offset
 
 
-def _move_back(state: RaftState, replica: Replica, response: AppendResponse) -> None:
+def _back_up_next_offset(state: RaftState, replica: Replica, response: AppendResponse) -> None:
     """Backs up `next_offset` to the last point where the two logs can still match. (Paper 5.3, by epoch as in KIP-101 and KIP-595)
 
     The follower's entries after (diverging_epoch, diverging_end_offset) have epochs that the leader's log does not have at those offsets.
@@ -216,20 +216,20 @@ def _move_back(state: RaftState, replica: Replica, response: AppendResponse) -> 
 # -- committing
 
 
-def count_copies(state: RaftState) -> None:
+def maybe_commit(state: RaftState) -> None:
     """Advances the high watermark to the offset that is durable on a majority of the voters. Observers do not count. (Paper 5.3, 5.4.2)"""
     role = state.role
     assert isinstance(role, Leader)
-    held = [replica.match_offset for replica in role.replicas.values() if replica.is_voter]
+    offsets = [replica.match_offset for replica in role.replicas.values() if replica.is_voter]
     if state.is_voter:
-        held.append(state.persisted_end_offset)
-    if len(held) < state.majority:
+        offsets.append(state.persisted_end_offset)
+    if len(offsets) < state.majority:
         return
-    held.sort(reverse=True)
-    held_by_majority = held[state.majority - 1]
+    offsets.sort(reverse=True)
+    majority_offset = offsets[state.majority - 1]
     own_epoch_only = state.config.applies(Rule.COMMIT_ONLY_OWN_EPOCH)
-    if held_by_majority > (role.start_offset if own_epoch_only else state.high_watermark):
-        state.advance_high_watermark(held_by_majority)
+    if majority_offset > (role.start_offset if own_epoch_only else state.high_watermark):
+        state.advance_high_watermark(majority_offset)
 
 
 # -- timeouts
@@ -248,12 +248,12 @@ def leader_tick(state: RaftState, role: Leader, now_ms: int) -> None:
         if not replica.is_voter and now_ms - replica.contact_ms > state.config.observer_timeout_ms:
             forget_observer(state, role, replica.node_id, now_ms)
     if not state.is_voter and state.history.last_change < state.high_watermark:
-        _hand_over(state, role, now_ms)
+        _resign_after_removal(state, role, now_ms)
     else:
         check_quorum(state, role, now_ms)
 
 
-def _hand_over(state: RaftState, role: Leader, now_ms: int) -> None:
+def _resign_after_removal(state: RaftState, role: Leader, now_ms: int) -> None:
     """Resigns after the leader's own removal is committed, and tells the most up-to-date voter to start an election. (Thesis 4.2.2)"""
     successors = [replica for replica in role.replicas.values() if replica.is_voter]
     if successors:
@@ -267,8 +267,8 @@ def check_quorum(state: RaftState, role: Leader, now_ms: int) -> None:
     if not state.config.applies(Rule.CHECK_QUORUM):
         return
     oldest_ms = now_ms - state.check_quorum_timeout_ms
-    answering = int(state.is_voter) + sum(1 for replica in role.replicas.values() if replica.is_voter and replica.contact_ms > oldest_ms)
-    if answering < state.majority:
+    responding = int(state.is_voter) + sum(1 for replica in role.replicas.values() if replica.is_voter and replica.contact_ms > oldest_ms)
+    if responding < state.majority:
         state.become_unattached(state.epoch, deadline_ms=now_ms + state.election_timeout_ms(), reason="no majority answers")
 
 

@@ -117,7 +117,7 @@ class Transfer:
 
     target: NodeId
     deadline_ms: int
-    told: bool = False
+    timeout_now_sent: bool = False
 
 
 @attrs.define(eq=False, kw_only=True)

@@ -31,7 +31,7 @@ def save(state: RaftState, *, end_offset: int, epoch: int, data: bytes) -> None:
     assert epoch == state.log.epoch_at(end_offset - 1)
     assert state.log.entries(end_offset - 1, end_offset)[0].ends_batch, "a snapshot ends where a batch ends"
     state.log.trim(end_offset)
-    voters = state.history.named_at(end_offset)
+    voters = state.history.dynamic_at(end_offset)
     state.history.trim(end_offset)
     state.snapshot = Snapshot(end_offset=end_offset, epoch=epoch, data=data, voters=encode_voters(voters) if voters is not None else b"")
     state.emit(WriteSnapshot(state.snapshot, reset=False))
@@ -97,7 +97,7 @@ def on_snapshot_request(state: RaftState, role: Follower, source: NodeId, reques
     """Handles a chunk from this node's leader. The response always carries the position that the follower needs next."""
     if request.end_offset <= state.high_watermark:
         role.receiving = None
-        _answer(state, source, request, next_position=request.size_bytes)
+        _respond(state, source, request, next_position=request.size_bytes)
         return
     receiving = role.receiving
     if receiving is None or (receiving.end_offset, receiving.epoch) != (request.end_offset, request.snapshot_epoch):
@@ -108,13 +108,13 @@ def on_snapshot_request(state: RaftState, role: Follower, source: NodeId, reques
         role.receiving = None
         if xxhash.xxh3_64_intdigest(receiving.data) != request.checksum:
             state.observe("snapshot-damaged", end_offset=request.end_offset)
-            _answer(state, source, request, next_position=0)
+            _respond(state, source, request, next_position=0)
             return
         data = bytes(receiving.data)
         _install(state, Snapshot(end_offset=receiving.end_offset, epoch=receiving.epoch, data=data, voters=request.voters))
-        _answer(state, source, request, next_position=request.size_bytes)
+        _respond(state, source, request, next_position=request.size_bytes)
     else:
-        _answer(state, source, request, next_position=len(receiving.data))
+        _respond(state, source, request, next_position=len(receiving.data))
 
 
 def _install(state: RaftState, snapshot: Snapshot) -> None:
@@ -143,7 +143,7 @@ def _install(state: RaftState, snapshot: Snapshot) -> None:
     state.observe("snapshot-installed", end_offset=snapshot.end_offset, epoch=snapshot.epoch, size_bytes=len(snapshot.data))
 
 
-def _answer(state: RaftState, source: NodeId, request: SnapshotRequest, *, next_position: int) -> None:
+def _respond(state: RaftState, source: NodeId, request: SnapshotRequest, *, next_position: int) -> None:
     response = SnapshotResponse(
         epoch=state.epoch,
         end_offset=request.end_offset,

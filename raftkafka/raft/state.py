@@ -24,8 +24,8 @@ from raftkafka.raft.config import RaftConfig
 from raftkafka.raft.effects import (
     Barrier,
     Committed,
-    HeardLeader,
     LeaderChanged,
+    LeaderContact,
     LeadershipLost,
     NodeEffect,
     SendAtOnce,
@@ -62,7 +62,7 @@ class RaftState:
     persisted_end_offset: int = 0
     role: Role = attrs.Factory(lambda: Unattached(deadline_ms=NEVER_MS))
     leader_id: NodeId | None = None
-    last_leader: HeardLeader | None = None
+    last_leader: LeaderContact | None = None
     """The last leader that this node followed. None if it has followed no leader since it started or was the leader itself."""
     failed_rounds: int = 0
     votes_without_leader: int = 0
@@ -89,26 +89,26 @@ class RaftState:
         return self._is_in(self.voters)
 
     @property
-    def may_stand(self) -> bool:
+    def may_campaign(self) -> bool:
         """Whether this node may run for election.
 
         Voters may. So may a voter whose removal is not known to be committed, because it may have the only log that can win (thesis 4.2.2,
         figure 4.6). Its own vote does not count in that case.
         """
-        is_open = self.history.last_change >= self.high_watermark
-        return self.is_voter or (is_open and self._is_in(self.history.before_last_change))
+        is_uncommitted = self.history.last_change >= self.high_watermark
+        return self.is_voter or (is_uncommitted and self._is_in(self.history.before_last_change))
 
     def _is_in(self, voters: VoterSet) -> bool:
         own = voters.get(self.node_id)
-        return own is not None and (own.has(self.directory_id) or not self.config.applies(Rule.VOTER_NEEDS_ITS_DIRECTORY))
+        return own is not None and (own.matches_directory(self.directory_id) or not self.config.applies(Rule.VOTER_NEEDS_ITS_DIRECTORY))
 
-    def is_vote_of(self, node_id: NodeId, directory_id: bytes | None) -> bool:
+    def counts_as_voter(self, node_id: NodeId, directory_id: bytes | None) -> bool:
         """Returns whether the node with this directory id is a voter, so that its votes and acknowledgements count.
 
         An unknown directory id (None) is assumed to match until the node responds.
         """
         voter = self.voters.get(node_id)
-        return voter is not None and (voter.has(directory_id) or not self.config.applies(Rule.VOTER_NEEDS_ITS_DIRECTORY))
+        return voter is not None and (voter.matches_directory(directory_id) or not self.config.applies(Rule.VOTER_NEEDS_ITS_DIRECTORY))
 
     def own_vote(self) -> dict[NodeId, bool]:
         """Returns the votes that a round starts with: this node's own vote, if it is a voter."""
@@ -163,7 +163,7 @@ class RaftState:
             self.leader_id = leader_id
             self.emit(LeaderChanged(self.epoch, leader_id))
 
-    def leave_leadership(self, reason: str) -> None:
+    def resign_if_leader(self, reason: str) -> None:
         """If this node is the leader, resigns and notifies the replicas so that they do not have to wait for the election timeout."""
         if isinstance(self.role, Leader):
             self.observe("resigned", epoch=self.epoch, reason=reason)
@@ -173,7 +173,7 @@ class RaftState:
 
     def become_unattached(self, epoch: int, *, deadline_ms: int, reason: str) -> None:
         """Becomes Unattached, in the current epoch or a higher one."""
-        self.leave_leadership(reason)
+        self.resign_if_leader(reason)
         self.role = Unattached(deadline_ms=deadline_ms)
         if epoch > self.epoch:
             self.observe("epoch-raised", epoch=epoch, was=self.epoch, reason=reason)
@@ -182,7 +182,7 @@ class RaftState:
 
     def become_follower(self, epoch: int, leader_id: NodeId, now_ms: int) -> Follower:
         """Becomes a follower of `leader_id`, in the current epoch or a higher one."""
-        self.leave_leadership("another leads a higher epoch")
+        self.resign_if_leader("another leads a higher epoch")
         if epoch > self.epoch:
             self.write_vote(epoch, None)
         self.failed_rounds = self.votes_without_leader = 0
@@ -203,7 +203,7 @@ class RaftState:
             self.voters_changed()
         self.persisted_end_offset = min(self.persisted_end_offset, end_offset)
 
-    def note_voters(self, entries: Sequence[Entry]) -> None:
+    def apply_voter_entries(self, entries: Sequence[Entry]) -> None:
         """Applies the voter sets in newly appended entries. A voter set takes effect before it is committed."""
         for entry in entries:
             if entry.kind is EntryKind.VOTERS:

@@ -45,14 +45,14 @@ def encode_initial_voters(voters: VoterSet) -> bytes:
 
 
 @attrs.frozen(kw_only=True)
-class Loaded:
-    """The state that was read from disk. `cut_bytes` is the size of the torn tail that recovery discarded."""
+class LoadedState:
+    """The state that was read from disk. `truncated_bytes` is the size of the torn tail that recovery discarded."""
 
     epoch: int
     voted_for: NodeId | None
     snapshot: Snapshot | None
     entries: tuple[Entry, ...]
-    cut_bytes: int
+    truncated_bytes: int
     initial_voters: VoterSet | None = None
     """The voter set that the node was formatted with. None if the static voter set applies."""
 
@@ -78,8 +78,8 @@ class RaftStore:
         self._segments: list[_Segment] = []
         self._next_sequence = 1
         self._end_offset = 0
-        self._stable_end_offset = 0
-        self.stable_vote: tuple[int, NodeId | None] = (0, None)
+        self._durable_end_offset = 0
+        self.durable_vote: tuple[int, NodeId | None] = (0, None)
         """The epoch and the vote that are durable on disk."""
         self._written_vote: tuple[int, NodeId | None] = (0, None)
         self._begun_vote: tuple[int, NodeId | None] = (0, None)
@@ -90,13 +90,13 @@ class RaftStore:
         self._begun_deletes: list[str] = []
         self.written = 0
         """The number of writes so far. A barrier remembers this number to identify the writes that it waits for."""
-        self.stable = 0
+        self.durable_writes = 0
         """The number of writes that are durable."""
         self._begun = 0
 
     # -- startup
 
-    def load(self) -> Loaded:
+    def load(self) -> LoadedState:
         """Loads all files and discards a torn tail.
 
         Raises `CorruptRecord` if durable data is missing, and `NewerFormat` if a newer release wrote the files. No file is changed in
@@ -106,28 +106,28 @@ class RaftStore:
         names = self._disk.list_dir(self._directory)
         epoch, voted_for = self._load_vote() if "vote" in names else (0, None)
         initial_voters = self._load_initial_voters() if INITIAL_VOTERS_FILE in names else None
-        self.stable_vote = self._begun_vote = (epoch, voted_for)
+        self.durable_vote = self._begun_vote = (epoch, voted_for)
         snapshot, first_sequence = self._load_snapshot() if "snapshot" in names else (None, 0)
         start_offset, start_epoch = (snapshot.end_offset, snapshot.epoch) if snapshot is not None else (0, 0)
         files = sorted((_segment_file(self._directory, name) for name in names if name.startswith("log-")), key=lambda file: file.sequence)
         self._next_sequence = max([first_sequence, *(file.sequence for file in files)], default=0) + 1
-        counted = [file for file in files if file.sequence >= first_sequence]
+        live_files = [file for file in files if file.sequence >= first_sequence]
         self._pending_deletes = [file.path for file in files if file.sequence < first_sequence]
-        recovered = recover_log(self._disk, counted, start_offset=start_offset, start_epoch=start_epoch)
+        recovered = recover_log(self._disk, live_files, start_offset=start_offset, start_epoch=start_epoch)
         self._segments = [_Segment(sequence=file.sequence, path=file.path, end_offset=end) for file, end in recovered.segments]
         self._end_offset = start_offset + len(recovered.entries)
-        self._stable_end_offset = start_offset
+        self._durable_end_offset = start_offset
         self._pending_syncs = {segment.path: None for segment in self._segments}
         last_epoch = recovered.entries[-1].epoch if recovered.entries else start_epoch
         if last_epoch > epoch:
             epoch, voted_for = last_epoch, None
         self.write_vote(epoch, voted_for)
-        return Loaded(
+        return LoadedState(
             epoch=epoch,
             voted_for=voted_for,
             snapshot=snapshot,
             entries=tuple(recovered.entries),
-            cut_bytes=recovered.cut_bytes,
+            truncated_bytes=recovered.truncated_bytes,
             initial_voters=initial_voters,
         )
 
@@ -166,7 +166,7 @@ class RaftStore:
             if entry.ends_batch:
                 first = batch[0]
                 records = [member.data for member in batch]
-                buffers += encode_frame([self._stable_end_offset, first.offset, first.epoch, int(first.kind), records])
+                buffers += encode_frame([self._durable_end_offset, first.offset, first.epoch, int(first.kind), records])
                 batch.clear()
         assert not batch, "a batch is written as a whole"
         segment.file.append(buffers)
@@ -177,7 +177,7 @@ class RaftStore:
     def _begin_segment(self, base_offset: int) -> None:
         for segment in self._segments:
             segment.end_offset = min(segment.end_offset, base_offset)
-        self._stable_end_offset = min(self._stable_end_offset, base_offset)
+        self._durable_end_offset = min(self._durable_end_offset, base_offset)
         self._begun_end_offset = min(self._begun_end_offset, base_offset)
         self._close_last_segment()
         path = f"{self._directory}/log-{self._next_sequence:010}-{base_offset:020}"
@@ -193,17 +193,17 @@ class RaftStore:
     def write_snapshot(self, snapshot: Snapshot, *, reset: bool) -> None:
         """Writes the snapshot and schedules the deletion of the segments that it fully covers, or of all segments with `reset`."""
         self._close_last_segment()
-        gone = [segment for segment in self._segments if reset or segment.end_offset <= snapshot.end_offset]
+        obsolete = [segment for segment in self._segments if reset or segment.end_offset <= snapshot.end_offset]
         self._segments = [segment for segment in self._segments if not (reset or segment.end_offset <= snapshot.end_offset)]
         first_sequence = self._segments[0].sequence if self._segments else self._next_sequence
         fields = (snapshot.end_offset, snapshot.epoch, first_sequence, snapshot.data, snapshot.voters)
         self._replace("snapshot", encode_file(*fields))
-        for segment in gone:
+        for segment in obsolete:
             self._pending_syncs.pop(segment.path, None)
             self._pending_deletes.append(segment.path)
         if reset:
             self._end_offset = snapshot.end_offset
-            self._stable_end_offset = min(self._stable_end_offset, snapshot.end_offset)
+            self._durable_end_offset = min(self._durable_end_offset, snapshot.end_offset)
             self._begun_end_offset = min(self._begun_end_offset, snapshot.end_offset)
 
     def _replace(self, name: str, data: bytes) -> None:
@@ -219,14 +219,14 @@ class RaftStore:
     # -- durability
 
     @property
-    def vote_is_stable(self) -> bool:
+    def vote_is_durable(self) -> bool:
         """Whether the latest epoch and vote are durable."""
-        return self.stable_vote == self._written_vote
+        return self.durable_vote == self._written_vote
 
     @property
-    def stable_end_offset(self) -> int:
+    def durable_end_offset(self) -> int:
         """The offset below which the log is durable."""
-        return self._stable_end_offset
+        return self._durable_end_offset
 
     def begin_persist(self) -> tuple[tuple[FileWrite, ...], tuple[str, ...]]:
         """Returns the files to replace and the files to fsync in order to make all writes so far durable."""
@@ -238,8 +238,8 @@ class RaftStore:
 
     def complete_persist(self) -> None:
         """Records that the `Persist` in flight has completed, and deletes the segments that it made obsolete."""
-        self.stable, self.stable_vote = self._begun, self._begun_vote
-        self._stable_end_offset = max(self._stable_end_offset, self._begun_end_offset)
+        self.durable_writes, self.durable_vote = self._begun, self._begun_vote
+        self._durable_end_offset = max(self._durable_end_offset, self._begun_end_offset)
         for path in self._begun_deletes:
             self._disk.delete(path)
         self._begun_deletes = []

@@ -19,8 +19,10 @@ def begin_transfer(state: RaftState, target: NodeId | None, now_ms: int) -> bool
         return False
     if target is None:
         alive_since_ms = now_ms - 2 * state.config.heartbeat_interval_ms
-        able = [r for r in role.replicas.values() if r.is_voter and r.contact_ms >= alive_since_ms and r.node_id not in state.lost_peers]
-        target = max(able, key=lambda r: (r.match_offset, -r.node_id)).node_id if able else None
+        candidates = [
+            r for r in role.replicas.values() if r.is_voter and r.contact_ms >= alive_since_ms and r.node_id not in state.lost_peers
+        ]
+        target = max(candidates, key=lambda r: (r.match_offset, -r.node_id)).node_id if candidates else None
     if target is None or target not in role.replicas or not role.replicas[target].is_voter:
         return False
     role.transfer = Transfer(target=target, deadline_ms=now_ms + state.config.election_timeout_min_ms)
@@ -28,9 +30,9 @@ def begin_transfer(state: RaftState, target: NodeId | None, now_ms: int) -> bool
     return True
 
 
-def tell_transfer_target(state: RaftState, role: Leader) -> None:
+def maybe_send_timeout_now(state: RaftState, role: Leader) -> None:
     """Sends `TimeoutNow` to the transfer target once it has the whole log."""
     transfer = role.transfer
-    if transfer is not None and not transfer.told and role.replicas[transfer.target].match_offset >= state.log.end_offset:
-        transfer.told = True
+    if transfer is not None and not transfer.timeout_now_sent and role.replicas[transfer.target].match_offset >= state.log.end_offset:
+        transfer.timeout_now_sent = True
         state.send(transfer.target, TimeoutNow(epoch=state.epoch))

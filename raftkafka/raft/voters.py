@@ -38,7 +38,7 @@ class Voter:
     directory_id: bytes | None = None
     endpoints: tuple[Endpoint, ...] = ()
 
-    def has(self, directory_id: bytes | None) -> bool:
+    def matches_directory(self, directory_id: bytes | None) -> bool:
         """Returns whether `directory_id` matches this voter's. An unknown directory id (None) on either side matches."""
         return None in (self.directory_id, directory_id) or self.directory_id == directory_id
 
@@ -66,10 +66,10 @@ def decode_voters(data: bytes) -> VoterSet:
 class VoterHistory:
     """The voter set at the log start offset, and every later change in the log."""
 
-    def __init__(self, base: VoterSet, *, is_named: bool = False) -> None:
-        """`base` is the static voter set or, with `is_named`, the set that the node was formatted with."""
+    def __init__(self, base: VoterSet, *, is_dynamic: bool = False) -> None:
+        """`base` is the static voter set or, with `is_dynamic`, the set that the node was formatted with."""
         self._base = base
-        self._base_is_named = is_named
+        self._base_is_dynamic = is_dynamic
         self._changes: list[tuple[int, VoterSet]] = []
 
     @property
@@ -92,14 +92,14 @@ class VoterHistory:
         return next((voters for offset, voters in reversed(self._changes) if offset < end_offset), self._base)
 
     @property
-    def is_named(self) -> bool:
+    def is_dynamic(self) -> bool:
         """Whether the current voter set comes from formatting or from the log, as opposed to the static configuration."""
-        return self._base_is_named or bool(self._changes)
+        return self._base_is_dynamic or bool(self._changes)
 
-    def named_at(self, end_offset: int) -> VoterSet | None:
+    def dynamic_at(self, end_offset: int) -> VoterSet | None:
         """Like `at`, but returns None if the static voter set applies at that offset."""
-        is_named = self._base_is_named or any(offset < end_offset for offset, _ in self._changes)
-        return self.at(end_offset) if is_named else None
+        is_dynamic = self._base_is_dynamic or any(offset < end_offset for offset, _ in self._changes)
+        return self.at(end_offset) if is_dynamic else None
 
     def append(self, offset: int, voters: VoterSet) -> None:
         """Records the voter set of a newly appended entry."""
@@ -112,10 +112,10 @@ class VoterHistory:
 
     def trim(self, start_offset: int) -> None:
         """Merges the changes below `start_offset`, which a snapshot now covers, into the base set."""
-        self._base, self._base_is_named = self.at(start_offset), self.named_at(start_offset) is not None
+        self._base, self._base_is_dynamic = self.at(start_offset), self.dynamic_at(start_offset) is not None
         self._changes = [(offset, voters) for offset, voters in self._changes if offset >= start_offset]
 
     def reset(self, base: VoterSet) -> None:
         """Restarts the history from the voter set of an installed snapshot."""
-        self._base, self._base_is_named = base, True
+        self._base, self._base_is_dynamic = base, True
         self._changes.clear()

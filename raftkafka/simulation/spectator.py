@@ -120,7 +120,7 @@ def lost_votes(world: World) -> list[str]:
     for _, node in running_nodes(world):
         for node_id, voter in node.parts.raft.state.voters.items():
             machine = world.machines[machine_of(node_id)]
-            if not machine.in_service or not voter.has(_directory_of(machine)):
+            if not machine.in_service or not voter.matches_directory(_directory_of(machine)):
                 found[machine.name] = None
     return list(found)
 

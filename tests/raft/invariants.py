@@ -106,7 +106,7 @@ class Invariants:
     def _held_by(self, node_id: NodeId, voter: Voter) -> int:
         """Returns the voter's durable log end offset. For a wiped disk, returns the value at the time of the wipe."""
         node = self._nodes[node_id]
-        if voter.has(node.directory_id):
+        if voter.matches_directory(node.directory_id):
             return node.durable_end_offset
         assert voter.directory_id is not None
         return self._lost_disks[node_id, voter.directory_id]

@@ -1,7 +1,7 @@
 """Runs the golden scripts, which are both tests and worked examples of Raft.
 
 In a script, lines that start with `#` are comments and lines that start with `>` are commands. The lines after a command, up to the next
-empty line, are its expected output. The commands are the `do_*` methods of `Stage`.
+empty line, are its expected output. The commands are the `do_*` methods of `ScriptCluster`.
 
 Scripts are deterministic: a node with a lower id always gets a shorter timeout, and a power failure loses all data that is not durable.
 """
@@ -22,18 +22,18 @@ from raftkafka.raft.codec import decode_message, encode_message
 from raftkafka.raft.config import RaftConfig
 from raftkafka.raft.driver import RaftDriver
 from raftkafka.raft.effects import Committed, DriverEffect, SendMessage, SnapshotLoaded
-from raftkafka.raft.membership import ChangeRefused
+from raftkafka.raft.membership import VoterChangeRejected
 from raftkafka.raft.messages import AppendRequest, EntryKind, RaftMessage
 from raftkafka.raft.node import NotLeader
 from raftkafka.raft.store import INITIAL_VOTERS_FILE, encode_initial_voters
 from raftkafka.raft.voters import Voter, VoterSet
 from raftkafka.simulation.disk import SimDisk
-from tests.raft.wording import words_of_effect, words_of_log, words_of_message
+from tests.raft.formatting import format_effect, format_log, format_message
 
-_UnderWay: TypeAlias = tuple[NodeId, NodeId, RaftMessage]
+_InFlight: TypeAlias = tuple[NodeId, NodeId, RaftMessage]
 
 
-class Orderly(random.Random):
+class DeterministicRandom(random.Random):
     """A fake random number generator. `choice` returns the first item, and `randint` returns larger values for higher node ids."""
 
     def __init__(self, node_id: int) -> None:
@@ -50,7 +50,7 @@ class Orderly(random.Random):
         return 0.9
 
 
-class Actor:
+class ScriptNode:
     def __init__(self, node_id: NodeId) -> None:
         self.node_id = node_id
         self.disk = SimDisk()
@@ -71,15 +71,15 @@ class Actor:
         self.disk.persist(Persist(0, (FileWrite(f"raft/{INITIAL_VOTERS_FILE}", encode_initial_voters(voters)),)))
 
 
-class Stage:
+class ScriptCluster:
     """A small cluster that a script controls step by step."""
 
     def __init__(self) -> None:
         self.now_ms = 0
-        self.actors: dict[NodeId, Actor] = {}
+        self.members: dict[NodeId, ScriptNode] = {}
         self.voters: dict[NodeId, Voter] = {}
         self.config = RaftConfig()
-        self.queue: deque[_UnderWay] = deque()
+        self.queue: deque[_InFlight] = deque()
         self.isolated: dict[NodeId, None] = {}
         self.slow_disks: dict[NodeId, None] = {}
         self.out: list[str] = []
@@ -98,53 +98,53 @@ class Stage:
         self.config = RaftConfig(**{name: int(value) for name, value in (setting.split("=") for setting in settings)})
         self.voters = {NodeId(i + 1): Voter() for i in range(int(voters))}
         for i in range(int(voters) + int(observers)):
-            self.actors[NodeId(i + 1)] = Actor(NodeId(i + 1))
-        for actor in self.actors.values():
-            self._start(actor)
+            self.members[NodeId(i + 1)] = ScriptNode(NodeId(i + 1))
+        for member in self.members.values():
+            self._start(member)
         self.out = [f"{len(self.voters)} voters" + (f", {observers} observers" if observers != "0" else "")]
 
     def do_formatted_cluster(self, voters: str) -> None:
         """`formatted-cluster 3` starts three voters that were formatted with their directory ids. (KIP-853)"""
-        self.actors = {NodeId(i + 1): Actor(NodeId(i + 1)) for i in range(int(voters))}
-        first = {actor.node_id: Voter(directory_id=actor.directory_id) for actor in self.actors.values()}
-        for actor in self.actors.values():
-            actor.format(first)
-            self._start(actor)
+        self.members = {NodeId(i + 1): ScriptNode(NodeId(i + 1)) for i in range(int(voters))}
+        first = {member.node_id: Voter(directory_id=member.directory_id) for member in self.members.values()}
+        for member in self.members.values():
+            member.format(first)
+            self._start(member)
         self.out = [f"{len(first)} voters with their directories"]
 
     def do_start(self, *nodes: str) -> None:
-        for actor in self._named(nodes):
-            self._start(actor)
+        for member in self._named(nodes):
+            self._start(member)
 
     def do_kill(self, *nodes: str) -> None:
         """Kills the processes. Their writes survive in the page cache."""
-        for actor in self._named(nodes):
-            actor.driver, actor.persists = None, deque()
-            actor.disk.kill()
-            self.out.append(f"{actor.node_id}   is dead")
+        for member in self._named(nodes):
+            member.driver, member.persists = None, deque()
+            member.disk.kill()
+            self.out.append(f"{member.node_id}   is dead")
 
     def do_power_off(self, *nodes: str) -> None:
         """Simulates a power failure, which loses all writes that are not durable."""
-        for actor in self._named(nodes):
-            actor.driver, actor.persists = None, deque()
-            actor.disk.crash(Orderly(actor.node_id))
-            self.out.append(f"{actor.node_id}   is off")
+        for member in self._named(nodes):
+            member.driver, member.persists = None, deque()
+            member.disk.crash(DeterministicRandom(member.node_id))
+            self.out.append(f"{member.node_id}   is off")
 
     def do_damage(self, node: str, prefix: str, position: str) -> None:
         """Flips one bit in the first file whose name starts with `prefix`. A negative position counts from the end."""
-        actor = self._actor(node)
-        name = next(name for name in actor.disk.list_dir("raft") if name.startswith(prefix))
-        size = len(actor.disk.read_file(f"raft/{name}"))
-        actor.disk.flip_bit(f"raft/{name}", int(position) % size)
+        member = self._member(node)
+        name = next(name for name in member.disk.list_dir("raft") if name.startswith(prefix))
+        size = len(member.disk.read_file(f"raft/{name}"))
+        member.disk.flip_bit(f"raft/{name}", int(position) % size)
         self.out.append(f"{node}   a bit of the file {prefix} flips")
 
     def do_wipe(self, node: str) -> None:
         """Replaces the node's disk with an empty one. In a formatted cluster, the node gets a new directory id and becomes an observer."""
-        actor = self._actor(node)
-        actor.disk = SimDisk()
+        member = self._member(node)
+        member.disk = SimDisk()
         if not self.voters:
-            actor.lost_disks += 1
-            actor.format({})
+            member.lost_disks += 1
+            member.format({})
         self.out.append(f"{node}   has an empty disk")
 
     def do_isolate(self, *nodes: str) -> None:
@@ -163,19 +163,19 @@ class Stage:
 
     def do_persisted(self, node: str) -> None:
         """Completes the node's `Persist` that is in flight."""
-        actor = self._actor(node)
-        self._complete(actor, actor.persists.popleft())
-        self._settle(actor)
+        member = self._member(node)
+        self._complete(member, member.persists.popleft())
+        self._process_effects(member)
 
     # -- commands: time and messages
 
     def do_timeout(self, node: str) -> None:
         """Advances the clock to the node's next deadline and ticks that node."""
-        actor = self._actor(node)
-        assert actor.driver is not None
-        self.now_ms = max(self.now_ms, actor.driver.next_deadline_ms())
-        actor.driver.tick(self.now_ms)
-        self._settle(actor)
+        member = self._member(node)
+        assert member.driver is not None
+        self.now_ms = max(self.now_ms, member.driver.next_deadline_ms())
+        member.driver.tick(self.now_ms)
+        self._process_effects(member)
 
     def do_elect(self, node: str) -> None:
         """Expires the node's election timeout and delivers all messages. Script 01 shows the omitted steps."""
@@ -192,14 +192,14 @@ class Stage:
         """Runs the whole cluster normally for this time. The output omits heartbeats and successful append responses."""
         end_ms = self.now_ms + int(milliseconds)
         while True:
-            running = [actor for actor in self.actors.values() if actor.driver is not None]
-            due = min(running, key=lambda actor: actor.driver.next_deadline_ms())  # type: ignore[union-attr]
+            running = [member for member in self.members.values() if member.driver is not None]
+            due = min(running, key=lambda member: member.driver.next_deadline_ms())  # type: ignore[union-attr]
             assert due.driver is not None
             if due.driver.next_deadline_ms() > end_ms:
                 break
             self.now_ms = max(self.now_ms, due.driver.next_deadline_ms())
             due.driver.tick(self.now_ms)
-            self._settle(due)
+            self._process_effects(due)
             self._deliver_all(quietly=True)
         self.now_ms = end_ms
 
@@ -213,52 +213,52 @@ class Stage:
 
     def do_deliver_first(self, source: str, to: str) -> None:
         """Delivers only the first message in flight from one node to another."""
-        self._deliver_one(self._under_way(source, to)[0])
+        self._deliver_one(self._in_flight(source, to)[0])
 
     def do_deliver_last(self, source: str, to: str) -> None:
         """Delivers only the last message in flight from one node to another, ahead of the earlier ones."""
-        self._deliver_one(self._under_way(source, to)[-1])
+        self._deliver_one(self._in_flight(source, to)[-1])
 
     def do_drop(self, *route: str) -> None:
         """Drops all messages in flight, or only those from one node to another."""
         for source, to, message in self._take(route):
-            self.out.append(f"{source} -> {to}  LOST: {words_of_message(message)}")
+            self.out.append(f"{source} -> {to}  LOST: {format_message(message)}")
 
-    def do_under_way(self, source: str, to: str) -> None:
+    def do_in_flight(self, source: str, to: str) -> None:
         """Prints the messages in flight from one node to another."""
-        self.out += [f"{a} -> {b}  under way: {words_of_message(message)}" for a, b, message in self._under_way(source, to)]
+        self.out += [f"{a} -> {b}  under way: {format_message(message)}" for a, b, message in self._in_flight(source, to)]
 
     def do_repeat(self, source: str, to: str) -> None:
         """Duplicates the first message in flight and puts the duplicate at the end of the queue."""
-        first = self._under_way(source, to)[0]
+        first = self._in_flight(source, to)[0]
         self.queue.append(first)
-        self.out.append(f"{source} -> {to}  twice: {words_of_message(first[2])}")
+        self.out.append(f"{source} -> {to}  twice: {format_message(first[2])}")
 
     def do_lost(self, node: str, peer: str) -> None:
         """Tells a node that a peer's process has exited."""
-        actor = self._actor(node)
-        assert actor.driver is not None
-        actor.driver.peer_lost(NodeId(int(peer)), self.now_ms)
-        self._settle(actor)
+        member = self._member(node)
+        assert member.driver is not None
+        member.driver.peer_lost(NodeId(int(peer)), self.now_ms)
+        self._process_effects(member)
 
     # -- commands: requests from the application
 
     def do_propose(self, node: str, *values: str) -> None:
-        actor = self._actor(node)
-        assert actor.driver is not None
+        member = self._member(node)
+        assert member.driver is not None
         try:
-            last = actor.driver.propose([value.encode() for value in values], self.now_ms)
-        except NotLeader as refusal:
-            self.out.append(f"{node}   refuses: {refusal}")
+            last = member.driver.propose([value.encode() for value in values], self.now_ms)
+        except NotLeader as rejection:
+            self.out.append(f"{node}   refuses: {rejection}")
             return
         self.out.append(f"{node}   proposed, last offset {last}")
-        self._settle(actor)
+        self._process_effects(member)
 
     def do_transfer(self, node: str, to: str) -> None:
-        actor = self._actor(node)
-        assert actor.driver is not None
-        actor.driver.transfer_leadership(NodeId(int(to)), self.now_ms)
-        self._settle(actor)
+        member = self._member(node)
+        assert member.driver is not None
+        member.driver.transfer_leadership(NodeId(int(to)), self.now_ms)
+        self._process_effects(member)
 
     def do_add_voter(self, leader: str, node: str) -> None:
         """Asks the leader to promote an observer to a voter."""
@@ -269,100 +269,100 @@ class Stage:
         self._change_voters(leader, lambda driver: driver.remove_voter(NodeId(int(node)), None, self.now_ms))
 
     def _change_voters(self, leader: str, change: Callable[[RaftDriver], int]) -> None:
-        actor = self._actor(leader)
-        assert actor.driver is not None
+        member = self._member(leader)
+        assert member.driver is not None
         try:
-            offset = change(actor.driver)
-        except (NotLeader, ChangeRefused) as refusal:
-            self.out.append(f"{leader}   refuses: {refusal}")
+            offset = change(member.driver)
+        except (NotLeader, VoterChangeRejected) as rejection:
+            self.out.append(f"{leader}   refuses: {rejection}")
             return
         self.out.append(f"{leader}   proposed, offset {offset}")
-        self._settle(actor)
+        self._process_effects(member)
 
     def do_snapshot(self, node: str) -> None:
-        actor = self._actor(node)
-        assert actor.driver is not None
-        actor.driver.save_snapshot(actor.applied, actor.applied_epoch, ",".join(actor.values).encode(), self.now_ms)
-        self._settle(actor)
+        member = self._member(node)
+        assert member.driver is not None
+        member.driver.save_snapshot(member.applied, member.applied_epoch, ",".join(member.values).encode(), self.now_ms)
+        self._process_effects(member)
 
     def do_status(self) -> None:
-        for actor in self.actors.values():
-            if actor.driver is None:
-                self.out.append(f"{actor.node_id}   dead")
+        for member in self.members.values():
+            if member.driver is None:
+                self.out.append(f"{member.node_id}   dead")
                 continue
-            status = actor.driver.status(self.now_ms)
-            log = words_of_log(actor.driver._node.state.log)
-            self.out.append(f"{actor.node_id}   {status.role}, epoch {status.epoch}, committed below {status.high_watermark}, log {log}")
+            status = member.driver.status(self.now_ms)
+            log = format_log(member.driver._node.state.log)
+            self.out.append(f"{member.node_id}   {status.role}, epoch {status.epoch}, committed below {status.high_watermark}, log {log}")
 
     # -- helpers
 
-    def _actor(self, node: str) -> Actor:
-        return self.actors[NodeId(int(node))]
+    def _member(self, node: str) -> ScriptNode:
+        return self.members[NodeId(int(node))]
 
-    def _named(self, nodes: tuple[str, ...]) -> list[Actor]:
-        return [self._actor(node) for node in nodes]
+    def _named(self, nodes: tuple[str, ...]) -> list[ScriptNode]:
+        return [self._member(node) for node in nodes]
 
-    def _start(self, actor: Actor) -> None:
-        actor.driver = RaftDriver(
-            node_id=actor.node_id,
-            directory_id=actor.directory_id,
+    def _start(self, member: ScriptNode) -> None:
+        member.driver = RaftDriver(
+            node_id=member.node_id,
+            directory_id=member.directory_id,
             voters=self.voters,
-            disk=actor.disk,
+            disk=member.disk,
             directory="raft",
             config=self.config,
-            rng=Orderly(actor.node_id),
+            rng=DeterministicRandom(member.node_id),
         )
-        actor.values, actor.applied = [], 0
-        for contact in self.actors if not self.voters else ():
-            if contact != actor.node_id:
-                actor.driver.met(contact)
+        member.values, member.applied = [], 0
+        for contact in self.members if not self.voters else ():
+            if contact != member.node_id:
+                member.driver.add_contact(contact)
         try:
-            actor.driver.start(self.now_ms)
+            member.driver.start(self.now_ms)
         except CorruptRecord as error:
-            actor.driver = None
-            self.out.append(f"{actor.node_id}   does not start: {error}")
+            member.driver = None
+            self.out.append(f"{member.node_id}   does not start: {error}")
             return
-        self._settle(actor)
+        self._process_effects(member)
 
-    def _settle(self, actor: Actor) -> None:
-        assert actor.driver is not None
-        while effects := actor.driver.drain():
+    def _process_effects(self, member: ScriptNode) -> None:
+        assert member.driver is not None
+        while effects := member.driver.drain():
             for effect in effects:
-                self._carry_out(actor, effect)
+                self._execute(member, effect)
 
-    def _carry_out(self, actor: Actor, effect: DriverEffect) -> None:
+    def _execute(self, member: ScriptNode, effect: DriverEffect) -> None:
         if isinstance(effect, SendMessage):
-            self.queue.append((actor.node_id, effect.to, effect.message))
+            self.queue.append((member.node_id, effect.to, effect.message))
             return
-        self.out.append(f"{actor.node_id}   {words_of_effect(effect)}")
+        self.out.append(f"{member.node_id}   {format_effect(effect)}")
         match effect:
-            case Persist() if actor.node_id in self.slow_disks:
-                actor.persists.append(effect)
+            case Persist() if member.node_id in self.slow_disks:
+                member.persists.append(effect)
             case Persist():
-                self._complete(actor, effect)
+                self._complete(member, effect)
             case Committed(entries=entries):
-                actor.values += [entry.data.decode() for entry in entries if entry.kind is EntryKind.DATA]
-                actor.applied, actor.applied_epoch = entries[-1].offset + 1, entries[-1].epoch
+                member.values += [entry.data.decode() for entry in entries if entry.kind is EntryKind.DATA]
+                member.applied, member.applied_epoch = entries[-1].offset + 1, entries[-1].epoch
             case SnapshotLoaded(end_offset=end_offset, epoch=epoch, data=data):
-                actor.values, actor.applied, actor.applied_epoch = data.decode().split(","), end_offset, epoch
+                member.values, member.applied, member.applied_epoch = data.decode().split(","), end_offset, epoch
             case _:
                 pass
 
-    def _complete(self, actor: Actor, persist: Persist) -> None:
-        assert actor.driver is not None
-        actor.disk.persist(persist)
-        actor.driver.persisted(persist.token, self.now_ms)
+    def _complete(self, member: ScriptNode, persist: Persist) -> None:
+        assert member.driver is not None
+        member.disk.persist(persist)
+        member.driver.persisted(persist.token, self.now_ms)
 
-    def _take(self, route: tuple[str, ...]) -> list[_UnderWay]:
+    def _take(self, route: tuple[str, ...]) -> list[_InFlight]:
         wanted = tuple(int(node) for node in route)
         taken = [item for item in self.queue if not wanted or (item[0], item[1]) == wanted]
         self.queue = deque(item for item in self.queue if item not in taken)
         return taken
 
-    def _under_way(self, source: str, to: str) -> list[_UnderWay]:
+    def _in_flight(self, source: str, to: str) -> list[_InFlight]:
         return [item for item in self.queue if item[:2] == (int(source), int(to))]
 
-    def _deliver_one(self, item: _UnderWay) -> None:
+    def _deliver_one(self, item: _InFlight) -> None:
         self.queue.remove(item)
         self._deliver(*item, quietly=False)
 
@@ -371,15 +371,15 @@ class Stage:
             self._deliver(*self.queue.popleft(), quietly=quietly)
 
     def _deliver(self, source: NodeId, to: NodeId, message: RaftMessage, *, quietly: bool) -> None:
-        actor = self.actors[to]
-        if source in self.isolated or to in self.isolated or actor.driver is None:
+        member = self.members[to]
+        if source in self.isolated or to in self.isolated or member.driver is None:
             if not quietly:
-                self.out.append(f"{source} -> {to}  does not arrive: {words_of_message(message)}")
+                self.out.append(f"{source} -> {to}  does not arrive: {format_message(message)}")
             return
         if not quietly or not _is_routine(message):
-            self.out.append(f"{source} -> {to}  {words_of_message(message)}")
-        actor.driver.receive(source, decode_message(msgpack.unpackb(msgpack.packb(encode_message(message)))), self.now_ms)
-        self._settle(actor)
+            self.out.append(f"{source} -> {to}  {format_message(message)}")
+        member.driver.receive(source, decode_message(msgpack.unpackb(msgpack.packb(encode_message(message)))), self.now_ms)
+        self._process_effects(member)
 
 
 def _is_routine(message: RaftMessage) -> bool:
@@ -388,12 +388,12 @@ def _is_routine(message: RaftMessage) -> bool:
 
 def run_script(text: str) -> str:
     """Runs a script and returns its text with the actual output under each command."""
-    stage = Stage()
+    cluster = ScriptCluster()
     out: list[str] = []
     expecting = False
     for line in text.splitlines():
         if line.startswith(">"):
-            out += [line, *stage.run(line[1:])]
+            out += [line, *cluster.run(line[1:])]
             expecting = True
         elif not line.strip():
             out.append("")

@@ -50,6 +50,6 @@ class SimNode:
         """Records the voter sets and how much of the log would survive a power failure now."""
         assert self.driver is not None
         self.sets_seen = (self.state.history.current, self.state.history.before_last_change)
-        if self.driver.store.stable:
-            self.durable_end_offset = self.driver.store.stable_end_offset
+        if self.driver.store.durable_writes:
+            self.durable_end_offset = self.driver.store.durable_end_offset
         self.durable_end_offset = min(self.durable_end_offset, self.state.log.end_offset)

@@ -25,7 +25,7 @@ from raftkafka.raft.codec import decode_message, encode_message
 from raftkafka.raft.config import RaftConfig
 from raftkafka.raft.driver import RaftDriver
 from raftkafka.raft.effects import Committed, DriverEffect, SendMessage, SnapshotLoaded
-from raftkafka.raft.membership import ChangeRefused
+from raftkafka.raft.membership import VoterChangeRejected
 from raftkafka.raft.messages import Entry, EntryKind
 from raftkafka.raft.node import NotLeader
 from raftkafka.raft.roles import Leader
@@ -67,7 +67,7 @@ class Simulation:
         self._order = itertools.count()
         self._trace = trace
         self.digest = xxhash.xxh3_64()
-        self.cut: set[tuple[NodeId, NodeId]] = set()
+        self.blocked_links: set[tuple[NodeId, NodeId]] = set()
         self.proposed = 0
         self.voter_changes = 0
         self.wipes = 0
@@ -132,7 +132,7 @@ class Simulation:
     def after(self, delay_ms: int, event: Callable[[], None]) -> None:
         heapq.heappush(self._events, (self.now_ms + delay_ms, next(self._order), event))
 
-    def say(self, text: str) -> None:
+    def log(self, text: str) -> None:
         line = f"{self.now_ms:6} {text}"
         self.digest.update(line.encode())
         if self._trace is not None:
@@ -155,14 +155,14 @@ class Simulation:
         if self.swarm.wipes:
             for contact in self.nodes:
                 if contact != node.node_id:
-                    node.driver.met(contact)
+                    node.driver.add_contact(contact)
         node.driver.start(self.now_ms)
-        self.say(f"start {node.node_id}")
+        self.log(f"start {node.node_id}")
         self.invariants.check_started(node)
-        self.settle(node)
+        self.process_effects(node)
 
     def stop(self, node: SimNode, *, power_failure: bool) -> None:
-        self.say(f"{'power off' if power_failure else 'kill'} {node.node_id}")
+        self.log(f"{'power off' if power_failure else 'kill'} {node.node_id}")
         node.driver = None
         if power_failure:
             node.disk.crash(self.rng)
@@ -182,15 +182,15 @@ class Simulation:
         def event() -> None:
             if node.driver is not None and node.incarnation == incarnation:
                 action(node.driver)
-                self.settle(node)
+                self.process_effects(node)
 
         return event
 
-    def settle(self, node: SimNode) -> None:
+    def process_effects(self, node: SimNode) -> None:
         assert node.driver is not None
         for effect in node.driver.drain():
             self.invariants.check_effect(node, effect)
-            self._carry_out(node, effect)
+            self._execute(node, effect)
         node.note_durable()
         self.invariants.check_state(node)
         deadline_ms = node.driver.next_deadline_ms()
@@ -203,11 +203,11 @@ class Simulation:
             if node.driver is not None and node.incarnation == incarnation and node.driver.next_deadline_ms() == deadline_ms:
                 node.driver.tick(self.now_ms)
                 assert node.driver.next_deadline_ms() > self.now_ms
-                self.settle(node)
+                self.process_effects(node)
 
         return event
 
-    def _carry_out(self, node: SimNode, effect: DriverEffect) -> None:
+    def _execute(self, node: SimNode, effect: DriverEffect) -> None:
         match effect:
             case SendMessage(to=to):
                 self._send(node, to, effect)
@@ -216,15 +216,15 @@ class Simulation:
                 self.after(delay_ms, self._guarded(node, lambda driver: self._persist(node, driver, effect)))
             case Committed(entries=entries):
                 self._apply(node, entries)
-                self.say(f"{node.node_id} committed below {entries[-1].offset + 1}")
+                self.log(f"{node.node_id} committed below {entries[-1].offset + 1}")
             case SnapshotLoaded(end_offset=end_offset, epoch=epoch, data=data):
                 node.values = msgpack.unpackb(data)
                 node.applied, node.applied_epoch, node.snapshot_at = end_offset, epoch, end_offset
                 committed = [e.data for e in self.invariants.committed[:end_offset] if e.kind is EntryKind.DATA]
                 require(node.values == committed, f"Q8: the snapshot of node {node.node_id} differs from what was committed")
-                self.say(f"{node.node_id} loaded the snapshot at {end_offset}")
+                self.log(f"{node.node_id} loaded the snapshot at {end_offset}")
             case _:
-                self.say(f"{node.node_id} {effect}")
+                self.log(f"{node.node_id} {effect}")
 
     def _persist(self, node: SimNode, driver: RaftDriver, effect: Persist) -> None:
         node.disk.persist(effect)
@@ -246,7 +246,7 @@ class Simulation:
     # -- the network
 
     def _send(self, node: SimNode, to: NodeId, effect: SendMessage) -> None:
-        self.say(f"{node.node_id} -> {to} {effect.message}")
+        self.log(f"{node.node_id} -> {to} {effect.message}")
         encoded = msgpack.packb(encode_message(effect.message))
         for _ in self._copies():
             delay_ms = self.rng.randint(1, self.swarm.delay_ms if self.faults else 2)
@@ -260,9 +260,9 @@ class Simulation:
 
     def _deliver(self, source: NodeId, to: NodeId, encoded: bytes) -> None:
         node = self.nodes[to]
-        if node.driver is not None and (source, to) not in self.cut:
+        if node.driver is not None and (source, to) not in self.blocked_links:
             node.driver.receive(source, decode_message(msgpack.unpackb(encoded)), self.now_ms)
-            self.settle(node)
+            self.process_effects(node)
 
     # -- faults and load
 
@@ -272,7 +272,7 @@ class Simulation:
         self.after(self.rng.randint(1, 2 * self.swarm.fault_every_ms), self._fault)
         stopped = [node for node in self.nodes.values() if node.driver is None]
         if self.rng.random() < self.swarm.partitions:
-            self._cut_or_heal()
+            self._partition_or_heal()
         elif self.swarm.voter_changes and self.rng.random() < self.swarm.voter_changes:
             self._change_voters()
         elif self.swarm.wipes and self.rng.random() < self.swarm.wipes:
@@ -305,29 +305,29 @@ class Simulation:
             if subject in node.state.voters:
                 if len(node.state.voters) > 2 or self.rng.random() < 0.3:
                     node.driver.remove_voter(subject, None, self.now_ms)
-                    self.say(f"{node.node_id} removes {subject}")
+                    self.log(f"{node.node_id} removes {subject}")
             else:
                 node.driver.add_voter(subject, self.nodes[subject].as_voter, self.now_ms)
-                self.say(f"{node.node_id} adds {subject}")
-        except (NotLeader, ChangeRefused) as refusal:
-            self.say(f"{node.node_id} does not change the voters: {refusal}")
+                self.log(f"{node.node_id} adds {subject}")
+        except (NotLeader, VoterChangeRejected) as rejection:
+            self.log(f"{node.node_id} does not change the voters: {rejection}")
             return
         self.voter_changes += 1
-        self.settle(node)
+        self.process_effects(node)
 
-    def _cut_or_heal(self) -> None:
-        self.cut.clear()
+    def _partition_or_heal(self) -> None:
+        self.blocked_links.clear()
         if self.rng.random() < 0.6:
             side = {node_id for node_id in self.nodes if self.rng.random() < 0.5}
-            self.cut |= {(a, b) for a in side for b in self.nodes if b not in side}
+            self.blocked_links |= {(a, b) for a in side for b in self.nodes if b not in side}
             if self.rng.random() < 0.7:
-                self.cut |= {(b, a) for a, b in self.cut}
-        self.say(f"cut {sorted(self.cut)}")
+                self.blocked_links |= {(b, a) for a, b in self.blocked_links}
+        self.log(f"cut {sorted(self.blocked_links)}")
 
     def _heal(self) -> None:
-        self.say("heal")
+        self.log("heal")
         self.faults = False
-        self.cut.clear()
+        self.blocked_links.clear()
         for node in self.nodes.values():
             if node.driver is None:
                 self._start(node)
@@ -348,7 +348,7 @@ class Simulation:
             node.driver.propose(records, self.now_ms)
         except NotLeader:
             return
-        self.settle(node)
+        self.process_effects(node)
 
     # -- final checks
 

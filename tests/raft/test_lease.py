@@ -11,7 +11,7 @@ from raftkafka.base.ids import NodeId
 from raftkafka.raft.codec import decode_message, encode_message
 from raftkafka.raft.config import RaftConfig
 from raftkafka.raft.effects import LeadershipGained, SendAtOnce, SendMessage
-from raftkafka.raft.election import ask_for_votes
+from raftkafka.raft.election import start_election
 from raftkafka.raft.lease import quorum_silence_ms
 from raftkafka.raft.node import RaftNode
 from raftkafka.raft.voters import Voter
@@ -26,7 +26,7 @@ def started(number, count=3):
 
 def deliver(sender, receivers, now_ms, *, of_earlier_release=False):
     """Delivers the sender's messages to `receivers` and drops the others."""
-    sender.settle()
+    sender.send_pending()
     for effect in sender.take_effects():
         for receiver in receivers:
             if isinstance(effect, SendMessage | SendAtOnce) and effect.to == receiver.state.node_id:
@@ -40,7 +40,7 @@ def deliver(sender, receivers, now_ms, *, of_earlier_release=False):
 def nodes():
     """Three nodes. Node 1 is the leader, and both followers last heard from it at 100 ms."""
     one, two, three = (started(number) for number in (1, 2, 3))
-    ask_for_votes(one.state, 100)
+    start_election(one.state, 100)
     deliver(one, [two], 100)
     deliver(two, [one], 100)
     deliver(one, [two, three], 100)
@@ -61,8 +61,8 @@ def test_quorum_silence_counts_from_start_of_last_acknowledged_round(nodes):
     deliver(two, [one], 9_000)
     deliver(three, [one], 9_000)
     assert quorum_silence_ms(one.state, 9_000) == 8_700
-    assert quorum_silence_ms(one.state, 9_000, asker=NodeId(3)) == 0
-    assert quorum_silence_ms(one.state, 9_000, asker=NodeId(4)) == 8_700, "it has no vote"
+    assert quorum_silence_ms(one.state, 9_000, requester=NodeId(3)) == 0
+    assert quorum_silence_ms(one.state, 9_000, requester=NodeId(4)) == 8_700, "it has no vote"
 
 
 def test_response_from_older_release_counts_from_its_arrival(nodes):
@@ -78,7 +78,7 @@ def test_successor_uses_latest_leader_contact_of_its_voters(nodes, voter, heard_
     deliver(one, [three], 710)
     if voter == "has just started":
         three = started(3)
-    ask_for_votes(two.state, 2_000)
+    start_election(two.state, 2_000)
     deliver(two, [three], 2_000)
     deliver(three, [two], 2_005, of_earlier_release=voter == "is older")
     assert [each.predecessor for each in two.take_effects() if isinstance(each, LeadershipGained)] == [(1, heard_ms)]

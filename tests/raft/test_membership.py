@@ -9,7 +9,7 @@ import pytest
 from raftkafka.base.errors import DecodeError
 from raftkafka.base.ids import NodeId
 from raftkafka.raft.config import RaftConfig
-from raftkafka.raft.membership import ChangeRefused, Refusal
+from raftkafka.raft.membership import VoterChangeError, VoterChangeRejected
 from raftkafka.raft.messages import AppendResponse, VoteResponse
 from raftkafka.raft.node import NotLeader, RaftNode
 from raftkafka.raft.roles import Leader
@@ -26,28 +26,28 @@ def sole_leader() -> RaftNode:
     return node
 
 
-def refusal(action: object) -> Refusal:
-    with pytest.raises(ChangeRefused) as caught:
+def refusal(action: object) -> VoterChangeError:
+    with pytest.raises(VoterChangeRejected) as caught:
         action()  # type: ignore[operator]
     return caught.value.refusal
 
 
 def test_last_voter_cannot_be_removed() -> None:
-    assert refusal(lambda: sole_leader().remove_voter(ONE, None, 0)) is Refusal.LAST_VOTER
+    assert refusal(lambda: sole_leader().remove_voter(ONE, None, 0)) is VoterChangeError.LAST_VOTER
 
 
 def test_remove_voter_requires_matching_node_and_directory() -> None:
     node = RaftNode(node_id=ONE, directory_id=OWN, voters={ONE: Voter(directory_id=OWN)}, config=RaftConfig(), rng=random.Random(0))
     node.start(epoch=0, voted_for=None, snapshot=None, entries=(), now_ms=0)
     node.log_persisted(1)
-    assert refusal(lambda: node.remove_voter(TWO, None, 0)) is Refusal.VOTER_NOT_FOUND
-    assert refusal(lambda: node.remove_voter(ONE, b"x" * 16, 0)) is Refusal.VOTER_NOT_FOUND
-    assert refusal(lambda: node.remove_voter(ONE, OWN, 0)) is Refusal.LAST_VOTER
+    assert refusal(lambda: node.remove_voter(TWO, None, 0)) is VoterChangeError.VOTER_NOT_FOUND
+    assert refusal(lambda: node.remove_voter(ONE, b"x" * 16, 0)) is VoterChangeError.VOTER_NOT_FOUND
+    assert refusal(lambda: node.remove_voter(ONE, OWN, 0)) is VoterChangeError.LAST_VOTER
 
 
 def test_add_voter_rejects_existing_voter_and_unknown_observer() -> None:
-    assert refusal(lambda: sole_leader().add_voter(ONE, Voter(), 0)) is Refusal.DUPLICATE_VOTER
-    assert refusal(lambda: sole_leader().add_voter(TWO, Voter(), 0)) is Refusal.NOT_CAUGHT_UP
+    assert refusal(lambda: sole_leader().add_voter(ONE, Voter(), 0)) is VoterChangeError.DUPLICATE_VOTER
+    assert refusal(lambda: sole_leader().add_voter(TWO, Voter(), 0)) is VoterChangeError.NOT_CAUGHT_UP
 
 
 def test_only_the_leader_changes_voters() -> None:
@@ -76,24 +76,24 @@ def test_voter_history_follows_truncation_and_snapshots() -> None:
     history.append(5, later)
     history.append(9, last)
     assert (history.current, history.last_change, history.at(9), history.at(5)) == (last, 9, later, base)
-    assert (history.named_at(5), history.named_at(6)) == (None, later)
+    assert (history.dynamic_at(5), history.dynamic_at(6)) == (None, later)
     history.truncate(9)
     assert history.current == later
     history.trim(7)
-    assert (history.current, history.last_change, history.named_at(7)) == (later, -1, later)
+    assert (history.current, history.last_change, history.dynamic_at(7)) == (later, -1, later)
 
 
 def test_update_voter_changes_only_endpoints() -> None:
     node = sole_leader()
     there = (("CONTROLLER", "there", 1),)
-    assert refusal(lambda: node.update_voter(TWO, Voter(directory_id=OWN, endpoints=there), 0)) is Refusal.VOTER_NOT_FOUND
-    assert refusal(lambda: node.update_voter(ONE, Voter(directory_id=b"x" * 16, endpoints=there), 0)) is Refusal.NOT_CAUGHT_UP
+    assert refusal(lambda: node.update_voter(TWO, Voter(directory_id=OWN, endpoints=there), 0)) is VoterChangeError.VOTER_NOT_FOUND
+    assert refusal(lambda: node.update_voter(ONE, Voter(directory_id=b"x" * 16, endpoints=there), 0)) is VoterChangeError.NOT_CAUGHT_UP
     node.update_voter(ONE, Voter(directory_id=OWN, endpoints=there), 0)
     assert node.state.voters == {ONE: Voter(directory_id=OWN, endpoints=there)}
     end_offset = node.state.log.end_offset
     assert node.update_voter(ONE, Voter(directory_id=OWN, endpoints=there), 0) == end_offset - 1
     assert node.state.log.end_offset == end_offset
-    assert refusal(lambda: node.update_voter(ONE, Voter(directory_id=OWN), 0)) is Refusal.CHANGE_UNDER_WAY
+    assert refusal(lambda: node.update_voter(ONE, Voter(directory_id=OWN), 0)) is VoterChangeError.CHANGE_IN_PROGRESS
 
 
 def test_acks_and_votes_from_different_directory_do_not_count() -> None:
@@ -102,16 +102,16 @@ def test_acks_and_votes_from_different_directory_do_not_count() -> None:
     node = RaftNode(node_id=ONE, directory_id=OWN, voters=voters, config=RaftConfig(), rng=random.Random(0))
     node.start(epoch=0, voted_for=None, snapshot=None, entries=(), now_ms=0)
 
-    def answer(directory: bytes, *, pre_vote: bool) -> VoteResponse:
+    def vote(directory: bytes, *, pre_vote: bool) -> VoteResponse:
         epoch = node.state.epoch
         return VoteResponse(epoch=epoch, request_epoch=epoch, pre_vote=pre_vote, granted=True, directory_id=directory)
 
     node.tick(2_000)
-    node.receive(TWO, answer(b"x" * 16, pre_vote=True), 2_000)
+    node.receive(TWO, vote(b"x" * 16, pre_vote=True), 2_000)
     assert node.state.epoch == 0
     node.tick(4_000)
-    node.receive(TWO, answer(b"t" * 16, pre_vote=True), 4_000)
-    node.receive(TWO, answer(b"t" * 16, pre_vote=False), 4_000)
+    node.receive(TWO, vote(b"t" * 16, pre_vote=True), 4_000)
+    node.receive(TWO, vote(b"t" * 16, pre_vote=False), 4_000)
     role = node.state.role
     assert isinstance(role, Leader)
     node.log_persisted(1)
@@ -143,7 +143,7 @@ def test_remove_voter_requires_live_majority_of_remaining_voters() -> None:
         epoch=1, accepted=True, base_offset=0, end_offset=1, diverging_epoch=-1, diverging_end_offset=-1, directory_id=b"t" * 16
     )
     node.receive(TWO, accepted, 2_000)
-    assert refusal(lambda: node.remove_voter(TWO, None, 2_000)) is Refusal.NO_MAJORITY_LEFT
-    assert refusal(lambda: node.remove_voter(THREE, None, 9_000)) is Refusal.NO_MAJORITY_LEFT
+    assert refusal(lambda: node.remove_voter(TWO, None, 2_000)) is VoterChangeError.NO_MAJORITY_LEFT
+    assert refusal(lambda: node.remove_voter(THREE, None, 9_000)) is VoterChangeError.NO_MAJORITY_LEFT
     node.remove_voter(THREE, None, 2_000)
     assert list(node.state.voters) == [ONE, TWO]

@@ -71,7 +71,7 @@ class Follower:
         self.driver.receive(NEW_LEADER, request, 0)
 
 
-def promised(effects: Sequence[DriverEffect]) -> list[int]:
+def acknowledged_offsets(effects: Sequence[DriverEffect]) -> list[int]:
     """Returns the end offsets that the append responses among these effects acknowledge."""
     messages = [effect.message for effect in effects if isinstance(effect, SendMessage)]
     return [message.end_offset for message in messages if isinstance(message, AppendResponse)]
@@ -104,12 +104,12 @@ def test_heartbeat_response_does_not_acknowledge_snapshot_before_it_is_durable()
     follower.load_snapshot(8, 1)
     persists = [effect for effect in follower.driver.drain() if isinstance(effect, Persist)]
     follower.append(NEW_LEADER, 1, 1, 8)
-    assert max(promised(follower.driver.drain())) <= 3
+    assert max(acknowledged_offsets(follower.driver.drain())) <= 3
     for effect in persists:
         follower.disk.persist(effect)
         follower.driver.persisted(effect.token, 0)
     follower.append(NEW_LEADER, 1, 1, 8)
-    assert promised(follower.driver.drain()) == [8]
+    assert acknowledged_offsets(follower.driver.drain()) == [8]
 
 
 def test_installing_snapshot_reverts_uncommitted_voter_set() -> None:

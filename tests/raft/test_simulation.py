@@ -19,7 +19,7 @@ from tests.raft.simulation import run_seed
 SEEDS = int(os.environ.get("RAFT_SEEDS", "20"))
 QUICK_SEEDS = 2
 SEEDS_TO_CATCH_A_MUTANT = 40
-NOTICED_FROM = {
+FIRST_FAILING_SEED = {
     Rule.PERSIST_VOTE: 4,
     Rule.FSYNC_RAFT_LOG: 0,
     Rule.VOTE_ONCE_PER_EPOCH: 1,
@@ -67,10 +67,10 @@ def test_counting_votes_from_other_directories_is_detected() -> None:
         _run_seeds(2, "wiping", Rule.VOTER_NEEDS_ITS_DIRECTORY)
 
 
-@pytest.mark.parametrize("rule", NOTICED_FROM, ids=lambda rule: rule.name.lower())
+@pytest.mark.parametrize("rule", FIRST_FAILING_SEED, ids=lambda rule: rule.name.lower())
 def test_disabled_safety_rule_is_detected(rule: Rule) -> None:
     with pytest.raises(Violation):
-        _run_seeds(NOTICED_FROM[rule], None, rule)
+        _run_seeds(FIRST_FAILING_SEED[rule], None, rule)
 
 
 @pytest.mark.slow

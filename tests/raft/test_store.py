@@ -48,7 +48,7 @@ def test_recovery_keeps_durable_entries_and_a_prefix_of_the_rest(seed: int) -> N
     rng = random.Random(seed)
     disk = SimDisk()
     store, log, epoch = opened(disk), RaftLog(), 1
-    stable: list[Entry] = []
+    durable: list[Entry] = []
     for _ in range(60):
         match rng.choice(("append", "append", "append", "cut", "snapshot", "reset", "persist", "persist", "kill", "crash")):
             case "append":
@@ -60,41 +60,41 @@ def test_recovery_keeps_durable_entries_and_a_prefix_of_the_rest(seed: int) -> N
                 start = rng.choice(ends)
                 epoch += 1
                 log.truncate(start)
-                del stable[max(0, start - log.start_offset) :]
+                del durable[max(0, start - log.start_offset) :]
                 entries = batch(start, epoch)
                 log.append(entries)
                 store.write_entries(start, entries)
             case "snapshot" if log.end_offset > log.start_offset:
                 ends = [e.offset + 1 for e in log.entries(log.start_offset, log.end_offset) if e.ends_batch]
                 end = rng.choice(ends)
-                stable = stable[end - log.start_offset :]
+                durable = durable[end - log.start_offset :]
                 log.trim(end)
                 store.write_snapshot(Snapshot(end_offset=end, epoch=log.start_epoch, data=b"state"), reset=False)
                 persist(disk, store)
-                stable = list(log.entries(log.start_offset, log.end_offset))
+                durable = list(log.entries(log.start_offset, log.end_offset))
             case "reset":
                 log.reset(log.end_offset + rng.randint(0, 5), epoch)
                 store.write_snapshot(Snapshot(end_offset=log.start_offset, epoch=epoch, data=b"state"), reset=True)
                 persist(disk, store)
-                stable = []
+                durable = []
             case "persist":
                 persist(disk, store)
-                stable = list(log.entries(log.start_offset, log.end_offset))
+                durable = list(log.entries(log.start_offset, log.end_offset))
             case "kill":
                 disk.kill()
                 loaded = RaftStore(disk, "raft").load()
                 assert list(loaded.entries) == list(log.entries(log.start_offset, log.end_offset))
                 store = opened(disk)
-                stable = list(loaded.entries)
+                durable = list(loaded.entries)
             case "crash":
                 disk.crash(rng)
                 loaded = RaftStore(disk, "raft").load()
                 survived = list(loaded.entries)
-                assert survived[: len(stable)] == stable
+                assert survived[: len(durable)] == durable
                 assert (loaded.snapshot.end_offset if loaded.snapshot else 0) == log.start_offset
                 log = RaftLog(start_offset=log.start_offset, start_epoch=log.start_epoch, entries=survived)
                 store = opened(disk)
-                stable = survived
+                durable = survived
             case _:
                 pass
 
@@ -104,7 +104,7 @@ def test_full_disk_loses_no_durable_data(seed: int) -> None:
     """The disk fills up during a random write. The node restarts once while the disk is full and again after space is freed."""
     rng = random.Random(seed)
     disk = SimDisk()
-    store, stable, start = opened(disk), 0, 0
+    store, durable, start = opened(disk), 0, 0
     disk.capacity_bytes = rng.randint(0, 2_000)
     with contextlib.suppress(DiskFull):
         for offset in range(1_000):
@@ -112,10 +112,10 @@ def test_full_disk_loses_no_durable_data(seed: int) -> None:
             if rng.random() < 0.2:
                 store.write_snapshot(Snapshot(end_offset=offset + 1, epoch=1, data=b"state" * rng.randint(1, 100)), reset=False)
                 persist(disk, store)
-                start = stable = offset + 1
+                start = durable = offset + 1
             elif rng.random() < 0.5:
                 persist(disk, store)
-                stable = offset + 1
+                durable = offset + 1
     assert disk.capacity_bytes == 0
     for has_power in (True, rng.random() < 0.5):
         if has_power:
@@ -124,7 +124,7 @@ def test_full_disk_loses_no_durable_data(seed: int) -> None:
             disk.crash(rng)
         loaded = RaftStore(disk, "raft").load()
         assert (loaded.snapshot.end_offset if loaded.snapshot else 0) == start
-        assert list(loaded.entries)[: stable - start] == [entry for at in range(start, stable) for entry in batch(at, 1)]
+        assert list(loaded.entries)[: durable - start] == [entry for at in range(start, durable) for entry in batch(at, 1)]
         disk.capacity_bytes = None
     store = opened(disk)
     end_offset = start + len(loaded.entries)
@@ -226,7 +226,7 @@ def test_frames_after_a_non_durable_gap_are_a_torn_tail() -> None:
     disk.flip_bit(segment_path(disk), 40)
     loaded = RaftStore(disk, "raft").load()
     assert len(loaded.entries) == 1
-    assert loaded.cut_bytes > 0
+    assert loaded.truncated_bytes > 0
 
 
 def test_old_segments_are_deleted_only_after_snapshot_is_durable() -> None:

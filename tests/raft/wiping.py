@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING
 
 from raftkafka.base.disk import FileWrite, Persist
 from raftkafka.base.ids import NodeId
-from raftkafka.raft.membership import ChangeRefused
+from raftkafka.raft.membership import VoterChangeRejected
 from raftkafka.raft.node import NotLeader
 from raftkafka.raft.roles import Follower, Leader
 from raftkafka.raft.store import INITIAL_VOTERS_FILE, encode_initial_voters
@@ -37,7 +37,7 @@ def wipe_one(sim: Simulation) -> None:
         return
     if node.driver is not None:
         sim.stop(node, power_failure=True)
-    sim.say(f"wipe {node.node_id}")
+    sim.log(f"wipe {node.node_id}")
     sim.invariants.disk_lost(node)
     sim.wipes += 1
     node.lost_disks += 1
@@ -69,7 +69,7 @@ def join_often(sim: Simulation) -> None:
         if node.lost_disks and not node.state.is_voter and _is_up_to_date(node):
             leader = sim.nodes[NodeId(node.state.leader_id or 0)]
             if leader.driver is not None and isinstance(leader.state.role, Leader):
-                _ask(sim, node, leader)
+                _request_voter_change(sim, node, leader)
 
 
 def _is_up_to_date(node: SimNode) -> bool:
@@ -77,16 +77,16 @@ def _is_up_to_date(node: SimNode) -> bool:
     return isinstance(role, Follower) and state.high_watermark >= role.leader_high_watermark > 0
 
 
-def _ask(sim: Simulation, node: SimNode, leader: SimNode) -> None:
+def _request_voter_change(sim: Simulation, node: SimNode, leader: SimNode) -> None:
     assert leader.driver is not None
     known = node.state.voters.get(node.node_id)
     try:
         if known is not None:
             leader.driver.remove_voter(node.node_id, known.directory_id, sim.now_ms)
-            sim.say(f"{node.node_id} gives up the vote of its lost disk at {leader.node_id}")
+            sim.log(f"{node.node_id} gives up the vote of its lost disk at {leader.node_id}")
         else:
             leader.driver.add_voter(node.node_id, node.as_voter, sim.now_ms)
-            sim.say(f"{node.node_id} gets a vote from {leader.node_id}")
-    except (NotLeader, ChangeRefused):
+            sim.log(f"{node.node_id} gets a vote from {leader.node_id}")
+    except (NotLeader, VoterChangeRejected):
         return
-    sim.settle(leader)
+    sim.process_effects(leader)

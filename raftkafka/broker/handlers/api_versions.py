@@ -70,7 +70,7 @@ def describe(services: Services, version: int) -> ApiVersionsResponse:
     if version >= 3:
         image = services.image
         response.finalized_features_epoch = max(image.offset, 0)
-        levels = {**image.features, "kraft.version": int(services.raft.state.history.is_named)}
+        levels = {**image.features, "kraft.version": int(services.raft.state.history.is_dynamic)}
         response.finalized_features = [
             FinalizedFeatureKey(name=name, max_version_level=level, min_version_level=level)
             for name, level in sorted(levels.items())

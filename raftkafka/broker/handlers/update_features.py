@@ -19,7 +19,7 @@ API_KEY = 57
 
 def handle(services: Services, request: UpdateFeaturesRequest, context: RequestContext, respond: Respond) -> None:
     """The active controller decides."""
-    level = int(services.raft.state.history.is_named)
+    level = int(services.raft.state.history.is_dynamic)
     for update in request.feature_updates:
         if update.feature == KRAFT_VERSION and update.max_version_level != level:
             raise ApiError(

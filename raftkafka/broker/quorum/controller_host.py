@@ -72,7 +72,7 @@ class ControllerHost:
         just lost the quorum is no controller any more, also while the controller has yet to hear of it.
         """
         is_controller = self.controller.active and isinstance(self._raft.state.role, Leader)
-        if not is_controller or (isinstance(request, Forward) and self._raft.hands_over):
+        if not is_controller or (isinstance(request, Forward) and self._raft.is_transferring_leadership):
             refusal = ApiError(ErrorCode.NOT_CONTROLLER, "this node is not the active controller")
             reply(ForwardReply(error=refusal.code) if isinstance(request, Forward) else refusal_reply(request, refusal))
         elif isinstance(request, Forward):
@@ -82,7 +82,7 @@ class ControllerHost:
                 self._failed(request, reply, error)
         elif isinstance(request, BrokerHeartbeat):
             state = self._raft.state
-            silence_ms = quorum_silence_ms(state, now_ms, asker=request.node_id if request.followed_epoch == state.epoch else None)
+            silence_ms = quorum_silence_ms(state, now_ms, requester=request.node_id if request.followed_epoch == state.epoch else None)
             self.controller.handle(request, lambda answer: reply(attrs.evolve(answer, quorum_silence_ms=silence_ms)), now_ms)
         else:
             self.controller.handle(request, reply, now_ms)

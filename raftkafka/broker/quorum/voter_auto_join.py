@@ -96,7 +96,7 @@ class OwnVote:
 
     def _may_want_something(self) -> bool:
         state, settings = self._raft.state, self._settings
-        if not state.history.is_named:
+        if not state.history.is_dynamic:
             return False
         if state.is_voter:
             return not self._has_voted or not self._is_known_as_it_is(state.voters[settings.node_id])

@@ -19,7 +19,7 @@ from raftkafka.protocol.messages.add_raft_voter import AddRaftVoterRequest
 from raftkafka.protocol.messages.remove_raft_voter import RemoveRaftVoterRequest
 from raftkafka.protocol.messages.update_raft_voter import UpdateRaftVoterRequest
 from raftkafka.raft.driver import RaftDriver
-from raftkafka.raft.membership import ChangeRefused, Refusal
+from raftkafka.raft.membership import VoterChangeError, VoterChangeRejected
 from raftkafka.raft.node import NotLeader
 from raftkafka.raft.voters import Voter
 
@@ -29,13 +29,13 @@ MAX_WAITING = 100
 ANY_DIRECTORY = bytes(16)
 
 _CODES = {
-    Refusal.CHANGE_UNDER_WAY: ErrorCode.REQUEST_TIMED_OUT,
-    Refusal.EPOCH_NOT_COMMITTED: ErrorCode.REQUEST_TIMED_OUT,
-    Refusal.NOT_CAUGHT_UP: ErrorCode.REQUEST_TIMED_OUT,
-    Refusal.NO_MAJORITY_LEFT: ErrorCode.REQUEST_TIMED_OUT,
-    Refusal.DUPLICATE_VOTER: ErrorCode.DUPLICATE_VOTER,
-    Refusal.VOTER_NOT_FOUND: ErrorCode.VOTER_NOT_FOUND,
-    Refusal.LAST_VOTER: ErrorCode.INVALID_REQUEST,
+    VoterChangeError.CHANGE_IN_PROGRESS: ErrorCode.REQUEST_TIMED_OUT,
+    VoterChangeError.EPOCH_NOT_COMMITTED: ErrorCode.REQUEST_TIMED_OUT,
+    VoterChangeError.NOT_CAUGHT_UP: ErrorCode.REQUEST_TIMED_OUT,
+    VoterChangeError.NO_MAJORITY_LEFT: ErrorCode.REQUEST_TIMED_OUT,
+    VoterChangeError.DUPLICATE_VOTER: ErrorCode.DUPLICATE_VOTER,
+    VoterChangeError.VOTER_NOT_FOUND: ErrorCode.VOTER_NOT_FOUND,
+    VoterChangeError.LAST_VOTER: ErrorCode.INVALID_REQUEST,
 }
 
 VoterRequest = AddRaftVoterRequest | RemoveRaftVoterRequest | UpdateRaftVoterRequest
@@ -50,7 +50,7 @@ class _Waiting:
     deadline_ms: int
     offset: int | None = None
     """Of the entry that makes the change, once it is in the log."""
-    why: Refusal | None = None
+    why: VoterChangeError | None = None
 
 
 class VoterChanges:
@@ -108,10 +108,10 @@ class VoterChanges:
         except NotLeader as error:
             waiting.done(ApiError(ErrorCode.NOT_CONTROLLER, str(error)))
             return False
-        except ChangeRefused as error:
-            waiting.why = error.refusal
-            if not error.refusal.passes:
-                waiting.done(ApiError(_CODES[error.refusal], error.refusal.value))
+        except VoterChangeRejected as error:
+            waiting.why = error.reason
+            if not error.reason.is_retriable:
+                waiting.done(ApiError(_CODES[error.reason], error.reason.value))
                 return False
         return True
 

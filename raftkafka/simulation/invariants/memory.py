@@ -65,8 +65,8 @@ class RaftView(NamedTuple):
     log_end_offset: int
     last_epoch: int
     high_watermark: int
-    stable_end_offset: int
-    stable_vote: tuple[int, NodeId | None]
+    durable_end_offset: int
+    durable_vote: tuple[int, NodeId | None]
     matches: tuple[tuple[NodeId, int], ...] = ()
     directory_id: bytes = b""
     voters: tuple[Voter, ...] = ()
@@ -88,7 +88,7 @@ class RaftView(NamedTuple):
     def __str__(self) -> str:
         vote = f", voted for {self.voted_for}" if self.voted_for is not None else ""
         log = f"log [{self.log_start_offset}, {self.log_end_offset}) to epoch {self.last_epoch}"
-        stable = f"stable to {self.stable_end_offset}, vote {self.stable_vote}"
+        stable = f"stable to {self.durable_end_offset}, vote {self.durable_vote}"
         role = type(self.role).__name__.lower()
         return f"n{self.node_id} {role} in epoch {self.epoch}{vote}: {log}, committed {self.high_watermark}, {stable}"
 

@@ -189,12 +189,12 @@ def one_stable_vote(candidate: RaftView, voter: Voter, memory: RaftMemory) -> Br
     if first != candidate.node_id:
         text = f"n{node_id} voted for n{first} and for n{candidate.node_id} in epoch {epoch}"
         return Breach(text, str(memory.views.get(node_id)), str(candidate))
-    stable_epoch, stable_vote = memory.stable_votes.get(disk, (0, None))
-    is_stable = stable_epoch > epoch or (stable_epoch == epoch and stable_vote == candidate.node_id)
+    stable_epoch, durable_vote = memory.stable_votes.get(disk, (0, None))
+    is_stable = stable_epoch > epoch or (stable_epoch == epoch and durable_vote == candidate.node_id)
     if is_stable or (len(candidate.voters) == 1 and node_id == candidate.node_id):
         return None
     text = f"n{candidate.node_id} counts a vote of n{node_id} in epoch {epoch} that is not on stable storage"
-    return Breach(text, f"n{node_id}: stable vote {(stable_epoch, stable_vote)}", str(candidate))
+    return Breach(text, f"n{node_id}: stable vote {(stable_epoch, durable_vote)}", str(candidate))
 
 
 @invariant("Q11a", "elected-by-stable-votes")

@@ -61,8 +61,8 @@ class RaftEye:
             log.end_offset,
             log.last_epoch,
             state.high_watermark,
-            store.stable_end_offset,
-            store.stable_vote,
+            store.durable_end_offset,
+            store.durable_vote,
             tuple([(r.node_id, r.match_offset) for r in role.replicas.values() if r.is_voter]) if type(role) is Leader else (),
             state.directory_id,
             self._voters_view,
@@ -92,7 +92,7 @@ class RaftEye:
         if before is None:
             self._first_look(view, log)
         memory.views[node_id] = view
-        memory.stable_votes[view.disk] = view.stable_vote
+        memory.stable_votes[view.disk] = view.durable_vote
         self._note_durable(view, log)
         raft.election_safety(view, memory)
         self._check_log(view, log)
@@ -137,7 +137,7 @@ class RaftEye:
     def _note_durable(self, view: RaftView, log: RaftLog) -> None:
         """What was stable stays so until it is cut off."""
         memory, disk = self._memory, view.disk
-        stable_end = view.stable_end_offset
+        stable_end = view.durable_end_offset
         end_offset, epoch = memory.durable.get(disk, (0, 0))
         epochs = memory.written_epochs.setdefault(disk, {})
         if stable_end < log.start_offset:  # a snapshot has taken the place of a log that the disk still has

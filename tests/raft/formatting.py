@@ -25,7 +25,7 @@ from raftkafka.raft.messages import (
 from raftkafka.raft.voters import VoterSet, decode_voters
 
 
-def words_of_message(message: RaftMessage) -> str:
+def format_message(message: RaftMessage) -> str:
     match message:
         case VoteRequest():
             question = (
@@ -42,7 +42,7 @@ def words_of_message(message: RaftMessage) -> str:
                 f"heartbeat of epoch {message.epoch} at {message.base_offset} (after epoch {message.previous_epoch}), {_committed(message)}"
             )
         case AppendRequest():
-            entries = words_of_entries(message.entries)
+            entries = format_entries(message.entries)
             return f"append {entries} (after epoch {message.previous_epoch}), epoch {message.epoch}, {_committed(message)}"
         case AppendResponse(accepted=True):
             return f"I have all below {message.end_offset}"
@@ -68,7 +68,7 @@ def _committed(message: AppendRequest) -> str:
     return f"committed below {message.high_watermark}"
 
 
-def words_of_entries(entries: Sequence[Entry]) -> str:
+def format_entries(entries: Sequence[Entry]) -> str:
     """Formats entries. `3:x@2` is record x at offset 3 in epoch 2, and `3:*@2` is a leader change. `+` joins the entries of one batch."""
     text = ""
     for entry in entries:
@@ -87,18 +87,18 @@ def _name(entry: Entry) -> str:
             return entry.data.decode()
 
 
-def words_of_log(log: RaftLog) -> str:
+def format_log(log: RaftLog) -> str:
     snapshot = f"snapshot at {log.start_offset} (epoch {log.start_epoch}) " if log.start_offset else ""
-    return snapshot + words_of_entries(log.entries(log.start_offset, log.end_offset))
+    return snapshot + format_entries(log.entries(log.start_offset, log.end_offset))
 
 
-def words_of_effect(effect: DriverEffect) -> str:
+def format_effect(effect: DriverEffect) -> str:
     match effect:
         case Persist(writes=writes, syncs=syncs):
             names = [write.path for write in writes] + list(syncs)
             return "persists " + ", ".join(dict.fromkeys(name.split("/")[-1].split("-")[0] for name in names))
         case Committed(entries=entries):
-            return f"committed {words_of_entries(entries)}"
+            return f"committed {format_entries(entries)}"
         case SnapshotLoaded(end_offset=end_offset, data=data):
             return f"state replaced by the snapshot at {end_offset}: {data.decode()}"
         case LeadershipGained(epoch=epoch, start_offset=start_offset):

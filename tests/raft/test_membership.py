@@ -26,28 +26,28 @@ def sole_leader() -> RaftNode:
     return node
 
 
-def refusal(action: object) -> VoterChangeError:
+def rejection_reason(action: object) -> VoterChangeError:
     with pytest.raises(VoterChangeRejected) as caught:
         action()  # type: ignore[operator]
-    return caught.value.refusal
+    return caught.value.reason
 
 
 def test_last_voter_cannot_be_removed() -> None:
-    assert refusal(lambda: sole_leader().remove_voter(ONE, None, 0)) is VoterChangeError.LAST_VOTER
+    assert rejection_reason(lambda: sole_leader().remove_voter(ONE, None, 0)) is VoterChangeError.LAST_VOTER
 
 
 def test_remove_voter_requires_matching_node_and_directory() -> None:
     node = RaftNode(node_id=ONE, directory_id=OWN, voters={ONE: Voter(directory_id=OWN)}, config=RaftConfig(), rng=random.Random(0))
     node.start(epoch=0, voted_for=None, snapshot=None, entries=(), now_ms=0)
     node.log_persisted(1)
-    assert refusal(lambda: node.remove_voter(TWO, None, 0)) is VoterChangeError.VOTER_NOT_FOUND
-    assert refusal(lambda: node.remove_voter(ONE, b"x" * 16, 0)) is VoterChangeError.VOTER_NOT_FOUND
-    assert refusal(lambda: node.remove_voter(ONE, OWN, 0)) is VoterChangeError.LAST_VOTER
+    assert rejection_reason(lambda: node.remove_voter(TWO, None, 0)) is VoterChangeError.VOTER_NOT_FOUND
+    assert rejection_reason(lambda: node.remove_voter(ONE, b"x" * 16, 0)) is VoterChangeError.VOTER_NOT_FOUND
+    assert rejection_reason(lambda: node.remove_voter(ONE, OWN, 0)) is VoterChangeError.LAST_VOTER
 
 
 def test_add_voter_rejects_existing_voter_and_unknown_observer() -> None:
-    assert refusal(lambda: sole_leader().add_voter(ONE, Voter(), 0)) is VoterChangeError.DUPLICATE_VOTER
-    assert refusal(lambda: sole_leader().add_voter(TWO, Voter(), 0)) is VoterChangeError.NOT_CAUGHT_UP
+    assert rejection_reason(lambda: sole_leader().add_voter(ONE, Voter(), 0)) is VoterChangeError.DUPLICATE_VOTER
+    assert rejection_reason(lambda: sole_leader().add_voter(TWO, Voter(), 0)) is VoterChangeError.NOT_CAUGHT_UP
 
 
 def test_only_the_leader_changes_voters() -> None:
@@ -86,14 +86,17 @@ def test_voter_history_follows_truncation_and_snapshots() -> None:
 def test_update_voter_changes_only_endpoints() -> None:
     node = sole_leader()
     there = (("CONTROLLER", "there", 1),)
-    assert refusal(lambda: node.update_voter(TWO, Voter(directory_id=OWN, endpoints=there), 0)) is VoterChangeError.VOTER_NOT_FOUND
-    assert refusal(lambda: node.update_voter(ONE, Voter(directory_id=b"x" * 16, endpoints=there), 0)) is VoterChangeError.NOT_CAUGHT_UP
+    assert rejection_reason(lambda: node.update_voter(TWO, Voter(directory_id=OWN, endpoints=there), 0)) is VoterChangeError.VOTER_NOT_FOUND
+    assert (
+        rejection_reason(lambda: node.update_voter(ONE, Voter(directory_id=b"x" * 16, endpoints=there), 0))
+        is VoterChangeError.NOT_CAUGHT_UP
+    )
     node.update_voter(ONE, Voter(directory_id=OWN, endpoints=there), 0)
     assert node.state.voters == {ONE: Voter(directory_id=OWN, endpoints=there)}
     end_offset = node.state.log.end_offset
     assert node.update_voter(ONE, Voter(directory_id=OWN, endpoints=there), 0) == end_offset - 1
     assert node.state.log.end_offset == end_offset
-    assert refusal(lambda: node.update_voter(ONE, Voter(directory_id=OWN), 0)) is VoterChangeError.CHANGE_IN_PROGRESS
+    assert rejection_reason(lambda: node.update_voter(ONE, Voter(directory_id=OWN), 0)) is VoterChangeError.CHANGE_IN_PROGRESS
 
 
 def test_acks_and_votes_from_different_directory_do_not_count() -> None:
@@ -143,7 +146,7 @@ def test_remove_voter_requires_live_majority_of_remaining_voters() -> None:
         epoch=1, accepted=True, base_offset=0, end_offset=1, diverging_epoch=-1, diverging_end_offset=-1, directory_id=b"t" * 16
     )
     node.receive(TWO, accepted, 2_000)
-    assert refusal(lambda: node.remove_voter(TWO, None, 2_000)) is VoterChangeError.NO_MAJORITY_LEFT
-    assert refusal(lambda: node.remove_voter(THREE, None, 9_000)) is VoterChangeError.NO_MAJORITY_LEFT
+    assert rejection_reason(lambda: node.remove_voter(TWO, None, 2_000)) is VoterChangeError.NO_MAJORITY_LEFT
+    assert rejection_reason(lambda: node.remove_voter(THREE, None, 9_000)) is VoterChangeError.NO_MAJORITY_LEFT
     node.remove_voter(THREE, None, 2_000)
     assert list(node.state.voters) == [ONE, TWO]

@@ -114,8 +114,8 @@ def voter(node_id: NodeId = N1, **changed: Any) -> RaftView:
         "log_end_offset": 2,
         "last_epoch": 1,
         "high_watermark": 2,
-        "stable_end_offset": 2,
-        "stable_vote": (1, N1),
+        "durable_end_offset": 2,
+        "durable_vote": (1, N1),
         "directory_id": DIRECTORY,
         "voters": (D1, D2, D3),
     }

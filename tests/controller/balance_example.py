@@ -1,4 +1,4 @@
-"""The worked example of docs/balancing.md, computed by the planner; `python -m tests.controller.balance_example` writes it there."""
+"""Computes the worked example in docs/balancing.md. `python -m tests.controller.balance_example` writes it to that page."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ BROKERS = (NodeId(1), NodeId(2), NodeId(3))
 
 @attrs.frozen(kw_only=True)
 class Rates:
-    """What one partition of the example has, in MB/s and requests a second."""
+    """The traffic of one partition in the example, in MB/s and requests per second."""
 
     mb_in: float
     mb_out: float
@@ -43,7 +43,7 @@ LATER = (Rates(mb_in=0.5, mb_out=0.5, requests=50), *FIRST[1:4], Rates(mb_in=4.0
 
 
 def example() -> str:
-    """The text between the marks of the page."""
+    """Returns the text that belongs between the page's example markers."""
     partitions = [_partition(index, rates, leader=BROKERS[0]) for index, rates in enumerate(FIRST)]
     partitions, first = _round(partitions)
     shifted = [_partition(index, rates, leader=partitions[index].leader) for index, rates in enumerate(LATER)]
@@ -68,7 +68,7 @@ def example() -> str:
 
 
 def page_with(text: str) -> str:
-    """The page with this example."""
+    """Returns the page with its example replaced by `text`."""
     page = PAGE.read_text()
     before, _, rest = page.partition(BEGIN)
     _, _, after = rest.partition(END)
@@ -87,7 +87,7 @@ def _partition(index: int, rates: Rates, *, leader: NodeId) -> LoadedPartition:
 
 
 def _round(partitions: Sequence[LoadedPartition]) -> tuple[list[LoadedPartition], list[str]]:
-    """One round: the partitions after it, and its lines."""
+    """Plans one round, and returns the resulting partitions and the lines of its table."""
     plan = plan_leaders(BROKERS, partitions, BalanceLimits())
     loads = dict(broker_loads(BROKERS, partitions))
     lines = [

@@ -1,4 +1,4 @@
-"""A controller whose brokers report loads: traffic is given for each partition, and its leader tells it in its heartbeats."""
+"""A test controller whose brokers report load. The test sets each partition's traffic, and the leader reports it in heartbeats."""
 
 from __future__ import annotations
 
@@ -18,11 +18,11 @@ HEARTBEAT_MS = 500
 MB = 1_000_000.0
 
 Traffic = Callable[[int], float]
-"""Bytes per second that come in, by the time since the world began in milliseconds."""
+"""Maps the milliseconds since the start of the test to a produce rate in bytes per second."""
 
 
 class BalanceWorld(World):
-    """`traffic` holds what is written to each partition; half of it is read again. Time passes in steps of a heartbeat."""
+    """`traffic` holds each partition's produce rate, and consumers fetch half as much. Time advances one heartbeat at a time."""
 
     def __init__(self, *, brokers: int = 3, balance: Mapping[str, Any] | None = None, **settings: Any) -> None:
         super().__init__(balance=BalanceSettings(**(balance or {})), **settings)
@@ -31,17 +31,17 @@ class BalanceWorld(World):
         self.observed: list[Observed] = []
         self.silent: set[int] = set()
         self.copy_ms: int | None = None
-        """How long a new replica takes to catch up; None: for ever."""
+        """The time that a new replica needs to catch up. None means that it never does."""
         self._copied_ms: dict[PartitionKey, int] = {}
         self.join(*range(1, brokers + 1))
 
     def write(self, topic: str, partition: int, bytes_per_second: float | Traffic) -> None:
-        """From now on so much is written to a partition."""
+        """Sets a partition's produce rate."""
         rate = bytes_per_second
         self.traffic[self.key(topic, partition)] = rate if callable(rate) else lambda _: rate
 
     def pass_time(self, ms: int) -> list[Observed]:
-        """Heartbeats and ticks for so long; what the controller said about balance meanwhile."""
+        """Runs heartbeats and ticks for `ms`, and returns the controller's events from that time."""
         before = len(self.observed)
         for _ in range(ms // HEARTBEAT_MS):
             for _ in range(5):
@@ -58,7 +58,7 @@ class BalanceWorld(World):
         return self.observed[before:]
 
     def report(self, node_id: int) -> dict[str, Any]:
-        """What a broker says of the last half second in a heartbeat."""
+        """Returns the heartbeat fields that report a broker's traffic in the last half second."""
         traffic = []
         for key, rate in self.traffic.items():
             partition = self.image.partition(key)
@@ -81,11 +81,11 @@ class BalanceWorld(World):
         return {"interval_ms": HEARTBEAT_MS, "traffic": tuple(traffic)}
 
     def moves(self, said: list[Observed]) -> list[Observed]:
-        """The moves of leadership among these lines."""
+        """Returns the leader moves among these events."""
         return [line for line in said if line.kind == "leader-moved"]
 
     def loads(self) -> dict[int, float]:
-        """What each active broker carries by the real traffic now."""
+        """Returns each active broker's actual load, without smoothing."""
         loads = {int(node_id): 0.0 for node_id, broker in self.image.brokers.items() if broker.is_active}
         for key, rate in self.traffic.items():
             partition = self.image.partition(key)
@@ -98,24 +98,24 @@ class BalanceWorld(World):
         return loads
 
     def excess(self) -> float:
-        """The load of the hottest broker over the mean."""
+        """Returns the ratio of the highest broker load to the mean."""
         loads = self.loads()
         return max(loads.values()) * len(loads) / sum(loads.values())
 
     def balance(self, *, execute: bool = False) -> BalanceClusterResponse:
-        """What `raftkafka balance` is told."""
+        """Sends BalanceCluster, as `raftkafka balance` does, and returns the response."""
         response: BalanceClusterResponse = self.ask(BalanceClusterRequest(execute=execute, timeout_ms=1_000))
         return response
 
     def join_isr(self, topic: str, partition: int, isr: Iterable[int]) -> None:
-        """The leader of a partition proposes an ISR, which is granted."""
+        """Proposes an ISR as the partition's leader, and asserts that the controller accepts it."""
         now = self.partition(topic, partition)
         epochs = {"leader_epoch": now.leader_epoch, "partition_epoch": now.partition_epoch}
         result = self.propose_isr(topic, list(isr), sender=now.leader, partition=partition, **epochs)
         assert result.error in (ErrorCode.NONE, ErrorCode.NEW_LEADER_ELECTED, ErrorCode.FENCED_LEADER_EPOCH)
 
     def _copy(self) -> None:
-        """New replicas catch up, and their leaders propose them."""
+        """Advances the catch-up of new replicas, and adds those that have finished to the ISR."""
         for topic in self.image.topics.by_id.values():
             for index, partition in topic.partitions.items():
                 key = PartitionKey(topic.topic_id, index)
@@ -128,5 +128,5 @@ class BalanceWorld(World):
 
 
 def wavering(rate: float, phase: int) -> Traffic:
-    """A rate that goes up and down by a tenth, every half second at its own time."""
+    """Returns a rate that fluctuates by 10% in half-second steps. `phase` shifts the pattern."""
     return lambda now_ms: rate * (1.1 if (now_ms // 500 + 31 * phase) % 5 < 2 else 0.9)

@@ -1,4 +1,4 @@
-"""The balancer in the controller, in virtual time: brokers report loads, and leaders move, or go home, or stay."""
+"""Tests the controller's balancer in virtual time, from the brokers' load reports to the leader moves."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ def world() -> BalanceWorld:
 
 
 def skewed(world: BalanceWorld) -> None:
-    """24 partitions, all of them led by broker 1, with a skewed load."""
+    """Creates 24 partitions with a skewed load, all led by broker 1."""
     world.create("t", ON_ONE)
     for index in range(24):
         world.write("t", index, zipf(index))
@@ -64,7 +64,7 @@ def test_a_load_that_wavers_by_a_tenth_moves_nothing(world: BalanceWorld) -> Non
 
 @pytest.mark.parametrize("count", [3, 6, 24])
 def test_an_even_load_that_comes_in_lumps_moves_nothing(world: BalanceWorld, count: int) -> None:
-    """Each partition gets as much as any other, but in each half second anything between nothing and three times that."""
+    """All partitions have the same mean rate, but in each half second the rate is between zero and three times the mean."""
     world.create("t", SPREAD[:count])
     for index in range(0, count, 2):
         world.write("t", index, lambda now_ms, index=index: 2 * MB * random.Random(f"{index}/{now_ms // 500}").random())
@@ -93,13 +93,13 @@ def test_a_skew_that_lasts_is_cooled_within_seven_seconds(world: BalanceWorld) -
     for index in range(6):
         world.write("t", index, MB)
     world.pass_time(20_000)
-    for index in (0, 3):  # both are led by broker 1
+    for index in (0, 3):  # Broker 1 leads both partitions.
         world.write("t", index, 8 * MB)
     world.pass_time(7_000)
     assert world.excess() <= 1.3
 
 
-# Two of five brokers have all replicas: both are far above the mean, whoever of them leads.
+# Two of five brokers have all replicas, so both are far above the mean regardless of which one leads.
 UNEVEN = [0.4, 0.17, 0.14, 0.08, 0.07, 0.07]
 
 
@@ -135,7 +135,7 @@ def test_a_broker_that_stays_hot_whatever_moves_gives_all_the_same_what_cools_it
 
 
 def drifting(rate: float, phase: int) -> Traffic:
-    """A rate that is a tenth too high for nine seconds, then as much too low: the smoothed one follows it."""
+    """Returns a rate that alternates between +10% and -10% every nine seconds, which is slow enough for the smoothed rate to follow."""
     return lambda now_ms: rate * (1.1 if (now_ms // 9_000 + phase) % 2 else 0.9)
 
 
@@ -158,7 +158,7 @@ def test_a_partition_that_moves_again_soon_rests_twice_as_long() -> None:
     (first,) = world.moves(world.pass_time(15_000))
     moved = int(first.fields["partition"][-1])
     world.write("t", 1 - moved, 0)
-    world.write("u", 0, 8 * MB)  # it cannot leave broker 2: what came there has to go back
+    world.write("u", 0, 8 * MB)  # This load cannot leave broker 2, so the moved partition must go back.
     (second,) = world.moves(world.pass_time(10_000))
     assert (second.fields["partition"], second.fields["target"]) == (first.fields["partition"], 1)
     assert max(each.resting_ms for each in world.balance().partitions) > 10_000
@@ -231,7 +231,7 @@ def test_a_broker_that_returns_is_waited_for_a_second_so_that_its_leaders_move_t
 
 
 def test_under_load_a_partition_goes_home_only_where_that_makes_no_broker_hot(world: BalanceWorld) -> None:
-    # Both busy partitions prefer broker 1; together there they would be the only load.
+    # Both busy partitions prefer broker 1, which would have all the leader load if it led both.
     world.create("t", [[1, 2, 3], [1, 2, 3], [1, 2, 3]])
     world.write("t", 0, 4 * MB)
     world.write("t", 1, 4 * MB)

@@ -1,4 +1,4 @@
-"""The balancer over generated clusters and loads, from heartbeats to records: it cools or stays still, is bounded, and comes to rest."""
+"""Property tests of the whole balancer on generated clusters: it never raises the maximum load, limits its moves, and converges."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ EXAMPLES = settings(max_examples=12, deadline=None)
 
 @attrs.frozen(kw_only=True)
 class Drawn:
-    """A cluster and what is written to its partitions, before and after a shift."""
+    """A generated cluster and its produce rates before and after a load shift."""
 
     brokers: int
     assignments: list[list[int]]
@@ -60,11 +60,11 @@ def write(world: BalanceWorld, rates: list[float]) -> None:
 
 
 FADED_MS = 60_000
-"""What was written before has faded from the smoothed loads by then."""
+"""After this time, earlier traffic no longer affects the smoothed loads."""
 
 
 def settle(world: BalanceWorld, *, at_most_ms: int = 90_000, quiet_for_ms: int = 3 * COOLDOWN_MS) -> list[Observed]:
-    """Until nothing has moved for so long."""
+    """Runs until nothing has moved for `quiet_for_ms`, and returns the moves."""
     moves: list[Observed] = []
     quiet_ms = 0
     while quiet_ms < quiet_for_ms:
@@ -129,7 +129,7 @@ def test_a_move_goes_to_a_live_member_of_the_isr_and_a_round_is_bounded_and_noth
 
 @EXAMPLES
 @example(
-    # A partition went home to a broker that was then as hot as its leader had been, and was called back, again and again.
+    # Regression: a partition oscillated, because its preferred leader became exactly as loaded as the previous leader had been.
     Drawn(
         brokers=4,
         assignments=[[1, 2], [4, 2], [1, 2], [1, 3], [1, 3], [4, 2]],
@@ -140,7 +140,7 @@ def test_a_move_goes_to_a_live_member_of_the_isr_and_a_round_is_bounded_and_noth
     1,
 )
 @example(
-    # Two partitions of the same size changed places for three percent, and back.
+    # Regression: two partitions of the same size were swapped back and forth for a gain of 3%.
     Drawn(
         brokers=3,
         assignments=[[1, 2], [1, 2], [1, 2], [1, 2], [1, 2], [2, 3]],

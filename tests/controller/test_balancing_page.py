@@ -1,4 +1,4 @@
-"""docs/balancing.md says what the planner does; docs/configuration.md and docs/metrics.md have the keys that Apache Kafka does not."""
+"""Checks the example in docs/balancing.md against the planner, and that the docs list the configs that only raftkafka has."""
 
 from __future__ import annotations
 

@@ -64,7 +64,7 @@ def test_heartbeat_after_the_connection_closed_shows_that_the_process_lives(worl
 
 
 def test_new_process_may_register_with_a_controller_that_never_heard_the_old_one(world: World) -> None:
-    """All nodes restart at once: nobody waits for sessions that the new controller only assumes."""
+    """After a full cluster restart, brokers do not have to wait for the sessions that the new controller assumed."""
     world.controller.lost_leadership(world.now_ms)
     world.controller.gained_leadership(2, world.image, world.now_ms)
     assert world.register(2).error == ErrorCode.NONE
@@ -198,7 +198,7 @@ def test_clean_stop_keeps_a_replica_eligible(world: World) -> None:
 
 
 def test_broker_that_takes_back_that_it_has_everything_is_no_longer_eligible(world: World) -> None:
-    """It registers before its logs are open, and may find out only then that a disk has lost something."""
+    """A broker registers before it opens its logs, and may discover lost data only afterwards."""
     world.create("t", [[1]])
     epoch = world.epoch(1)
     world.heartbeat(1, want_shutdown=True)
@@ -261,7 +261,7 @@ def test_loss_that_a_node_learnt_long_before_it_became_controller_counts_no_more
 
 
 def test_heartbeat_is_answered_with_where_the_broker_was_last_fenced_or_unfenced() -> None:
-    """Who was fenced while it was cut off must know it before it counts on the answer."""
+    """A broker that was fenced while it was isolated must apply that metadata before it relies on the response."""
     world = World().join(1, 2, 3)
     unfenced = world.heartbeat(1).fencing_offset
     assert world.image.brokers[NodeId(1)].broker_epoch < unfenced <= world.image.offset
@@ -282,8 +282,8 @@ def test_who_hears_no_controller_keeps_its_leaderships_until_a_new_one_has_heard
     world.controller.lost_leadership(world.now_ms)
     world.controller.gained_leadership(2, world.image, world.now_ms)
     assert not world.heartbeat(3, want_fence=True).is_fenced
-    world.register(1)  # a new process with an empty disk
-    assert not world.heartbeat(3, want_fence=True).is_fenced  # broker 2 may be another one
+    world.register(1)  # A new process with an empty disk.
+    assert not world.heartbeat(3, want_fence=True).is_fenced  # Broker 2 may also have restarted.
     assert (world.partition("t").leader, world.partition("t").isr) == (3, (3, 2))
     world.heartbeat(2)
     assert world.heartbeat(3, want_fence=True).is_fenced

@@ -1,4 +1,4 @@
-"""AlterClientQuotas: what is set, and what is refused in the words of a running Apache Kafka 4.3.1."""
+"""AlterClientQuotas. The expected error messages come from a running Apache Kafka 4.3.1."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""IncrementalAlterConfigs and AlterConfigs, and what a changed minimum does to partitions (KIP-966)."""
+"""IncrementalAlterConfigs and AlterConfigs, including the effect of `min.insync.replicas` changes on partitions (KIP-966)."""
 
 from __future__ import annotations
 
@@ -149,7 +149,7 @@ def test_first_controller_makes_the_minimum_a_cluster_default(world: World) -> N
 
 @pytest.mark.parametrize("resource", [(TOPIC, "t"), (BROKER, "")])
 def test_smaller_minimum_clears_eligible_replicas_in_the_same_entry(world: World, resource: tuple[int, str]) -> None:
-    """With the smaller minimum the high watermark moves without them: they must not be electable any more."""
+    """With the lower minimum, the high watermark can advance without the ELR members, so they must not be elected."""
     world.propose_isr("t", [1])
     assert world.partition("t").elr == (2, 3)
     before = len(world.log.entries)

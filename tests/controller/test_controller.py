@@ -1,4 +1,4 @@
-"""The controller as a replicated state machine: pending and committed, answers that wait, change of leadership (Q18)."""
+"""The controller as a replicated state machine: pending and committed state, delayed responses, and failover (Q18)."""
 
 from __future__ import annotations
 
@@ -82,7 +82,7 @@ LIMITED = EntryData(entity=[EntityData(entity_type="user", entity_name="u")], op
 
 @pytest.mark.parametrize("request_", [IncrementalAlterConfigsRequest(resources=[ALTERED]), AlterClientQuotasRequest(entries=[LIMITED])])
 def test_settings_are_known_to_all_live_brokers_when_their_change_is_answered(world: World, request_: object) -> None:
-    """Whoever asks one of them next reads what he has written."""
+    """The client can then read its own write from any broker."""
     world.ask(create_request("t"))
     replies = world.start(request_)
     world.commit()
@@ -105,7 +105,7 @@ RAISED = UpdateFeaturesRequest(feature_updates=[FeatureUpdateKey(feature="transa
 
 @pytest.mark.parametrize("request_", [AlterClientQuotasRequest(entries=[LIMITED]), RAISED])
 def test_a_change_that_is_asked_for_again_is_no_sooner_answered(world: World, request_: object) -> None:
-    """The first answer was lost, and there is nothing left to do; but a broker that does not know it yet would go by what was before."""
+    """The retry changes nothing, but a lagging broker would still use the old value."""
     first = world.start(request_)
     world.commit()
     world.apply_everywhere(but=[3])
@@ -116,7 +116,7 @@ def test_a_change_that_is_asked_for_again_is_no_sooner_answered(world: World, re
 
 
 def test_what_is_committed_is_no_failure_when_the_controller_is_deposed(world: World) -> None:
-    """Who was told to try again would find his topic there, and take it for another's."""
+    """A client that retried would get TOPIC_ALREADY_EXISTS for its own topic."""
     replies = world.start(create_request("t"))
     world.commit()
     assert replies == []
@@ -125,7 +125,7 @@ def test_what_is_committed_is_no_failure_when_the_controller_is_deposed(world: W
 
 
 def test_a_deposed_controller_does_not_say_that_a_right_is_gone(world: World) -> None:
-    """A live broker may not know it yet. Who asks the next controller hears it when all know it."""
+    """A live broker may not have the change yet. A retry at the next controller succeeds once all brokers have it."""
     replies = world.start(CreateAclsRequest(creations=[ALLOWED]))
     world.commit()
     assert replies == []

@@ -1,4 +1,4 @@
-"""Log directories, as the controller knows them (KIP-858, KIP-1066): assignments, failures, replicas made anew, cordoned ones."""
+"""Log directories in the controller (KIP-858, KIP-1066): assignments, failures, recreated replicas and cordoning."""
 
 from __future__ import annotations
 
@@ -63,7 +63,7 @@ def test_broker_assigns_its_own_replica_only(world: World) -> None:
     assert world.partition("t").directories == (NO_DIRECTORY_ID, directory(2, 1), NO_DIRECTORY_ID)
     assert world.partition("t").partition_epoch == epoch + 1
     assign(world, 2, directory(2, 1))
-    assert world.partition("t").partition_epoch == epoch + 1  # it is known
+    assert world.partition("t").partition_epoch == epoch + 1  # The assignment is unchanged.
     assert from_snapshot(to_snapshot(world.image)) == world.image
 
 
@@ -94,7 +94,9 @@ def test_replica_whose_directory_failed_before_it_was_assigned_is_out_with_its_a
 
 @pytest.mark.parametrize("is_clean", [True, False])
 def test_last_replica_comes_back_when_its_directory_does(world: World, *, is_clean: bool) -> None:
-    """What lies in a failed directory was not lost by that (KIP-966: the ELR, and the last known leader when the restart was unclean)."""
+    """A directory failure loses no data. The replica returns through the ELR, or as last known leader after an unclean
+    restart (KIP-966).
+    """
     world.kill(2)
     world.kill(3)
     assign(world, 1, directory(1, 1))
@@ -110,7 +112,7 @@ def test_last_replica_comes_back_when_its_directory_does(world: World, *, is_cle
 
 
 def test_replica_that_was_made_anew_is_not_elected_though_it_was_eligible(world: World) -> None:
-    """Its old directory is gone for good, and with it all that made it eligible: the others must come back."""
+    """The old directory and its records are permanently lost, so the partition must wait for the other replicas."""
     world.create("two", configs={"min.insync.replicas": "2"})
     assign(world, 1, directory(1, 2), name="two")
     epoch = world.epoch(1)
@@ -125,7 +127,7 @@ def test_replica_that_was_made_anew_is_not_elected_though_it_was_eligible(world:
 
 
 def test_two_replicas_of_which_one_lost_its_disk_go_on_from_the_other(world: World) -> None:
-    """Both brokers were restarted uncleanly, and the one that had led last has an empty directory in the place of the old one."""
+    """Both brokers restarted uncleanly, and the last leader has lost the directory that held its log."""
     world.create("two", [[1, 2]])
     assign(world, 1, directory(1, 2), name="two")
     for node_id in (2, 1):
@@ -141,7 +143,9 @@ def test_two_replicas_of_which_one_lost_its_disk_go_on_from_the_other(world: Wor
 
 
 def test_log_that_was_moved_out_of_a_directory_just_before_it_failed_counts_as_it_did(world: World) -> None:
-    """The controller hears of the failure first: the replica leaves the ISR, and is eligible with all that it has (found by a seed)."""
+    """The controller learns of the failure before the move. The replica leaves the ISR but stays in the ELR, because it has
+    all its data.
+    """
     world.create("two", configs={"min.insync.replicas": "2"})
     assign(world, 1, directory(1, 2), name="two")
     world.kill(3)

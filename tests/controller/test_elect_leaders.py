@@ -1,4 +1,4 @@
-"""ElectLeaders: elections that an administrator asks for (KIP-460)."""
+"""ElectLeaders: elections that an administrator requests (KIP-460)."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ def new_world(**settings: bool) -> World:
 
 
 def elect(world: World, election: int, topics: dict[str, list[int]] | None) -> dict[tuple[str, int], tuple[int, str | None]]:
-    """The code and the message of each partition in the answer."""
+    """Sends ElectLeaders and returns each partition's error code and message."""
     partitions = None if topics is None else [TopicPartitions(topic=name, partitions=indexes) for name, indexes in topics.items()]
     reply: ElectLeadersResponse = world.ask(ElectLeadersRequest(election_type=election, topic_partitions=partitions))
     assert reply.error_code == ErrorCode.NONE
@@ -29,7 +29,7 @@ def elect(world: World, election: int, topics: dict[str, list[int]] | None) -> d
 
 
 def move_leaders_from_1(world: World) -> None:
-    """Broker 1 is fenced for a moment: broker 2 leads everything, and broker 1 is in the ISR again."""
+    """Fences broker 1 briefly. Afterwards broker 2 leads all partitions and broker 1 is back in the ISR."""
     world.heartbeat(1, want_fence=True)
     world.heartbeat(1)
     world.propose_isr("t", [2, 1])

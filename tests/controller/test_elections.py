@@ -1,4 +1,4 @@
-"""Who becomes leader and what becomes of ISR and ELR (KIP-966)."""
+"""Partition leader election, and the resulting ISR and ELR (KIP-966)."""
 
 from __future__ import annotations
 
@@ -81,7 +81,7 @@ def test_replica_outside_the_isr_is_not_elected_while_the_isr_has_members() -> N
 @pytest.mark.parametrize(
     ("isr", "expected_isr", "expected_elr"),
     [
-        (nodes(1, 2), nodes(1, 2), ()),  # at the minimum: the high watermark still moves, so who left is not eligible
+        (nodes(1, 2), nodes(1, 2), ()),  # At the minimum ISR size the high watermark can advance, so the ELR stays empty.
         (nodes(1), nodes(1), nodes(2, 3)),
         ((), (), nodes(1, 2, 3)),
     ],
@@ -113,7 +113,7 @@ def test_unclean_restart_makes_a_replica_ineligible() -> None:
 
 
 def test_eligible_replica_that_may_go_on_alone_takes_the_eligibility_of_the_others() -> None:
-    """The high watermark moves on without them: elected later, they would cut off what was committed meanwhile."""
+    """The high watermark can now advance without the other replicas. Electing one of them later would truncate committed records."""
     after = change(partition((), -1, elr=nodes(1, 2, 3)), live=nodes(3), min_isr=1)
     assert (after.leader, after.isr, after.elr) == (3, nodes(3), ())
 
@@ -127,7 +127,7 @@ def test_last_known_leader_is_elected_when_isr_and_elr_are_empty_and_must_recove
 
 @pytest.mark.parametrize(("emptied", "heir"), [(1, 2), (2, 3), (3, 1)])
 def test_last_known_leader_that_has_lost_its_log_is_passed_over(emptied: int, heir: int) -> None:
-    """Elected with nothing it would have the others cut off all that they have."""
+    """An empty leader would make the other replicas truncate all their records."""
     old = partition((), -1, last_known_elr=nodes(emptied))
     waiting = change(old, live=nodes(emptied), emptied=NodeId(emptied))
     assert (waiting.leader, waiting.last_known_elr) == (NO_NODE, nodes(heir))
@@ -169,7 +169,7 @@ STEPS = st.lists(st.tuples(st.sampled_from(["lose", "lose-unclean", "lose-all", 
 
 @given(steps=STEPS, min_isr=st.integers(1, 3))
 def test_isr_and_elr_stay_well_formed(steps: list[tuple[str, int]], min_isr: int) -> None:
-    """D8, D10, D14 over random losses and returns of brokers; a broker that returns is taken into the ISR by the leader."""
+    """Checks D8, D10 and D14 under random broker failures and restarts. The leader adds each restarted broker to the ISR."""
     state = partition(nodes(1, 2, 3), 1)
     live = {NodeId(1), NodeId(2), NodeId(3)}
     for step, number in steps:
@@ -200,7 +200,7 @@ def test_isr_and_elr_stay_well_formed(steps: list[tuple[str, int]], min_isr: int
 
 
 class TestThroughTheController:
-    """The same rules, as brokers live and die."""
+    """The same election rules, triggered by broker failures and restarts."""
 
     def test_last_replica_standing_leads_again_after_a_clean_restart(self) -> None:
         world = World(min_insync_replicas=2).join(1, 2, 3)
@@ -217,7 +217,7 @@ class TestThroughTheController:
         assert (state.leader, state.isr, state.elr) == (1, nodes(1), nodes(3))
 
     def test_unclean_restart_of_the_last_replica_lets_an_eligible_one_lead(self) -> None:
-        """The last replica standing lost its tail; it must not be elected before one that has everything."""
+        """The last ISR member may have lost its log tail, so a replica with all committed records must be elected instead."""
         world = World(min_insync_replicas=2).join(1, 2, 3)
         world.create("t")
         epoch = world.epoch(3)

@@ -1,4 +1,4 @@
-"""UpdateFeatures: which levels are taken, and what is refused in the words of a running Apache Kafka 4.3.1."""
+"""UpdateFeatures. The expected error messages come from a running Apache Kafka 4.3.1."""
 
 from __future__ import annotations
 

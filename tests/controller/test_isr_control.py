@@ -1,4 +1,4 @@
-"""AlterPartition: the refusals in Kafka's order (KIP-497, KIP-841, KIP-903)."""
+"""AlterPartition, including the order of its checks, which matches Apache Kafka (KIP-497, KIP-841, KIP-903)."""
 
 from __future__ import annotations
 
@@ -58,7 +58,7 @@ ORDER: list[tuple[ErrorCode, dict[str, Any]]] = [
 
 @pytest.mark.parametrize("place", range(len(ORDER)))
 def test_refusals_come_in_this_order(world: World, place: int) -> None:
-    """A proposal with this fault, and with every later fault that does not hide it, is refused for this one."""
+    """A proposal with several faults gets the error of the first one. Later faults that would mask it are left out."""
     world.kill(1)
     partition = world.partition("t")
     assert (partition.leader, partition.leader_epoch, partition.partition_epoch) == (2, 1, 1)
@@ -84,7 +84,7 @@ def test_member_that_shuts_down_is_ineligible(world: World) -> None:
 
 
 def test_member_that_restarted_since_its_fetch_is_ineligible(world: World) -> None:
-    """KIP-903: the fetch was of the old process; the new one may have an empty disk."""
+    """KIP-903: the old process sent the fetch, and the new process may have an empty disk."""
     old_epoch = world.epoch(3)
     world.kill(3)
     world.register(3)

@@ -1,4 +1,4 @@
-"""Leaders go home to their preferred replicas, and only when those may lead (KIP-460): without loads that the brokers report."""
+"""Automatic preferred leader election (KIP-460), without load reports."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ INTERVAL_MS = 5_000
 
 
 def returned_broker(world: World) -> None:
-    """Broker 1 was killed, which moved its leaderships to 2, and is back; it is in no ISR yet."""
+    """Kills and restarts broker 1. Broker 2 now leads all partitions, and broker 1 is not in any ISR yet."""
     world.create("t", [[1, 2, 3], [2, 3, 1]])
     world.kill(1)
     world.join(1)
@@ -24,7 +24,7 @@ def returned_broker(world: World) -> None:
 
 
 def wait(world: World) -> None:
-    """One interval passes, in which all brokers are heard."""
+    """Lets one check interval pass while all brokers send heartbeats."""
     for _ in range(INTERVAL_MS // 1_000 + 1):
         world.now_ms += 1_000
         for node in (1, 2, 3):
@@ -73,7 +73,7 @@ def test_nothing_moves_by_itself_when_it_is_switched_off() -> None:
 
 @pytest.mark.parametrize(("percentage", "goes"), [(0, True), (24, True), (25, False), (100, False)])
 def test_a_broker_goes_home_when_more_than_its_percentage_of_partitions_are_away(percentage: int, goes: bool) -> None:
-    """One of the four partitions that prefer broker 1 is led by another: 25 %, as Kafka computed it."""
+    """Another broker leads one of the four partitions that prefer broker 1, which is an imbalance of 25%."""
     balance = BalanceSettings(strategy=BalanceStrategy.PREFERRED, imbalance_percentage=percentage)
     world = World(leader_imbalance_check_interval_ms=INTERVAL_MS, balance=balance)
     world.join(1, 2, 3)

@@ -1,4 +1,4 @@
-"""The planner of load-aware balance, over generated loads: it lowers the maximum or does nothing, is bounded, and comes to rest."""
+"""Tests the load-aware leader planner on generated loads: it never raises the maximum load, limits its moves, and converges."""
 
 from __future__ import annotations
 
@@ -36,7 +36,7 @@ def partition(index: int, leader: int, replicas: tuple[int, ...], bytes_in: floa
 
 
 def after(partitions: list[LoadedPartition], plan: BalancePlan) -> list[LoadedPartition]:
-    """The partitions as the plan leaves them."""
+    """Returns the partitions after the plan's moves."""
     targets = {move.key: move.target for move in plan.moves}
     return [attrs.evolve(each, leader=targets.get(each.key, each.leader)) for each in partitions]
 
@@ -117,7 +117,7 @@ def test_leaders_forced_to_one_broker_are_spread_until_no_broker_has_much_more_t
 
 
 def test_a_swap_is_found_where_no_single_move_helps() -> None:
-    # Broker 1 has 6 + 5, broker 2 has 6: moving 5 or 6 only turns it around; 6 against nothing, 5 against 6 does not help; 3 would.
+    # Broker 1 has 6 + 5 and broker 2 has 3 + 3. Any single move only reverses the imbalance, but a swap lowers the maximum to 9.
     brokers = [NodeId(1), NodeId(2)]
     partitions = [
         partition(0, 1, (1, 2), 0, bytes_out=6 * MB),

@@ -1,4 +1,4 @@
-"""The rates that the controller believes: right when steady, never beyond what was reported, never counted twice."""
+"""The controller's smoothed rates are exact for steady traffic, never exceed the reported peak, and count nothing twice."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ ONE, TWO = NodeId(1), NodeId(2)
 
 
 class Heard:
-    """Load reports with a clock. Rates are bytes in a second; bytes out are twice as many, and each request has 100."""
+    """`LoadReports` with a clock. A rate is bytes in per second. Bytes out are twice that, and there is one request per 100 bytes in."""
 
     def __init__(self) -> None:
         self.now_ms = 1_000_000
@@ -29,7 +29,7 @@ class Heard:
     def beat(
         self, node_id: int, rates: dict[int, float], *, epoch: int = 1, over_ms: int = INTERVAL_MS, led_ms: int | None = None, at: int = 0
     ) -> None:
-        """A heartbeat that reaches over `over_ms`, `at` milliseconds after the last thing that happened."""
+        """Advances the clock by `at` milliseconds, then sends a report that covers `over_ms`."""
         self.now_ms += at
         led = over_ms if led_ms is None else led_ms
         traffic = tuple(
@@ -79,7 +79,7 @@ def test_what_is_idle_is_dropped() -> None:
 
 
 def test_a_pause_makes_no_spike() -> None:
-    """A broker, or this controller, stood still for 5 s: what was counted before and after comes at once, over all of the time."""
+    """The broker or the controller was paused for 5 s, so the next report is an average over that whole time."""
     heard = Heard()
     heard.steady(1, {0: 100_000}, for_ms=10_000)
     heard.beat(1, {0: 60_000}, over_ms=5_000, at=5_000)
@@ -105,11 +105,11 @@ def test_the_load_moves_with_the_leadership() -> None:
     for _ in range(20):
         heard.beat(1, {0: 100_000}, at=250)
         heard.beat(2, {1: 5_000}, at=250)
-    heard.beat(1, {0: 100_000}, led_ms=0, at=250)  # it led until a moment ago
+    heard.beat(1, {0: 100_000}, led_ms=0, at=250)  # Broker 1 has just lost the leadership.
     assert heard.rate() == pytest.approx(100_000)
     heard.beat(2, {0: 100_000}, epoch=2, led_ms=300, at=250)
     assert heard.rate() == pytest.approx(100_000)
-    heard.beat(1, {0: 100_000}, at=10)  # a late report of the old leader
+    heard.beat(1, {0: 100_000}, at=10)  # A delayed report from the old leader.
     heard.steady(1, {2: 1}, for_ms=5_000)
     assert heard.rate() == pytest.approx(100_000)
     assert sum(load.bytes_in for key, load in heard.reports.loaded() if key == KEY) == pytest.approx(100_000)
@@ -132,7 +132,7 @@ def test_it_is_settled_when_every_broker_has_reported_three_times() -> None:
     assert not heard.reports.is_settled([ONE, TWO])
     heard.steady(2, {}, for_ms=1_500)
     assert heard.reports.is_settled([ONE, TWO])
-    heard.reports.forget(TWO)  # its process is a new one
+    heard.reports.forget(TWO)  # The broker has restarted.
     heard.beat(2, {}, over_ms=0)
     assert not heard.reports.is_settled([ONE, TWO])
     heard.reports.begin(heard.now_ms)
@@ -148,13 +148,13 @@ def test_what_a_heartbeat_does_not_name_is_summed_up() -> None:
 
 BEATS = st.lists(
     st.tuples(
-        st.integers(1, 3),  # which broker
-        st.integers(0, 3_000),  # how much later it is heard
-        st.integers(1, 6_000),  # over how much time it reports
-        st.one_of(st.none(), st.integers(0, 700)),  # how much of it it has led
-        st.integers(1, 4),  # the leader epoch that it knows
+        st.integers(1, 3),  # the broker
+        st.integers(0, 3_000),  # the delay before the report
+        st.integers(1, 6_000),  # the interval that the report covers
+        st.one_of(st.none(), st.integers(0, 700)),  # the part of the interval in which the broker was the leader
+        st.integers(1, 4),  # the broker's leader epoch
         st.dictionaries(st.integers(0, 2), st.integers(0, 1_000_000), max_size=3),
-        st.booleans(),  # whether it is forgotten then
+        st.booleans(),  # whether the controller then forgets the broker
     ),
     max_size=40,
 )
@@ -178,7 +178,7 @@ def test_a_rate_is_never_below_zero_nor_above_its_peak(beats: list[tuple[int, in
 
 @given(st.lists(st.tuples(st.integers(1, 3), st.integers(0, 900)), min_size=1, max_size=30))
 def test_a_steady_rate_stays_itself_whoever_leads_and_whenever_it_reports(moves: list[tuple[int, int]]) -> None:
-    """The leadership wanders; old and new leader report at their own times, and each says over how much time it counted."""
+    """The leadership moves repeatedly. The old and the new leader report at different times and over different intervals."""
     heard = Heard()
     leader, epoch, led_since_ms = 1, 1, heard.now_ms
     last_ms = dict.fromkeys((1, 2, 3), heard.now_ms)
@@ -203,7 +203,7 @@ def test_a_steady_rate_stays_itself_whoever_leads_and_whenever_it_reports(moves:
 
 
 def test_nothing_is_left_of_what_a_lost_broker_led_when_its_traffic_has_ended_too() -> None:
-    """The controller forgets a broker that it fences: nobody else would say that those partitions are idle."""
+    """The controller must forget a fenced broker's reports, because that broker can no longer report its partitions as idle."""
     world = BalanceWorld()
     world.create("t", [[1, 2, 3]])
     world.write("t", 0, 1_000_000.0)

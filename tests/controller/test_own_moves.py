@@ -1,4 +1,4 @@
-"""Replicas move by themselves where moving leaders cannot help: throttled, one at a time, and nothing of an administrator's is touched."""
+"""Automatic replica moves are throttled, run one at a time, and leave an administrator's throttles and reassignments alone."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ from tests.controller.world import CLUSTER_ID
 
 @pytest.fixture
 def world() -> BalanceWorld:
-    """Brokers 1 and 2 have all replicas of a busy topic, 3 and 4 have none."""
+    """Brokers 1 and 2 have all replicas of a busy topic. Brokers 3 and 4 have none."""
     world = BalanceWorld(brokers=4)
     world.create("t", [[1, 2], [2, 1]] * 3)
     for index in range(6):

@@ -1,4 +1,4 @@
-"""What holds for racks: where replicas are placed, who leads when a rack is gone, and where balance moves leaderships."""
+"""Rack awareness in replica placement, in elections after a rack failure, and in balancing."""
 
 from __future__ import annotations
 
@@ -36,7 +36,7 @@ def test_every_partition_is_in_every_rack_and_every_broker_leads_its_share() -> 
 
 
 def test_a_rack_that_is_gone_leaves_no_partition_without_a_leader_and_no_broker_with_more_than_twice_its_share() -> None:
-    """An election takes the first live member of the ISR in the order of the replicas, and placement has mixed that order."""
+    """An election picks the first live ISR member in replica order, and placement has shuffled that order."""
     world = World()
     six_in_three_racks(world)
     world.kill(1)
@@ -47,7 +47,7 @@ def test_a_rack_that_is_gone_leaves_no_partition_without_a_leader_and_no_broker_
 
 
 def test_a_leadership_goes_to_the_cooler_rack_where_brokers_are_equally_cool() -> None:
-    """Brokers 2 and 3 are idle; the rack of 2 has another broker with load, that of 3 has none."""
+    """Brokers 2 and 3 are idle, but broker 2 shares its rack with a loaded broker."""
     racks: dict[NodeId, str | None] = {NodeId(1): "a", NodeId(2): "b", NodeId(3): "c", NodeId(4): "b"}
     partitions = [partition(0, 1, (1, 2, 3), 0, bytes_out=4 * MB), partition(1, 1, (1, 2, 3), 0, bytes_out=4 * MB)]
     partitions.append(partition(2, 4, (4,), 0, bytes_out=2 * MB))

@@ -24,7 +24,7 @@ from tests.controller.world import World
 
 
 def new_world(*replicas: int, min_insync_replicas: int = 2, **settings: bool) -> World:
-    """Five live brokers, and topic t with one partition on these replicas."""
+    """Returns a cluster of five live brokers in which topic t has one partition with these replicas."""
     world = World(min_insync_replicas=min_insync_replicas, **settings).join(1, 2, 3, 4, 5)
     world.create("t", assignments=[list(replicas)])
     return world
@@ -72,7 +72,7 @@ def test_new_replicas_are_added_first_and_old_ones_stay_until_all_of_the_target_
 
 
 def test_a_removal_waits_for_a_replica_that_stays_and_has_fallen_behind() -> None:
-    """Else the one that is left would alone hold what two have promised."""
+    """Otherwise only one replica would have records that acks=all promised to keep on two."""
     world = new_world(1, 2, 3)
     world.propose_isr("t", [1, 3])
     reassign(world, [1, 2])
@@ -141,7 +141,7 @@ def test_a_cancel_without_a_reassignment_is_refused() -> None:
 
 
 def test_a_cancel_keeps_added_replicas_until_the_original_ones_are_enough() -> None:
-    """D6: with a minimum of two, two replicas must hold what is committed: of the original ones only broker 1 does."""
+    """D6: with `min.insync.replicas=2`, two replicas must have all committed records. Only one of the original replicas does."""
     world = new_world(1, 2)
     reassign(world, [3, 4])
     world.propose_isr("t", [1, 3])
@@ -218,7 +218,7 @@ def test_unknown_topics_and_partitions_are_refused() -> None:
 
 
 def test_another_replication_factor_is_refused_where_it_must_stay() -> None:
-    """KIP-860: while a reassignment is under way its target counts."""
+    """KIP-860: during a reassignment, the replication factor is that of the target."""
     world = new_world(1, 2)
     answer = reassign(world, [1, 2, 3], may_change_count=False)
     assert (answer.error_code, answer.error_message) == (
@@ -284,7 +284,7 @@ STEPS = st.lists(
 
 @given(steps=STEPS, min_isr=st.integers(1, 2))
 def test_copies_are_never_given_away_and_every_reassignment_can_finish(steps: list[tuple[str, object]], min_isr: int) -> None:
-    """R1, R2 and the liveness "reassignments finish" over random targets, cancels, failures and returns."""
+    """Checks R1, R2 and the liveness property "reassignments finish" under random targets, cancellations, failures and restarts."""
     world = new_world(1, 2, 3, min_insync_replicas=min_isr)
     for step, value in steps:
         before = world.partition("t")
@@ -310,7 +310,7 @@ def test_copies_are_never_given_away_and_every_reassignment_can_finish(steps: li
 
 
 def join(world: World, node_id: int) -> None:
-    """The leader proposes the broker, if it may be in the ISR."""
+    """Adds the broker to the ISR if it is eligible."""
     partition = world.partition("t")
     if (
         partition.leader != NO_NODE

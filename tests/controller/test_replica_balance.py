@@ -1,4 +1,4 @@
-"""The planners of replicas over generated clusters: fair shares by the fewest moves, brokers that are emptied, hot ones that cool."""
+"""Tests the replica planners on generated clusters: equal shares with the fewest moves, draining, and relieving hot brokers."""
 
 from __future__ import annotations
 
@@ -65,7 +65,7 @@ def clusters(draw: st.DrawFn, *, racks: bool = True, dead: bool = True) -> Clust
 
 
 def require_valid(cluster: Cluster, plan: ReplicaPlan, *, drained: int | None = None) -> list[PlacedPartition]:
-    """Holds a plan to what every plan must keep; the partitions afterwards."""
+    """Checks the invariants that every plan must keep, and returns the partitions after its moves."""
     brokers, partitions = cluster
     racks = Racks(brokers)
     may_take = [each for each in takers(brokers) if each != drained]
@@ -166,7 +166,7 @@ def test_bytes_are_shared_as_well_as_replicas() -> None:
 
 
 def test_a_new_broker_in_a_full_rack_gets_only_what_keeps_partitions_in_two_racks() -> None:
-    # Broker 4 is in rack a, where 1 and 2 are; each partition has one replica in a and one in b.
+    # Brokers 1, 2 and 4 are in rack a. Each partition has one replica in rack a and one in rack b.
     old = [partition(index, [1 + index % 2, 3]) for index in range(12)]
     plan = fair_share([broker(1, "a"), broker(2, "a"), broker(3, "b"), broker(4, "a")], old)
     assert {node_id: share.replicas for node_id, share in plan.after.items()} == {1: 4, 2: 4, 3: 12, 4: 4}
@@ -174,7 +174,8 @@ def test_a_new_broker_in_a_full_rack_gets_only_what_keeps_partitions_in_two_rack
 
 
 def test_a_chain_of_moves_is_found_where_racks_forbid_the_direct_one() -> None:
-    # 1 has too many and may give to 2 (same rack) only; 2 may give t1-0 to 3, since that partition is in one rack anyway.
+    # Broker 1 has too many replicas but can give them only to broker 2, in the same rack. Broker 2 can give t1-0 to broker 3, because that
+    # partition has only one replica.
     old = [partition(index, [1, 9]) for index in range(4)] + [partition(0, [2], topic=1), partition(1, [2], topic=1)]
     plan = fair_share([broker(1, "a"), broker(2, "a"), broker(3, "b"), broker(9, "b", takes=False)], old)
     assert [plan.after[NodeId(each)].replicas for each in (1, 2, 3)] == [2, 2, 2]
@@ -191,7 +192,7 @@ def test_a_fair_share_of_thousands_of_replicas_takes_a_moment() -> None:
     assert copies(plan) == 750
 
 
-# --- cooling
+# --- relieving hot brokers
 
 LIMITS = BalanceLimits()
 

@@ -1,4 +1,4 @@
-"""Brokers that were killed together come back one by one: whoever is back leads, since all of them have all records."""
+"""Brokers that crashed together restart one at a time. Any of them can become the leader, because all have all committed records."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ GRACE_MS = 750
 
 
 def all_killed(*, min_insync_replicas: int = 1) -> World:
-    """Three brokers with a partition have ended, and a new controller has begun, to which everybody is silent."""
+    """Returns a cluster whose three brokers have crashed, and whose new controller has not heard from any of them."""
     world = World(min_insync_replicas=min_insync_replicas).join(1, 2, 3)
     world.create("t")
     world.controller.lost_leadership(world.now_ms)
@@ -21,7 +21,7 @@ def all_killed(*, min_insync_replicas: int = 1) -> World:
 
 
 def come_back(world: World, node_id: int) -> ErrorCode:
-    """A new process registers, and vouches for all that the one before wrote."""
+    """Registers a new process that has lost none of the previous process's data."""
     return world.register(node_id, previous_epoch=world.epoch(node_id)).error
 
 
@@ -59,7 +59,7 @@ def test_leader_that_is_there_goes_on_without_the_one_that_returns() -> None:
 
 
 def test_who_may_have_lost_records_leaves_alone() -> None:
-    """The last leader may have gone on alone with what it acknowledged; nobody but it is eligible."""
+    """The last leader may have acknowledged records on its own, so it is the only eligible replica."""
     world = all_killed()
     world.now_ms += GRACE_MS
     for node_id in (2, 3):

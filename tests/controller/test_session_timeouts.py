@@ -1,4 +1,4 @@
-"""The controller lengthens a session at once, shortens it late, and fences early only a broker that has given up its lease."""
+"""The controller extends a session immediately and shortens it after a delay. It fences early only a broker that has no lease."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""CreateTopics, CreatePartitions and DeleteTopics: what they do, and what they refuse in Kafka's words."""
+"""CreateTopics, CreatePartitions and DeleteTopics. The expected error messages are Apache Kafka's."""
 
 from __future__ import annotations
 
@@ -246,7 +246,7 @@ def test_deletion_can_be_disabled() -> None:
 
 def test_thousand_partitions_are_one_entry_and_quick(world: World) -> None:
     before = len(world.log.entries)
-    gc.disable()  # What a whole suite has left on the heap is not ours to count.
+    gc.disable()  # Do not measure the collection of garbage that other tests have left.
     try:
         begin = time.process_time()
         replies = world.start(CreateTopicsRequest(topics=[topic("big", partitions=1_000, factor=3)]))
@@ -257,12 +257,12 @@ def test_thousand_partitions_are_one_entry_and_quick(world: World) -> None:
     world.apply_everywhere()
     assert len(replies) == 1
     assert len(world.log.entries) == before + 1
-    assert elapsed < 0.25  # 50 ms is the aim; a busy machine is forgiven
+    assert elapsed < 0.25  # The goal is 50 ms. The limit allows for a busy host.
 
 
 @pytest.mark.parametrize("gone", [False, True], ids=["shutting down", "stopped"])
 def test_new_partitions_count_on_a_broker_that_was_stopped_cleanly(world: World, gone: bool) -> None:
-    """As Apache Kafka places replicas on fenced brokers: it is no member of the ISR, leads nothing, and catches up when it is back."""
+    """As in Apache Kafka, a fenced broker can get replicas. It starts outside the ISR and catches up when it returns."""
     (old,) = create(world, topic("old", factor=3))
     assert old.error_code == 0
     replies = world.start(world.heartbeat_request(3, want_shutdown=True))

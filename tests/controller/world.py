@@ -1,4 +1,4 @@
-"""A controller on a log in memory: entries are committed when the test says so, and brokers apply what is committed."""
+"""A test controller with an in-memory log. The test decides when entries are committed and when brokers apply them."""
 
 from __future__ import annotations
 
@@ -37,7 +37,7 @@ CLUSTER_ID = "test-cluster"
 
 
 class MemoryLog:
-    """Entries in order; `leading` False makes it refuse, as after a lost election."""
+    """An in-memory metadata log. With `leading` False it rejects appends, like a deposed leader."""
 
     def __init__(self) -> None:
         self.entries: list[bytes] = []
@@ -51,7 +51,7 @@ class MemoryLog:
 
 
 class World:
-    """One active controller. `ask` decides, commits, lets all brokers apply, and returns the reply."""
+    """One active controller. `call` handles a request, commits it, applies it on all brokers and returns the response."""
 
     def __init__(self, **settings: Any) -> None:
         self.now_ms = 1_000_000
@@ -77,13 +77,13 @@ class World:
             self.controller.committed(self.image, self.image.offset, self.now_ms)
 
     def apply_everywhere(self, *, but: Sequence[int] = ()) -> None:
-        """All brokers apply what is committed."""
+        """Reports that all brokers except those in `but` have applied the committed entries."""
         for node_id, broker in self.image.brokers.items():
             if node_id not in but:
                 self.controller.metadata_applied(node_id, broker.broker_epoch, self.image.offset, self.now_ms)
 
     def start(self, request: Any) -> list[Any]:
-        """Asks, without committing; the reply arrives in the list."""
+        """Submits a request without committing it. Returns a list that will receive the response."""
         replies: list[Any] = []
         self.controller.handle(request, replies.append, self.now_ms)
         return replies
@@ -135,12 +135,12 @@ class World:
         return self
 
     def kill(self, node_id: int) -> None:
-        """The process is gone and the controller is told so."""
+        """Tells the controller that the broker's process has exited, and commits the result."""
         self.lose(node_id)
         self.commit()
 
     def lose(self, node_id: int) -> None:
-        """The controller is told that the process that is registered now has ended."""
+        """Tells the controller that the broker's process has exited, without committing."""
         self.controller.broker_lost(NodeId(node_id), self.image.brokers[NodeId(node_id)].incarnation_id, self.now_ms)
 
     def create(
@@ -165,7 +165,7 @@ class World:
         return registration
 
     def propose_isr(self, topic: str, isr: Sequence[int], *, sender: int | None = None, **changes: Any) -> AlterPartitionResult:
-        """AlterPartition for partition 0, in the name of its leader, with what is right unless `changes` says otherwise."""
+        """Sends a valid AlterPartition for partition 0 as its leader. `changes` overrides individual fields."""
         reply = self.alter_partition(topic, isr, sender=sender, **changes)
         assert reply.error == ErrorCode.NONE
         return reply.partitions[0]

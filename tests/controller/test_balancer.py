@@ -33,7 +33,7 @@ def skewed(world: BalanceWorld) -> None:
         world.write("t", index, zipf(index))
 
 
-def test_leaders_that_are_all_on_one_broker_are_spread_by_load_within_seconds(world: BalanceWorld) -> None:
+def test_leaders_on_one_broker_are_spread_within_seconds(world: BalanceWorld) -> None:
     skewed(world)
     assert world.excess() > 1.5
     said = world.moves(world.pass_time(5_000))
@@ -43,7 +43,7 @@ def test_leaders_that_are_all_on_one_broker_are_spread_by_load_within_seconds(wo
     assert world.moves(world.pass_time(60_000)) == [], "a steady load has come to rest"
 
 
-def test_a_load_that_shifts_is_followed(world: BalanceWorld) -> None:
+def test_balancer_follows_a_shifting_load(world: BalanceWorld) -> None:
     skewed(world)
     world.pass_time(30_000)
     for index in range(24):
@@ -55,7 +55,7 @@ def test_a_load_that_shifts_is_followed(world: BalanceWorld) -> None:
     assert world.moves(world.pass_time(60_000)) == []
 
 
-def test_a_load_that_wavers_by_a_tenth_moves_nothing(world: BalanceWorld) -> None:
+def test_ten_percent_fluctuation_moves_nothing(world: BalanceWorld) -> None:
     world.create("t", SPREAD)
     for index in range(24):
         world.write("t", index, wavering(MB, index))
@@ -63,7 +63,7 @@ def test_a_load_that_wavers_by_a_tenth_moves_nothing(world: BalanceWorld) -> Non
 
 
 @pytest.mark.parametrize("count", [3, 6, 24])
-def test_an_even_load_that_comes_in_lumps_moves_nothing(world: BalanceWorld, count: int) -> None:
+def test_even_but_bursty_load_moves_nothing(world: BalanceWorld, count: int) -> None:
     """All partitions have the same mean rate, but in each half second the rate is between zero and three times the mean."""
     world.create("t", SPREAD[:count])
     for index in range(0, count, 2):
@@ -75,7 +75,7 @@ def test_an_even_load_that_comes_in_lumps_moves_nothing(world: BalanceWorld, cou
 
 @pytest.mark.parametrize("steady", [0.01 * MB, MB])
 @pytest.mark.parametrize("burst_ms", [1_000, 2_500, 4_000])
-def test_a_burst_of_a_few_seconds_is_no_hotspot(world: BalanceWorld, steady: float, burst_ms: int) -> None:
+def test_short_burst_moves_nothing(world: BalanceWorld, steady: float, burst_ms: int) -> None:
     world.create("t", SPREAD[:6])
 
     def write(index: int) -> Traffic:
@@ -88,7 +88,7 @@ def test_a_burst_of_a_few_seconds_is_no_hotspot(world: BalanceWorld, steady: flo
     assert world.moves(world.pass_time(140_000)) == []
 
 
-def test_a_skew_that_lasts_is_cooled_within_seven_seconds(world: BalanceWorld) -> None:
+def test_lasting_skew_is_reduced_within_seven_seconds(world: BalanceWorld) -> None:
     world.create("t", SPREAD[:6])
     for index in range(6):
         world.write("t", index, MB)
@@ -110,21 +110,21 @@ def on_two_of_five(leaders: list[int]) -> BalanceWorld:
 
 
 @pytest.mark.parametrize("phase", [1, 2, 3, 4])
-def test_brokers_that_stay_hot_whatever_moves_do_not_trade_what_their_loads_waver_by(phase: int) -> None:
+def test_fluctuation_moves_nothing_between_permanently_overloaded_brokers(phase: int) -> None:
     world = on_two_of_five([1, 2, 2, 1, 2, 2])
     for index, rate in enumerate(UNEVEN):
         world.write("t", index, drifting(rate * MB, phase * index))
     assert world.moves(world.pass_time(120_000)) == []
 
 
-def test_many_small_partitions_do_not_go_to_and_fro_between_brokers_that_stay_hot() -> None:
+def test_small_partitions_do_not_oscillate_between_permanently_overloaded_brokers() -> None:
     world = on_two_of_five([1, 2] * 20)
     for index in range(40):
         world.write("t", index, drifting(0.05 * MB, index % 2))
     assert world.moves(world.pass_time(120_000)) == []
 
 
-def test_a_broker_that_stays_hot_whatever_moves_gives_all_the_same_what_cools_it_notably() -> None:
+def test_permanently_overloaded_broker_still_sheds_significant_load() -> None:
     world = on_two_of_five([1] * 12)
     for index in range(12):
         world.write("t", index, 0.2 * MB)
@@ -139,7 +139,7 @@ def drifting(rate: float, phase: int) -> Traffic:
     return lambda now_ms: rate * (1.1 if (now_ms // 9_000 + phase) % 2 else 0.9)
 
 
-def test_partitions_that_moved_rest(world: BalanceWorld) -> None:
+def test_moved_partitions_get_a_cooldown(world: BalanceWorld) -> None:
     skewed(world)
     world.pass_time(4_000)
     moved = {(move.topic, move.partition) for move in world.balance().recent}
@@ -149,7 +149,7 @@ def test_partitions_that_moved_rest(world: BalanceWorld) -> None:
     assert not any(each.resting_ms for each in world.balance().partitions)
 
 
-def test_a_partition_that_moves_again_soon_rests_twice_as_long() -> None:
+def test_partition_that_moves_again_soon_gets_a_double_cooldown() -> None:
     world = BalanceWorld(brokers=2, balance={"moves_replicas": False}, min_insync_replicas=1)
     world.create("t", [[1, 2], [1, 2]])
     world.create("u", [[2]])
@@ -166,7 +166,7 @@ def test_a_partition_that_moves_again_soon_rests_twice_as_long() -> None:
     assert not any(each.resting_ms for each in world.balance().partitions)
 
 
-def test_a_new_controller_moves_nothing_by_load_before_the_brokers_have_reported(world: BalanceWorld) -> None:
+def test_new_controller_waits_for_load_reports_before_moving(world: BalanceWorld) -> None:
     skewed(world)
     world.silent = {3}
     assert world.moves(world.pass_time(2_500)) == []
@@ -175,7 +175,7 @@ def test_a_new_controller_moves_nothing_by_load_before_the_brokers_have_reported
     assert world.moves(world.pass_time(4_000)) != []
 
 
-def test_nothing_moves_by_itself_when_it_is_switched_off_but_a_round_may_be_asked_for() -> None:
+def test_disabled_auto_rebalance_still_allows_a_requested_round() -> None:
     world = BalanceWorld(auto_leader_rebalance_enable=False)
     skewed(world)
     assert world.moves(world.pass_time(20_000)) == []
@@ -190,7 +190,7 @@ def attributes(move: object) -> tuple[object, ...]:
     return tuple(getattr(move, name) for name in ("topic", "partition", "kind", "source", "target", "reason"))
 
 
-def test_answer_shows_brokers_with_their_loads_and_partitions_hottest_first(world: BalanceWorld) -> None:
+def test_response_lists_broker_loads_and_hottest_partitions_first(world: BalanceWorld) -> None:
     skewed(world)
     world.pass_time(2_000)
     shown = world.balance()
@@ -204,7 +204,7 @@ def test_answer_shows_brokers_with_their_loads_and_partitions_hottest_first(worl
     assert shown.partitions[0].isr == [1, 2, 3]
 
 
-def test_without_load_worth_mentioning_a_broker_that_returns_leads_again_at_once(world: BalanceWorld) -> None:
+def test_restarted_broker_regains_idle_leaderships_immediately(world: BalanceWorld) -> None:
     world.create("t", [[1, 2, 3], [2, 3, 1], [1, 3, 2]])
     world.pass_time(2_000)
     world.kill(1)
@@ -218,7 +218,7 @@ def test_without_load_worth_mentioning_a_broker_that_returns_leads_again_at_once
     assert said[0].fields["why"] == "broker 1 is its first replica and in sync"
 
 
-def test_a_broker_that_returns_is_waited_for_a_second_so_that_its_leaders_move_together(world: BalanceWorld) -> None:
+def test_preferred_elections_wait_a_second_to_be_batched(world: BalanceWorld) -> None:
     world.create("t", [[1, 2, 3], [2, 3, 1], [1, 3, 2]])
     world.pass_time(2_000)
     world.kill(1)
@@ -230,7 +230,7 @@ def test_a_broker_that_returns_is_waited_for_a_second_so_that_its_leaders_move_t
     assert [line.fields["partition"] for line in said] == ["t-0"]
 
 
-def test_under_load_a_partition_goes_home_only_where_that_makes_no_broker_hot(world: BalanceWorld) -> None:
+def test_preferred_election_is_skipped_if_it_would_overload_the_broker(world: BalanceWorld) -> None:
     # Both busy partitions prefer broker 1, which would have all the leader load if it led both.
     world.create("t", [[1, 2, 3], [1, 2, 3], [1, 2, 3]])
     world.write("t", 0, 4 * MB)
@@ -244,14 +244,14 @@ def test_under_load_a_partition_goes_home_only_where_that_makes_no_broker_hot(wo
     assert [world.partition("t", index).leader for index in (0, 1, 2)] == [1, 1, 1]
 
 
-def test_with_strategy_preferred_load_moves_nothing() -> None:
+def test_preferred_strategy_ignores_load() -> None:
     world = BalanceWorld(balance={"strategy": BalanceStrategy.PREFERRED})
     skewed(world)
     assert world.moves(world.pass_time(30_000)) == []
     assert world.balance().strategy == "preferred"
 
 
-def test_one_hot_partition_is_said_once_to_be_the_reason(world: BalanceWorld) -> None:
+def test_single_hot_partition_is_logged_once_as_the_reason(world: BalanceWorld) -> None:
     world.create("t", SPREAD)
     world.write("t", 0, 40 * MB)
     for index in range(1, 24):
@@ -262,7 +262,7 @@ def test_one_hot_partition_is_said_once_to_be_the_reason(world: BalanceWorld) ->
     assert world.balance().verdict == said[0].fields["why"]
 
 
-def test_partitions_of_the_offsets_topic_go_home_but_do_not_move_because_of_load(world: BalanceWorld) -> None:
+def test_offsets_topic_moves_only_for_preferred_elections(world: BalanceWorld) -> None:
     world.create("__consumer_offsets", [[1, 2, 3]] * 4)
     for index in range(4):
         world.write("__consumer_offsets", index, 2 * MB)
@@ -279,7 +279,7 @@ def test_partitions_of_the_offsets_topic_go_home_but_do_not_move_because_of_load
     assert sorted(leaders) == [1, 1, 2, 2], "they go home until that would make broker 1 the hotter one"
 
 
-def test_no_leadership_is_moved_to_a_broker_that_is_being_emptied() -> None:
+def test_no_leadership_moves_to_a_cordoned_broker() -> None:
     world = BalanceWorld(brokers=2)
     register(world, 3, directories=1)
     world.heartbeat(3)

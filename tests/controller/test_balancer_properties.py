@@ -78,7 +78,7 @@ def settle(world: BalanceWorld, *, at_most_ms: int = 90_000, quiet_for_ms: int =
 
 @EXAMPLES
 @given(drawn_clusters())
-def test_a_steady_load_comes_to_rest_with_a_bounded_number_of_moves(drawn: Drawn) -> None:
+def test_steady_load_converges_in_a_bounded_number_of_moves(drawn: Drawn) -> None:
     world = world_of(drawn)
     hottest_before = max(world.loads().values())
     moves = settle(world)
@@ -89,7 +89,7 @@ def test_a_steady_load_comes_to_rest_with_a_bounded_number_of_moves(drawn: Drawn
 
 @EXAMPLES
 @given(drawn_clusters())
-def test_a_load_that_shifts_or_a_broker_that_goes_and_comes_is_followed_and_comes_to_rest_too(drawn: Drawn) -> None:
+def test_balancer_converges_after_load_shift_and_broker_restart(drawn: Drawn) -> None:
     world = world_of(drawn)
     settle(world)
     write(world, drawn.then)
@@ -108,7 +108,7 @@ def test_a_load_that_shifts_or_a_broker_that_goes_and_comes_is_followed_and_come
 
 @EXAMPLES
 @given(drawn_clusters())
-def test_a_move_goes_to_a_live_member_of_the_isr_and_a_round_is_bounded_and_nothing_moves_twice_within_its_cooldown(drawn: Drawn) -> None:
+def test_moves_respect_isr_round_limit_and_cooldown(drawn: Drawn) -> None:
     world = world_of(drawn)
     if drawn.dead is not None:
         world.kill(drawn.dead)
@@ -151,7 +151,7 @@ def test_a_move_goes_to_a_live_member_of_the_isr_and_a_round_is_bounded_and_noth
     1,
 )
 @given(drawn_clusters(), st.integers(1, 97))
-def test_a_load_that_wavers_by_a_tenth_ends_in_no_moves(drawn: Drawn, phase: int) -> None:
+def test_balancer_converges_under_ten_percent_fluctuation(drawn: Drawn, phase: int) -> None:
     world = world_of(drawn)
     settle(world)
     for index, rate in enumerate(drawn.first):
@@ -161,7 +161,7 @@ def test_a_load_that_wavers_by_a_tenth_ends_in_no_moves(drawn: Drawn, phase: int
 
 @EXAMPLES
 @given(drawn_clusters())
-def test_leaders_and_replicas_that_move_come_to_rest_together_and_leave_no_throttle(drawn: Drawn) -> None:
+def test_leader_and_replica_moves_converge_and_leave_no_throttle(drawn: Drawn) -> None:
     world = world_of(drawn, moves_replicas=True)
     world.copy_ms = 1_000
     hottest_before = max(world.loads().values())

@@ -6,11 +6,11 @@ from raftkafka.metadata.own_config_table import OWN_ROWS
 from tests.controller.balance_example import PAGE, example, page_with
 
 
-def test_worked_example_is_what_the_planner_computes() -> None:
+def test_worked_example_matches_the_planner() -> None:
     assert PAGE.read_text() == page_with(example()), "write it with `python -m tests.controller.balance_example`"
 
 
-def test_keys_and_their_defaults_are_those_of_the_code() -> None:
+def test_documented_configs_and_defaults_match_the_code() -> None:
     pages = "".join(PAGE.with_name(name).read_text() for name in ("configuration.md", "metrics.md"))
     for name, default, *_ in OWN_ROWS:
         assert f"| `{name}` | {default or ''} | " in pages

@@ -42,7 +42,7 @@ def test_fencing_and_unfencing_keep_the_broker_epoch(world: World) -> None:
     assert (world.image.brokers[NodeId(2)].fenced, world.epoch(2)) == (False, epoch)
 
 
-def test_another_process_with_the_same_id_is_refused_while_the_first_lives(world: World) -> None:
+def test_duplicate_registration_is_rejected_while_session_is_valid(world: World) -> None:
     assert world.register(2).error == ErrorCode.DUPLICATE_BROKER_REGISTRATION
     world.now_ms += 2_999
     assert world.register(2).error == ErrorCode.DUPLICATE_BROKER_REGISTRATION
@@ -57,13 +57,13 @@ def test_new_process_may_register_once_the_connection_of_the_old_one_has_closed(
     assert world.heartbeat(2, epoch=old_epoch).error == ErrorCode.STALE_BROKER_EPOCH
 
 
-def test_heartbeat_after_the_connection_closed_shows_that_the_process_lives(world: World) -> None:
+def test_heartbeat_after_disconnect_restores_the_session(world: World) -> None:
     world.controller.broker_disconnected(NodeId(2), world.now_ms)
     world.heartbeat(2)
     assert world.register(2).error == ErrorCode.DUPLICATE_BROKER_REGISTRATION
 
 
-def test_new_process_may_register_with_a_controller_that_never_heard_the_old_one(world: World) -> None:
+def test_new_process_may_register_immediately_after_controller_failover(world: World) -> None:
     """After a full cluster restart, brokers do not have to wait for the sessions that the new controller assumed."""
     world.controller.lost_leadership(world.now_ms)
     world.controller.gained_leadership(2, world.image, world.now_ms)
@@ -79,24 +79,24 @@ def test_repeated_registration_of_the_same_process_keeps_its_epoch() -> None:
     assert not world.image.brokers[NodeId(1)].fenced
 
 
-def test_registration_of_another_cluster_is_refused(world: World) -> None:
+def test_registration_with_another_cluster_id_is_rejected(world: World) -> None:
     request = RegisterBroker(node_id=NodeId(4), cluster_id="other", incarnation_id=b"x" * 16, listeners=())
     assert world.ask(request).error == ErrorCode.INCONSISTENT_CLUSTER_ID
 
 
-def test_registration_with_the_directory_of_another_broker_is_refused(world: World) -> None:
+def test_registration_with_another_brokers_directory_is_rejected(world: World) -> None:
     request = RegisterBroker(node_id=NodeId(4), cluster_id=CLUSTER_ID, incarnation_id=b"x" * 16, listeners=(), directories=(b"d" * 16,))  # type: ignore[arg-type]
     assert world.ask(request).error == ErrorCode.NONE
     assert world.ask(attrs.evolve(request, node_id=NodeId(5))).error == ErrorCode.INVALID_REGISTRATION
 
 
-def test_unknown_broker_is_told_to_register(world: World) -> None:
+def test_heartbeat_from_unregistered_broker_is_rejected(world: World) -> None:
     world.kill(3)
     world.ask(UnregisterBrokerRequest(broker_id=3))
     assert world.heartbeat(3, epoch=5).error == ErrorCode.BROKER_ID_NOT_REGISTERED
 
 
-def test_silent_broker_is_fenced_when_its_session_ends(world: World) -> None:
+def test_broker_is_fenced_when_its_session_expires(world: World) -> None:
     world.create("t")
     world.now_ms += 1_000
     for node in (2, 3):
@@ -111,7 +111,7 @@ def test_silent_broker_is_fenced_when_its_session_ends(world: World) -> None:
     assert world.partition("t").leader == 2
 
 
-def test_controller_that_was_stopped_itself_blames_nobody(world: World) -> None:
+def test_controller_pause_does_not_expire_sessions(world: World) -> None:
     world.now_ms += 60_000
     world.controller.stalled(60_000, world.now_ms)
     world.controller.tick(world.now_ms)
@@ -142,7 +142,7 @@ def test_fenced_broker_is_not_fenced_again(world: World) -> None:
     assert len(world.log.entries) == before
 
 
-def test_returning_broker_gets_the_partitions_that_nobody_leads(world: World) -> None:
+def test_unfenced_broker_becomes_leader_of_offline_partitions(world: World) -> None:
     world.create("t", [[1], [2]])
     world.kill(1)
     assert world.partition("t", 0).leader == -1
@@ -164,7 +164,7 @@ def test_controlled_shutdown_moves_leaders_and_waits_until_all_live_brokers_know
     assert world.image.brokers[NodeId(1)].fenced
 
 
-def test_broker_that_asks_to_stop_is_answered_in_time_even_if_others_lag(world: World) -> None:
+def test_shutdown_heartbeat_gets_a_timely_response_when_brokers_lag(world: World) -> None:
     replies = world.start(world.heartbeat_request(1, want_shutdown=True))
     world.commit()
     world.now_ms = world.controller.next_deadline_ms()
@@ -175,18 +175,18 @@ def test_broker_that_asks_to_stop_is_answered_in_time_even_if_others_lag(world: 
     assert [reply.should_shutdown for reply in replies] == [True]
 
 
-def test_last_broker_may_stop(world: World) -> None:
+def test_last_broker_may_shut_down(world: World) -> None:
     for node in (2, 3):
         world.kill(node)
     assert world.heartbeat(1, want_shutdown=True).should_shutdown
 
 
-def test_fenced_broker_may_stop_at_once(world: World) -> None:
+def test_fenced_broker_may_shut_down_immediately(world: World) -> None:
     world.kill(1)
     assert world.heartbeat(1, want_shutdown=True).should_shutdown
 
 
-def test_clean_stop_keeps_a_replica_eligible(world: World) -> None:
+def test_graceful_shutdown_keeps_replica_in_elr(world: World) -> None:
     world.create("t", [[1]])
     epoch = world.epoch(1)
     assert world.heartbeat(1, want_shutdown=True).should_shutdown
@@ -197,7 +197,7 @@ def test_clean_stop_keeps_a_replica_eligible(world: World) -> None:
     assert (world.partition("t").leader, world.partition("t").leader_recovery_state) == (1, 0)
 
 
-def test_broker_that_takes_back_that_it_has_everything_is_no_longer_eligible(world: World) -> None:
+def test_repeated_registration_as_unclean_removes_broker_from_elr(world: World) -> None:
     """A broker registers before it opens its logs, and may discover lost data only afterwards."""
     world.create("t", [[1]])
     epoch = world.epoch(1)
@@ -209,7 +209,7 @@ def test_broker_that_takes_back_that_it_has_everything_is_no_longer_eligible(wor
     assert world.partition("t").elr == ()
 
 
-def test_unregistered_broker_is_forgotten_with_all_that_it_holds(world: World) -> None:
+def test_unregistered_broker_leaves_isr_and_elr(world: World) -> None:
     world.create("t")
     world.kill(1)
     response = world.ask(UnregisterBrokerRequest(broker_id=1))
@@ -227,7 +227,7 @@ def test_producer_id_blocks_never_overlap(world: World) -> None:
     assert world.ask(AllocateProducerIds(node_id=NodeId(1), broker_epoch=0)).error == ErrorCode.STALE_BROKER_EPOCH
 
 
-def test_new_controller_fences_at_once_the_node_whose_loss_made_it_controller(world: World) -> None:
+def test_new_controller_fences_broker_that_exited_just_before_its_election(world: World) -> None:
     world.create("t")
     world.controller.lost_leadership(world.now_ms)
     world.lose(1)
@@ -237,7 +237,7 @@ def test_new_controller_fences_at_once_the_node_whose_loss_made_it_controller(wo
     assert world.partition("t").leader == 2
 
 
-def test_the_loss_of_an_earlier_process_fences_no_later_one(world: World) -> None:
+def test_exit_of_old_process_does_not_fence_new_process(world: World) -> None:
     earlier = world.image.brokers[NodeId(1)].incarnation_id
     world.kill(1)
     world.join(1)
@@ -251,7 +251,7 @@ def test_the_loss_of_an_earlier_process_fences_no_later_one(world: World) -> Non
     assert not world.image.brokers[NodeId(1)].fenced
 
 
-def test_loss_that_a_node_learnt_long_before_it_became_controller_counts_no_more(world: World) -> None:
+def test_new_controller_ignores_exits_older_than_the_session_timeout(world: World) -> None:
     world.controller.lost_leadership(world.now_ms)
     world.lose(1)
     world.now_ms += 3_000
@@ -260,7 +260,7 @@ def test_loss_that_a_node_learnt_long_before_it_became_controller_counts_no_more
     assert not world.image.brokers[NodeId(1)].fenced
 
 
-def test_heartbeat_is_answered_with_where_the_broker_was_last_fenced_or_unfenced() -> None:
+def test_heartbeat_response_carries_the_last_fencing_offset() -> None:
     """A broker that was fenced while it was isolated must apply that metadata before it relies on the response."""
     world = World().join(1, 2, 3)
     unfenced = world.heartbeat(1).fencing_offset
@@ -276,7 +276,7 @@ def test_heartbeat_is_answered_with_where_the_broker_was_last_fenced_or_unfenced
     assert again.session_timeout_ms == 3_000
 
 
-def test_who_hears_no_controller_keeps_its_leaderships_until_a_new_one_has_heard_the_others() -> None:
+def test_fence_request_waits_until_new_controller_has_heard_all_brokers() -> None:
     world = World(min_insync_replicas=1).join(1, 2, 3)
     world.create("t", assignments=[[3, 1, 2]])
     world.controller.lost_leadership(world.now_ms)

@@ -41,19 +41,19 @@ def test_quotas_are_set_changed_and_removed(world: World) -> None:
     assert world.image.quotas.by_entity == {}
 
 
-def test_an_entity_is_the_same_however_its_parts_are_ordered(world: World) -> None:
+def test_order_of_entity_components_does_not_matter(world: World) -> None:
     for parts in ((("user", "a"), ("client-id", None)), (("client-id", None), ("user", "a"))):
         (answered,) = alter(world, entry(parts, ("producer_byte_rate", 10.0)))
         assert [(part.entity_type, part.entity_name) for part in answered.entity] == [("client-id", None), ("user", "a")]
     assert len(world.image.quotas.by_entity) == 1
 
 
-def test_of_a_type_named_twice_the_last_counts(world: World) -> None:
+def test_last_of_duplicate_entity_types_wins(world: World) -> None:
     alter(world, entry((("user", "a"), ("user", "b")), ("producer_byte_rate", 10.0)))
     assert list(world.image.quotas.by_entity) == [(("user", "b"),)]
 
 
-def test_validating_only_and_setting_what_is_set_write_nothing(world: World) -> None:
+def test_validate_only_and_unchanged_values_write_nothing(world: World) -> None:
     alter(world, entry(USER_A, ("producer_byte_rate", 10.0)))
     before = len(world.log.entries)
     alter(world, entry(USER_A, ("producer_byte_rate", 20.0)), validate_only=True)
@@ -86,7 +86,7 @@ def test_validating_only_and_setting_what_is_set_write_nothing(world: World) -> 
         (USER_A, "request_percentage", float("nan"), "Quota request_percentage must be greater than 0"),
     ],
 )
-def test_refusals(world: World, entity: Entity, key: str, value: float, message: str) -> None:
+def test_invalid_quota_is_rejected(world: World, entity: Entity, key: str, value: float, message: str) -> None:
     before = len(world.log.entries)
     given = EntryData(entity=[EntityData(entity_type=kind, entity_name=name) for kind, name in entity], ops=[OpData(key=key, value=value)])
     (answered,) = alter(world, given)
@@ -94,12 +94,12 @@ def test_refusals(world: World, entity: Entity, key: str, value: float, message:
     assert len(world.log.entries) == before
 
 
-def test_one_entity_that_is_refused_leaves_the_others_alone(world: World) -> None:
+def test_invalid_entity_does_not_affect_the_others(world: World) -> None:
     answered = alter(world, entry(USER_A, ("no.such", 1.0)), entry((("user", "b"),), ("producer_byte_rate", 1.0)))
     assert [each.error_code for each in answered] == [ErrorCode.INVALID_REQUEST, 0]
     assert list(world.image.quotas.by_entity) == [(("user", "b"),)]
 
 
-def test_a_key_given_twice_is_refused(world: World) -> None:
+def test_duplicate_key_is_rejected(world: World) -> None:
     (answered,) = alter(world, entry(USER_A, ("producer_byte_rate", 1.0), ("producer_byte_rate", 2.0)))
     assert answered.error_message == "Ignoring duplicate entity ClientQuotaEntity(entries={user=a})"

@@ -40,7 +40,7 @@ def test_configs_are_set_deleted_appended_and_subtracted(world: World) -> None:
     assert world.image.configs.get(TOPIC, "t") == {}
 
 
-def test_setting_what_is_set_writes_nothing(world: World) -> None:
+def test_unchanged_value_writes_nothing(world: World) -> None:
     alter(world, TOPIC, "t", ("retention.ms", "5", Operation.SET))
     before = len(world.log.entries)
     assert alter(world, TOPIC, "t", ("retention.ms", "5", Operation.SET)).error_code == 0
@@ -113,7 +113,7 @@ def test_validate_only_writes_nothing(world: World) -> None:
         ),
     ],
 )
-def test_refusals_are_in_kafkas_words(
+def test_errors_match_apache_kafka(
     world: World, kind: int, name: str, change: tuple[str, str | None, int], code: ErrorCode, message: str
 ) -> None:
     before = len(world.log.entries)
@@ -122,7 +122,7 @@ def test_refusals_are_in_kafkas_words(
     assert len(world.log.entries) == before
 
 
-def test_one_bad_config_refuses_its_whole_resource_and_no_other(world: World) -> None:
+def test_invalid_config_rejects_only_its_own_resource(world: World) -> None:
     def resource(kind: int, name: str, **configs: str) -> incremental.AlterConfigsResource:
         items = [incremental.AlterableConfig(name=k.replace("_", "."), value=v, config_operation=0) for k, v in configs.items()]
         return incremental.AlterConfigsResource(resource_type=kind, resource_name=name, configs=items)
@@ -143,12 +143,12 @@ def test_legacy_alter_replaces_all_configs_of_a_resource(world: World) -> None:
     assert world.image.configs.get(TOPIC, "t") == {"retention.ms": "6"}
 
 
-def test_first_controller_makes_the_minimum_a_cluster_default(world: World) -> None:
+def test_first_controller_stores_min_isr_as_cluster_default(world: World) -> None:
     assert world.image.configs.get(BROKER, "")["min.insync.replicas"] == "2"
 
 
 @pytest.mark.parametrize("resource", [(TOPIC, "t"), (BROKER, "")])
-def test_smaller_minimum_clears_eligible_replicas_in_the_same_entry(world: World, resource: tuple[int, str]) -> None:
+def test_lower_min_isr_clears_elr_in_the_same_entry(world: World, resource: tuple[int, str]) -> None:
     """With the lower minimum, the high watermark can advance without the ELR members, so they must not be elected."""
     world.propose_isr("t", [1])
     assert world.partition("t").elr == (2, 3)
@@ -158,7 +158,7 @@ def test_smaller_minimum_clears_eligible_replicas_in_the_same_entry(world: World
     assert world.partition("t").elr == ()
 
 
-def test_larger_minimum_keeps_eligible_replicas(world: World) -> None:
+def test_higher_min_isr_keeps_elr(world: World) -> None:
     world.propose_isr("t", [1])
     alter(world, TOPIC, "t", ("min.insync.replicas", "3", Operation.SET))
     assert world.partition("t").elr == (2, 3)

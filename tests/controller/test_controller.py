@@ -44,7 +44,7 @@ def test_first_controller_finalizes_features(world: World) -> None:
     assert len(world.log.entries) == before
 
 
-def test_answer_waits_for_the_commit_and_for_all_live_brokers(world: World) -> None:
+def test_response_waits_for_commit_and_all_live_brokers(world: World) -> None:
     replies = world.start(create_request("t"))
     assert replies == []
     world.commit()
@@ -64,7 +64,7 @@ def test_fenced_brokers_are_not_waited_for(world: World) -> None:
     assert len(replies) == 1
 
 
-def test_answer_leaves_at_its_timeout_when_a_broker_lags(world: World) -> None:
+def test_response_is_sent_at_timeout_when_a_broker_lags(world: World) -> None:
     replies = world.start(create_request("t", timeout_ms=700))
     world.commit()
     world.apply_everywhere(but=[3])
@@ -81,7 +81,7 @@ LIMITED = EntryData(entity=[EntityData(entity_type="user", entity_name="u")], op
 
 
 @pytest.mark.parametrize("request_", [IncrementalAlterConfigsRequest(resources=[ALTERED]), AlterClientQuotasRequest(entries=[LIMITED])])
-def test_settings_are_known_to_all_live_brokers_when_their_change_is_answered(world: World, request_: object) -> None:
+def test_config_and_quota_responses_wait_for_all_live_brokers(world: World, request_: object) -> None:
     """The client can then read its own write from any broker."""
     world.ask(create_request("t"))
     replies = world.start(request_)
@@ -104,7 +104,7 @@ RAISED = UpdateFeaturesRequest(feature_updates=[FeatureUpdateKey(feature="transa
 
 
 @pytest.mark.parametrize("request_", [AlterClientQuotasRequest(entries=[LIMITED]), RAISED])
-def test_a_change_that_is_asked_for_again_is_no_sooner_answered(world: World, request_: object) -> None:
+def test_retried_change_also_waits_for_all_live_brokers(world: World, request_: object) -> None:
     """The retry changes nothing, but a lagging broker would still use the old value."""
     first = world.start(request_)
     world.commit()
@@ -115,7 +115,7 @@ def test_a_change_that_is_asked_for_again_is_no_sooner_answered(world: World, re
     assert len(first) == len(again) == 1
 
 
-def test_what_is_committed_is_no_failure_when_the_controller_is_deposed(world: World) -> None:
+def test_committed_change_succeeds_when_controller_is_deposed(world: World) -> None:
     """A client that retried would get TOPIC_ALREADY_EXISTS for its own topic."""
     replies = world.start(create_request("t"))
     world.commit()
@@ -124,7 +124,7 @@ def test_what_is_committed_is_no_failure_when_the_controller_is_deposed(world: W
     assert [topic.error_code for topic in replies[0].topics] == [0]
 
 
-def test_a_deposed_controller_does_not_say_that_a_right_is_gone(world: World) -> None:
+def test_deposed_controller_fails_acl_change_that_is_not_applied_everywhere(world: World) -> None:
     """A live broker may not have the change yet. A retry at the next controller succeeds once all brokers have it."""
     replies = world.start(CreateAclsRequest(creations=[ALLOWED]))
     world.commit()
@@ -133,7 +133,7 @@ def test_a_deposed_controller_does_not_say_that_a_right_is_gone(world: World) ->
     assert [result.error_code for result in replies[0].results] == [ErrorCode.NOT_CONTROLLER]
 
 
-def test_report_of_an_earlier_process_releases_nothing(world: World) -> None:
+def test_applied_offset_from_stale_broker_epoch_is_ignored(world: World) -> None:
     replies = world.start(create_request("t"))
     world.commit()
     world.apply_everywhere(but=[3])
@@ -141,7 +141,7 @@ def test_report_of_an_earlier_process_releases_nothing(world: World) -> None:
     assert replies == []
 
 
-def test_decisions_see_what_is_not_committed_yet_but_do_not_tell_before(world: World) -> None:
+def test_error_based_on_uncommitted_state_waits_for_commit(world: World) -> None:
     first, second = world.start(create_request("t")), world.start(create_request("t"))
     assert (first, second) == ([], [])
     world.commit()
@@ -150,7 +150,7 @@ def test_decisions_see_what_is_not_committed_yet_but_do_not_tell_before(world: W
     assert [topic.error_code for topic in first[0].topics] == [0]
 
 
-def test_deposed_controller_drops_what_is_pending_and_refuses_who_waits(world: World) -> None:
+def test_deposed_controller_discards_pending_state_and_fails_requests(world: World) -> None:
     uncommitted = world.start(create_request("t"))
     assert "t" in world.controller.pending.topics.by_name
     world.controller.lost_leadership(world.now_ms)
@@ -163,7 +163,7 @@ def test_deposed_controller_drops_what_is_pending_and_refuses_who_waits(world: W
     assert [topic.error_code for topic in world.ask(create_request("t")).topics] == [0]
 
 
-def test_log_that_refuses_makes_the_request_refused(world: World) -> None:
+def test_request_fails_when_log_rejects_the_append(world: World) -> None:
     world.log.leading = False
     pending = world.controller.pending
     replies = world.start(create_request("t"))
@@ -180,7 +180,7 @@ def test_pending_becomes_the_committed_image(world: World) -> None:
     assert world.controller.pending is world.image
 
 
-def test_every_request_is_refused_while_not_active(world: World) -> None:
+def test_inactive_controller_rejects_every_request(world: World) -> None:
     world.controller.lost_leadership(world.now_ms)
     code = ErrorCode.NOT_CONTROLLER
     register = RegisterBroker(node_id=NodeId(1), cluster_id="c", incarnation_id=bytes(16), listeners=())
@@ -199,7 +199,7 @@ def test_every_request_is_refused_while_not_active(world: World) -> None:
     assert [(r.resource_name, r.error_code) for r in reply.responses] == [("a", code)]
 
 
-def test_what_happens_is_observed(world: World) -> None:
+def test_decisions_emit_events(world: World) -> None:
     world.create("t")
     world.propose_isr("t", [1, 2])
     assert str(world.controller.drain()[-1]) == "isr-shrunk partition=t-0 old_isr=[1, 2, 3] isr=[1, 2] elr=[]"

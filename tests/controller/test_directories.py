@@ -78,14 +78,14 @@ def test_directory_that_fails_takes_only_its_own_replicas_offline(world: World) 
     assert not world.image.brokers[NodeId(1)].fenced
 
 
-def test_failure_is_told_once_and_changes_nothing_the_second_time(world: World) -> None:
+def test_repeated_failure_report_changes_nothing(world: World) -> None:
     fail(world, 1, 1)
     offset = world.image.offset
     fail(world, 1, 1)
     assert world.image.offset == offset
 
 
-def test_replica_whose_directory_failed_before_it_was_assigned_is_out_with_its_assignment(world: World) -> None:
+def test_assignment_to_failed_directory_removes_replica_from_isr(world: World) -> None:
     fail(world, 1, 1)
     assert world.partition("t").leader == 1
     assign(world, 1, directory(1, 1))
@@ -111,7 +111,7 @@ def test_last_replica_comes_back_when_its_directory_does(world: World, *, is_cle
     assert world.partition("t").leader == 1
 
 
-def test_replica_that_was_made_anew_is_not_elected_though_it_was_eligible(world: World) -> None:
+def test_recreated_replica_loses_its_eligibility(world: World) -> None:
     """The old directory and its records are permanently lost, so the partition must wait for the other replicas."""
     world.create("two", configs={"min.insync.replicas": "2"})
     assign(world, 1, directory(1, 2), name="two")
@@ -126,7 +126,7 @@ def test_replica_that_was_made_anew_is_not_elected_though_it_was_eligible(world:
     assert (world.partition("two").leader, 1 in world.partition("two").elr) == (NO_NODE, False)
 
 
-def test_two_replicas_of_which_one_lost_its_disk_go_on_from_the_other(world: World) -> None:
+def test_other_replica_is_elected_when_last_known_leader_lost_its_disk(world: World) -> None:
     """Both brokers restarted uncleanly, and the last leader has lost the directory that held its log."""
     world.create("two", [[1, 2]])
     assign(world, 1, directory(1, 2), name="two")
@@ -142,7 +142,7 @@ def test_two_replicas_of_which_one_lost_its_disk_go_on_from_the_other(world: Wor
     assert world.partition("two").leader == 2
 
 
-def test_log_that_was_moved_out_of_a_directory_just_before_it_failed_counts_as_it_did(world: World) -> None:
+def test_replica_moved_just_before_directory_failure_stays_eligible(world: World) -> None:
     """The controller learns of the failure before the move. The replica leaves the ISR but stays in the ELR, because it has
     all its data.
     """
@@ -156,7 +156,7 @@ def test_log_that_was_moved_out_of_a_directory_just_before_it_failed_counts_as_i
     assert world.partition("two").leader == 1
 
 
-def test_replica_that_was_lost_and_is_made_anew_is_not_eligible(world: World) -> None:
+def test_lost_and_recreated_replica_is_not_eligible(world: World) -> None:
     world.create("two", configs={"min.insync.replicas": "2"})
     for node_id in (3, 2):
         world.kill(node_id)
@@ -166,7 +166,7 @@ def test_replica_that_was_lost_and_is_made_anew_is_not_eligible(world: World) ->
     assert (world.partition("two").leader, 1 in world.partition("two").elr) == (NO_NODE, False)
 
 
-def test_move_between_directories_that_work_changes_nothing_else(world: World) -> None:
+def test_move_between_online_directories_keeps_leader_and_isr(world: World) -> None:
     assign(world, 1, directory(1, 1))
     before = world.partition("t")
     assign(world, 1, directory(1, 2))
@@ -175,18 +175,18 @@ def test_move_between_directories_that_work_changes_nothing_else(world: World) -
     assert after.directory(NodeId(1)) == directory(1, 2)
 
 
-def test_lost_replica_leads_nothing(world: World) -> None:
+def test_lost_replica_leaves_isr_and_leadership(world: World) -> None:
     assign(world, 1, LOST_DIRECTORY_ID)
     assert (world.partition("t").leader, world.partition("t").isr) == (2, (2, 3))
 
 
-def test_replica_in_a_failed_directory_is_refused_in_an_isr(world: World) -> None:
+def test_replica_in_failed_directory_cannot_join_isr(world: World) -> None:
     assign(world, 3, directory(3, 1))
     fail(world, 3, 1)
     assert world.propose_isr("t", [1, 2, 3]).error == ErrorCode.INELIGIBLE_REPLICA
 
 
-def test_directories_stay_with_their_replicas_when_these_change() -> None:
+def test_directories_follow_their_replicas_in_a_reassignment() -> None:
     one, two = directory(1, 1), directory(2, 1)
     old = PartitionRegistration(
         replicas=(NodeId(1), NodeId(2)), isr=(NodeId(1),), leader=NodeId(1), leader_epoch=0, partition_epoch=0, directories=(one, two)

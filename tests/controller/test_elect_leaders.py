@@ -36,7 +36,7 @@ def move_leaders_from_1(world: World) -> None:
     assert (world.partition("t").leader, world.partition("t").isr) == (2, (2, 1))
 
 
-def test_the_preferred_leader_is_elected_where_it_does_not_lead() -> None:
+def test_preferred_leader_is_elected_where_needed() -> None:
     world = new_world()
     move_leaders_from_1(world)
     answer = elect(world, PREFERRED, {"t": [0, 1]})
@@ -47,7 +47,7 @@ def test_the_preferred_leader_is_elected_where_it_does_not_lead() -> None:
     assert (world.partition("t").leader, world.partition("t").leader_epoch) == (1, 2)
 
 
-def test_of_all_partitions_only_those_are_answered_that_needed_an_election() -> None:
+def test_request_for_all_partitions_omits_those_that_need_no_election() -> None:
     world = new_world()
     assert elect(world, PREFERRED, None) == {}
     move_leaders_from_1(world)
@@ -62,7 +62,7 @@ def test_a_preferred_leader_that_is_not_in_sync_is_not_elected() -> None:
     assert world.partition("t").leader == 2
 
 
-def test_unclean_elections_are_done_on_request_and_only_without_a_leader() -> None:
+def test_requested_unclean_election_applies_only_to_offline_partitions() -> None:
     world = new_world()
     assert elect(world, UNCLEAN, {"t": [0]})["t", 0][0] == ErrorCode.ELECTION_NOT_NEEDED
     world.heartbeat(1, want_fence=True)
@@ -77,7 +77,7 @@ def test_unclean_elections_are_done_on_request_and_only_without_a_leader() -> No
     assert (world.controller.elections.unclean, world.controller.elections.from_eligible) == (1, 0)
 
 
-def test_what_does_not_exist_is_refused() -> None:
+def test_unknown_topic_or_partition_is_rejected() -> None:
     world = new_world()
     assert elect(world, PREFERRED, {"u": [0], "t": [7]}) == {
         ("u", 0): (ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, "No such topic as u"),
@@ -85,7 +85,7 @@ def test_what_does_not_exist_is_refused() -> None:
     }
 
 
-def test_an_unknown_kind_of_election_refuses_the_request() -> None:
+def test_unknown_election_type_is_rejected() -> None:
     reply = new_world().ask(ElectLeadersRequest(election_type=5, topic_partitions=[TopicPartitions(topic="t", partitions=[0])]))
     result = reply.replica_election_results[0].partition_result[0]
     assert (reply.error_code, result.error_code, result.error_message) == (
@@ -95,7 +95,7 @@ def test_an_unknown_kind_of_election_refuses_the_request() -> None:
     )
 
 
-def test_a_partition_that_is_named_twice_is_elected_once() -> None:
+def test_duplicate_partition_is_elected_once() -> None:
     world = new_world()
     move_leaders_from_1(world)
     epoch = world.partition("t").leader_epoch

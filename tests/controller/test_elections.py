@@ -112,7 +112,7 @@ def test_unclean_restart_makes_a_replica_ineligible() -> None:
     assert after.elr == nodes(3)
 
 
-def test_eligible_replica_that_may_go_on_alone_takes_the_eligibility_of_the_others() -> None:
+def test_election_from_elr_clears_elr_when_min_isr_is_one() -> None:
     """The high watermark can now advance without the other replicas. Electing one of them later would truncate committed records."""
     after = change(partition((), -1, elr=nodes(1, 2, 3)), live=nodes(3), min_isr=1)
     assert (after.leader, after.isr, after.elr) == (3, nodes(3), ())
@@ -126,7 +126,7 @@ def test_last_known_leader_is_elected_when_isr_and_elr_are_empty_and_must_recove
 
 
 @pytest.mark.parametrize(("emptied", "heir"), [(1, 2), (2, 3), (3, 1)])
-def test_last_known_leader_that_has_lost_its_log_is_passed_over(emptied: int, heir: int) -> None:
+def test_last_known_leader_that_lost_its_log_is_skipped(emptied: int, heir: int) -> None:
     """An empty leader would make the other replicas truncate all their records."""
     old = partition((), -1, last_known_elr=nodes(emptied))
     waiting = change(old, live=nodes(emptied), emptied=NodeId(emptied))
@@ -135,12 +135,12 @@ def test_last_known_leader_that_has_lost_its_log_is_passed_over(emptied: int, he
     assert (after.leader, after.leader_recovery_state) == (heir, RECOVERING)
 
 
-def test_sole_replica_that_has_lost_its_log_begins_anew() -> None:
+def test_sole_replica_that_lost_its_log_is_elected() -> None:
     old = partition((), -1, replicas=nodes(1), last_known_elr=nodes(1))
     assert change(old, live=nodes(1), emptied=NodeId(1)).leader == 1
 
 
-def test_last_known_leader_is_not_elected_while_somebody_is_eligible() -> None:
+def test_last_known_leader_is_not_elected_while_elr_has_members() -> None:
     assert change(partition((), -1, elr=nodes(3), last_known_elr=nodes(2)), live=nodes(2)).leader == NO_NODE
 
 
@@ -151,7 +151,7 @@ def test_unclean_election_takes_any_live_replica_only_when_allowed() -> None:
     assert (after.leader, after.isr, after.elr, after.leader_recovery_state) == (2, nodes(2), (), RECOVERING)
 
 
-def test_preferred_election_moves_to_the_first_replica_but_never_to_nobody() -> None:
+def test_preferred_election_keeps_leader_if_preferred_replica_is_down() -> None:
     old = partition(nodes(1, 2), 2)
     assert change(old, live=nodes(1, 2), election=Election.PREFERRED).leader == 1
     assert change(old, live=nodes(2), election=Election.PREFERRED) is old
@@ -230,7 +230,7 @@ class TestThroughTheController:
         world.heartbeat(3)
         assert (world.partition("t").leader, world.partition("t").isr) == (3, nodes(3))
 
-    def test_all_killed_uncleanly_wait_for_the_last_known_leader(self) -> None:
+    def test_partition_waits_for_last_known_leader_after_all_restart_uncleanly(self) -> None:
         world = World(min_insync_replicas=2).join(1, 2, 3)
         world.create("t")
         for node in (3, 2, 1):
@@ -244,7 +244,7 @@ class TestThroughTheController:
         state = world.partition("t")
         assert (state.leader, state.isr, state.leader_recovery_state) == (1, nodes(1), RECOVERING)
 
-    def test_unclean_setting_of_a_topic_brings_an_offline_partition_back_at_once(self) -> None:
+    def test_topic_with_unclean_election_enabled_stays_online(self) -> None:
         world = World(min_insync_replicas=1).join(1, 2, 3)
         world.create("t", configs={"unclean.leader.election.enable": "true"})
         world.create("u")
@@ -260,7 +260,7 @@ class TestThroughTheController:
     live=st.lists(st.sampled_from(REPLICAS), unique=True).map(tuple),
     wanted=st.sampled_from((*REPLICAS, NodeId(9))),
 )
-def test_a_wanted_leader_is_elected_if_it_is_in_sync_and_may_lead_and_never_otherwise(isr: NodeIds, live: NodeIds, wanted: NodeId) -> None:
+def test_wanted_leader_is_elected_only_if_live_and_in_isr(isr: NodeIds, live: NodeIds, wanted: NodeId) -> None:
     old = partition(isr, isr[0] if isr else NO_NODE)
     after = change(old, live=live, election=Election.PREFERRED, wanted_leader=wanted)
     if wanted in isr and wanted in live:

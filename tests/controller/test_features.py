@@ -23,13 +23,13 @@ def update(world: World, *levels: tuple[str, int], kind: int = UPGRADE, validate
     return response
 
 
-def test_a_level_goes_down_and_up_again(world: World) -> None:
+def test_feature_is_downgraded_and_upgraded(world: World) -> None:
     for kind, level in ((SAFE_DOWNGRADE, 1), (SAFE_DOWNGRADE, 0), (UPGRADE, 2)):
         assert update(world, (TRANSACTIONS, level), kind=kind).error_code == ErrorCode.NONE
         assert world.image.features.get(TRANSACTIONS, 0) == level
 
 
-def test_a_dry_run_and_the_level_that_there_is_write_nothing(world: World) -> None:
+def test_dry_run_and_unchanged_level_write_nothing(world: World) -> None:
     before = len(world.log.entries)
     assert update(world, (TRANSACTIONS, 1), kind=SAFE_DOWNGRADE, validate_only=True).error_code == ErrorCode.NONE
     assert update(world, (TRANSACTIONS, 2), ("metadata.version", 30)).error_code == ErrorCode.NONE
@@ -47,7 +47,7 @@ def test_a_dry_run_and_the_level_that_there_is_write_nothing(world: World) -> No
         ("no.such", 1, UPGRADE, "does not support this feature"),
     ],
 )
-def test_of_a_request_with_one_wrong_level_nothing_is_done(world: World, feature: str, level: int, kind: int, reason: str) -> None:
+def test_one_invalid_level_fails_the_whole_request(world: World, feature: str, level: int, kind: int, reason: str) -> None:
     good = (TRANSACTIONS, 1) if feature != TRANSACTIONS else ("metadata.version", 30)
     refused = update(world, (feature, level), *([good] if kind == SAFE_DOWNGRADE else []), kind=kind)
     assert refused.error_code == ErrorCode.INVALID_UPDATE_VERSION
@@ -61,7 +61,7 @@ def test_a_level_cannot_be_raised_by_a_downgrade(world: World) -> None:
     assert "Can't downgrade to a newer version." in (update(world, (TRANSACTIONS, 2), kind=SAFE_DOWNGRADE).error_message or "")
 
 
-def test_version_0_says_by_a_flag_that_a_level_may_go_down(world: World) -> None:
+def test_version_0_downgrades_with_allow_downgrade(world: World) -> None:
     lowered = FeatureUpdateKey(feature=TRANSACTIONS, max_version_level=1, allow_downgrade=True)
     assert world.ask(UpdateFeaturesRequest(feature_updates=[lowered])).error_code == ErrorCode.NONE
     assert world.image.features[TRANSACTIONS] == 1

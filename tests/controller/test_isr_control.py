@@ -36,7 +36,7 @@ def test_proposal_of_the_current_isr_changes_nothing(world: World) -> None:
 
 
 @pytest.mark.parametrize("broker_epoch", [-5, 10_000])
-def test_sender_of_another_broker_epoch_is_refused_first(world: World, broker_epoch: int) -> None:
+def test_stale_broker_epoch_is_rejected_first(world: World, broker_epoch: int) -> None:
     reply = world.alter_partition("t", [9], broker_epoch=broker_epoch, leader_epoch=99)
     assert (reply.error, reply.partitions) == (ErrorCode.STALE_BROKER_EPOCH, ())
 
@@ -57,7 +57,7 @@ ORDER: list[tuple[ErrorCode, dict[str, Any]]] = [
 
 
 @pytest.mark.parametrize("place", range(len(ORDER)))
-def test_refusals_come_in_this_order(world: World, place: int) -> None:
+def test_errors_have_apache_kafkas_precedence(world: World, place: int) -> None:
     """A proposal with several faults gets the error of the first one. Later faults that would mask it are left out."""
     world.kill(1)
     partition = world.partition("t")
@@ -99,7 +99,7 @@ def test_unchecked_broker_epoch_is_accepted(world: World) -> None:
     assert world.propose_isr("t", [], new_isr=members).error == ErrorCode.NONE
 
 
-def test_leader_says_that_it_has_recovered() -> None:
+def test_leader_reports_that_it_has_recovered() -> None:
     world = World(min_insync_replicas=1).join(1, 2, 3)
     world.create("t", configs={"unclean.leader.election.enable": "true"})
     world.propose_isr("t", [1])

@@ -40,7 +40,7 @@ def world() -> World:
     return world
 
 
-def test_a_leader_goes_home_when_its_preferred_replica_is_in_sync_again(world: World) -> None:
+def test_preferred_replica_is_elected_after_rejoining_isr(world: World) -> None:
     returned_broker(world)
     assert world.propose_isr("t", [2, 3, 1]).error == 0
     wait(world)
@@ -62,7 +62,7 @@ def test_a_balanced_cluster_writes_nothing(world: World) -> None:
     assert len(world.log.entries) == before
 
 
-def test_nothing_moves_by_itself_when_it_is_switched_off() -> None:
+def test_disabled_auto_rebalance_moves_nothing() -> None:
     world = World(leader_imbalance_check_interval_ms=INTERVAL_MS, auto_leader_rebalance_enable=False)
     world.join(1, 2, 3)
     returned_broker(world)
@@ -72,7 +72,7 @@ def test_nothing_moves_by_itself_when_it_is_switched_off() -> None:
 
 
 @pytest.mark.parametrize(("percentage", "goes"), [(0, True), (24, True), (25, False), (100, False)])
-def test_a_broker_goes_home_when_more_than_its_percentage_of_partitions_are_away(percentage: int, goes: bool) -> None:
+def test_preferred_elections_run_only_above_imbalance_percentage(percentage: int, goes: bool) -> None:
     """Another broker leads one of the four partitions that prefer broker 1, which is an imbalance of 25%."""
     balance = BalanceSettings(strategy=BalanceStrategy.PREFERRED, imbalance_percentage=percentage)
     world = World(leader_imbalance_check_interval_ms=INTERVAL_MS, balance=balance)
@@ -98,7 +98,7 @@ def elect(world: World, topic: str, partitions: list[int]) -> None:
     assert [each.error_code for each in reply.replica_election_results[0].partition_result] == [0] * len(partitions)
 
 
-def test_with_strategy_preferred_too_a_broker_that_returns_leads_again_at_once() -> None:
+def test_preferred_strategy_elects_restarted_broker_immediately() -> None:
     world = World(leader_imbalance_check_interval_ms=60_000, balance=BalanceSettings(strategy=BalanceStrategy.PREFERRED))
     world.join(1, 2, 3)
     returned_broker(world)
@@ -110,7 +110,7 @@ def test_with_strategy_preferred_too_a_broker_that_returns_leads_again_at_once()
 
 
 @pytest.mark.parametrize("strategy", BalanceStrategy)
-def test_many_leaders_go_home_in_several_decisions_one_after_the_other(strategy: BalanceStrategy, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_many_preferred_elections_are_split_into_several_decisions(strategy: BalanceStrategy, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(balance_round, "MAX_HOME", 2)
     world = BalanceWorld(leader_imbalance_check_interval_ms=60_000, balance={"strategy": strategy})
     world.create("t", [[1, 2, 3]] * 5)
@@ -127,7 +127,7 @@ def test_many_leaders_go_home_in_several_decisions_one_after_the_other(strategy:
     assert at_home[0] in (2, 4)
 
 
-def test_every_move_of_a_large_decision_is_told_with_its_reason() -> None:
+def test_every_move_of_a_large_decision_is_logged_with_its_reason() -> None:
     world = BalanceWorld(leader_imbalance_check_interval_ms=60_000)
     world.create("t", [[1, 2, 3]] * 60)
     world.kill(1)

@@ -81,7 +81,7 @@ def test_a_round_lowers_the_highest_load_or_moves_nothing(cluster: tuple[list[No
 
 
 @given(clusters())
-def test_leadership_goes_only_to_a_member_of_the_isr_and_once(cluster: tuple[list[NodeId], list[LoadedPartition]]) -> None:
+def test_leadership_moves_only_within_isr_and_at_most_once(cluster: tuple[list[NodeId], list[LoadedPartition]]) -> None:
     brokers, partitions = cluster
     plan = plan_leaders(brokers, partitions, LIMITS)
     by_key = {each.key: each for each in partitions}
@@ -93,7 +93,7 @@ def test_leadership_goes_only_to_a_member_of_the_isr_and_once(cluster: tuple[lis
 
 
 @given(clusters())
-def test_a_steady_load_comes_to_rest(cluster: tuple[list[NodeId], list[LoadedPartition]]) -> None:
+def test_steady_load_converges(cluster: tuple[list[NodeId], list[LoadedPartition]]) -> None:
     brokers, partitions = cluster
     total_moves = 0
     for _ in range(20):
@@ -107,7 +107,7 @@ def test_a_steady_load_comes_to_rest(cluster: tuple[list[NodeId], list[LoadedPar
     assert total_moves <= 3 * len(partitions)
 
 
-def test_leaders_forced_to_one_broker_are_spread_until_no_broker_has_much_more_than_its_share() -> None:
+def test_leaders_on_one_broker_are_spread_to_within_tolerance() -> None:
     brokers = [NodeId(1), NodeId(2), NodeId(3)]
     partitions = [partition(index, 1, (1, 2, 3), (1 + index % 5) * MB) for index in range(24)]
     for _ in range(3):
@@ -129,14 +129,14 @@ def test_a_swap_is_found_where_no_single_move_helps() -> None:
     assert {(move.name, move.target) for move in plan.moves} == {("t-0", 2), ("t-2", 1)} or max(plan.after.values()) <= 9 * MB
 
 
-def test_one_hot_partition_is_said_to_be_the_reason() -> None:
+def test_verdict_names_a_single_hot_partition() -> None:
     brokers = [NodeId(1), NodeId(2)]
     plan = plan_leaders(brokers, [partition(0, 1, (1, 2), 50 * MB), partition(1, 2, (1, 2), 1 * MB)], LIMITS)
     assert plan.moves == ()
     assert plan.verdict.startswith("t-0 alone is ")
 
 
-def test_nothing_moves_for_a_load_that_is_too_small_to_matter() -> None:
+def test_negligible_load_moves_nothing() -> None:
     brokers = [NodeId(1), NodeId(2)]
     plan = plan_leaders(brokers, [partition(index, 1, (1, 2), 100.0) for index in range(10)], LIMITS)
     assert (plan.moves, plan.verdict) == ((), "the load is too small to matter")

@@ -55,7 +55,7 @@ class Heard:
         return self.reports.load_of(PartitionKey(TOPIC_ID, partition)).bytes_in
 
 
-def test_the_first_report_is_believed() -> None:
+def test_first_report_is_taken_at_face_value() -> None:
     heard = Heard()
     heard.beat(1, {0: 100_000})
     assert heard.reports.load_of(KEY) == PartitionLoad(bytes_in=100_000, bytes_out=200_000, requests=1_000)
@@ -63,14 +63,14 @@ def test_the_first_report_is_believed() -> None:
 
 
 @pytest.mark.parametrize(("before", "after"), [(0, 100_000), (100_000, 10_000), (100_000, 0)])
-def test_a_steady_rate_is_met_after_three_half_lives(before: float, after: float) -> None:
+def test_rate_converges_within_three_half_lives(before: float, after: float) -> None:
     heard = Heard()
     heard.steady(1, {0: before, 1: 1} if before else {1: 1}, for_ms=20_000)
     heard.steady(1, {0: after, 1: 1} if after else {1: 1}, for_ms=3 * HALF_LIFE_MS)
     assert abs(heard.rate() - after) <= abs(before - after) / 8 + 1
 
 
-def test_what_is_idle_is_dropped() -> None:
+def test_idle_partition_is_dropped() -> None:
     heard = Heard()
     heard.steady(1, {0: 1_000, 1: 1_000}, for_ms=5_000)
     heard.steady(1, {1: 1_000}, for_ms=30_000)
@@ -89,7 +89,7 @@ def test_a_pause_makes_no_spike() -> None:
     assert 60_000 <= heard.rate() <= 100_000
 
 
-def test_a_report_whose_answer_got_lost_comes_again_and_counts_once() -> None:
+def test_report_resent_after_lost_response_counts_once() -> None:
     heard, other = Heard(), Heard()
     for each in (heard, other):
         each.steady(1, {0: 10_000}, for_ms=10_000)
@@ -115,7 +115,7 @@ def test_the_load_moves_with_the_leadership() -> None:
     assert sum(load.bytes_in for key, load in heard.reports.loaded() if key == KEY) == pytest.approx(100_000)
 
 
-def test_what_a_lost_broker_led_keeps_its_load_for_a_while_and_then_fades() -> None:
+def test_load_of_lost_brokers_partitions_persists_then_decays() -> None:
     heard = Heard()
     heard.steady(1, {0: 100_000}, for_ms=5_000)
     heard.reports.forget(ONE)
@@ -125,7 +125,7 @@ def test_what_a_lost_broker_led_keeps_its_load_for_a_while_and_then_fades() -> N
     assert heard.rate() == 0
 
 
-def test_it_is_settled_when_every_broker_has_reported_three_times() -> None:
+def test_balancer_needs_three_reports_from_every_broker() -> None:
     heard = Heard()
     heard.steady(1, {}, for_ms=1_500)
     assert heard.reports.is_settled([ONE])
@@ -139,7 +139,7 @@ def test_it_is_settled_when_every_broker_has_reported_three_times() -> None:
     assert not heard.reports.is_settled([ONE])
 
 
-def test_what_a_heartbeat_does_not_name_is_summed_up() -> None:
+def test_unlisted_partitions_are_reported_as_a_sum() -> None:
     heard = Heard()
     heard.reports.heard(ONE, interval_ms=500, traffic=(), rest=(1_000, 3_000, 5), now_ms=heard.now_ms)
     assert heard.reports.rest_of(ONE) == PartitionLoad(bytes_in=2_000, bytes_out=6_000, requests=10)
@@ -177,7 +177,7 @@ def test_a_rate_is_never_below_zero_nor_above_its_peak(beats: list[tuple[int, in
 
 
 @given(st.lists(st.tuples(st.integers(1, 3), st.integers(0, 900)), min_size=1, max_size=30))
-def test_a_steady_rate_stays_itself_whoever_leads_and_whenever_it_reports(moves: list[tuple[int, int]]) -> None:
+def test_steady_rate_is_unaffected_by_leader_changes_and_report_timing(moves: list[tuple[int, int]]) -> None:
     """The leadership moves repeatedly. The old and the new leader report at different times and over different intervals."""
     heard = Heard()
     leader, epoch, led_since_ms = 1, 1, heard.now_ms
@@ -202,7 +202,7 @@ def test_a_steady_rate_stays_itself_whoever_leads_and_whenever_it_reports(moves:
         assert heard.rate() == pytest.approx(1_000_000, rel=0.001)
 
 
-def test_nothing_is_left_of_what_a_lost_broker_led_when_its_traffic_has_ended_too() -> None:
+def test_load_of_fenced_brokers_idle_partitions_is_dropped() -> None:
     """The controller must forget a fenced broker's reports, because that broker can no longer report its partitions as idle."""
     world = BalanceWorld()
     world.create("t", [[1, 2, 3]])

@@ -66,7 +66,7 @@ def reassign(world: BalanceWorld, partition: int, replicas: list[int] | None) ->
     assert world.ask(request).responses[0].partitions[0].error_code == 0
 
 
-def test_a_replica_moves_throttled_when_no_leader_can_and_the_throttle_goes_when_it_has_arrived(world: BalanceWorld) -> None:
+def test_replica_move_is_throttled_until_it_completes(world: BalanceWorld) -> None:
     moving = until_moving(world)
     assert moving.fields["target"] in (3, 4)
     assert moving.fields["why"].startswith("no move of leaders makes broker 1 notably cooler; broker 1 carries 24.0 MB/s")
@@ -84,7 +84,7 @@ def test_a_replica_moves_throttled_when_no_leader_can_and_the_throttle_goes_when
     assert MARK not in configs(world, ResourceType.BROKER, "")
 
 
-def test_replicas_move_one_after_the_other_until_no_broker_is_hot_and_then_nothing_does(world: BalanceWorld) -> None:
+def test_replicas_move_one_at_a_time_until_balanced(world: BalanceWorld) -> None:
     said = world.pass_time(240_000)
     assert world.excess() <= 1.35
     assert 2 <= len(of_kind(said, "replica-moving")) == len(of_kind(said, "replica-move-ended")) <= 8
@@ -92,7 +92,7 @@ def test_replicas_move_one_after_the_other_until_no_broker_is_hot_and_then_nothi
     assert of_kind(later, "replica-moving") == world.moves(later) == []
 
 
-def test_the_throttle_never_keeps_the_copy_from_catching_up() -> None:
+def test_throttle_is_high_enough_for_the_replica_to_catch_up() -> None:
     world = BalanceWorld(brokers=3, balance={"replica_throttle_bytes_per_second": 1_000_000})
     world.create("t", [[1, 2], [2, 1]] * 2)
     for index in range(4):
@@ -100,7 +100,7 @@ def test_the_throttle_never_keeps_the_copy_from_catching_up() -> None:
     assert until_moving(world).fields["rate"] == pytest.approx(10 * MB, rel=0.05)
 
 
-def test_the_throttle_is_raised_when_more_is_written_than_the_copy_gets(world: BalanceWorld) -> None:
+def test_throttle_is_raised_when_produce_rate_grows(world: BalanceWorld) -> None:
     world.copy_ms = None
     moving = until_moving(world)
     target, index = str(moving.fields["target"]), int(moving.fields["partition"].split("-")[1])
@@ -128,7 +128,7 @@ def test_a_throttle_of_an_administrator_is_not_touched(world: BalanceWorld) -> N
     assert configs(world, ResourceType.TOPIC, "t")[FOLLOWER_REPLICAS] == "*"
 
 
-def test_what_an_administrator_changed_meanwhile_stays(world: BalanceWorld) -> None:
+def test_cleanup_keeps_an_administrators_later_changes(world: BalanceWorld) -> None:
     moving = until_moving(world)
     target = moving.fields["target"]
     set_config(world, ResourceType.BROKER, str(target), FOLLOWER_RATE, "12345")
@@ -138,14 +138,14 @@ def test_what_an_administrator_changed_meanwhile_stays(world: BalanceWorld) -> N
     assert configs(world, ResourceType.TOPIC, "t")[FOLLOWER_REPLICAS] == "5:3"
 
 
-def test_nothing_moves_while_a_broker_is_away(world: BalanceWorld) -> None:
+def test_nothing_moves_while_a_broker_is_down(world: BalanceWorld) -> None:
     world.kill(4)
     world.silent.add(4)
     assert of_kind(world.pass_time(30_000), "replica-moving") == []
     assert world.balance().verdict.endswith("no replica is moved while broker 4 is away")
 
 
-def test_a_move_to_a_broker_that_goes_away_is_cancelled(world: BalanceWorld) -> None:
+def test_move_is_cancelled_when_target_broker_goes_down(world: BalanceWorld) -> None:
     world.copy_ms = None
     moving = until_moving(world)
     world.kill(moving.fields["target"])
@@ -158,7 +158,7 @@ def test_a_move_to_a_broker_that_goes_away_is_cancelled(world: BalanceWorld) -> 
     assert MARK not in configs(world, ResourceType.BROKER, "")
 
 
-def test_the_next_controller_lifts_the_throttle_even_one_that_balances_nothing(world: BalanceWorld) -> None:
+def test_next_controller_removes_throttle_even_with_auto_rebalance_disabled(world: BalanceWorld) -> None:
     until_moving(world)
     world.controller.lost_leadership(world.now_ms)
     world.controller = QuorumController(
@@ -174,7 +174,7 @@ def test_the_next_controller_lifts_the_throttle_even_one_that_balances_nothing(w
     assert MARK not in configs(world, ResourceType.BROKER, "")
 
 
-def test_replicas_stay_where_they_are_when_moving_them_is_switched_off() -> None:
+def test_replica_moves_can_be_disabled() -> None:
     world = BalanceWorld(brokers=4, balance={"moves_replicas": False})
     world.create("t", [[1, 2], [2, 1]])
     world.write("t", 0, 4 * MB)

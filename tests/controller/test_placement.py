@@ -61,7 +61,7 @@ def test_followers_of_a_leader_vary_from_turn_to_turn() -> None:
     assert len({replicas[1] for replicas in placed if replicas[0] == 0}) > 2
 
 
-def test_all_brokers_fenced_is_refused_in_kafkas_words() -> None:
+def test_placement_fails_when_all_brokers_are_fenced() -> None:
     with pytest.raises(ApiError) as refusal:
         place([broker(1, live=False)], partition_count=1, replication_factor=1, rng=random.Random(0))
     assert refusal.value.message == (

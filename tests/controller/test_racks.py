@@ -35,7 +35,7 @@ def test_every_partition_is_in_every_rack_and_every_broker_leads_its_share() -> 
     assert set(leaders(world).values()) == {PARTITIONS // 6}
 
 
-def test_a_rack_that_is_gone_leaves_no_partition_without_a_leader_and_no_broker_with_more_than_twice_its_share() -> None:
+def test_rack_failure_leaves_all_partitions_online_with_leaders_spread() -> None:
     """An election picks the first live ISR member in replica order, and placement has shuffled that order."""
     world = World()
     six_in_three_racks(world)
@@ -46,7 +46,7 @@ def test_a_rack_that_is_gone_leaves_no_partition_without_a_leader_and_no_broker_
     assert max(left.values()) <= 2 * PARTITIONS / 4
 
 
-def test_a_leadership_goes_to_the_cooler_rack_where_brokers_are_equally_cool() -> None:
+def test_less_loaded_rack_wins_tie_between_target_brokers() -> None:
     """Brokers 2 and 3 are idle, but broker 2 shares its rack with a loaded broker."""
     racks: dict[NodeId, str | None] = {NodeId(1): "a", NodeId(2): "b", NodeId(3): "c", NodeId(4): "b"}
     partitions = [partition(0, 1, (1, 2, 3), 0, bytes_out=4 * MB), partition(1, 1, (1, 2, 3), 0, bytes_out=4 * MB)]

@@ -58,7 +58,7 @@ def sets(partition: PartitionRegistration) -> tuple[object, ...]:
     return partition.replicas, partition.isr, partition.adding_replicas, partition.removing_replicas
 
 
-def test_new_replicas_are_added_first_and_old_ones_stay_until_all_of_the_target_are_in_the_isr() -> None:
+def test_old_replicas_stay_until_all_target_replicas_are_in_isr() -> None:
     world = new_world(1, 2)
     assert reassign(world, [3, 4]).error_code == ErrorCode.NONE
     assert sets(world.partition("t")) == ((3, 4, 1, 2), (1, 2), (3, 4), (1, 2))
@@ -71,7 +71,7 @@ def test_new_replicas_are_added_first_and_old_ones_stay_until_all_of_the_target_
     assert (world.partition("t").leader, world.partition("t").leader_epoch) == (3, 1)
 
 
-def test_a_removal_waits_for_a_replica_that_stays_and_has_fallen_behind() -> None:
+def test_removal_waits_for_out_of_sync_target_replica() -> None:
     """Otherwise only one replica would have records that acks=all promised to keep on two."""
     world = new_world(1, 2, 3)
     world.propose_isr("t", [1, 3])
@@ -81,7 +81,7 @@ def test_a_removal_waits_for_a_replica_that_stays_and_has_fallen_behind() -> Non
     assert sets(world.partition("t")) == ((1, 2), (1, 2), (), ())
 
 
-def test_another_order_and_fewer_replicas_are_one_change() -> None:
+def test_reordering_or_shrinking_replicas_completes_immediately() -> None:
     world = new_world(1, 2, 3)
     reassign(world, [2, 1, 3])
     assert (sets(world.partition("t")), world.partition("t").leader, world.partition("t").leader_epoch) == (
@@ -94,7 +94,7 @@ def test_another_order_and_fewer_replicas_are_one_change() -> None:
     assert (world.partition("t").leader, world.partition("t").leader_epoch) == (3, 1)
 
 
-def test_the_present_replicas_are_no_change() -> None:
+def test_reassignment_to_current_replicas_changes_nothing() -> None:
     world = new_world(1, 2)
     before = world.partition("t")
     assert reassign(world, [1, 2]).error_code == ErrorCode.NONE
@@ -110,7 +110,7 @@ def test_the_replication_factor_grows_and_the_leader_stays() -> None:
     assert sets(world.partition("t")) == ((1, 2, 3), (1, 2, 3), (), ())
 
 
-def test_a_new_target_replaces_the_one_under_way() -> None:
+def test_new_target_replaces_reassignment_in_progress() -> None:
     world = new_world(1, 2)
     reassign(world, [3, 4])
     reassign(world, [4, 5])
@@ -126,7 +126,7 @@ def test_the_original_replicas_as_target_end_a_reassignment() -> None:
     assert sets(world.partition("t")) == ((1, 2), (1, 2), (), ())
 
 
-def test_a_cancel_brings_the_original_replicas_back() -> None:
+def test_cancel_restores_original_replicas() -> None:
     world = new_world(1, 2)
     reassign(world, [3, 2])
     epoch = world.partition("t").leader_epoch
@@ -135,12 +135,12 @@ def test_a_cancel_brings_the_original_replicas_back() -> None:
     assert world.partition("t").leader_epoch == epoch + 1, "a replica was removed"
 
 
-def test_a_cancel_without_a_reassignment_is_refused() -> None:
+def test_cancel_without_reassignment_is_rejected() -> None:
     answer = reassign(new_world(1, 2), None)
     assert (answer.error_code, answer.error_message) == (ErrorCode.NO_REASSIGNMENT_IN_PROGRESS, None)
 
 
-def test_a_cancel_keeps_added_replicas_until_the_original_ones_are_enough() -> None:
+def test_cancel_keeps_added_replicas_until_original_ones_satisfy_min_isr() -> None:
     """D6: with `min.insync.replicas=2`, two replicas must have all committed records. Only one of the original replicas does."""
     world = new_world(1, 2)
     reassign(world, [3, 4])
@@ -151,7 +151,7 @@ def test_a_cancel_keeps_added_replicas_until_the_original_ones_are_enough() -> N
     assert sets(world.partition("t")) == ((1, 2), (1, 2), (), ())
 
 
-def test_a_cancel_that_leaves_nobody_in_sync_is_an_unclean_election() -> None:
+def test_cancel_that_needs_unclean_election_is_rejected() -> None:
     world = new_world(1, min_insync_replicas=1)
     reassign(world, [2, 3])
     world.propose_isr("t", [1, 2])
@@ -175,7 +175,7 @@ def test_a_cancel_may_elect_uncleanly_where_the_topic_allows_it() -> None:
     assert (after.replicas, after.isr, after.leader, after.leader_recovery_state) == ((1, 4), (4,), 4, RECOVERING)
 
 
-def test_a_reassignment_goes_on_when_its_brokers_return() -> None:
+def test_reassignment_resumes_when_its_brokers_return() -> None:
     world = new_world(1, 2)
     reassign(world, [3, 4])
     fence(world, 4)
@@ -195,12 +195,12 @@ def test_a_reassignment_goes_on_when_its_brokers_return() -> None:
         ([3, 3], "The manual partition assignment includes the broker 3 more than once."),
     ],
 )
-def test_a_wrong_target_is_refused(replicas: list[int], message: str) -> None:
+def test_invalid_target_is_rejected(replicas: list[int], message: str) -> None:
     answer = reassign(new_world(1, 2), replicas)
     assert (answer.error_code, answer.error_message) == (ErrorCode.INVALID_REPLICA_ASSIGNMENT, message)
 
 
-def test_partitions_that_are_added_during_a_reassignment_have_as_many_replicas_as_it_ends_with() -> None:
+def test_partitions_added_during_reassignment_use_target_replication_factor() -> None:
     world = new_world(1, 2, 3)
     assert reassign(world, [3, 4, 5]).error_code == 0
     added = CreatePartitionsTopic(name="t", count=2, assignments=None)
@@ -209,7 +209,7 @@ def test_partitions_that_are_added_during_a_reassignment_have_as_many_replicas_a
     assert (len(world.partition("t", 0).replicas), len(world.partition("t", 1).replicas)) == (5, 3)
 
 
-def test_unknown_topics_and_partitions_are_refused() -> None:
+def test_unknown_topics_and_partitions_are_rejected() -> None:
     world = new_world(1, 2)
     answer = reassign(world, [1], topic="u")
     assert (answer.error_code, answer.error_message) == (ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, "Unable to find a topic named u.")
@@ -217,7 +217,7 @@ def test_unknown_topics_and_partitions_are_refused() -> None:
     assert (answer.error_code, answer.error_message) == (ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, "Unable to find partition t:7.")
 
 
-def test_another_replication_factor_is_refused_where_it_must_stay() -> None:
+def test_replication_factor_change_is_rejected_when_disallowed() -> None:
     """KIP-860: during a reassignment, the replication factor is that of the target."""
     world = new_world(1, 2)
     answer = reassign(world, [1, 2, 3], may_change_count=False)
@@ -247,7 +247,7 @@ def listed(
     }
 
 
-def test_what_is_under_way_is_listed() -> None:
+def test_reassignments_in_progress_are_listed() -> None:
     world = new_world(1, 2)
     world.create("u", assignments=[[1, 2], [2, 3]])
     assert listed(world, None) == {}
@@ -259,7 +259,7 @@ def test_what_is_under_way_is_listed() -> None:
     assert listed(world, asked) == {("t", 0): expected["t", 0]}
 
 
-def test_the_answer_waits_until_all_live_brokers_know() -> None:
+def test_response_waits_for_all_live_brokers() -> None:
     world = new_world(1, 2)
     replies = world.start(request([3, 4]))
     world.commit()
@@ -283,7 +283,7 @@ STEPS = st.lists(
 
 
 @given(steps=STEPS, min_isr=st.integers(1, 2))
-def test_copies_are_never_given_away_and_every_reassignment_can_finish(steps: list[tuple[str, object]], min_isr: int) -> None:
+def test_reassignments_preserve_durability_and_always_finish(steps: list[tuple[str, object]], min_isr: int) -> None:
     """Checks R1, R2 and the liveness property "reassignments finish" under random targets, cancellations, failures and restarts."""
     world = new_world(1, 2, 3, min_insync_replicas=min_isr)
     for step, value in steps:

@@ -90,7 +90,7 @@ def copies(plan: ReplicaPlan) -> int:
 
 
 @given(clusters())
-def test_a_fair_share_is_valid_and_planned_again_moves_nothing(cluster: Cluster) -> None:
+def test_fair_share_is_valid_and_idempotent(cluster: Cluster) -> None:
     after = require_valid(cluster, fair_share(*cluster))
     assert fair_share(cluster[0], after).moves == ()
 
@@ -111,7 +111,7 @@ def test_without_racks_brokers_end_within_one_of_each_other_by_the_fewest_moves(
 
 
 @given(clusters(dead=False))
-def test_preferred_leaderships_are_as_level_as_any_order_of_the_replicas_allows(cluster: Cluster) -> None:
+def test_preferred_leaderships_are_as_even_as_possible(cluster: Cluster) -> None:
     brokers, partitions = cluster
     plan = fair_share(*cluster)
     after = moved(partitions, plan.moves)
@@ -181,12 +181,12 @@ def test_a_chain_of_moves_is_found_where_racks_forbid_the_direct_one() -> None:
     assert [plan.after[NodeId(each)].replicas for each in (1, 2, 3)] == [2, 2, 2]
 
 
-def test_too_few_brokers_are_said_to_be_the_reason() -> None:
+def test_drain_fails_when_too_few_brokers_would_remain() -> None:
     with pytest.raises(ApiError, match=r"Broker 3 cannot be drained: t0-0 has 3 replicas, and there would be only 2 other live brokers"):
         drain(NodeId(3), [broker(1), broker(2), broker(3)], [partition(0, [1, 2, 3])])
 
 
-def test_a_fair_share_of_thousands_of_replicas_takes_a_moment() -> None:
+def test_fair_share_handles_thousands_of_replicas() -> None:
     old = [partition(index, [1 + (index + step) % 3 for step in range(3)], topic=index % 20) for index in range(1_000)]
     plan = fair_share([broker(1), broker(2), broker(3), broker(4)], old)
     assert copies(plan) == 750
@@ -198,7 +198,7 @@ LIMITS = BalanceLimits()
 
 
 @given(clusters())
-def test_cooling_lowers_the_highest_load_or_moves_nothing(cluster: Cluster) -> None:
+def test_offloading_lowers_the_highest_load_or_moves_nothing(cluster: Cluster) -> None:
     brokers, _ = cluster
     plan = cool(*cluster, LIMITS, max_moves=3)
     require_valid(cluster, plan)
@@ -209,7 +209,7 @@ def test_cooling_lowers_the_highest_load_or_moves_nothing(cluster: Cluster) -> N
 
 
 @given(clusters())
-def test_cooling_comes_to_rest(cluster: Cluster) -> None:
+def test_offloading_converges(cluster: Cluster) -> None:
     brokers, partitions = cluster
     for _ in range(4 * len(partitions) + 1):
         plan = cool(brokers, partitions, LIMITS)
@@ -228,13 +228,13 @@ def test_partitions_without_another_replica_are_spread_over_idle_brokers() -> No
     )
 
 
-def test_of_targets_that_cool_equally_the_coolest_is_taken() -> None:
+def test_least_loaded_target_wins_a_tie() -> None:
     busy = [partition(index, [1], bytes_in=MB) for index in range(6)] + [partition(9, [2], bytes_in=MB)]
     plan = cool([broker(1), broker(2), broker(3)], busy, LIMITS, max_moves=2)
     assert [move.added for move in plan.moves] == [(3,), (2,)]
 
 
-def test_of_what_cools_equally_the_smallest_is_copied() -> None:
+def test_smallest_partition_wins_a_tie() -> None:
     busy = [partition(index, [1], bytes_in=5.0 * MB, size=(9 - index) * MB) for index in range(4)]
     assert [move.name for move in cool([broker(1), broker(2)], busy, LIMITS).moves] == ["t0-3"]
 
@@ -247,7 +247,7 @@ def test_of_what_cools_equally_the_smallest_is_copied() -> None:
         ([partition(0, [1], bytes_in=9.0)], "the load is too small to matter"),
     ],
 )
-def test_the_reason_why_nothing_can_be_cooled_is_given(partitions: list[PlacedPartition], verdict: str) -> None:
+def test_verdict_explains_why_no_replica_move_helps(partitions: list[PlacedPartition], verdict: str) -> None:
     plan = cool([broker(1), broker(2)], partitions, BalanceLimits(min_gain=0.3))
     assert plan.moves == ()
     assert plan.verdict.startswith(verdict)

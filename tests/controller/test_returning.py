@@ -26,7 +26,7 @@ def come_back(world: World, node_id: int) -> ErrorCode:
 
 
 @pytest.mark.parametrize("min_insync_replicas", [1, 2])
-def test_two_of_three_go_on_without_the_third(min_insync_replicas: int) -> None:
+def test_two_of_three_brokers_recover_without_the_third(min_insync_replicas: int) -> None:
     world = all_killed(min_insync_replicas=min_insync_replicas)
     assert come_back(world, 2) == ErrorCode.DUPLICATE_BROKER_REGISTRATION, "the others may live, and not have spoken yet"
     assert come_back(world, 3) == ErrorCode.DUPLICATE_BROKER_REGISTRATION
@@ -41,7 +41,7 @@ def test_two_of_three_go_on_without_the_third(min_insync_replicas: int) -> None:
     assert (partition.leader, partition.isr) == (3, (3,))
 
 
-def test_nobody_waits_when_all_are_back() -> None:
+def test_no_grace_period_when_all_brokers_have_restarted() -> None:
     world = all_killed()
     refused = [come_back(world, node_id) for node_id in (1, 2)]
     assert refused == [ErrorCode.DUPLICATE_BROKER_REGISTRATION] * 2
@@ -49,7 +49,7 @@ def test_nobody_waits_when_all_are_back() -> None:
     assert sorted(world.partition("t").elr) == [1, 2, 3]
 
 
-def test_leader_that_is_there_goes_on_without_the_one_that_returns() -> None:
+def test_live_leader_continues_without_the_restarted_broker() -> None:
     world = all_killed()
     assert not world.heartbeat(1).is_fenced
     assert not world.heartbeat(3).is_fenced
@@ -58,7 +58,7 @@ def test_leader_that_is_there_goes_on_without_the_one_that_returns() -> None:
     assert (partition.leader, partition.isr, partition.elr) == (1, (1, 3), ())
 
 
-def test_who_may_have_lost_records_leaves_alone() -> None:
+def test_uncleanly_restarted_broker_leaves_isr_alone() -> None:
     """The last leader may have acknowledged records on its own, so it is the only eligible replica."""
     world = all_killed()
     world.now_ms += GRACE_MS
@@ -67,7 +67,7 @@ def test_who_may_have_lost_records_leaves_alone() -> None:
     assert (world.partition("t").leader, world.partition("t").isr) == (1, (1,))
 
 
-def test_silent_broker_that_lives_is_part_of_it_again_with_its_next_heartbeat() -> None:
+def test_silent_but_live_broker_is_unfenced_by_its_next_heartbeat() -> None:
     world = all_killed()
     world.now_ms += GRACE_MS
     assert come_back(world, 2) == ErrorCode.NONE

@@ -68,7 +68,7 @@ def test_renewal_does_not_wait_for_records_about_other_brokers(world: World) -> 
     assert world.start(world.heartbeat_request(3)) == []
 
 
-def test_broker_is_not_blamed_while_its_response_waits_for_a_commit(world: World) -> None:
+def test_session_does_not_expire_while_response_waits_for_commit(world: World) -> None:
     world.kill(2)
     world.start(world.heartbeat_request(2))
     assert fenced_after(world, 5_000) == [1, 3]

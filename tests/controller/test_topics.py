@@ -124,7 +124,7 @@ REFUSED: list[tuple[CreatableTopic, ErrorCode, str]] = [
 
 
 @pytest.mark.parametrize(("wanted", "code", "message"), REFUSED, ids=[message[:40] for _, _, message in REFUSED])
-def test_refusals_are_in_kafkas_words(world: World, wanted: CreatableTopic, code: ErrorCode, message: str) -> None:
+def test_errors_match_apache_kafka(world: World, wanted: CreatableTopic, code: ErrorCode, message: str) -> None:
     create(world, topic("old"), topic("a.b"))
     before = len(world.log.entries)
     (result,) = create(world, wanted)
@@ -132,7 +132,7 @@ def test_refusals_are_in_kafkas_words(world: World, wanted: CreatableTopic, code
     assert len(world.log.entries) == before
 
 
-def test_one_refused_topic_does_not_stop_the_others(world: World) -> None:
+def test_invalid_topic_does_not_affect_the_others(world: World) -> None:
     results = create(world, topic("a"), topic("bad!"), topic("b"), topic("twice"), topic("twice"))
     assert [(r.name, r.error_code) for r in results] == [("a", 0), ("bad!", 17), ("b", 0), ("twice", ErrorCode.INVALID_REQUEST)]
     assert sorted(world.image.topics.by_name) == ["a", "b"]
@@ -197,7 +197,7 @@ def test_partitions_are_added_and_old_ones_stay(world: World) -> None:
         ),
     ],
 )
-def test_create_partitions_refusals(world: World, wanted: tuple[str, int, list[list[int]] | None], code: ErrorCode, message: str) -> None:
+def test_create_partitions_errors(world: World, wanted: tuple[str, int, list[list[int]] | None], code: ErrorCode, message: str) -> None:
     create(world, topic("t", partitions=2, factor=2))
     name, count, lists = wanted
     assignments = None if lists is None else [CreatePartitionsAssignment(broker_ids=ids) for ids in lists]
@@ -205,7 +205,7 @@ def test_create_partitions_refusals(world: World, wanted: tuple[str, int, list[l
     assert [(r.error_code, r.error_message) for r in response.results] == [(code, message)]
 
 
-def test_who_asks_twice_for_partitions_of_a_topic_gets_none(world: World) -> None:
+def test_duplicate_topic_in_create_partitions_is_rejected(world: World) -> None:
     create(world, topic("t"), topic("u"))
     wanted = [CreatePartitionsTopic(name=name, count=count, assignments=None) for name, count in (("t", 2), ("u", 2), ("t", 3))]
     response = world.ask(CreatePartitionsRequest(topics=wanted))
@@ -213,7 +213,7 @@ def test_who_asks_twice_for_partitions_of_a_topic_gets_none(world: World) -> Non
     assert {name: len(each.partitions) for name, each in world.image.topics.by_name.items()} == {"t": 1, "u": 2}
 
 
-def test_deleted_topic_goes_with_its_configs_and_returns_with_another_id(world: World) -> None:
+def test_deletion_removes_configs_and_recreated_topic_gets_new_id(world: World) -> None:
     (first,) = create(world, topic("t", retention_ms="5"))
     response = world.ask(DeleteTopicsRequest(topic_names=["t", "none"]))
     assert [(r.name, r.error_code) for r in response.responses] == [("t", 0), ("none", ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)]
@@ -261,7 +261,7 @@ def test_thousand_partitions_are_one_entry_and_quick(world: World) -> None:
 
 
 @pytest.mark.parametrize("gone", [False, True], ids=["shutting down", "stopped"])
-def test_new_partitions_count_on_a_broker_that_was_stopped_cleanly(world: World, gone: bool) -> None:
+def test_new_partitions_get_replicas_on_a_stopped_broker(world: World, gone: bool) -> None:
     """As in Apache Kafka, a fenced broker can get replicas. It starts outside the ISR and catches up when it returns."""
     (old,) = create(world, topic("old", factor=3))
     assert old.error_code == 0

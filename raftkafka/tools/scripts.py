@@ -47,7 +47,7 @@ def make_movable(program: Path) -> None:
     )
     program.chmod(0o755)
     root = Path(__file__).absolute().parents[2]
-    for path in program.absolute().parents[1].glob("lib/python*/site-packages/__editable__.raftkafka-*.pth"):
+    for path in program.absolute().parents[1].glob("lib/python*/site-packages/_*raftkafka*.pth"):
         path.write_text(os.path.relpath(root, path.parent) + "\n")
 
 

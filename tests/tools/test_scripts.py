@@ -68,7 +68,7 @@ def test_a_checkout_may_be_moved(tmp_path: Path) -> None:
     venv.create(old / ".venv", symlinks=True)
     (packages,) = (old / ".venv").glob("lib/python*/site-packages")
     (packages / "dependencies.pth").write_text(sysconfig.get_path("purelib"))
-    (packages / "__editable__.raftkafka-0.pth").write_text(str(old))
+    (packages / "_editable_impl_raftkafka.pth").write_text(str(old))
     set_up = [old / ".venv/bin/python", "-m", "raftkafka.tools.scripts", "bin", ".venv/bin/raftkafka"]
     subprocess.run(set_up, cwd=old, check=True)
     old.rename(new)

@@ -50,14 +50,18 @@ help: ## show this
 
 # --- set-up: a virtual environment with what is needed to run, and what is needed to develop -------------------------------
 
-$(VENV)/.runtime: pyproject.toml scripts/setup
-	$(call notice,PYTHON)@scripts/setup runtime
+$(VENV)/.runtime: pyproject.toml requirements.lock scripts/setup
+	$(call notice,PYTHON)@bash scripts/setup runtime
 
-$(VENV)/.dev: pyproject.toml scripts/setup
-	$(call notice,PYTHON)@scripts/setup dev
+$(VENV)/.dev: pyproject.toml requirements.lock scripts/setup
+	$(call notice,PYTHON)@bash scripts/setup dev
 
 .PHONY: setup
 setup: $(VENV)/.dev ## install everything into .venv (the other targets do it by themselves)
+
+.PHONY: lock
+lock: ## update requirements.lock after a change to the dependencies in pyproject.toml (needs uv)
+	@bash scripts/lock
 
 # --- a cluster of real processes on this machine ----------------------------------------------------------------------------
 
@@ -207,6 +211,17 @@ fast-tests: $(VENV)/.dev
 
 fast-tests-of-the-rest: $(VENV)/.dev
 	@$(FAST) $(call setting,T) $(if $(filter tests,$(T)),$(addprefix --ignore ,$(HALF)))
+
+.PHONY: test-install test-lowest
+test-install: $(VENV)/.dev ## install the wheel, the sdist, a Git URL and a zip with each Python on the PATH, and start a cluster
+	@INSTALL_MATRIX=full $(PY) -m pytest -rs tests/installation/test_methods.py
+
+# The lowest versions are installed last and without a conflict check, because import-linter needs a newer rich than raftkafka does.
+test-lowest: $(VENV)/.dev ## run the tests with the lowest dependency versions that pyproject.toml allows: T=tests/raft for a part
+	@$(PY) -m venv --clear build/lowest && $(PY) scripts/lowest_versions.py > build/lowest/requirements.txt
+	@build/lowest/bin/pip install --quiet --constraint requirements.lock --editable '.[dev]'
+	@build/lowest/bin/pip install --quiet --no-warn-conflicts --only-binary :all: --requirement build/lowest/requirements.txt
+	@build/lowest/bin/python -m pytest $(call setting,T)
 
 coverage: $(VENV)/.dev ## which lines the tests reach
 	@$(PY) -m coverage run -m pytest -m "not java" $(call setting,T) && $(PY) -m coverage report

@@ -1,0 +1,20 @@
+# One raftkafka node, configured by KAFKA_* variables like the apache/kafka image. See docs/installation.md.
+FROM python:3.14-slim AS build
+COPY pyproject.toml requirements.lock README.md LICENSE NOTICE /usr/src/raftkafka/
+COPY raftkafka /usr/src/raftkafka/raftkafka
+COPY cluster /usr/src/raftkafka/cluster
+COPY configs /usr/src/raftkafka/configs
+COPY jepsen_like /usr/src/raftkafka/jepsen_like
+RUN python -m venv /opt/kafka/venv \
+    && /opt/kafka/venv/bin/python -m pip install --only-binary :all: --constraint /usr/src/raftkafka/requirements.lock /usr/src/raftkafka \
+    && /opt/kafka/venv/bin/python -m raftkafka.tools.scripts /opt/kafka/bin /opt/kafka/venv/bin/raftkafka
+
+FROM python:3.14-slim
+RUN useradd --uid 1000 --create-home appuser && install -d -o appuser -g appuser /var/lib/kafka/data
+COPY --from=build /opt/kafka /opt/kafka
+COPY --chmod=755 docker /opt/kafka/docker
+ENV PATH=/opt/kafka/bin:/opt/kafka/venv/bin:$PATH
+USER appuser
+VOLUME /var/lib/kafka/data
+EXPOSE 9092
+CMD ["/opt/kafka/docker/start"]

@@ -17,7 +17,13 @@ from raftkafka.tools.registry import SCRIPTS, TOOLS
 from raftkafka.tools.run import run_tool
 
 ROOT = Path(__file__).parents[2]
-PAGES = [ROOT / "README.md", ROOT / "ARCHITECTURE.md", ROOT / "CHANGELOG.md", *sorted((ROOT / "docs").glob("*.md"))]
+PAGES = [
+    ROOT / "README.md",
+    ROOT / "ARCHITECTURE.md",
+    ROOT / "CHANGELOG.md",
+    ROOT / "CONTRIBUTING.md",
+    *sorted((ROOT / "docs").glob("*.md")),
+]
 MAKEFILE = (ROOT / "Makefile").read_text()
 
 MAKE = re.compile(r"(?<![\w-])make ([a-z][a-z-]*)((?: +[A-Z_]+=\S*)*)")

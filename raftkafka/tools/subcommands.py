@@ -40,9 +40,11 @@ class CommandParser(argparse.ArgumentParser):
         examples: Sequence[str] = (),
         help_exit_code: int = 0,
         bare_errors: bool = False,
-        prog: str | None = None,
+        **from_add_parser: object,
     ) -> None:
         super().__init__(prog=script, formatter_class=argparse.RawDescriptionHelpFormatter, add_help=False, allow_abbrev=True)
+        del from_add_parser  # argparse passes `prog` to the parser of a command, and since Python 3.14 also `color`.
+        self.color = False  # Apache Kafka's tools print plain text.
         self.examples = list(examples)
         self.summary = summary
         self.help_exit_code = help_exit_code

@@ -79,13 +79,14 @@ def check_secured_cluster(program: Path, folder: Path) -> None:
     admin = folder / ".raftkafka" / "dev" / "security" / "admin.properties"
     connection = ("--bootstrap-server", f"localhost:{port}", "--command-config", admin)
     try:
-        welcome = run(program, "cluster", "up", "--port", str(port), "--secure", cwd=folder)
+        run(program, "cluster", "up", "--port", str(port), "--secure", cwd=folder)
         run(program, "topics", *connection, "--create", "--topic", "orders", "--config", "compression.type=lz4", cwd=folder)
         run(program, "console-producer", *connection, "--topic", "orders", "--compression-codec", "zstd", cwd=folder, stdin="a" * 500)
+        assert "LeaderId" in run(program, "metadata-quorum", *connection, "describe", "--status", cwd=folder)
         subscription = ("--include", "ord.*", "--command-property", "group.protocol=consumer", "--from-beginning")
         assert run(program, "console-consumer", *connection, *subscription, "--max-messages", "1", cwd=folder).strip() == "a" * 500
 
-        (console,) = set(re.findall(r"http://127\.0\.0\.1:\d+", welcome))
+        console = json.loads((folder / ".raftkafka" / "dev" / "console.json").read_text())["address"].rstrip("/")
         (password,) = re.findall(r'password="([^"]+)"', admin.read_text())
         authorization = {"Authorization": f"Basic {base64.b64encode(f'admin:{password}'.encode()).decode()}"}
         opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))

@@ -140,7 +140,7 @@ async def test_a_bad_response_keeps_the_keys_and_is_retried(issuer: Issuer, monk
 )
 def test_an_endless_response_ends_at_the_size_limit(issuer: Issuer, start: bytes, repeated: bytes) -> None:
     issuer.response = lambda: itertools.chain([start], itertools.repeat(repeated * 100))
-    with pytest.raises(FetchError, match="larger than 1000 bytes"):
+    with pytest.raises(FetchError, match=r"larger than 1000 bytes|more than 100 "):  # Newer Pythons have limits of their own.
         fetch(issuer.url, max_bytes=1_000, timeout_s=600)
 
 

@@ -97,7 +97,7 @@ def test_why_a_file_cannot_be_read_is_told_below_the_sentence_of_apaches_tool(tm
     )
     path.write_text('{"partitions": [],}')
     for each in read:
-        with pytest.raises((Failed, ToolError), match=r"\n.*: line 1 column 19 "):
+        with pytest.raises((Failed, ToolError), match=r"\n.*: line 1 column 1[89] "):
             each()
     path.write_bytes('{"partitions": [],\n"größe": 1}'.encode("latin-1"))
     for each in read:

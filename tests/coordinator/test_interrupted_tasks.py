@@ -432,10 +432,10 @@ PACKAGES = ("broker", "controller", "coordinator", "group", "metadata", "raft", 
 TASK_TYPE = re.compile(r"Work|Assigning|Iterator\[int\]|Generator\[int, .*")
 
 OUTSIDE_COORDINATORS = {
-    "broker.crowds": "never cancelled",
-    "broker.hanging_transactions": "never cancelled",
-    "broker.metadata_flow": "cancelled only by a snapshot; tests/broker/test_metadata_replay.py does that at every step",
-    "broker.metadata_replay": "part of the tasks of broker.metadata_flow",
+    "broker.requests.group_request_throttle": "never cancelled",
+    "broker.coordinators.hanging_transactions": "never cancelled",
+    "broker.quorum.metadata_publisher": "cancelled only by a snapshot; tests/broker/test_metadata_replay.py does that at every step",
+    "broker.quorum.metadata_replay": "part of the tasks of broker.quorum.metadata_publisher",
     "replication.replica_manager": "never cancelled",
     "replication.transitions": "never cancelled",
 }
@@ -476,4 +476,4 @@ def test_every_sliced_task_is_run_by_a_scenario() -> None:
 
 
 def test_only_known_modules_cancel_tasks() -> None:
-    assert [module for module, text in sources() if "slices.cancel(" in text] == ["broker.metadata_flow", "coordinator.runtime"]
+    assert [module for module, text in sources() if "slices.cancel(" in text] == ["broker.quorum.metadata_publisher", "coordinator.runtime"]

@@ -27,7 +27,7 @@ def test_key_acts_or_says_why_not(key: str) -> None:
 
 
 def test_what_a_key_sets_is_read_somewhere() -> None:
-    text = "\n".join(path.read_text() for path in SOURCES.rglob("*.py") if path != SOURCES / "broker" / "config.py")
+    text = "\n".join(path.read_text() for path in SOURCES.rglob("*.py") if path != SOURCES / "broker" / "config" / "broker_config.py")
     read = set(re.findall(r"\.([a-z][a-z0-9_]+)\b", text))
     assert [key for key, attribute in ATTRIBUTE_OF_KEY.items() if attribute not in read] == []
 

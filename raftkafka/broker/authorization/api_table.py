@@ -7,8 +7,8 @@ from operator import attrgetter
 from typing import Any
 
 from raftkafka.base.errors import ApiError, ErrorCode
-from raftkafka.broker.authorization import response_filters as answers
-from raftkafka.broker.authorization import special_checks as special
+from raftkafka.broker.authorization import response_filters
+from raftkafka.broker.authorization import special_checks
 from raftkafka.broker.authorization.checks import (
     Judge,
     Question,
@@ -56,28 +56,28 @@ def _balance_without_execution(question: Question) -> Verdict:
     return of_cluster(DESCRIBE)(question)
 
 
-_OWN_OPERATIONS = finishing(answers.own_operations)
+_OWN_OPERATIONS = finishing(response_filters.own_operations)
 
 JUDGES: Mapping[int, Judge] = {
     2: each(TOPIC, DESCRIBE, "topics"),
-    3: all_of(special.metadata, _OWN_OPERATIONS),
+    3: all_of(special_checks.metadata, _OWN_OPERATIONS),
     8: all_of(whole(GROUP, READ, "group_id"), each(TOPIC, READ, "topics")),
-    9: special.offset_fetch_groups,
-    10: special.find_coordinator,
+    9: special_checks.offset_fetch_groups,
+    10: special_checks.find_coordinator,
     11: whole(GROUP, READ, "group_id"),
     12: whole(GROUP, READ, "group_id"),
     13: whole(GROUP, READ, "group_id"),
     14: whole(GROUP, READ, "group_id"),
     15: all_of(each(GROUP, DESCRIBE, "groups"), _OWN_OPERATIONS),
-    16: finishing(answers.groups_for_who_sees_all),
+    16: finishing(response_filters.groups_for_who_sees_all),
     17: free,
     18: free,
-    19: all_of(special.create_topics, finishing(answers.configs_of_created)),
-    20: special.delete_topics,
+    19: all_of(special_checks.create_topics, finishing(response_filters.configs_of_created)),
+    20: special_checks.delete_topics,
     21: each(TOPIC, DELETE, "topics"),
-    22: special.init_producer_id,
+    22: special_checks.init_producer_id,
     23: any_of(of_cluster(CLUSTER_ACTION), each(TOPIC, DESCRIBE, "topics")),
-    24: special.add_partitions_to_txn,
+    24: special_checks.add_partitions_to_txn,
     25: all_of(whole(TRANSACTIONAL_ID, WRITE, "transactional_id"), whole(GROUP, READ, "group_id")),
     26: whole(TRANSACTIONAL_ID, WRITE, "transactional_id"),
     27: of_cluster(ALTER, CLUSTER_ACTION),
@@ -85,18 +85,18 @@ JUDGES: Mapping[int, Judge] = {
     29: of_cluster(DESCRIBE),
     30: of_cluster(ALTER),
     31: of_cluster(ALTER),
-    32: special.configs(Operation.DESCRIBE_CONFIGS),
-    33: special.configs(Operation.ALTER_CONFIGS),
+    32: special_checks.configs(Operation.DESCRIBE_CONFIGS),
+    33: special_checks.configs(Operation.ALTER_CONFIGS),
     34: of_cluster(ALTER),
     35: of_cluster(DESCRIBE),
     36: free,
     37: each(TOPIC, ALTER, "topics"),
     42: each(GROUP, DELETE, "groups_names"),
     43: of_cluster(ALTER),
-    44: special.configs(Operation.ALTER_CONFIGS),
+    44: special_checks.configs(Operation.ALTER_CONFIGS),
     45: of_cluster(ALTER),
     46: of_cluster(DESCRIBE),
-    47: all_of(whole(GROUP, DELETE, "group_id"), special.offset_delete_topics),
+    47: all_of(whole(GROUP, DELETE, "group_id"), special_checks.offset_delete_topics),
     48: of_cluster(Operation.DESCRIBE_CONFIGS),
     49: of_cluster(Operation.ALTER_CONFIGS),
     50: of_cluster(DESCRIBE),
@@ -106,19 +106,19 @@ JUDGES: Mapping[int, Judge] = {
     60: _OWN_OPERATIONS,
     61: each(TOPIC, READ, "topics"),
     64: of_cluster(ALTER),
-    65: all_of(each(TRANSACTIONAL_ID, DESCRIBE, "transactional_ids"), finishing(answers.topics_of_transactions)),
-    66: finishing(answers.only_described("transaction_states", TRANSACTIONAL_ID, "transactional_id")),
+    65: all_of(each(TRANSACTIONAL_ID, DESCRIBE, "transactional_ids"), finishing(response_filters.topics_of_transactions)),
+    66: finishing(response_filters.only_described("transaction_states", TRANSACTIONAL_ID, "transactional_id")),
     68: all_of(whole(GROUP, READ, "group_id"), _subscribed),
-    69: all_of(each(GROUP, DESCRIBE, "group_ids"), finishing(answers.described_groups), _OWN_OPERATIONS),
+    69: all_of(each(GROUP, DESCRIBE, "group_ids"), finishing(response_filters.described_groups), _OWN_OPERATIONS),
     74: of_cluster(Operation.DESCRIBE_CONFIGS),
     75: all_of(each(TOPIC, DESCRIBE, "topics"), _OWN_OPERATIONS),
     76: all_of(whole(GROUP, READ, "group_id"), _subscribed),
-    77: all_of(each(GROUP, DESCRIBE, "group_ids"), finishing(answers.described_groups), _OWN_OPERATIONS),
+    77: all_of(each(GROUP, DESCRIBE, "group_ids"), finishing(response_filters.described_groups), _OWN_OPERATIONS),
     78: whole(GROUP, READ, "group_id"),
     79: whole(GROUP, READ, "group_id"),
     80: of_cluster(ALTER),
     81: of_cluster(ALTER),
-    90: special.share_group_offsets,
+    90: special_checks.share_group_offsets,
     91: all_of(whole(GROUP, READ, "group_id"), _readable),
     92: all_of(whole(GROUP, DELETE, "group_id"), _readable),
     10_001: any_of(of_cluster(ALTER), _balance_without_execution),

@@ -1,0 +1,4 @@
+"""Connects the replica manager (`replication`) to the rest of the node.
+
+Read `replica_bridge.py` first: it routes the replica manager's outputs. `fetch_links.py` carries the followers' Fetch requests.
+"""

@@ -22,7 +22,7 @@ AT_ONCE, WITHIN_MS = 10, 100
 US_PER_REQUEST = 600
 """About how long one takes."""
 
-_SHARE_STATES = ("share.state_records", "share.coordinator", "broker.share_state_messages")
+_SHARE_STATES = ("share.state_records", "share.coordinator", "broker.coordinators.share_state_messages")
 CODE = {
     68: ("group.consumer.values", "group.consumer.changes", "group.consumer.consumer_group", "group.consumer.heartbeat"),
     76: ("group.consumer.values", "group.consumer.pace", "group.share.share_group", "group.share.heartbeat", *_SHARE_STATES),

@@ -36,7 +36,7 @@ class Acknowledgements:
 
     def __init__(self, replicas: Replicas) -> None:
         self._replicas = replicas
-        self._outlive = replicas.applies(Rule.ANSWERS_OUTLIVE_LEADERSHIP)
+        self._unsafe_reject_on_leader_change = replicas.is_disabled(Rule.ANSWERS_OUTLIVE_LEADERSHIP)
         self.deadlines: Deadlines[PendingProduce] = Deadlines(granularity_ms=16)
 
     def wait(self, pending: PendingProduce, deadline_ms: int, *, for_all: bool) -> None:
@@ -101,7 +101,7 @@ class Acknowledgements:
 
     def leadership_lost(self, partition: Partition) -> None:
         """Handles the loss of the leadership. The waiters stay, and fetching from the next leader reveals the outcome of their appends."""
-        if not self._outlive:
+        if self._unsafe_reject_on_leader_change:
             self._reject(partition, self._take(partition))
 
     def removed(self, partition: Partition) -> None:

@@ -45,7 +45,7 @@ def record_follower_progress(replicas: Replicas, fetched: FetchedPartition, now_
     try:
         partition = find_partition(replicas, fetched)
         leader = _check(partition, context, requested)
-        if leader is None or (replicas.checks_divergence and diverging_epoch(partition, requested) is not None):
+        if leader is None or (not replicas.unsafe_ignore_divergence and diverging_epoch(partition, requested) is not None):
             return None
         _check_bounds(partition, requested.fetch_offset)
     except ApiError:
@@ -105,7 +105,7 @@ def _read(
     may_be_deposed = replicas.has_lost_session and context.replica_id < 0 and leader is not None and replicas.may_be_replaced(partition)
     if may_be_deposed and offset > log.log_end_offset:  # OFFSET_OUT_OF_RANGE would make the consumer reset its position.
         raise ApiError(ErrorCode.NOT_LEADER_OR_FOLLOWER, SESSION_EXPIRED)
-    diverging = diverging_epoch(partition, requested) if replicas.checks_divergence else None
+    diverging = None if replicas.unsafe_ignore_divergence else diverging_epoch(partition, requested)
     if diverging is None:
         _check_bounds(partition, offset)
     result.high_watermark = high_watermark
@@ -133,7 +133,7 @@ def _read(
             result.preferred_read_replica = preferred_read_replica(replicas, leader, rack=context.rack_id, fetch_offset=offset)
             if result.preferred_read_replica != -1:
                 return
-        stops_at_lso = context.isolation_level == READ_COMMITTED and replicas.holds_at_stable_offset
+        stops_at_lso = context.isolation_level == READ_COMMITTED and not replicas.unsafe_read_past_lso
         end_offset = result.last_stable_offset if stops_at_lso else high_watermark
         if replicas.unsafe_serve_uncommitted:
             end_offset = log.log_end_offset

@@ -76,8 +76,8 @@ class LeaderFetcher:
         "_session_epoch",
         "_session_id",
         "_settings",
-        "_tells_epoch",
         "_throttle",
+        "_unsafe_omit_epoch",
         "_urgent",
         "leader_id",
         "targets",
@@ -105,7 +105,7 @@ class LeaderFetcher:
         self._leader_declined_session = False
         self._urgent = False
         self._throttle = FollowerThrottle(replicas)
-        self._tells_epoch = replicas.applies(Rule.TRUNCATE_BY_EPOCH)
+        self._unsafe_omit_epoch = replicas.is_disabled(Rule.TRUNCATE_BY_EPOCH)
 
     def add(self, partition: Partition) -> None:
         """Starts fetching the partition from its log end offset. Also called when its leader epoch changes."""
@@ -226,7 +226,7 @@ class LeaderFetcher:
             target.requested_offset,
             self._throttle.max_bytes(partition, self._settings.fetch_max_bytes, now_ms),
             current_leader_epoch=partition.leader_epoch,
-            last_fetched_epoch=log.epochs.latest_epoch if self._tells_epoch else -1,
+            last_fetched_epoch=-1 if self._unsafe_omit_epoch else log.epochs.latest_epoch,
             log_start_offset=NO_REPLICA if partition.is_leaving else log.log_start_offset,
             high_watermark=FORCE_RESPONSE if partition.truncated_waiters else partition.high_watermark,
         )

@@ -79,9 +79,11 @@ def become_follower(replicas: Replicas, partition: Partition) -> None:
     if log.latest_epoch() > partition.leader_epoch:
         _, offset = log.epochs.end_offset_for(partition.leader_epoch)
         _truncate(replicas, partition, max(offset, log.log_start_offset), reason="damaged-epoch")
-    by_epoch = replicas.applies(Rule.TRUNCATE_BY_EPOCH)
-    if (log.latest_epoch() < 0 or not by_epoch) and log.log_end_offset > partition.high_watermark:
-        _truncate(replicas, partition, partition.high_watermark, reason="no-epochs" if by_epoch else "high-watermark")
+    if log.log_end_offset > partition.high_watermark:
+        if replicas.is_disabled(Rule.TRUNCATE_BY_EPOCH):  # Unsafe: the protocol before KIP-101.
+            _truncate(replicas, partition, partition.high_watermark, reason="high-watermark")
+        elif log.latest_epoch() < 0:
+            _truncate(replicas, partition, partition.high_watermark, reason="no-epochs")
 
 
 def _handle_error(replicas: Replicas, partition: Partition, result: FetchPartitionResult) -> FetchAction:
@@ -173,7 +175,7 @@ def _truncate(replicas: Replicas, partition: Partition, offset: int, *, reason: 
 
 def _update_high_watermark(replicas: Replicas, partition: Partition, leader_high_watermark: int) -> None:
     high_watermark = min(leader_high_watermark, partition.log.log_end_offset)
-    unsafe_lower = high_watermark < partition.high_watermark and not replicas.applies(Rule.KEEP_HIGH_WATERMARK)
+    unsafe_lower = high_watermark < partition.high_watermark and replicas.is_disabled(Rule.KEEP_HIGH_WATERMARK)
     if high_watermark > partition.high_watermark or unsafe_lower:
         partition.high_watermark = high_watermark
         replicas.dirty[partition] = None

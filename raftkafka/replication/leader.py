@@ -89,13 +89,13 @@ class Leader:
     """The state of a partition's leader during one leader epoch."""
 
     __slots__ = (
-        "_counts_maximal_isr",
-        "_counts_whole_isr",
-        "_freezes",
         "_lag_max_ms",
         "_replicas",
+        "_unsafe_advance_under_min_isr",
+        "_unsafe_commit_by_majority",
         "_unsafe_concurrent_proposals",
         "_unsafe_expand_early",
+        "_unsafe_ignore_old_isr",
         "all_isr_fetched_in_epoch",
         "epoch",
         "expansion_blocked",
@@ -127,11 +127,11 @@ class Leader:
         """Whether every ISR member has fetched from this leader in this epoch. If so, no member holds records that the leader lacks."""
         self._replicas = replicas
         self._lag_max_ms = lag_max_ms
-        self._counts_maximal_isr = replicas.applies(Rule.COUNT_MAXIMAL_ISR)
-        self._counts_whole_isr = replicas.applies(Rule.COUNT_WHOLE_ISR)
-        self._unsafe_expand_early = not replicas.applies(Rule.EXPAND_PAST_EPOCH_START)
-        self._freezes = replicas.applies(Rule.FREEZE_UNDER_MIN_ISR)
-        self._unsafe_concurrent_proposals = not replicas.applies(Rule.ONE_PROPOSAL)
+        self._unsafe_ignore_old_isr = replicas.is_disabled(Rule.COUNT_MAXIMAL_ISR)
+        self._unsafe_commit_by_majority = replicas.is_disabled(Rule.COUNT_WHOLE_ISR)
+        self._unsafe_expand_early = replicas.is_disabled(Rule.EXPAND_PAST_EPOCH_START)
+        self._unsafe_advance_under_min_isr = replicas.is_disabled(Rule.FREEZE_UNDER_MIN_ISR)
+        self._unsafe_concurrent_proposals = replicas.is_disabled(Rule.ONE_PROPOSAL)
         self.update(registration, now_ms)
 
     def update(self, registration: PartitionRegistration, now_ms: int) -> None:
@@ -208,9 +208,9 @@ class Leader:
 
     def advance_high_watermark(self, now_ms: int) -> bool:
         """Advances the high watermark to the lowest log end offset in the maximal ISR. Returns whether it advanced."""
-        if len(self.isr) < self.min_isr and self._freezes:
+        if len(self.isr) < self.min_isr and not self._unsafe_advance_under_min_isr:
             return False
-        if not self._counts_whole_isr:
+        if self._unsafe_commit_by_majority:
             return self._unsafe_advance_by_majority()
         end_offset = self.partition.log.log_end_offset
         if end_offset <= self.partition.high_watermark:
@@ -256,9 +256,11 @@ class Leader:
         if self._must_wait_to_propose or self.expansion_blocked or len(self.isr) > len(self.followers):
             return None
         high_watermark = self.partition.high_watermark
-        if high_watermark < self.start_offset and not (self.under_min_isr or self._unsafe_expand_early):
+        enough = max(high_watermark, self.start_offset)
+        if self._unsafe_expand_early:
+            enough = high_watermark
+        elif high_watermark < self.start_offset and not self.under_min_isr:
             return None
-        enough = high_watermark if self._unsafe_expand_early else max(high_watermark, self.start_offset)
         end_offset = self.partition.log.log_end_offset
         joining = [
             progress.node_id
@@ -318,7 +320,9 @@ class Leader:
             leader_recovery_state=RECOVERED,
         )
         self.pending = IsrProposal(item=item, isr=isr)
-        self.maximal_isr = frozenset(self.isr) | frozenset(isr) if self._counts_maximal_isr else frozenset(isr)
+        self.maximal_isr = frozenset(self.isr) | frozenset(isr)
+        if self._unsafe_ignore_old_isr:
+            self.maximal_isr = frozenset(isr)
         return self.pending
 
     def _fetched_broker_epoch(self, node_id: NodeId) -> int:

@@ -52,12 +52,13 @@ class ProduceService:
         self._replicas = replicas
         self._acknowledgements = acknowledgements
         self._gaps = replicas.gaps
-        self._waits = replicas.applies(Rule.ACKS_ALL_WAITS)
+        self._unsafe_ack_before_commit = replicas.is_disabled(Rule.ACKS_ALL_WAITS)
 
     def produce(self, entries: Sequence[ProduceEntry], *, acks: int, timeout_ms: int, wall_ms: int, now_ms: int, done: ProduceDone) -> None:
         """Appends each entry. Calls `done` with one result per entry, in order, now or in a later `process_pending` or `tick`."""
         results: list[ProducePartitionResult] = []
         pending = PendingProduce(results, done)
+        waits_for_isr = acks == ACKS_ALL and not self._unsafe_ack_before_commit
         for entry in entries:
             key = entry.key
             result = ProducePartitionResult(topic=entry.topic, topic_id=key.topic_id, partition=key.partition)
@@ -86,7 +87,7 @@ class ProduceService:
             result.log_append_time_ms = appended.log_append_time_ms
             result.log_start_offset = appended.log_start_offset
             partition = leader.partition
-            ack_end_offset = partition.high_watermark if acks == ACKS_ALL and self._waits else partition.ack_end_offset
+            ack_end_offset = partition.high_watermark if waits_for_isr else partition.ack_end_offset
             if acks and ack_end_offset <= appended.last_offset:
                 is_idempotent = entry.records[PRODUCER_ID_START] < NEGATIVE
                 waiter = AckWaiter(partition, appended.last_offset + 1, result, pending, is_idempotent=is_idempotent)
@@ -96,7 +97,7 @@ class ProduceService:
         if not pending.waiters:
             done(results)
             return
-        self._acknowledgements.wait(pending, now_ms + timeout_ms, for_all=acks == ACKS_ALL and self._waits)
+        self._acknowledgements.wait(pending, now_ms + timeout_ms, for_all=waits_for_isr)
 
     def _reject_if_replaceable(self, leader: Leader, acks: int) -> None:
         """Rejects appends on a leader whose session has expired. If it seems to be the last survivor, `append` reports the missing

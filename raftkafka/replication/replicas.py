@@ -23,18 +23,16 @@ class Replicas:
     """The hosted partitions by key. `dirty` holds those whose offsets or role changed since the last `process_pending`."""
 
     __slots__ = (
-        "_requires_active",
-        "_requires_broker_epoch",
+        "_unsafe_admit_fenced",
+        "_unsafe_ignore_broker_epoch",
         "broker_epoch",
         "by_key",
-        "checks_divergence",
         "dirty",
         "disabled_rules",
         "failures",
         "flushed",
         "gaps",
         "has_lost_session",
-        "holds_at_stable_offset",
         "image",
         "log_starts_moved",
         "node_id",
@@ -43,6 +41,8 @@ class Replicas:
         "throttle",
         "traffic",
         "unreachable",
+        "unsafe_ignore_divergence",
+        "unsafe_read_past_lso",
         "unsafe_serve_uncommitted",
         "voters",
         "watched",
@@ -59,11 +59,11 @@ class Replicas:
     ) -> None:
         self.node_id = node_id
         self.disabled_rules = disabled_rules
-        self.checks_divergence = self.applies(Rule.CHECK_DIVERGENCE)
-        self.holds_at_stable_offset = self.applies(Rule.HOLD_AT_STABLE_OFFSET)
-        self.unsafe_serve_uncommitted = not self.applies(Rule.SERVE_BELOW_HIGH_WATERMARK)
-        self._requires_active = self.applies(Rule.REFUSE_FENCED_IN_ISR)
-        self._requires_broker_epoch = self.applies(Rule.REQUIRE_BROKER_EPOCH)
+        self.unsafe_ignore_divergence = self.is_disabled(Rule.CHECK_DIVERGENCE)
+        self.unsafe_read_past_lso = self.is_disabled(Rule.HOLD_AT_STABLE_OFFSET)
+        self.unsafe_serve_uncommitted = self.is_disabled(Rule.SERVE_BELOW_HIGH_WATERMARK)
+        self._unsafe_admit_fenced = self.is_disabled(Rule.REFUSE_FENCED_IN_ISR)
+        self._unsafe_ignore_broker_epoch = self.is_disabled(Rule.REQUIRE_BROKER_EPOCH)
         self.rack_aware = rack_aware
         self.failures = failures or Failures()
         self.broker_epoch = -1
@@ -85,9 +85,9 @@ class Replicas:
         self.log_starts_moved = False
         """Whether DeleteRecords advanced a log start offset since the last `process_pending`. The new offsets must be checkpointed soon."""
 
-    def applies(self, rule: Rule) -> bool:
-        """Returns whether a safety rule is enabled. Hot paths check it once, at construction, and keep the result."""
-        return rule not in self.disabled_rules
+    def is_disabled(self, rule: Rule) -> bool:
+        """Returns whether a safety rule is switched off for teaching. Hot paths keep the result in an `unsafe_` attribute."""
+        return rule in self.disabled_rules
 
     def log_flushed(self, log: PartitionLog) -> None:
         """Records a completed flush. The requests that waited for it continue in the next `process_pending`."""
@@ -153,12 +153,12 @@ class Replicas:
         Its log directory must be online (KIP-858).
         """
         broker = self.image.brokers.get(node_id)
-        if broker is None or not (broker.is_active or not self._requires_active):
+        if broker is None or not (broker.is_active or self._unsafe_admit_fenced):
             return False
         registration = self.image.partition(key)
         if registration is not None and registration.directories and not broker.has_online(registration.directory(node_id)):
             return False
-        return fetched_broker_epoch in (broker.broker_epoch, -1) or not self._requires_broker_epoch
+        return fetched_broker_epoch in (broker.broker_epoch, -1) or self._unsafe_ignore_broker_epoch
 
 
 LEADER_HINT_ERRORS = frozenset({ErrorCode.NOT_LEADER_OR_FOLLOWER, ErrorCode.FENCED_LEADER_EPOCH})

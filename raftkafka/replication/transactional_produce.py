@@ -78,7 +78,7 @@ class TransactionalProduce:
         """Sends a request to the transaction coordinator. None if there is no coordinator."""
         self.verifies = True
         """`transaction.partition.verification.enable`: whether to verify batches from clients that call AddPartitionsToTxn themselves."""
-        self._may_verify = replicas.applies(Rule.VERIFY_BEFORE_APPEND)
+        self._unsafe_skip_verification = replicas.is_disabled(Rule.VERIFY_BEFORE_APPEND)
         self._replicas = replicas
         self._produce = produce
         self._markers = markers
@@ -98,7 +98,7 @@ class TransactionalProduce:
     ) -> None:
         """Like `ProduceService.produce`, but first verifies the batches that begin a transaction."""
         producer_id = _producer_id(entries)
-        needs_verification = self.ask is not None and ((self.verifies and self._may_verify) or transaction.has_own_epoch)
+        needs_verification = self.ask is not None and ((self.verifies and not self._unsafe_skip_verification) or transaction.has_own_epoch)
         problem = _problem(entries) if needs_verification and len(entries) > 1 else None
         if problem is not None:
             done([self._error_result(entry, problem) for entry in entries])

@@ -101,11 +101,12 @@ class Retention:
         self._end_offset = keys.end_offset
         self._wall_ms = wall_ms
         self._new_horizon_ms = wall_ms + log.config.delete_retention_ms
-        self._keeps_tombstones = Rule.KEEP_TOMBSTONES not in disabled_rules
+        self._unsafe_drop_tombstones = Rule.KEEP_TOMBSTONES in disabled_rules
         self._epoch_starts = dict.fromkeys(start_offset for _, start_offset in log.epochs.entries)
         self._producer_batches: dict[int, tuple[int, ...]] = {}
         self._bare_producers: dict[int, int] = {}
-        for entry in log.producers.entries if Rule.KEEP_PRODUCER_BATCHES not in disabled_rules else ():
+        unsafe_drop_producer_batches = Rule.KEEP_PRODUCER_BATCHES in disabled_rules
+        for entry in () if unsafe_drop_producer_batches else log.producers.entries:
             self._producer_batches[entry.producer_id] = tuple(batch.last_offset for batch in entry.batches)
             if not entry.batches:
                 self._bare_producers[entry.producer_id] = entry.producer_epoch
@@ -143,7 +144,7 @@ class Retention:
 
     def _clean_records(self, batch: bytes, header: BatchHeader) -> Generator[Worked, None, bytes]:
         horizon_ms = delete_horizon_ms(header)
-        tombstones_stay = self._keeps_tombstones and (horizon_ms is None or horizon_ms > self._wall_ms)
+        tombstones_stay = not self._unsafe_drop_tombstones and (horizon_ms is None or horizon_ms > self._wall_ms)
         latest = self._latest
         plain = readable_records(batch, header)
         if plain is None:

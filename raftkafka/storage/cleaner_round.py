@@ -163,18 +163,18 @@ class CleaningRound:
         for aborted in transactions.kept:
             self._writing.transaction_index.append(aborted)
         paths = finish_cleaned_segment(self._writing)
-        atomically = Rule.SWAP_ATOMICALLY not in self._disabled_rules
-        if atomically:
+        unsafe_skip_sync = Rule.SWAP_ATOMICALLY in self._disabled_rules
+        if not unsafe_skip_sync:
             yield Sync(paths)
         self._writing = None
         cleaned = self.log.swap_in(group)
         self._segments_version = self.log.segments.version
         self._replaced = replaced_paths(self.log.directory, group)
-        if atomically:
-            yield Sync((cleaned.log_path,))  # `synced` then deletes the replaced files
-            yield Sync((cleaned.log_path,))
-        else:
+        if unsafe_skip_sync:
             self.synced()
+            return
+        yield Sync((cleaned.log_path,))  # `synced` then deletes the replaced files
+        yield Sync((cleaned.log_path,))
 
     def _count(self, group: Sequence[LogSegment], output: _Output) -> None:
         result = self.result

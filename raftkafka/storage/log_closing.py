@@ -29,13 +29,13 @@ def closing_logs(
     logs: Sequence[PartitionLog],
     flushes: LogFlushes,
     *,
-    syncs_first: bool,
+    unsafe_skip_sync: bool,
     report_offline: Callable[[PartitionLog, str], None],
     observe: Callable[[Observed], None],
     finish: Callable[[], None],
 ) -> Generator[int, None, None]:
     """Closes the logs bit by bit."""
-    stop = _Stop(directory, logs, flushes, syncs_first=syncs_first, observe=observe, finish=finish)
+    stop = _Stop(directory, logs, flushes, unsafe_skip_sync=unsafe_skip_sync, observe=observe, finish=finish)
     looked_at = 0
     for index, log in enumerate(logs):
         if log.offline_reason is not None:
@@ -65,14 +65,14 @@ class _Stop:
         logs: Sequence[PartitionLog],
         flushes: LogFlushes,
         *,
-        syncs_first: bool,
+        unsafe_skip_sync: bool,
         observe: Callable[[Observed], None],
         finish: Callable[[], None],
     ) -> None:
         self._directory = directory
         self._all = logs
         self._flushes = flushes
-        self._syncs_first = syncs_first
+        self._unsafe_skip_sync = unsafe_skip_sync
         self._observe = observe
         self._finish = finish
         self._logs: list[tuple[PartitionLog, int]] = []
@@ -97,7 +97,7 @@ class _Stop:
         syncs, self._syncs = self._syncs, []
         self._under_way += 1
         flush = Flush(directory=self._directory, logs=logs, done=lambda: self._flushed(left))
-        self._flushes.begin(flush, syncs=syncs if self._syncs_first else ())
+        self._flushes.begin(flush, syncs=() if self._unsafe_skip_sync else syncs)
 
     def _flushed(self, left: int) -> None:
         self._under_way -= 1

@@ -427,7 +427,7 @@ class LogManager:
                     directory,
                     self._logs_in(directory),
                     self._flushes,
-                    syncs_first=Rule.SYNC_BEFORE_MARKER not in self._settings.disabled_rules,
+                    unsafe_skip_sync=Rule.SYNC_BEFORE_MARKER in self._settings.disabled_rules,
                     report_offline=self._report_offline,
                     observe=self._observe,
                     finish=partial(self._finish_stop, directory, broker_epoch),
@@ -628,7 +628,7 @@ class LogManager:
 
     def _cleanable_end(self, log: PartitionLog) -> int:
         """Up to where a log is committed, and free of open transactions."""
-        if Rule.CLEAN_BELOW_HIGH_WATERMARK in self._settings.disabled_rules:
+        if Rule.CLEAN_BELOW_HIGH_WATERMARK in self._settings.disabled_rules:  # Unsafe: compacts uncommitted records.
             return log.log_end_offset
         if log in self.moves:
             return 0  # the copy may already have a record whose tombstone or transaction marker the cleaner would remove

@@ -109,9 +109,9 @@ class PartitionLog:
         self._retired: list[LogSegment] = []
         self.on_disk_failure: Callable[[PartitionLog], None] | None = None
         """Called when a failed disk operation has taken the log offline."""
-        self._checks_sequences = Rule.CHECK_SEQUENCE not in disabled_rules
-        self._names_latest_time = Rule.NAME_LATEST_TIME not in disabled_rules
-        self._derives_producers = Rule.REPLICATE_PRODUCER_STATE not in disabled_rules
+        self._unsafe_skip_sequence_check = Rule.CHECK_SEQUENCE in disabled_rules
+        self._unsafe_keep_max_timestamp = Rule.NAME_LATEST_TIME in disabled_rules
+        self._unsafe_skip_producer_state = Rule.REPLICATE_PRODUCER_STATE in disabled_rules
         self._disk = disk
         self._writes: tuple[FileWrite, ...] = ()
         self._is_closed = False
@@ -220,7 +220,7 @@ class PartitionLog:
         header = read_produced_batch(records, config, origin)
         name = f"{self.topic}-{self.partition}"
         checked = checked_batch(
-            records, header, config, origin, wall_ms=wall_ms, partition_name=name, names_latest_time=self._names_latest_time
+            records, header, config, origin, wall_ms=wall_ms, partition_name=name, unsafe_keep_max_timestamp=self._unsafe_keep_max_timestamp
         )
         if checked is not records:
             records = checked
@@ -228,7 +228,7 @@ class PartitionLog:
         marker: EndTransactionMarker | None = None
         if header.producer_id >= 0:
             if origin is AppendOrigin.CLIENT:
-                known = self._checked(header) if self._checks_sequences else None
+                known = None if self._unsafe_skip_sequence_check else self._checked(header)
                 if known is not None:
                     return self._duplicate(known, len(records))
             elif header.attributes & CONTROL_FLAG:
@@ -561,7 +561,7 @@ class PartitionLog:
         """Derives the producer states anew, bit by bit: from the newest snapshot, and the batches behind it, also those that were deleted
         and are still there: their producers may send them again (KIP-360). `replaying_producers` says what the offsets mean."""
         self.producers.clear()
-        if not self._derives_producers:
+        if self._unsafe_skip_producer_state:
             return
         first_offset = min(self._segments[0].base_offset, self.log_start_offset)
         start_offset = producer_snapshots.load_newest(self._disk, self.directory, self.producers, first_offset, self.log_end_offset)
@@ -688,7 +688,7 @@ class PartitionLog:
         for (position, header), extent in zip(portion.found, extents, strict=True):
             if header.partition_leader_epoch != self.epochs.latest_epoch and header.partition_leader_epoch != NO_EPOCH:
                 self.epochs.assign(header.partition_leader_epoch, header.base_offset)
-            if header.producer_id >= 0 and self._derives_producers:
+            if header.producer_id >= 0 and not self._unsafe_skip_producer_state:
                 marker = read_end_transaction_marker(portion.data, position) if header.attributes & CONTROL_FLAG else None
                 self._note_producer(header, extent, marker)
 

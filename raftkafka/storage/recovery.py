@@ -119,7 +119,7 @@ def opening_log(
             scanned = _Recovery(disk, directory, segments, recovery_point, observe, config)
             scanned.has_epochs = epochs is not None
             scanned.before_loss = before_loss
-            scanned.checks_crc = Rule.SCAN_AFTER_CRASH not in disabled_rules
+            scanned.unsafe_skip_crc = Rule.SCAN_AFTER_CRASH in disabled_rules
             if nothing_lost:
                 scanned.landmark = landmarks.find(disk, directory)
             yield from scanned.run()
@@ -239,7 +239,7 @@ class _Recovery:
         config: LogConfig,
     ) -> None:
         self.epochs: list[tuple[int, int]] = []
-        self.checks_crc = True
+        self.unsafe_skip_crc = False
         self.before_loss: Callable[[], None] = lambda: None
         self.has_epochs = True
         """Whether the epochs before the recovery point are known; without them everything is scanned."""
@@ -378,7 +378,7 @@ class _Recovery:
             segment,
             epoch=self.epochs[-1][0] if self.epochs else NO_EPOCH,
             may_have_gaps=self._has_gaps,
-            checks_crc=self.checks_crc,
+            unsafe_skip_crc=self.unsafe_skip_crc,
             index_interval_bytes=index_interval_bytes,
             goes_on=goes_on,
         )

@@ -37,7 +37,7 @@ class RunningMarker:
     def __init__(self, disk: Disk, directories: Callable[[], Iterable[LogDirectory]], disabled_rules: Rules) -> None:
         self._disk = disk
         self._directories = directories
-        self._any_boot = Rule.TELL_KILLS_FROM_POWER_CUTS in disabled_rules
+        self._unsafe_ignore_reboot = Rule.TELL_KILLS_FROM_POWER_CUTS in disabled_rules
 
     def killed_epoch(self) -> int:
         """The epoch of the broker that was killed here and has lost nothing of what it wrote; -1 when something may be missing."""
@@ -63,6 +63,10 @@ class RunningMarker:
         try:
             stored = json.loads(self._disk.read_file(path)) if self._disk.exists(path) else {}
             is_same_boot = bool(self._disk.boot_id) and stored["boot"] == self._disk.boot_id
-            return int(stored["brokerEpoch"]) if stored["version"] == VERSION and (is_same_boot or self._any_boot) else NOTHING_KNOWN
+            return (
+                int(stored["brokerEpoch"])
+                if stored["version"] == VERSION and (is_same_boot or self._unsafe_ignore_reboot)
+                else NOTHING_KNOWN
+            )
         except (DiskError, ValueError, KeyError, TypeError):
             return NOTHING_KNOWN

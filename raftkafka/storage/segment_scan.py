@@ -59,7 +59,7 @@ def scan_segment(
     *,
     epoch: int,
     may_have_gaps: bool,
-    checks_crc: bool = True,
+    unsafe_skip_crc: bool = False,
     index_interval_bytes: int | None = None,
     goes_on: bool = False,
 ) -> Generator[int, None, SegmentScan]:
@@ -78,7 +78,9 @@ def scan_segment(
         inside = 0
         batch_count = 0
         while inside < len(chunk):
-            problem, header, needed = _examine(chunk, inside, found.next_offset, epoch, remaining=size - found.end - inside, crc=checks_crc)
+            problem, header, needed = _examine(
+                chunk, inside, found.next_offset, epoch, remaining=size - found.end - inside, unsafe_skip_crc=unsafe_skip_crc
+            )
             if problem is None and header is not None and header.base_offset > found.next_offset and not may_have_gaps:
                 # Its base offset is damaged, or it is of a history that was truncated, and a crash brought its bytes back.
                 problem = f"offset {header.base_offset} follows {found.next_offset - 1} in a log that is not compacted"
@@ -146,7 +148,7 @@ class _Indexes:
 
 
 def _examine(
-    chunk: memoryview, inside: int, next_offset: int, epoch: int, *, remaining: int, crc: bool
+    chunk: memoryview, inside: int, next_offset: int, epoch: int, *, remaining: int, unsafe_skip_crc: bool
 ) -> tuple[str | None, BatchHeader | None, int]:
     """What is wrong with the bytes at `inside`, or the header of the whole batch there, or how many bytes must be there to tell more."""
     if remaining < HEADER_SIZE:
@@ -165,7 +167,7 @@ def _examine(
         return f"offset {header.base_offset} follows {next_offset - 1}", None, 0
     if size_bytes > len(chunk) - inside:
         return None, None, size_bytes
-    if crc and not crc_matches(chunk, header, inside):
+    if not unsafe_skip_crc and not crc_matches(chunk, header, inside):
         return f"wrong checksum of the batch at offset {header.base_offset}", None, 0
     if header.partition_leader_epoch < epoch:
         return f"epoch {header.partition_leader_epoch} follows epoch {epoch} at offset {header.base_offset}", None, 0

@@ -81,7 +81,7 @@ def checked_batch(
     *,
     wall_ms: int,
     partition_name: str,
-    names_latest_time: bool = True,
+    unsafe_keep_max_timestamp: bool = False,
 ) -> Buffer:
     """The batch as it is to be stored: as it is, or changed as little as the topic and its records ask for.
 
@@ -105,7 +105,7 @@ def checked_batch(
     max_timestamp = _latest_time(plain, header, walked)
     if origin is AppendOrigin.CLIENT and _may_be_refused(header, config, walked, max_timestamp, wall_ms):
         _refuse_records(plain, header, config, wall_ms=wall_ms, partition_name=partition_name)
-    if not names_latest_time:
+    if unsafe_keep_max_timestamp:
         max_timestamp = header.max_timestamp
     attributes = header.attributes & ~(LOG_APPEND_TIME_FLAG | DELETE_HORIZON_FLAG | COMPRESSION_MASK) | target
     if target == codec and walked.is_numbered:

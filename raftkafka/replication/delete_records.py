@@ -42,7 +42,7 @@ DeleteDone = Callable[[list[DeletedRecords]], None]
 class _Waiter:
     """One partition of a pending request. `request` is None once the waiter is complete."""
 
-    leader: Leader
+    leader: Leader[Partition]
     offset: int
     result: DeletedRecords
     request: _Pending | None
@@ -90,7 +90,7 @@ class DeleteRecordsService:
         pending.remaining = len(pending.waiters)
         self.deadlines.set(pending, now_ms + timeout_ms)
 
-    def _move_start(self, leader: Leader, offset: int) -> int:
+    def _move_start(self, leader: Leader[Partition], offset: int) -> int:
         """Advances the leader's log start offset. Returns the requested offset, with -1 resolved to the high watermark."""
         partition = leader.partition
         config = partition.log.config
@@ -108,7 +108,7 @@ class DeleteRecordsService:
             self._replicas.dirty[partition] = None
         return offset
 
-    def low_watermark_moved(self, leader: Leader) -> None:
+    def low_watermark_moved(self, leader: Leader[Partition]) -> None:
         """Completes the waiters that the low watermark has reached. Called when a follower reports its log start offset or goes down."""
         waiters = self.waiting.get(leader.partition)
         if waiters is None:

@@ -36,7 +36,7 @@ def find_partition(replicas: Replicas, fetched: FetchedPartition) -> Partition:
     return replicas.find(PartitionKey(topic_id, fetched.request.partition))
 
 
-def record_follower_progress(replicas: Replicas, fetched: FetchedPartition, now_ms: int) -> Leader | None:
+def record_follower_progress(replicas: Replicas, fetched: FetchedPartition, now_ms: int) -> Leader[Partition] | None:
     """Records a follower's progress from its fetch offset, and returns the leader state.
 
     Returns None and records nothing if the fetch is rejected or the follower's log diverges.
@@ -169,7 +169,7 @@ def is_throttled(replicas: Replicas, partition: Partition, replica_id: int) -> b
     return leader is not None and replica_id not in leader.isr and replicas.throttle.covers_leader(partition.topic, partition.key.partition)
 
 
-def _check(partition: Partition, context: FetchContext, requested: FetchPartition) -> Leader | None:
+def _check(partition: Partition, context: FetchContext, requested: FetchPartition) -> Leader[Partition] | None:
     """Checks the leader epoch and this broker's role. Returns the leader state, or None if this broker serves a consumer as a follower."""
     if partition.log.offline_reason is not None or requested.current_leader_epoch != partition.leader_epoch:
         partition.require_online()

@@ -38,7 +38,12 @@ class FetchService:
     """Serves fetch requests. Calls `acknowledged` with the leader state each time a follower reports its progress."""
 
     def __init__(
-        self, replicas: Replicas, settings: ReplicaSettings, rng: random.Random, *, acknowledged: Callable[[Leader, NodeId, int], None]
+        self,
+        replicas: Replicas,
+        settings: ReplicaSettings,
+        rng: random.Random,
+        *,
+        acknowledged: Callable[[Leader[Partition], NodeId, int], None],
     ) -> None:
         self._replicas = replicas
         self._settings = settings
@@ -245,6 +250,7 @@ class FetchService:
         self, partition: Partition, *, end_moved: bool, high_watermark_moved: bool, state_changed: bool, now_ms: int
     ) -> None:
         """Marks the partition dirty in the fetches that watch it. `process_pending` then completes them."""
+        fetched: FetchedPartition
         for fetched in partition.fetches:
             context = fetched.context
             context.dirty[fetched] = None

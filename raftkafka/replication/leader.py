@@ -22,6 +22,7 @@ The leader proposes to add a follower to the ISR only if all of these conditions
 from __future__ import annotations
 
 from collections.abc import Collection
+from typing import Generic
 
 import attrs
 
@@ -30,8 +31,7 @@ from raftkafka.base.rules import Rule
 from raftkafka.coordinator.verification import Guards
 from raftkafka.metadata.control_messages import AlterPartitionItem, IsrMember
 from raftkafka.metadata.topics import RECOVERED, PartitionRegistration
-from raftkafka.replication.partition import Partition
-from raftkafka.replication.replicas import Replicas
+from raftkafka.replication.ports import LeaderContext, P
 
 UNKNOWN_OFFSET = -1
 
@@ -85,8 +85,11 @@ class IsrProposal:
     isr: tuple[NodeId, ...]
 
 
-class Leader:
-    """The state of a partition's leader during one leader epoch."""
+class Leader(Generic[P]):
+    """The state of a partition's leader during one leader epoch.
+
+    `P` is always `Partition`. It is a type parameter only because `partition.py` imports this module.
+    """
 
     __slots__ = (
         "_lag_max_ms",
@@ -110,7 +113,7 @@ class Leader:
     )
 
     def __init__(
-        self, partition: Partition, registration: PartitionRegistration, replicas: Replicas, *, lag_max_ms: int, now_ms: int
+        self, partition: P, registration: PartitionRegistration, replicas: LeaderContext[P], *, lag_max_ms: int, now_ms: int
     ) -> None:
         self.partition = partition
         self.epoch = registration.leader_epoch

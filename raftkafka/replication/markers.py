@@ -20,7 +20,7 @@ from raftkafka.coordinator.verification import marker_passes
 from raftkafka.protocol.produce_codec import ProducePartitionResult
 from raftkafka.replication.acknowledgements import Acknowledgements
 from raftkafka.replication.leader import Leader
-from raftkafka.replication.partition import AckWaiter, PendingProduce
+from raftkafka.replication.partition import AckWaiter, Partition, PendingProduce
 from raftkafka.replication.produce import ProduceService
 from raftkafka.replication.replicas import Replicas
 from raftkafka.replication.values import ProduceDone
@@ -80,7 +80,7 @@ class MarkerService:
 
     def append(
         self,
-        leader: Leader,
+        leader: Leader[Partition],
         *,
         producer_id: int,
         producer_epoch: int,

@@ -59,7 +59,7 @@ def list_offset(
     return ListedOffset()
 
 
-def _not_available(leader: Leader) -> ApiError:
+def _not_available(leader: Leader[Partition]) -> ApiError:
     return ApiError(
         ErrorCode.OFFSET_NOT_AVAILABLE,
         f"the high watermark of {leader.partition} has not reached {leader.start_offset}, where leader epoch {leader.epoch} began",

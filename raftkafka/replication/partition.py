@@ -9,19 +9,16 @@ Invariants
 from __future__ import annotations
 
 from collections import deque
-from typing import TYPE_CHECKING
+from typing import Any
 
 from raftkafka.base.errors import ApiError, ErrorCode
 from raftkafka.base.ids import NO_NODE, NodeId, PartitionKey
 from raftkafka.protocol.produce_codec import ProducePartitionResult
+from raftkafka.replication.leader import Leader
 from raftkafka.replication.values import ProduceDone
 from raftkafka.storage.config import LONG_MAX
 from raftkafka.storage.log_manager import STOPPING
 from raftkafka.storage.partition_log import PartitionLog
-
-if TYPE_CHECKING:  # a partition holds what is built on it, and calls none of it
-    from raftkafka.replication.fetch_context import FetchedPartition
-    from raftkafka.replication.leader import Leader
 
 NO_REPLICA = -2
 """The log start offset that a former leader reports after its replica was removed. It fetches only to learn the outcome of its appends. (-1
@@ -74,7 +71,7 @@ class Partition:
         self.leader_id: NodeId = NO_NODE
         self.leader_epoch = -1
         self.partition_epoch = -1
-        self.leader: Leader | None = None
+        self.leader: Leader[Partition] | None = None
         self.state_changed = False
         self.is_leaving = False
         """Whether the replica was removed from the assignment. It keeps following until its waiting produce requests are complete."""
@@ -88,7 +85,8 @@ class Partition:
         """On a follower: whether it has the leader's whole log and every ISR member has fetched from that leader. If so, truncated records
         cannot return. It is updated only while there are `truncated_waiters`.
         """
-        self.fetches: dict[FetchedPartition, None] = {}
+        self.fetches: dict[Any, None] = {}
+        """The `FetchedPartition` entries of the fetches that watch this replica. The partition only stores them, for `FetchService`."""
         self.seen_end_offset = log.log_end_offset
         self.seen_high_watermark = self.high_watermark
         self.seen_log_start_offset = log.log_start_offset
@@ -123,7 +121,7 @@ class Partition:
             raise ApiError(ErrorCode.NOT_LEADER_OR_FOLLOWER, f"this broker is stopping, and does not lead {self}")
         raise ApiError(ErrorCode.KAFKA_STORAGE_ERROR, f"the log of {self} is offline: {self.log.offline_reason}")
 
-    def require_leader(self) -> Leader:
+    def require_leader(self) -> Leader[Partition]:
         """Returns the leader state. Raises NOT_LEADER_OR_FOLLOWER if this broker is not the leader, or KAFKA_STORAGE_ERROR if the log is
         offline.
         """

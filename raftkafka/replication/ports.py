@@ -1,11 +1,13 @@
-"""The interfaces that this package depends on."""
+"""Interfaces: the logs that the replica manager uses, and the state that a `Leader` uses without importing its owners."""
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Mapping
-from typing import Protocol
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from typing import Protocol, TypeVar
 
-from raftkafka.base.ids import DirectoryId, PartitionKey
+from raftkafka.base.ids import DirectoryId, NodeId, PartitionKey
+from raftkafka.base.rules import Rule
+from raftkafka.replication.unreachable_brokers import UnreachableBrokers
 from raftkafka.storage.config import LogConfig
 from raftkafka.storage.partition_log import PartitionLog
 
@@ -43,3 +45,37 @@ class Logs(Protocol):
 
     def checkpoint(self, high_watermarks: Mapping[PartitionKey, int]) -> None:
         """Writes the checkpoint files. They become durable asynchronously."""
+
+
+class LedPartition(Protocol):
+    """The members of `Partition` that its `Leader` uses."""
+
+    key: PartitionKey
+    log: PartitionLog
+    high_watermark: int
+    partition_epoch: int
+    min_insync_replicas: int
+
+    @property
+    def ack_end_offset(self) -> int: ...
+
+    @property
+    def truncated_waiters(self) -> Sequence[object]: ...
+
+
+P = TypeVar("P", bound=LedPartition)
+
+
+class LeaderContext(Protocol[P]):
+    """The members of `Replicas` that a `Leader` uses."""
+
+    node_id: NodeId
+    broker_epoch: int
+    dirty: dict[P, None]
+    unreachable: UnreachableBrokers
+
+    def is_disabled(self, rule: Rule) -> bool: ...
+
+    def is_alive(self, node_id: NodeId) -> bool: ...
+
+    def may_join_isr(self, node_id: NodeId, fetched_broker_epoch: int, key: PartitionKey) -> bool: ...

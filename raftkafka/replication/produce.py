@@ -21,7 +21,7 @@ from raftkafka.base.rules import Rule
 from raftkafka.protocol.produce_codec import ProducePartitionResult
 from raftkafka.replication.acknowledgements import Acknowledgements
 from raftkafka.replication.leader import Leader
-from raftkafka.replication.partition import AckWaiter, PendingProduce
+from raftkafka.replication.partition import AckWaiter, Partition, PendingProduce
 from raftkafka.replication.replicas import LEADER_HINT_ERRORS, Replicas
 from raftkafka.replication.values import ProduceDone, ProduceEntry
 from raftkafka.storage.partition_log import AppendResult
@@ -99,7 +99,7 @@ class ProduceService:
             return
         self._acknowledgements.wait(pending, now_ms + timeout_ms, for_all=waits_for_isr)
 
-    def _reject_if_replaceable(self, leader: Leader, acks: int) -> None:
+    def _reject_if_replaceable(self, leader: Leader[Partition], acks: int) -> None:
         """Rejects appends on a leader whose session has expired. If it seems to be the last survivor, `append` reports the missing
         replicas.
         """
@@ -110,7 +110,7 @@ class ProduceService:
 
     def append(
         self,
-        leader: Leader,
+        leader: Leader[Partition],
         records: Buffer,
         *,
         needs_min_isr: bool,

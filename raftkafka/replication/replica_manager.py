@@ -152,12 +152,12 @@ class ReplicaManager:
             leader.partition.state_changed = True
             self._replicas.dirty[leader.partition] = None
 
-    def _expand(self, leader: Leader, fetching: NodeId = NO_NODE) -> None:
+    def _expand(self, leader: Leader[Partition], fetching: NodeId = NO_NODE) -> None:
         proposal = leader.propose_expansion(fetching)
         if proposal is not None:
             self._submit(leader, proposal)
 
-    def _submit(self, leader: Leader, proposal: IsrProposal) -> None:
+    def _submit(self, leader: Leader[Partition], proposal: IsrProposal) -> None:
         self._proposals.submit(leader, proposal)
         if self.on_processed is not None:
             self.on_processed((leader.partition,))
@@ -169,7 +169,7 @@ class ReplicaManager:
                 self._recheck_high_watermark(partition.leader)
             yield CHECK_US
 
-    def _recheck_high_watermark(self, leader: Leader) -> None:
+    def _recheck_high_watermark(self, leader: Leader[Partition]) -> None:
         """Schedules a high watermark check if a replica is outside the ISR.
 
         A replica that is about to join holds the high watermark back. If it becomes ineligible, no other event would trigger the check.
@@ -258,7 +258,7 @@ class ReplicaManager:
             self._replicas.throttle.now_ms = now_ms
         self._fetches.fetch(request, version=version, now_ms=now_ms, done=done, room=room, may_read=may_read)
 
-    def _acknowledged(self, leader: Leader, follower: NodeId, now_ms: int) -> None:
+    def _acknowledged(self, leader: Leader[Partition], follower: NodeId, now_ms: int) -> None:
         """Handles a follower's progress: advances the high watermark, and proposes an ISR expansion if the follower has caught up."""
         if self._deletions.waiting:
             self._deletions.low_watermark_moved(leader)

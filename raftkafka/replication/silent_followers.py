@@ -14,6 +14,7 @@ from collections.abc import Callable
 from raftkafka.base.ids import NodeId
 from raftkafka.replication.fetch_context import FetchSessions
 from raftkafka.replication.leader import Leader
+from raftkafka.replication.partition import Partition
 from raftkafka.replication.values import FAR_FUTURE_MS
 
 CHECKS_PER_TIMEOUT = 8
@@ -34,7 +35,7 @@ class SilentFollowers:
             self._missed_since_ms.clear()
             self.next_check_ms = now_ms + self._silence_ms // CHECKS_PER_TIMEOUT
 
-    def check(self, leaders: list[Leader], now_ms: int, grace_ms: Callable[[int, int], int]) -> frozenset[NodeId]:
+    def check(self, leaders: list[Leader[Partition]], now_ms: int, grace_ms: Callable[[int, int], int]) -> frozenset[NodeId]:
         """Returns the followers of these leaders that have been silent for too long. See `ReplicaManager.grace_ms`."""
         if not leaders:
             self.next_check_ms = FAR_FUTURE_MS

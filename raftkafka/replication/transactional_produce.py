@@ -31,6 +31,7 @@ from raftkafka.coordinator.verification import AskCoordinator, Guard, Transactio
 from raftkafka.protocol.produce_codec import ProducePartitionResult
 from raftkafka.replication.leader import Leader
 from raftkafka.replication.markers import MarkerService
+from raftkafka.replication.partition import Partition
 from raftkafka.replication.produce import ProduceService
 from raftkafka.replication.replicas import Replicas
 from raftkafka.replication.values import ProduceDone, ProduceEntry, ProducerTransaction
@@ -64,7 +65,7 @@ class _Verification:
     """The first batch of a transaction in a partition, waiting for verification."""
 
     index: int
-    leader: Leader
+    leader: Leader[Partition]
     header: BatchHeader
     guard: Guard
     partition: TopicPartition
@@ -121,7 +122,7 @@ class TransactionalProduce:
     def _begins_any(self, entries: Sequence[ProduceEntry]) -> bool:
         return any(self._beginning(entry) is not None for entry in entries)
 
-    def _beginning(self, entry: ProduceEntry) -> tuple[Leader, BatchHeader] | None:
+    def _beginning(self, entry: ProduceEntry) -> tuple[Leader[Partition], BatchHeader] | None:
         """Returns the leader and batch header if the batch would begin a transaction. Returns None if it would not, or would
         be rejected.
         """

@@ -115,7 +115,7 @@ class Node:
         assert partition is not None
         return partition
 
-    def leader(self, key: PartitionKey = KEY) -> Leader:
+    def leader(self, key: PartitionKey = KEY) -> Leader[Partition]:
         leader = self.partition(key).leader
         assert leader is not None
         return leader

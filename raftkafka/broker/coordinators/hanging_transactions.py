@@ -37,6 +37,7 @@ from raftkafka.protocol.messages.write_txn_markers import (
     WriteTxnMarkersResponse,
 )
 from raftkafka.replication.leader import Leader
+from raftkafka.replication.partition import Partition
 from raftkafka.transaction.coordinator import TRANSACTIONS_TOPIC
 
 FIND_OWNERS_KEY = 10_003
@@ -69,7 +70,7 @@ class _Tracked:
 class _Position(NamedTuple):
     """The state of an open transaction in the log. Every batch and marker of its producer changes it, and so does a new leader."""
 
-    leader: Leader
+    leader: Leader[Partition]
     producer_epoch: int
     coordinator_epoch: int
     last_offset: int

@@ -1,13 +1,12 @@
-"""The times of the records in stored batches, whatever their headers say, and whatever their records are.
+"""Reads record timestamps from stored batches, even if the batch header or the records are malformed.
 
-A leader writes the latest time of its records into the header of each batch that a client sends. A log may hold others, stored before
-leaders did that, with whatever the client had written there: some write -1, 0, or a time that no record has.
+A leader writes the true max timestamp into the header of each batch that a client sends. Batches stored by earlier releases may still have
+the client's value, which can be -1, 0, or a timestamp that no record has.
 
 Invariants
-- Nothing here raises for what a client may have sent. Records that cannot be read have no time; a batch that would take too much memory,
-  or too long, is taken as one record with the time of its header. Only bytes that the disk has changed are `CorruptRecord`: the checksum
-  tells.
-- A header is believed unless it contradicts itself: then the records are walked over, which costs some 0.3 µs each.
+- Nothing here raises for data that a client may have sent. Unreadable records have no timestamp. A batch that would take too much memory or
+  time counts as one record with the header's timestamp. Only on-disk corruption, detected by the checksum, raises `CorruptRecord`.
+- A header is trusted unless it is inconsistent. Then the records are scanned, which costs about 0.3 µs each.
 """
 
 from __future__ import annotations
@@ -31,18 +30,18 @@ from raftkafka.storage.record_batch import (
 
 LIMIT_BYTES = 64 << 20
 LIMIT_RECORDS = 1 << 20
-"""The records of a batch that has more are not looked at."""
+"""The records of a batch above either limit are not scanned."""
 
 
 class TimedRecord(NamedTuple):
-    """When a record was made, and where it is."""
+    """The timestamp and offset of a record."""
 
     timestamp: int
     offset: int
 
 
 def contradicts_itself(header: BatchHeader) -> bool:
-    """Whether the latest time in a header is before that of the first record, which the header names as well."""
+    """Returns whether the header's max timestamp is earlier than its base timestamp, which belongs to the first record."""
     return (
         header.max_timestamp < header.base_timestamp
         and header.record_count > 0
@@ -51,7 +50,7 @@ def contradicts_itself(header: BatchHeader) -> bool:
 
 
 def with_latest_time(header: BatchHeader, batch: Buffer, position: int = 0) -> BatchHeader:
-    """The header of the batch at `position`, with the latest time of its records where it contradicts itself."""
+    """Returns the header of the batch at `position`. If it is inconsistent, the max timestamp is recomputed from the records."""
     if not contradicts_itself(header):
         return header
     latest = latest_record(batch, header, position)
@@ -59,12 +58,12 @@ def with_latest_time(header: BatchHeader, batch: Buffer, position: int = 0) -> B
 
 
 def latest_record(batch: Buffer, header: BatchHeader, position: int = 0) -> TimedRecord | None:
-    """The first record with the latest time; `None` when there is none that can be read."""
+    """Returns the first record with the max timestamp, or None if no record is readable."""
     return max(timed_records(batch, header, position), key=_time, default=None)
 
 
 def timed_records(batch: Buffer, header: BatchHeader, position: int = 0) -> Iterator[TimedRecord]:
-    """The times and offsets of the records that can be read."""
+    """Yields the timestamp and offset of each readable record."""
     start = 0
     try:
         payload = memoryview(batch)[position + HEADER_SIZE : position + header.size_bytes]

@@ -1,9 +1,9 @@
-"""The small text files of a log directory: offset checkpoints, leader epochs, partition metadata, the clean-shutdown marker.
+"""Codecs for the small text files of a log directory: offset checkpoints, leader epochs, partition metadata and the clean shutdown marker.
 
 Invariants
-- A damaged file raises `CorruptRecord` on decoding, and what it held is derived again or taken as unknown: never half of it.
+- Decoding a corrupt file raises `CorruptRecord`. The caller rebuilds its content or treats it as unknown, and never uses a part of it.
 
-Sources: the format of Apache Kafka's files.
+Sources: Apache Kafka's file formats.
 """
 
 from __future__ import annotations
@@ -22,29 +22,31 @@ CLEANER_OFFSET_FILE = "cleaner-offset-checkpoint"
 LEADER_EPOCH_FILE = "leader-epoch-checkpoint"
 PARTITION_METADATA_FILE = "partition.metadata"
 OFFSET_GAPS_FILE = "offset-gaps"
-"""Not Kafka's: an empty file in the directory of a log whose offsets may leave gaps, since it, or the leader it followed, was compacted.
-The checksum of a batch does not cover its base offset; in any other log a gap in what was never made stable is damage."""
+"""An empty file that Apache Kafka does not have. It marks a log that may have offset gaps, because it or its leader's log was compacted.
+
+A batch checksum does not cover the base offset. So in an unmarked log, recovery treats a gap in the unflushed data as corruption.
+"""
 GENERATION_FILE = "generation"
-"""Not Kafka's: in the directory of a log, where a node has several directories; when the log was made, as two numbers."""
+"""A file that Apache Kafka does not have. It holds a log's `Generation`, and exists only on brokers with several log directories."""
 CLEAN_SHUTDOWN_FILE = ".kafka_cleanshutdown"
 VERSION = 0
 LINES_PER_BIT = 500
 LINE_US = 1
-"""What it takes to read a line."""
+"""The estimated time to parse one line."""
 
 
 def checkpoint_line(place: TopicPartition, offset: int) -> str:
-    """What an offset checkpoint says of one partition."""
+    """Returns the line of an offset checkpoint file for one partition."""
     return f"{place.topic} {place.partition} {offset}"
 
 
 def decode_offsets(data: bytes) -> dict[TopicPartition, int]:
-    """The offsets of a checkpoint."""
+    """Parses an offset checkpoint file."""
     return run_through(decoding_offsets(data))
 
 
 def decoding_offsets(data: bytes) -> Generator[int, None, dict[TopicPartition, int]]:
-    """As `decode_offsets`, bit by bit: there is a line for each log."""
+    """Like `decode_offsets`, but in steps, because the file has one line per log."""
     offsets: dict[TopicPartition, int] = {}
     for number, line in enumerate(_decode_lines(data)):
         try:
@@ -58,12 +60,12 @@ def decoding_offsets(data: bytes) -> Generator[int, None, dict[TopicPartition, i
 
 
 def encode_leader_epochs(entries: Iterable[tuple[int, int]]) -> bytes:
-    """A leader-epoch checkpoint: (epoch, start offset), oldest first."""
+    """Encodes a leader epoch checkpoint from (epoch, start offset) pairs, oldest first."""
     return encode_checkpoint_lines([f"{epoch} {start_offset}" for epoch, start_offset in entries])
 
 
 def decode_leader_epochs(data: bytes) -> list[tuple[int, int]]:
-    """The entries of a leader-epoch checkpoint."""
+    """Parses a leader epoch checkpoint into (epoch, start offset) pairs."""
     entries: list[tuple[int, int]] = []
     for line in _decode_lines(data):
         try:
@@ -75,12 +77,12 @@ def decode_leader_epochs(data: bytes) -> list[tuple[int, int]]:
 
 
 def encode_partition_metadata(topic_id: TopicId) -> bytes:
-    """What a partition's directory says of the topic it belongs to."""
+    """Encodes a `partition.metadata` file, which records the topic id of a partition directory."""
     return f"version: {VERSION}\ntopic_id: {id_to_text(topic_id)}".encode()
 
 
 def decode_partition_metadata(data: bytes) -> TopicId:
-    """The topic id that a partition's directory belongs to."""
+    """Returns the topic id from a `partition.metadata` file."""
     fields = dict(line.partition(": ")[::2] for line in data.decode(errors="replace").splitlines())
     try:
         if int(fields["version"]) != VERSION:
@@ -91,12 +93,12 @@ def decode_partition_metadata(data: bytes) -> TopicId:
 
 
 def encode_clean_shutdown(broker_epoch: int) -> bytes:
-    """The marker of a clean stop: everything is stable, and this was the broker's epoch."""
+    """Encodes the clean shutdown marker, which asserts that all logs are durable and records the broker epoch."""
     return json.dumps({"version": VERSION, "brokerEpoch": broker_epoch}, separators=(",", ":")).encode()
 
 
 def decode_clean_shutdown(data: bytes) -> int:
-    """The broker epoch of the process that stopped cleanly."""
+    """Returns the broker epoch from a clean shutdown marker."""
     try:
         return int(json.loads(data)["brokerEpoch"])
     except (ValueError, KeyError, TypeError):
@@ -104,7 +106,7 @@ def decode_clean_shutdown(data: bytes) -> int:
 
 
 def encode_checkpoint_lines(lines: Sequence[str]) -> bytes:
-    """A checkpoint file of these lines."""
+    """Encodes a checkpoint file: the version, the line count, and the lines."""
     return "\n".join([str(VERSION), str(len(lines)), *lines, ""]).encode()
 
 

@@ -1,10 +1,11 @@
-"""Which transactions the cleaner meets on its way through a log: what was aborted goes, and a marker goes when nothing else is left of it.
+"""Tracks transactions while the cleaner scans a log. Aborted records are removed, and a marker can go once its transaction has no data
+left.
 
 Invariants
-- Batches are shown in the order of the log, each once.
-- A marker is dispensable only when no batch of its transaction was met before it.
+- The caller passes each batch once, in log order.
+- A marker is dispensable only if the scan saw no batch of its transaction before it.
 
-Sources: KIP-98 (transactions), KIP-534 (when a marker may go).
+Sources: KIP-98 (transactions), KIP-534 (when a marker may be removed).
 """
 
 from __future__ import annotations
@@ -16,22 +17,24 @@ from raftkafka.storage.record_batch import BatchHeader, ControlType, EndTransact
 
 
 class CleanedTransactions:
-    """`aborted` are the aborted transactions of the range to be cleaned, in any order."""
+    """The transaction state of one scan. `aborted` lists the aborted transactions in the range to clean, in any order."""
 
     def __init__(self, aborted: Sequence[AbortedTransaction]) -> None:
         self.kept: list[AbortedTransaction] = []
-        """Aborted transactions whose marker was met and of which data was left: the index of the cleaned segment needs them."""
+        """The aborted transactions that still had data when the scan reached their marker. The cleaned segment's transaction index needs
+        them.
+        """
         self._expected = sorted(aborted, key=lambda each: each.first_offset, reverse=True)
         self._aborted: dict[int, AbortedTransaction] = {}
         self._with_data: dict[int, None] = {}
 
     @property
     def awaits_marker(self) -> bool:
-        """Whether a transaction has data among the batches seen so far, and its marker after them."""
+        """Whether the scan has seen data of a transaction but not yet its marker."""
         return bool(self._with_data)
 
     def is_aborted(self, header: BatchHeader) -> bool:
-        """Whether a data batch is of an aborted transaction."""
+        """Records a data batch, and returns whether it belongs to an aborted transaction."""
         if not header.is_transactional:
             return False
         self._advance(header.last_offset)
@@ -39,7 +42,10 @@ class CleanedTransactions:
         return header.producer_id in self._aborted
 
     def is_dispensable(self, header: BatchHeader, marker: EndTransactionMarker | None) -> bool:
-        """Whether nothing is left that a control batch speaks of. `marker` is None for one without records, or of another kind."""
+        """Records a control batch, and returns whether its transaction has no data left.
+
+        `marker` is None if the batch is empty or is not a transaction marker.
+        """
         if marker is None:
             return header.record_count == 0
         self._advance(header.last_offset)

@@ -1,15 +1,15 @@
-"""The log cleaner: it compacts one log at a time, the one with most to gain first, in parts that are short enough not to hold anybody up.
+"""The log cleaner. It compacts one log at a time, the dirtiest first, in short steps that do not delay requests.
 
 Invariants
-- A part takes some `PART_US`; between two parts the node serves others for `PAUSE_MS` at least, and for as long as
-  log.cleaner.io.max.bytes.per.second asks. Without compacted logs of more than one segment there is nothing to do, and no deadline.
-- A round goes on only while its log has the segments that it began with; after a truncation, retention or a failure it is given up, and
-  nothing of it remains.
-- What a disk refuses to the cleaner's own files takes no log offline: the log stays as it was, and is tried again later.
+- Each tick works for about `TICK_BUDGET_US`. The cleaner then pauses for at least `PAUSE_MS`, or longer if
+  log.cleaner.io.max.bytes.per.second requires it. It has no deadline unless a compacted log has more than one segment.
+- A round continues only while its log still has the segments that it started with. After a truncation, a retention deletion or a failure,
+  the round is abandoned and its unfinished files are deleted.
+- A disk error on the cleaner's temporary files does not take the log offline. The log stays unchanged, and the cleaner retries later.
 
-log.cleaner.threads, io.buffer.size and io.buffer.load.factor have no effect: there is one cleaner, reading and writing fixed portions.
+log.cleaner.threads, io.buffer.size and io.buffer.load.factor have no effect: there is one cleaner, and it uses fixed buffer sizes.
 
-Sources: Kafka's `LogCleaner` and `LogCleanerManager` (which log is next); its log.cleaner keys.
+Sources: Apache Kafka's `LogCleaner` and `LogCleanerManager` (the choice of the next log), and its log.cleaner configs.
 """
 
 from __future__ import annotations
@@ -31,24 +31,24 @@ from raftkafka.storage.partition_log import PartitionLog
 PART_US = 2_500
 PAUSE_MS = 2
 RETRY_MS = 60_000
-"""A log that could not be cleaned is left alone for so long."""
+"""The delay before the cleaner retries a log that it failed to clean."""
 
 FAR_FUTURE_MS = LONG_MAX
 
 
 @attrs.frozen(kw_only=True)
 class CleanerSettings:
-    """The log.cleaner keys that act, in Apache Kafka's order."""
+    """The supported log.cleaner configs."""
 
     enabled: bool = True
     backoff_ms: int = 15_000
     dedupe_buffer_bytes: int = 128 << 20
-    """The memory for the keys of a round, as far as it can be told; a round ends early when it is used up."""
+    """The approximate memory limit for a round's offset map. The round covers a shorter range if the map fills up."""
     io_max_bytes_per_second: float = float("inf")
 
 
 class LogCleaner:
-    """The cleaner of one node's logs. `persist` asks for files to be made stable and returns the token that `persisted` gets."""
+    """The log cleaner of one node. `persist` requests an fsync of files, and returns the token that is later passed to `persisted`."""
 
     def __init__(
         self,
@@ -61,7 +61,7 @@ class LogCleaner:
         persist: Callable[[Sequence[str]], int],
         observe: Callable[[Observed], None],
     ) -> None:
-        """`limit`: up to where (exclusive) a log is committed and decided. `hosts`: whether this log is still in service."""
+        """`limit` returns the offset (exclusive) below which a log may be cleaned. `hosts` returns whether a log is still in service."""
         self._disk = disk
         self._settings = settings
         self._disabled_rules = disabled_rules
@@ -82,7 +82,7 @@ class LogCleaner:
 
     @property
     def failing_count(self) -> int:
-        """How many logs could not be cleaned, and wait to be tried again."""
+        """The number of logs that failed to be cleaned and are waiting for a retry."""
         return sum(until_ms > self._now_ms for until_ms in self._not_before_ms.values())
 
     @property
@@ -91,7 +91,7 @@ class LogCleaner:
         return self._round.log if self._round is not None else None
 
     def configure(self, settings: CleanerSettings) -> None:
-        """Takes other settings, from the next part on. A higher I/O rate also shortens the current wait."""
+        """Applies new settings from the next step on. A higher I/O rate also shortens the current wait."""
         self._settings = settings
         if self._round is not None:
             self._due_ms = min(self._due_ms, self._end_of_wait_ms())
@@ -99,18 +99,18 @@ class LogCleaner:
             self._due_ms = min(self._due_ms, self._now_ms + settings.backoff_ms)
 
     def note(self, log: PartitionLog) -> None:
-        """Something may be there to be cleaned: the log is a compacted one, and was rolled or configured."""
+        """Registers a compacted log as a candidate for cleaning, after it was rolled or reconfigured."""
         if self._settings.enabled and len(log.segments) > 1:
             self._candidates[log.key] = log
             if self._round is None:
                 self._due_ms = min(self._due_ms, self._now_ms + self._settings.backoff_ms)
 
     def next_deadline_ms(self) -> int:
-        """When `tick` has something to do."""
+        """Returns when `tick` must be called next."""
         return self._due_ms if self._waiting_for is None else FAR_FUTURE_MS
 
     def tick(self, now_ms: int, wall_ms: int) -> None:
-        """Does the next part of the work, if it is time for it."""
+        """Runs the next piece of cleaning work if it is due."""
         self._now_ms = now_ms
         if self._waiting_for is not None or now_ms < self._due_ms:
             return
@@ -120,19 +120,19 @@ class LogCleaner:
             self._work()
 
     def persisted(self, token: int) -> None:
-        """A `Persist` is stable; perhaps the one that the round waits for."""
+        """Handles a completed `Persist`, and resumes the round if it was waiting for that one."""
         if token == self._waiting_for:
             self._waiting_for = None
             self._due_ms = self._now_ms
             assert self._round is not None, "only a round waits for a sync"
             try:
                 self._round.synced()
-            except DiskError as error:  # a `.replaced` file that stays would make the next cleaned segment look complete
+            except DiskError as error:  # A leftover `.replaced` file would make the next cleaned segment look complete.
                 self._round.log.failed(error)
                 self._give_up(str(error))
 
     def persist_failed(self, token: int, error: DiskError) -> None:
-        """A `Persist` failed. After a swap it is not known what the log's directory holds."""
+        """Handles a failed `Persist`. After a swap, the content of the log's directory is unknown, so the log goes offline."""
         if token == self._waiting_for and self._round is not None:
             self._waiting_for = None
             if not self._round.is_writing:
@@ -140,14 +140,14 @@ class LogCleaner:
             self._give_up(str(error))
 
     def failed(self, error: Exception) -> None:
-        """Something has failed that nobody foresaw: the log under way is left alone for a while, or all are when none is."""
+        """Handles an unexpected exception. The cleaner backs off from the current log, or from all logs if no round is running."""
         if self._round is None:
             self._due_ms = self._now_ms + RETRY_MS
         else:
             self._give_up(f"{type(error).__name__}: {error}")
 
     def stop(self) -> None:
-        """Ends for good."""
+        """Stops the cleaner permanently."""
         self._settings = attrs.evolve(self._settings, enabled=False)
         self._candidates.clear()
         self._waiting_for = None
@@ -226,5 +226,5 @@ class LogCleaner:
         self._due_ms = self._now_ms
         try:
             cleaning.close()
-        except DiskError as error:  # the next start removes it
+        except DiskError as error:  # The next startup deletes the files.
             self._observe(observed("files-not-deleted", directory=cleaning.log.directory, reason=str(error)))

@@ -1,11 +1,11 @@
-"""What of a compacted log may be cleaned, and whether it is worth it.
+"""Selects the range of a compacted log to clean, and decides whether cleaning is worthwhile.
 
 Invariants
-- Nothing at or above the high watermark, no open transaction, and never the active segment: a record that replaces another may still be
-  lost above the high watermark, and then the replaced one counts.
-- A range to be cleaned ends at the end of a segment.
+- The range excludes the active segment, open transactions, and everything at or above the high watermark. An uncommitted record may still
+  be truncated, and then the older record with the same key is needed again.
+- The range ends at a segment boundary.
 
-Sources: Kafka's topic configs min.cleanable.dirty.ratio, min.compaction.lag.ms, max.compaction.lag.ms (KIP-354); KIP-58.
+Sources: Apache Kafka's topic configs min.cleanable.dirty.ratio, min.compaction.lag.ms and max.compaction.lag.ms (KIP-354); KIP-58.
 """
 
 from __future__ import annotations
@@ -23,7 +23,9 @@ from raftkafka.storage.segment import LogSegment
 
 @attrs.frozen(kw_only=True)
 class CleaningPlan:
-    """The dirty part of a log is [`first_dirty_offset`, `end_offset`); what is before was cleaned, and is cleaned again with its keys."""
+    """A range to clean. The dirty section is [`first_dirty_offset`, `end_offset`). Its keys are also used to clean the
+    section before it.
+    """
 
     log: PartitionLog
     first_dirty_offset: int
@@ -31,7 +33,7 @@ class CleaningPlan:
     clean_bytes: int
     dirty_bytes: int
     is_overdue: bool
-    """Whether the dirty part is older than max.compaction.lag.ms."""
+    """Whether the dirty section is older than max.compaction.lag.ms."""
 
     @property
     def dirty_ratio(self) -> float:
@@ -43,7 +45,7 @@ class CleaningPlan:
 
 
 def plan_cleaning(log: PartitionLog, *, end_offset: int, wall_ms: int) -> CleaningPlan:
-    """What could be cleaned below `end_offset` (exclusive), which lies at or below the high watermark and every open transaction."""
+    """Returns the cleanable range below `end_offset` (exclusive), which must not exceed the last stable offset."""
     first_dirty = log.clean_end_offset
     max_lag_ms = log.config.max_compaction_lag_ms
     clean_bytes = dirty_bytes = 0
@@ -70,7 +72,7 @@ def plan_cleaning(log: PartitionLog, *, end_offset: int, wall_ms: int) -> Cleani
 
 
 def groups(segments: Sequence[LogSegment], config: LogConfig) -> list[list[LogSegment]]:
-    """Neighbours that become one segment: together no larger than a segment may be, in bytes and in offsets."""
+    """Groups adjacent segments to be merged. Each group fits in one segment, both in bytes and in offset range."""
     grouped: list[list[LogSegment]] = []
     size_bytes = 0
     for segment in segments:

@@ -1,16 +1,16 @@
-"""What the cleaner leaves of a batch.
+"""Decides which records of a batch survive compaction.
 
 Invariants
-- A record stays if no later record of the round's keys has its key, and it has a value, or is a tombstone whose delete horizon has not
-  passed. Offsets, order and times of what stays are as they were. What lies behind the range of the keys stays as it is.
-- A tombstone gets its delete horizon (`delete.retention.ms` from now) the first time that it is met, that is in the round that removes what
-  it deletes; a later round removes it. So who reads the log within that time, from any point on, sees the deletion.
-- A batch whose records nobody can read stays as it is.
-- Of these batches the header stays, if need be without records: the last one of a group of segments (the log keeps its end), the first of
-  every leader epoch (the log alone tells where epochs begin, to a recovery and to followers), and those by which a producer that is
-  still active is recognised (a batch that is sent again is answered as a duplicate).
+- A record survives if the offset map has no later record with its key, unless it is a tombstone whose delete horizon has passed. Surviving
+  records keep their offsets, order and timestamps. Batches beyond the range of the offset map are unchanged.
+- A tombstone gets its delete horizon (`delete.retention.ms` from now) in the first round that sees it, which is the round that removes the
+  older values. A later round removes the tombstone. So a consumer that reads to the end within that time sees the deletion.
+- A batch with unreadable records is unchanged.
+- Some batch headers always survive, without records if necessary: the last batch of a segment group (it preserves the end offset), the
+  first batch of each leader epoch (recovery and followers derive the epochs from the log), and the recent batches of active producers (they
+  identify retries as duplicates).
 
-Sources: Kafka's `Cleaner`; KIP-534 (delete horizon); docs/invariants.md D16 for the producers.
+Sources: Apache Kafka's `Cleaner`; KIP-534 (delete horizon); docs/invariants.md D16 (producer state).
 """
 
 from __future__ import annotations
@@ -37,18 +37,18 @@ BATCH_COST_US = 16
 RECORD_COST_US = 3
 BYTES_PER_COST_US = 500
 KEY_OVERHEAD_BYTES = 150
-"""What a key costs in memory beside its own bytes."""
+"""The memory that one key takes in addition to its own bytes."""
 
 
 class Worked(NamedTuple):
-    """A part of the work is done: it took about so long (an estimate, since nothing here reads a clock), and moved so many bytes."""
+    """The cost of one completed step: its estimated time (this code reads no clock) and the bytes that it read or wrote."""
 
     cost_us: int
     io_bytes: int = 0
 
 
 class KeyOffsets:
-    """The last offset of every key in a range that ends at `end_offset` (exclusive): as far as memory allows."""
+    """The offset map: the latest offset of each key below `end_offset` (exclusive). The range ends early if memory runs out."""
 
     __slots__ = ("_free_bytes", "_limit_bytes", "end_offset", "latest")
 
@@ -63,7 +63,7 @@ class KeyOffsets:
 
     @property
     def used_percent(self) -> int:
-        """How much of the memory is taken."""
+        """The percentage of the memory limit in use."""
         return min(100, 100 * (self._limit_bytes - self._free_bytes) // max(1, self._limit_bytes))
 
     def put(self, key: bytes, offset: int) -> None:
@@ -73,7 +73,7 @@ class KeyOffsets:
 
 
 def gather_keys(batch: bytes, header: BatchHeader, keys: KeyOffsets, transactions: CleanedTransactions) -> Generator[Worked, None, None]:
-    """Takes note of the keys of a batch; what was aborted says nothing."""
+    """Adds the keys of a batch to the offset map, unless its transaction was aborted."""
     yield Worked(BATCH_COST_US + len(batch) // BYTES_PER_COST_US, len(batch))
     if header.attributes & CONTROL_FLAG:
         transactions.is_dispensable(header, marker_in(batch, header))
@@ -89,12 +89,12 @@ def gather_keys(batch: bytes, header: BatchHeader, keys: KeyOffsets, transaction
 
 
 def marker_in(batch: bytes, header: BatchHeader) -> EndTransactionMarker | None:
-    """The end of a transaction that a control batch tells; `None` when it tells none, or not any more."""
+    """Returns the transaction marker in a control batch, or None if the batch is of another type or was emptied by compaction."""
     return read_end_transaction_marker(batch) if header.record_count else None
 
 
 class Retention:
-    """Decides for one log in one round."""
+    """Filters the batches of one log in one cleaning round."""
 
     def __init__(self, log: PartitionLog, keys: KeyOffsets, *, wall_ms: int, disabled_rules: Rules) -> None:
         self._latest = keys.latest
@@ -114,7 +114,7 @@ class Retention:
     def clean(
         self, batch: bytes, header: BatchHeader, transactions: CleanedTransactions, *, is_last: bool
     ) -> Generator[Worked, None, bytes]:
-        """What is left of the batch: itself (the same object), other bytes, or none."""
+        """Returns the cleaned batch: the same object if it is unchanged, a rewritten batch, or empty bytes if it is removed."""
         yield Worked(BATCH_COST_US + len(batch) // BYTES_PER_COST_US, len(batch))
         if header.attributes & CONTROL_FLAG:
             left = self._clean_marker(batch, header, dispensable=transactions.is_dispensable(header, marker_in(batch, header)))

@@ -1,16 +1,16 @@
-"""One round of the cleaner on one log: the keys of its dirty part, then every segment up to there, written again without what is outdated.
+"""One cleaning round on one log: builds the offset map of the dirty section, then rewrites the segments without obsolete records.
 
-A round is a generator, so that its work is done in small parts between which the node serves others: it yields what each part has cost, or
-what has to be made stable before it may go on.
+A round is a generator, so the node can serve requests between its steps. It yields the cost of each step, or the files that must be durable
+before it continues.
 
 Invariants
-- The segments of a group are replaced when the cleaned one is stable; the next group is begun when that is stable, too; and the log counts
-  as clean when all are. A crash anywhere leaves a log of which every key has its last value, to be cleaned again.
-- A segment of which nothing goes is not replaced.
+- A group of segments is replaced only after its cleaned segment is durable. The next group starts after the swap is durable, and the log
+  counts as clean after the last group. After a crash at any point, every key still has its latest value, and the log is cleaned again.
+- A single segment that loses no records is not replaced.
 - A record of an aborted transaction never replaces another record, whichever segment holds the abort marker.
 - A record replaces another only after the record, and the commit marker of its transaction, are durable.
 
-Sources: Kafka's `Cleaner`; KIP-534. What is left of a batch: `cleaner_retention`. How segments are replaced: `cleaner_swap`.
+Sources: Apache Kafka's `Cleaner`; KIP-534. `cleaner_filter.py` decides which records survive, and `cleaner_swap.py` replaces segments.
 """
 
 from __future__ import annotations
@@ -34,11 +34,11 @@ READ_CHUNK_BYTES = 64 << 10
 WRITE_CHUNK_BYTES = 128 << 10
 WRITE_COST_US = 100
 SYNC_EVERY_BYTES = 16 << 20
-"""So much is written before it is made stable: no other flush has to wait for all of a large segment."""
+"""The cleaner fsyncs after writing this much, so that other flushes do not wait for a whole large segment."""
 
 
 class Sync(NamedTuple):
-    """Go on when these files, and the names in their directories, are stable."""
+    """A step that pauses the round until these files and their directory entries are durable."""
 
     paths: tuple[str, ...]
 
@@ -48,7 +48,7 @@ Step = Worked | Sync
 
 @attrs.define
 class RoundResult:
-    """What a round has done so far."""
+    """The statistics of a round so far."""
 
     end_offset: int = 0
     bytes_before: int = 0
@@ -58,11 +58,11 @@ class RoundResult:
     segments_before: int = 0
     segments_after: int = 0
     memory_percent: int = 0
-    """How much of the memory for keys was used."""
+    """The percentage of the offset map's memory that was used."""
 
 
 class CleaningRound:
-    """Cleans one log as planned. `steps` may go on only while `is_valid`; `close` in the end, whatever it was."""
+    """Cleans one log according to a plan. Advance `steps` only while `is_valid`, and always call `close` at the end."""
 
     def __init__(self, plan: CleaningPlan, disk: Disk, *, wall_ms: int, map_limit_bytes: int, disabled_rules: Rules) -> None:
         self.plan = plan
@@ -78,27 +78,27 @@ class CleaningRound:
 
     @property
     def is_valid(self) -> bool:
-        """Whether the log still has the segments that the round knows: no truncation, no retention, no failure came in between."""
+        """Whether the log's segments are unchanged by truncation, retention or a failure since the round last saw them."""
         return self.log.offline_reason is None and self.log.segments.version == self._segments_version
 
     @property
     def is_writing(self) -> bool:
-        """Whether there is a segment that is not in the log yet."""
+        """Whether the round has a cleaned segment that is not yet part of the log."""
         return self._writing is not None
 
     def synced(self) -> None:
-        """The last `Sync` is done, so the files that a swap replaced are deleted, even if the round cannot continue. Raises `DiskError`."""
+        """Handles a completed `Sync` by deleting the files that a swap replaced, even if the round cannot continue. Raises `DiskError`."""
         while self._replaced:
             self._disk.delete(self._replaced.pop())
 
     def close(self) -> None:
-        """Removes the files of a segment that was not finished."""
+        """Deletes the files of an unfinished cleaned segment."""
         if self._writing is not None:
             self._writing.delete()
             self._writing = None
 
     def steps(self) -> Iterator[Step]:
-        """The whole round. Raises `CorruptRecord` for a damaged log, `DiskError`, and `ApiError` when a swap has taken the log offline."""
+        """Runs the round. Raises `CorruptRecord` for a corrupt log, `DiskError`, or `ApiError` if a swap took the log offline."""
         log = self.log
         segments = [segment for segment in log.segments if segment.next_offset <= self.plan.end_offset]
         # An aborted transaction is indexed in the segment of its marker, which may be after the cleaned range.
@@ -117,7 +117,7 @@ class CleaningRound:
         log.clean_end_offset = keys.end_offset
 
     def _gather(self, segments: Sequence[LogSegment], keys: KeyOffsets, transactions: CleanedTransactions) -> Iterator[Step]:
-        """The keys of the dirty part, or of as much of it as fits into memory; of one batch at least."""
+        """Builds the offset map for as much of the dirty section as fits in memory, and for at least one batch."""
         for segment in segments:
             if segment.next_offset <= keys.end_offset:
                 continue
@@ -187,7 +187,7 @@ class CleaningRound:
 
 
 class _Output:
-    """What is written to the cleaned segment, gathered to larger writes."""
+    """Buffers the batches for the cleaned segment, so that they are written in large chunks."""
 
     def __init__(self, segment: LogSegment, index_interval_bytes: int) -> None:
         self.segment = segment
@@ -201,7 +201,7 @@ class _Output:
         self._extents: list[Extent] = []
 
     def add(self, before: bytes, after: bytes) -> None:
-        """What was left of a batch."""
+        """Adds the cleaned version of a batch."""
         self.records_before += read_header(before).record_count
         self.is_changed = self.is_changed or after is not before
         if after:
@@ -221,7 +221,7 @@ class _Output:
 
 
 def _batches(segment: LogSegment) -> Iterator[tuple[bytes, BatchHeader]]:
-    """All batches of a segment, whole and intact, each in bytes of its own."""
+    """Yields every batch of a segment as a separate copy, after validating its checksum."""
     position = 0
     wanted_bytes = READ_CHUNK_BYTES
     while position < segment.size_bytes:

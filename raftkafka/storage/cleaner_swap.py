@@ -1,13 +1,14 @@
-"""The files of a cleaned segment, and how they take the place of the segments that they were made from.
+"""Replaces a group of segments with a cleaned segment in a crash-safe way.
 
     .cleaned    the new segment; incomplete, unless a `.replaced` file with the same base offset exists
     .replaced   a file of an old segment, with the base offset of the new segment in front of its name
-    .swap       a complete new segment, as Apache Kafka and earlier releases name it; only read
+    .swap       a complete new segment, as Apache Kafka and earlier releases name it; read but never written
 
 Invariants
 - The cleaned files are durable before the swap begins.
 - A power failure may keep any subset of the renames in a directory. So the swap deletes nothing, and each rename either creates a
-  `.replaced` file or takes the name that such a rename has freed. If any part of the swap survives, the next start sees it and finishes it.
+  `.replaced` file or takes the name that such a rename has freed. If any part of the swap survives, the next startup sees it and finishes
+  it.
 - The `.replaced` files are deleted after the swap is durable, and their deletion is durable before another cleaned segment is created.
 
 Sources: Kafka's `LocalLog.replaceSegments`; Pillai et al., "All File Systems Are Not Created Equal" (OSDI 2014), for the order of renames.
@@ -31,7 +32,7 @@ LOG_LAST = (INDEX_SUFFIX, TIME_INDEX_SUFFIX, TRANSACTION_INDEX_SUFFIX, LOG_SUFFI
 
 
 def new_cleaned_segment(disk: Disk, directory: str, base_offset: int) -> LogSegment:
-    """An empty segment to write to; what an earlier attempt left is removed."""
+    """Creates an empty `.cleaned` segment, and deletes any files left by an earlier attempt."""
     segment = LogSegment(disk, directory, base_offset, CLEANED_SUFFIX)
     segment.delete()
     segment.create_file()
@@ -39,7 +40,7 @@ def new_cleaned_segment(disk: Disk, directory: str, base_offset: int) -> LogSegm
 
 
 def finish_cleaned_segment(segment: LogSegment) -> tuple[str, ...]:
-    """Writes what is missing and closes the files; all of them must be stable before `swap_in`."""
+    """Writes the indexes and closes the segment. Returns the paths that must be durable before `swap_in`."""
     segment.write_indexes(closing=True)
     segment.transaction_index.create()
     segment.close()
@@ -47,7 +48,7 @@ def finish_cleaned_segment(segment: LogSegment) -> tuple[str, ...]:
 
 
 def swap_in(disk: Disk, directory: str, old: Sequence[LogSegment]) -> LogSegment:
-    """Puts the cleaned segment in the place of the old ones, and returns it. Delete the `replaced_paths` when the swap is durable."""
+    """Replaces the old segments with the cleaned one, and returns it. Delete the `replaced_paths` once the swap is durable."""
     base_offset, next_offset = old[0].base_offset, old[-1].next_offset
     stem = _stem(directory, base_offset)
     for path in old[0].paths:
@@ -122,7 +123,7 @@ def _end_of_valid_batches(disk: Disk, directory: str, base_offset: int) -> int:
 
 
 def _next_offset(disk: Disk, directory: str, base_offset: int) -> int:
-    """Where the complete segment ends."""
+    """Returns the end offset of a `.swap` segment. Raises `CorruptRecord` if the segment is incomplete."""
     segment = LogSegment(disk, directory, base_offset, SWAP_SUFFIX)
     segment.size_bytes = segment.file_size_bytes()
     last = None

@@ -1,8 +1,8 @@
-"""The compression codecs of record batches, in the exact framings that Kafka's clients write and read.
+"""The compression codecs of record batches, in the exact framings that Kafka clients write and read.
 
 Invariants
-- Nothing inflates to more than the given limit: a hostile batch costs at most that much memory.
-- What `compress` writes, the Java client and librdkafka read; what either of them writes, `decompress` reads.
+- Decompression stops at the given limit, so a malicious batch costs at most that much memory.
+- The Java client and librdkafka can read the output of `compress`, and `decompress` can read the output of both.
 - cramjam is imported on first use, because it costs memory and startup time and many brokers never need it.
 
 Sources: the record batch format of the Kafka protocol guide (attributes bits 0-2); KIP-57 (LZ4 frames), KIP-110 (zstd), KIP-390 (levels);
@@ -57,12 +57,12 @@ COMPRESSION_BY_NAME = {
 
 
 def compress(codec: Compression, data: bytes, level: int | None = None) -> bytes:
-    """The compressed form of the records of a batch; `None` stands for the default level of the codec."""
+    """Compresses the records of a batch. A `level` of None selects the codec's default."""
     return data if codec is Compression.NONE else COMPRESSORS[codec](data, level)
 
 
 def decompress(codec: Compression, data: Buffer, limit_bytes: int = DEFAULT_LIMIT_BYTES) -> bytes:
-    """The records of a batch in plain form; raises `CorruptRecord` for damaged data or more than `limit_bytes` of output."""
+    """Decompresses the records of a batch. Raises `CorruptRecord` if the data is corrupt or the output exceeds `limit_bytes`."""
     plain = inflate(codec, data, limit_bytes)
     if plain is None:
         raise CorruptRecord(f"the {codec.name.lower()} data inflates to more than {limit_bytes} bytes")
@@ -70,12 +70,12 @@ def decompress(codec: Compression, data: Buffer, limit_bytes: int = DEFAULT_LIMI
 
 
 def inflate(codec: Compression, data: Buffer, limit_bytes: int) -> bytes | None:
-    """As `decompress`, but `None` for more than `limit_bytes`: such data may be in order."""
+    """Like `decompress`, but returns None if the output exceeds `limit_bytes`, because such data may be valid."""
     if codec is Compression.NONE:
         return bytes(data)
     try:
         plain = _INFLATE[codec](bytes(data), limit_bytes)
-    except Exception as error:  # each library has its own classes, all of which say that the bytes are wrong
+    except Exception as error:  # Each library has its own exception classes for invalid data.
         raise CorruptRecord(f"the {codec.name.lower()} data is damaged: {error}") from None
     return plain if plain is None or len(plain) <= limit_bytes else None
 
@@ -83,7 +83,7 @@ def inflate(codec: Compression, data: Buffer, limit_bytes: int) -> bytes | None:
 def _decompress_gzip(data: bytes, limit_bytes: int) -> bytes:
     parts: list[bytes] = []
     room = limit_bytes + 1
-    while room > 0 and (data.startswith(GZIP_MAGIC) or not parts):  # what is behind the last member and begins none is left alone
+    while room > 0 and (data.startswith(GZIP_MAGIC) or not parts):  # Trailing bytes after the last gzip member are ignored.
         inflater = zlib.decompressobj(31)
         part = inflater.decompress(data, room)
         parts.append(part)
@@ -167,7 +167,7 @@ def _compress_snappy(data: bytes, level: int | None) -> bytes:
 
 
 def xerial(data: bytes, compress_block: Callable[[bytes], bytes]) -> bytes:
-    """Snappy blocks in the framing of the Java client."""
+    """Compresses data as snappy blocks in the framing of the Java client."""
     parts = [XERIAL_HEADER]
     for start in range(0, len(data), XERIAL_BLOCK_BYTES):
         block = compress_block(data[start : start + XERIAL_BLOCK_BYTES])
@@ -219,4 +219,4 @@ COMPRESSORS: dict[Compression, Callable[[bytes, int | None], bytes]] = {
     Compression.LZ4: _compress_lz4,
     Compression.ZSTD: _compress_zstd,
 }
-"""What `compress` uses. The simulator puts others in their place, whose bytes no version of a library changes."""
+"""The functions that `compress` uses. The simulator replaces them with codecs whose output does not depend on library versions."""

@@ -1,4 +1,4 @@
-"""The settings of one partition's log: Kafka's topic configs, with Kafka's defaults."""
+"""The configuration of one partition's log: Kafka's topic configs, with Kafka's defaults."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ NO_LIMIT = -1
 
 
 class TimestampType(enum.Enum):
-    """Who sets the time of a record; the values of `message.timestamp.type`."""
+    """The values of `message.timestamp.type`, which selects whether the producer or the broker sets record timestamps."""
 
     CREATE_TIME = "CreateTime"
     LOG_APPEND_TIME = "LogAppendTime"
@@ -19,7 +19,7 @@ class TimestampType(enum.Enum):
 
 @attrs.frozen(kw_only=True)
 class LogConfig:
-    """What a log does with its records; one attribute per topic config, units in the name."""
+    """A log's configuration, with one attribute per topic config."""
 
     segment_bytes: int = 1 << 30
     segment_ms: int = 7 * 24 * 3600 * 1000
@@ -49,7 +49,9 @@ class LogConfig:
     compact: bool = attrs.field(init=False, default=False)
     delete: bool = attrs.field(init=False, default=True)
     roll_ms: int = attrs.field(init=False, default=0)
-    """How much time a segment may span: a compacted log cannot be cleaned in time while its records are in the active segment."""
+    """The longest time that a segment may span. For compacted logs it is capped at max.compaction.lag.ms, because the active segment is
+    never cleaned.
+    """
 
     def __attrs_post_init__(self) -> None:
         object.__setattr__(self, "compact", "compact" in self.cleanup_policy)
@@ -58,5 +60,5 @@ class LogConfig:
         object.__setattr__(self, "roll_ms", roll_ms)
 
     def compression_level(self, name: str) -> int | None:
-        """The level for a value of `compression.type`; `None` where the codec has none."""
+        """Returns the configured level for a `compression.type` value, or None if the codec has no levels."""
         return {"gzip": self.compression_gzip_level, "lz4": self.compression_lz4_level, "zstd": self.compression_zstd_level}.get(name)

@@ -1,11 +1,11 @@
-"""What of a log is stable, and when the rest is to become so: at a roll, and as `flush.messages` and `flush.ms` ask.
+"""Tracks how much of a log is durable and when to flush the rest: after a segment roll, and as `flush.messages` and `flush.ms` require.
 
 Invariants
-- Everything below `recovery_point` is stable, and so are the index files of the segments that end there or before.
-- The name of its topic becomes stable soon after the first records: the kernel may write these out by itself at any time, and records that
-  nobody knows the topic of are lost.
+- All records below `recovery_point` are durable, and so are the index files of the segments that end at or before it.
+- The log's `partition.metadata` file becomes durable soon after the first append. The kernel may write records out at any time, and records
+  without a known topic id cannot be recovered.
 
-Sources: the topic configs `flush.messages` and `flush.ms`; the format of Apache Kafka's files (recovery-point-offset-checkpoint).
+Sources: the topic configs `flush.messages` and `flush.ms`; Apache Kafka's file formats (recovery-point-offset-checkpoint).
 """
 
 from __future__ import annotations
@@ -17,14 +17,14 @@ from raftkafka.storage.config import LONG_MAX, LogConfig
 
 @attrs.frozen(kw_only=True)
 class FlushPlan:
-    """What must be made stable so that everything below `end_offset` is."""
+    """The files to fsync so that all records below `end_offset` are durable."""
 
     end_offset: int
     syncs: tuple[str, ...]
 
 
 class FlushState:
-    """The recovery point of a log and what waits to be flushed."""
+    """The recovery point of a log and its pending flush work."""
 
     __slots__ = (
         "_planned_end_offset",
@@ -40,19 +40,19 @@ class FlushState:
     def __init__(self, recovery_point: int) -> None:
         self.recovery_point = recovery_point
         self.boundary_moved = False
-        """Whether a segment was rolled or the log truncated since the last flush: both are made stable soon."""
+        """Whether a segment was rolled or the log was truncated since the last flush. Both trigger a flush."""
         self.changed_from = recovery_point
-        """The next flush names the files from the segment on that holds this offset."""
+        """The next flush covers the segment that contains this offset and all later segments."""
         self.is_named = recovery_point > 0
-        """Whether it is stable which topic the log is of."""
+        """Whether the files that identify the log (topic id and generation) are durable."""
         self.name_wanted = False
-        """Whether that is to become stable now."""
+        """Whether those files need an fsync now."""
         self._unflushed = False
         self._unflushed_since_ms: int | None = None
         self._planned_end_offset = recovery_point
 
     def appended(self, config: LogConfig) -> bool:
-        """Takes note of an append; whether there is something to flush soon."""
+        """Records an append. Returns whether a flush must be scheduled."""
         if config.flush_messages == LONG_MAX and config.flush_ms == LONG_MAX:
             if self.is_named or self.name_wanted:
                 return False
@@ -62,7 +62,7 @@ class FlushState:
         return True
 
     def limit_reached(self, config: LogConfig, now_ms: int, log_end_offset: int) -> bool:
-        """Whether the settings ask for a flush now. `flush.ms` counts from the first time this was asked after an append."""
+        """Returns whether the configs require a flush now. `flush.ms` counts from the first call after an append."""
         if self._has_enough(config, log_end_offset):
             return True
         if not self._unflushed:
@@ -72,11 +72,11 @@ class FlushState:
         return now_ms - self._unflushed_since_ms >= config.flush_ms
 
     def _has_enough(self, config: LogConfig, log_end_offset: int) -> bool:
-        """Whether `flush.messages` asks for a flush: also of what was there before the setting was, or is left of a log that was cut."""
+        """Returns whether `flush.messages` requires a flush. Records from before a config change or a truncation count too."""
         return log_end_offset - max(self.recovery_point, self._planned_end_offset) >= config.flush_messages
 
     def deadline_ms(self, config: LogConfig, log_end_offset: int) -> int:
-        """When a flush is due, or is to be asked for; 0 for at once, far in the future when nothing waits."""
+        """Returns when to check for a flush next: 0 for immediately, or the far future if nothing is pending."""
         if self.boundary_moved or self.name_wanted or self._has_enough(config, log_end_offset):
             return 0
         if not self._unflushed:
@@ -86,12 +86,12 @@ class FlushState:
         return min(self._unflushed_since_ms + config.flush_ms, LONG_MAX)
 
     def rolled(self, sealed_from: int) -> None:
-        """The segment that begins at this offset is complete, and so are its indexes."""
+        """Records that the segment with this base offset, including its indexes, is complete."""
         self.changed_from = min(self.changed_from, sealed_from)
         self.boundary_moved = True
 
     def planned(self, end_offset: int) -> None:
-        """A flush of everything so far is under way."""
+        """Records that a flush up to `end_offset` has started."""
         self.boundary_moved = False
         self.name_wanted = False
         self.changed_from = end_offset
@@ -100,14 +100,15 @@ class FlushState:
         self._planned_end_offset = end_offset
 
     def flushed(self, end_offset: int) -> None:
-        """It is done. What was truncated and appended again meanwhile is not what was made stable."""
+        """Records a completed flush. Records that were truncated and rewritten during the flush do not count as durable."""
         self.is_named = True
         self.recovery_point = max(self.recovery_point, min(end_offset, self._planned_end_offset))
 
     def truncated(self, stable_before: int) -> None:
-        """What is gone is not stable any more, and that it is gone shall be.
+        """Lowers the recovery point after a truncation, and schedules a flush to make the truncation durable.
 
-        `stable_before` is where the file that was cut begins: the next flush names that file too, though a new one may have begun by then.
+        `durable_before` is the base offset of the truncated segment. The next flush includes that segment even if the log has rolled by
+        then.
         """
         self.recovery_point = min(self.recovery_point, stable_before)
         self.changed_from = min(self.changed_from, stable_before)

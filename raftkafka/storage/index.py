@@ -1,15 +1,15 @@
-"""The sparse indexes of a segment: offset to position, timestamp to offset, and the aborted transactions.
+"""The sparse indexes of a segment: the offset index, the time index and the aborted transaction index.
 
-Entries are kept in memory as packed arrays and written to their files in bulk (at a roll, a flush, a clean stop), because a recovery can
-rebuild all of them from the batches: an append costs no second system call.
+Offset and time entries are kept in memory as packed arrays and written in bulk (at a roll, a flush or a clean shutdown), because recovery
+can rebuild them from the batches. So an append needs no second system call.
 
 Invariants
-- Offsets, positions and timestamps of the entries of one index strictly increase.
+- Within one index, the offsets, positions and timestamps of the entries strictly increase.
 - The file holds a prefix of the entries in memory.
-- An offset entry (o, p) says: the batch at position p ends with offset o. A time entry (t, o) says: no record up to offset o, the last of a
-  batch, is later than t.
+- An offset entry (o, p) means that the batch at position p ends with offset o.
+- A time entry (t, o) means that no record up to offset o, which ends a batch, has a timestamp later than t.
 
-Sources: the format of Apache Kafka's files (the entries' layout); KIP-33 (time index), KIP-98 (transaction index).
+Sources: Apache Kafka's file formats (the entry layouts); KIP-33 (time index), KIP-98 (transaction index).
 """
 
 from __future__ import annotations
@@ -26,7 +26,7 @@ from raftkafka.base.disk import Disk
 
 OFFSET_ENTRY_BYTES = 8
 MAX_RELATIVE_OFFSET = 2**31 - 1
-"""An entry has 31 bits for the distance of an offset to the segment's first one: a batch that lies further begins the next segment."""
+"""An index entry stores an offset in 31 bits, relative to the segment's base offset. A batch beyond that range starts a new segment."""
 _TIME_ENTRY = struct.Struct(">qI")
 _ABORTED_ENTRY = struct.Struct(">hqqqq")
 _ABORTED_VERSION = 0
@@ -34,7 +34,7 @@ _ABORTED_PER_BLOCK = 64
 
 
 class OffsetIndex:
-    """Where in the segment's file an offset is found, to within `index.interval.bytes`."""
+    """Maps an offset to its position in the segment file, to within `index.interval.bytes`."""
 
     __slots__ = ("_base_offset", "_disk", "_offsets", "_positions", "_written", "path")
 
@@ -55,7 +55,7 @@ class OffsetIndex:
         return self._written == len(self._offsets)
 
     def load(self) -> None:
-        """Reads the entries from the file, up to the first that cannot be one (a preallocated tail, a torn write)."""
+        """Reads the entries from the file, and discards a preallocated or torn tail."""
         self._offsets = array("I")
         self._positions = array("I")
         self._written = 0
@@ -75,27 +75,27 @@ class OffsetIndex:
             self._cut_file(whole)
 
     def append(self, last_offset: int, position: int) -> None:
-        """Adds an entry for the batch at `position` that ends with `last_offset`, if one can say how far that is."""
+        """Adds an entry for the batch at `position` that ends with `last_offset`, unless the relative offset is too large."""
         if last_offset - self._base_offset <= MAX_RELATIVE_OFFSET:
             self._offsets.append(last_offset - self._base_offset)
             self._positions.append(position)
 
     def floor(self, offset: int) -> int:
-        """A position at or before the batch that contains `offset`, the nearest that is known."""
+        """Returns the nearest indexed position at or before the batch that contains `offset`."""
         index = bisect_right(self._offsets, offset - self._base_offset) if offset >= self._base_offset else 0
         return self._positions[index - 1] if index else 0
 
     def floor_position(self, position: int) -> int:
-        """The start of a batch at or before `position`, the nearest that is known."""
+        """Returns the nearest indexed batch position at or before `position`."""
         index = bisect_right(self._positions, position)
         return self._positions[index - 1] if index else 0
 
     def last_position(self) -> int:
-        """The start of the last batch that has an entry; 0 when there is none."""
+        """Returns the position of the last indexed batch, or 0 if there is none."""
         return self._positions[-1] if self._positions else 0
 
     def truncate_to_position(self, size_bytes: int) -> None:
-        """Forgets the entries of batches at or behind `size_bytes`."""
+        """Removes the entries for batches at or after position `size_bytes`."""
         keep = bisect_left(self._positions, size_bytes)
         if keep < len(self._offsets):
             del self._offsets[keep:]
@@ -104,13 +104,13 @@ class OffsetIndex:
                 self._cut_file(keep)
 
     def clear(self) -> None:
-        """Forgets all entries, also in the file."""
+        """Removes all entries from memory and from the file."""
         self._offsets = array("I")
         self._positions = array("I")
         self._cut_file(0)
 
     def write(self) -> None:
-        """Brings the file up to date."""
+        """Appends the unwritten entries to the file."""
         count = len(self._offsets)
         if count == self._written and self._disk.exists(self.path):
             return
@@ -128,7 +128,7 @@ class OffsetIndex:
 
 
 class TimeIndex:
-    """From which offset on the records are later than a timestamp, to within `index.interval.bytes`."""
+    """Maps a timestamp to the offset from which to search for it, to within `index.interval.bytes`."""
 
     __slots__ = ("_base_offset", "_disk", "_offsets", "_timestamps", "_written", "path")
 
@@ -149,7 +149,7 @@ class TimeIndex:
         return self._written == len(self._offsets)
 
     def load(self) -> None:
-        """Reads the entries from the file, up to the first that cannot be one."""
+        """Reads the entries from the file, and stops at the first invalid one."""
         self._timestamps = array("q")
         self._offsets = array("I")
         self._written = 0
@@ -166,22 +166,22 @@ class TimeIndex:
             self._cut_file(self._written)
 
     def append(self, timestamp: int, offset: int) -> None:
-        """Adds an entry, unless `timestamp` is not later than the last one, or `offset` too far for one."""
+        """Adds an entry, unless `timestamp` is not later than the last entry's or the relative offset is too large."""
         if (not self._timestamps or timestamp > self._timestamps[-1]) and offset - self._base_offset <= MAX_RELATIVE_OFFSET:
             self._timestamps.append(timestamp)
             self._offsets.append(offset - self._base_offset)
 
     def last(self) -> tuple[int, int] | None:
-        """The (timestamp, offset) of the last entry."""
+        """Returns the (timestamp, offset) of the last entry, or None."""
         return (self._timestamps[-1], self._base_offset + self._offsets[-1]) if self._timestamps else None
 
     def floor(self, timestamp: int) -> int:
-        """An offset at or before the first record at or after `timestamp`."""
+        """Returns an offset at or before the first record whose timestamp is at least `timestamp`."""
         index = bisect_left(self._timestamps, timestamp)
         return self._base_offset + self._offsets[index - 1] if index else self._base_offset
 
     def truncate_to(self, end_offset: int) -> None:
-        """Forgets the entries that speak of `end_offset` or more."""
+        """Removes the entries at or above `end_offset`."""
         keep = bisect_left(self._offsets, max(end_offset - self._base_offset, 0))
         if keep < len(self._timestamps):
             del self._timestamps[keep:]
@@ -190,13 +190,13 @@ class TimeIndex:
                 self._cut_file(keep)
 
     def clear(self) -> None:
-        """Forgets all entries, also in the file."""
+        """Removes all entries from memory and from the file."""
         self._timestamps = array("q")
         self._offsets = array("I")
         self._cut_file(0)
 
     def write(self) -> None:
-        """Brings the file up to date."""
+        """Appends the unwritten entries to the file."""
         count = len(self._timestamps)
         if count == self._written and self._disk.exists(self.path):
             return
@@ -210,7 +210,7 @@ class TimeIndex:
 
 
 class AbortedTransaction(NamedTuple):
-    """An aborted transaction: its records lie between the two offsets (both inclusive); `last_offset` is that of its marker."""
+    """An aborted transaction. Its records lie between the two offsets (inclusive), and `last_offset` is the offset of its marker."""
 
     producer_id: int
     first_offset: int
@@ -219,7 +219,7 @@ class AbortedTransaction(NamedTuple):
 
 
 class TransactionIndex:
-    """The aborted transactions whose markers lie in a segment, in the order of their markers. Aborts are rare: it is written at once."""
+    """The aborted transactions whose markers are in a segment, in marker order. Aborts are rare, so each entry is written immediately."""
 
     __slots__ = ("_block_first_offsets", "_disk", "_entries", "path")
 
@@ -235,10 +235,10 @@ class TransactionIndex:
         return self._entries
 
     def overlapping(self, start_offset: int, end_offset: int) -> list[AbortedTransaction]:
-        """The entries that have records in [start_offset, end_offset), in the order of their markers.
+        """Returns the entries that have records in [start_offset, end_offset), in marker order.
 
-        One long transaction holds the last stable offset back, so the search may have to pass many entries that begin after the range.
-        It skips them a block at a time.
+        One long transaction holds the last stable offset back, so the search may have to pass many entries that begin after the range. It
+        skips them a block at a time.
         """
         entries = self._entries
         found: list[AbortedTransaction] = []
@@ -254,7 +254,7 @@ class TransactionIndex:
         return found
 
     def is_stable_to(self, end_offset: int) -> bool:
-        """Whether the entries prove that no later segment has the abort marker of a transaction that began before `end_offset`."""
+        """Returns whether the entries prove that no later segment has the abort marker of a transaction that began before `end_offset`."""
         return bool(self._entries) and self._entries[-1].last_stable_offset >= end_offset
 
     def _first_offset_of(self, block: int) -> int:
@@ -264,7 +264,7 @@ class TransactionIndex:
         return self._block_first_offsets[block]
 
     def load(self) -> None:
-        """Reads the entries from the file; a torn last one is cut."""
+        """Reads the entries from the file, and truncates a torn last entry."""
         self._entries = []
         self._block_first_offsets.clear()
         if not self._disk.exists(self.path):
@@ -278,7 +278,7 @@ class TransactionIndex:
             _cut(self._disk, self.path, len(self._entries) * _ABORTED_ENTRY.size)
 
     def create(self) -> None:
-        """Creates the file, if need be without entries."""
+        """Creates the file if it does not exist."""
         _append_to(self._disk, self.path, b"")
 
     def append(self, aborted: AbortedTransaction) -> None:
@@ -286,7 +286,7 @@ class TransactionIndex:
         _append_to(self._disk, self.path, _ABORTED_ENTRY.pack(_ABORTED_VERSION, *aborted))
 
     def truncate_to(self, end_offset: int) -> None:
-        """Forgets the transactions whose markers are at `end_offset` or behind."""
+        """Removes the transactions whose markers are at or above `end_offset`."""
         keep = len(self._entries)
         while keep and self._entries[keep - 1].last_offset >= end_offset:
             keep -= 1
@@ -296,7 +296,7 @@ class TransactionIndex:
             _cut(self._disk, self.path, keep * _ABORTED_ENTRY.size)
 
     def clear(self) -> None:
-        """Forgets all entries, also in the file."""
+        """Removes all entries from memory and from the file."""
         self._entries = []
         self._block_first_offsets.clear()
         _cut(self._disk, self.path, 0)
@@ -321,7 +321,9 @@ def _cut(disk: Disk, path: str, size_bytes: int) -> None:
 
 
 def _read_columns(data: bytes) -> tuple[array[int], array[int]]:
-    """The timestamps and the offsets of time entries, of which a large segment has some 100,000: taken apart by columns of bytes."""
+    """Splits time index entries into timestamps and offsets. It copies byte columns for speed: a large segment has about
+    100,000 entries.
+    """
     count = len(data) // _TIME_ENTRY.size
     timestamps, offsets = bytearray(count * 8), bytearray(count * 4)
     for column in range(8):

@@ -1,9 +1,10 @@
-"""The records of a batch as compaction sees them: a key, whether there is a value, and the bytes that stay as they are.
+"""Parses and rewrites batches for compaction. It decodes only each record's key and whether it has a value, and copies the rest.
 
 Invariants
-- What is written again keeps everything that the outside knows of it: the batch its base offset, last offset, leader epoch, producer and
-  sequence; the record its offset, time, key, value and headers. A batch without records keeps its header.
-- A batch with a delete horizon says with its base timestamp when its tombstones may go; its records' times are relative to that.
+- A rewritten batch keeps its base offset, last offset, leader epoch, producer id and sequence. A rewritten record keeps its offset,
+  timestamp, key, value and headers. A batch without records keeps its header.
+- In a batch with a delete horizon, the base timestamp is the time after which its tombstones may be removed. The record timestamps are
+  relative to it.
 
 Sources: the record batch chapter of the Kafka protocol guide; KIP-534 (the delete horizon).
 """
@@ -31,7 +32,7 @@ from raftkafka.storage.record_walk import walk_records
 
 
 class KeyedRecord(NamedTuple):
-    """One record: `plain[start:end]` are its bytes, those from `rest` on are behind its time."""
+    """One record. Its bytes are `plain[start:end]`, and the fields after its timestamp begin at `rest`."""
 
     offset: int
     key: bytes | None
@@ -43,14 +44,16 @@ class KeyedRecord(NamedTuple):
 
 
 def plain_records(batch: Buffer, header: BatchHeader, limit_bytes: int = DEFAULT_LIMIT_BYTES) -> bytes:
-    """The records of a whole batch, decompressed; `CorruptRecord` when they are damaged, or take more than `limit_bytes`."""
+    """Returns the decompressed records of a batch. Raises `CorruptRecord` if they are corrupt or exceed `limit_bytes`."""
     if header.compression_id not in Compression._value2member_map_:
         raise CorruptRecord(f"unknown compression {header.compression_id}")
     return decompress(Compression(header.compression_id), memoryview(batch)[HEADER_SIZE : header.size_bytes], limit_bytes)
 
 
 def readable_records(batch: bytes, header: BatchHeader) -> bytes | None:
-    """As `plain_records`, but `None` when the records of an intact batch are not what its header says: whoever sent them wrote them so."""
+    """Like `plain_records`, but returns None if the records of an intact batch do not match its header, which means a client
+    sent them so.
+    """
     try:
         plain = inflate(Compression(header.compression_id), memoryview(batch)[HEADER_SIZE : header.size_bytes], DEFAULT_LIMIT_BYTES)
         if plain is not None:
@@ -63,7 +66,7 @@ def readable_records(batch: bytes, header: BatchHeader) -> bytes | None:
 
 
 def keyed_records(plain: bytes, header: BatchHeader) -> Iterator[KeyedRecord]:
-    """The records in `plain`, in order; `CorruptRecord` when they are not what the header says."""
+    """Yields the records in `plain`. Raises `CorruptRecord` if they do not match the header."""
     base_offset = header.base_offset
     start = 0
     try:
@@ -72,7 +75,7 @@ def keyed_records(plain: bytes, header: BatchHeader) -> Iterator[KeyedRecord]:
             end = position + length
             if length < 0 or end > len(plain):
                 raise IndexError("it is longer than its batch")
-            timestamp_delta, rest = read_varint(plain, position + 1)  # the byte skipped holds attributes, none of which is defined
+            timestamp_delta, rest = read_varint(plain, position + 1)  # Skips the unused attributes byte.
             offset_delta, position = read_varint(plain, rest)
             key_length, position = read_varint(plain, position)
             key = None
@@ -89,12 +92,12 @@ def keyed_records(plain: bytes, header: BatchHeader) -> Iterator[KeyedRecord]:
 
 
 def delete_horizon_ms(header: BatchHeader) -> int | None:
-    """When the tombstones of the batch may go; `None` when that is not known yet."""
+    """Returns the time after which the batch's tombstones may be removed, or None if it is not set yet."""
     return header.base_timestamp if header.attributes & DELETE_HORIZON_FLAG else None
 
 
 def batch_of(kept: Sequence[KeyedRecord], plain: bytes, header: BatchHeader, *, new_horizon_ms: int | None) -> bytes:
-    """The batch again with these of its records only, and with a delete horizon when one is given."""
+    """Rebuilds the batch with only the `kept` records, and with a delete horizon if one is given."""
     if new_horizon_ms is None:
         base_timestamp, attributes = header.base_timestamp, header.attributes
         payload = b"".join([plain[record.start : record.end] for record in kept])
@@ -111,13 +114,13 @@ def batch_of(kept: Sequence[KeyedRecord], plain: bytes, header: BatchHeader, *, 
 
 
 def empty_batch(header: BatchHeader) -> bytes:
-    """The batch without its records."""
+    """Returns the batch with its header only."""
     attributes = header.attributes & ~(COMPRESSION_MASK | DELETE_HORIZON_FLAG)
     return bytes(with_header(b"", header._replace(attributes=attributes, base_timestamp=NO_TIMESTAMP, record_count=0)))
 
 
 def numbered(plain: bytes, header: BatchHeader) -> bytes:
-    """The same records with the offset deltas 0, 1, 2 and so on."""
+    """Returns the same records with the offset deltas 0, 1, 2 and so on."""
     parts = []
     for number, record in enumerate(keyed_records(plain, header)):
         body = bytearray(1)
@@ -129,7 +132,7 @@ def numbered(plain: bytes, header: BatchHeader) -> bytes:
 
 
 def _moved(record: KeyedRecord, plain: bytes, shift_ms: int) -> bytes:
-    """The record's bytes with another base for its time."""
+    """Returns the record's bytes with its timestamp delta shifted by `shift_ms`."""
     body = bytearray(1)
     write_varint(body, record_time(record.timestamp_delta, shift_ms))
     return _with_length(body + plain[record.rest : record.end])

@@ -1,16 +1,17 @@
-"""How far a log was whole while its process ran: there a start begins to look that finds the machine still up.
+"""The last known-good position of a log. After a process crash without a reboot, recovery scans from here.
 
-A process that is killed leaves every byte that it wrote (`running_marker`). So what a scan would find out again, batch by batch, is noted
-now and then: where the log ended, its leader epochs and its producers. A start after a kill looks at no more than what came since, however
-long the log is.
+When a process is killed, the operating system keeps every byte that it wrote (see `running_marker.py`). So the log periodically records the
+state that a scan would rebuild: its end position, leader epochs and producer state. Recovery then scans only the data written since,
+however long the log is. This is different from Kafka's recovery point, which covers only fsynced data and also holds after a power failure.
 
 Invariants
-- A landmark counts in the boot of the machine that it names, and where the running marker vouches for the log directory.
-- The index files have every entry before it, and the segments before its own are complete.
-- It goes before anything is cut or replaced that it speaks of. Neither needs a sync: a power failure also ends the boot that it names.
+- A checkpoint is valid only during the host boot that it names, and only if the running marker shows that no data was lost.
+- The index files have all entries before the checkpoint, and all earlier segments are complete.
+- The checkpoint is deleted before any data that it covers is truncated or replaced. Neither writing nor deleting it needs an fsync, because
+  a power failure also ends the boot that it names.
 
-Format: MessagePack, with a version and a CRC-32C. Recovery truncates a log that does not continue where its landmark says, so a landmark
-that is torn, corrupt or of another version is ignored, and the scan starts at the recovery point. Version 1 had no checksum.
+Format: MessagePack, with a version and a CRC-32C. Recovery truncates a log that does not continue at the checkpoint's position. So a
+checkpoint that is torn, corrupt or of another version is ignored, and the scan starts at the recovery point. Version 1 had no checksum.
 """
 
 from __future__ import annotations
@@ -24,34 +25,34 @@ from raftkafka.base.disk import Disk, write_new_file
 LANDMARK_FILE = "landmark"
 VERSION = 2
 INDEX_INTERVALS = 4096
-"""One comes after so many times `index.interval.bytes`: after 16 MiB."""
+"""A checkpoint is written after this many times `index.interval.bytes`, which is 16 MiB by default."""
 BATCH_COST_BYTES = 8192
-"""A scan looks at a batch in the time in which it reads and sums up so many bytes."""
+"""The fixed cost of scanning one batch, expressed as the number of bytes that could be read and checksummed in the same time."""
 MAX_PRODUCERS = 1000
-"""A log with more has none: to write all of them down would hold up the others."""
+"""A log with more producers writes no checkpoint, because encoding their state would block the node for too long."""
 
 
 @attrs.frozen(kw_only=True)
 class Landmark:
-    """The log was whole up to `end_offset`, which lies at `position` of the segment that begins with `base_offset`."""
+    """The log was intact up to `end_offset`, which is at `position` in the segment that starts at `base_offset`."""
 
     base_offset: int
     position: int
     end_offset: int
     epochs: list[tuple[int, int]]
     producers: bytes
-    """As in a producer snapshot."""
+    """The producer state, in the format of a producer snapshot."""
 
 
 def leave(disk: Disk, directory: str, landmark: Landmark) -> None:
-    """Takes the place of the one before."""
+    """Writes the checkpoint, replacing the previous one."""
     fields = (landmark.base_offset, landmark.position, landmark.end_offset, landmark.epochs, landmark.producers)
     body = msgpack.packb((disk.boot_id, *fields))
     write_new_file(disk, _path(directory), msgpack.packb((VERSION, crc32c(body), body)))
 
 
 def find(disk: Disk, directory: str) -> Landmark | None:
-    """The landmark of a log, if one was left since the machine started."""
+    """Returns the log's checkpoint if it is valid and was written during the current boot."""
     if not disk.boot_id or not disk.exists(_path(directory)):
         return None
     try:
@@ -73,7 +74,7 @@ def find(disk: Disk, directory: str) -> Landmark | None:
 
 
 def remove(disk: Disk, directory: str) -> None:
-    """What it says is about to be wrong."""
+    """Deletes the checkpoint. Call this before changing the data that it covers."""
     disk.delete(_path(directory))
 
 

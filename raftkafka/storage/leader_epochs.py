@@ -1,12 +1,12 @@
-"""Which leader epoch begins at which offset of a log: what followers and leaders compare to find where their logs part.
+"""The leader epoch cache: the start offset of each leader epoch in a log. Replicas compare epochs to find where their logs diverge.
 
 Invariants
-- Epochs and start offsets strictly increase from entry to entry; no entry starts behind the end of the log.
-- An epoch covers the offsets from its start to the start of the next entry, the last one to the end of the log.
-- The file leaves out an epoch that has no records yet: nobody else has any of it, either, and what was begun by an election costs an idle
-  log no write.
+- Epochs and start offsets strictly increase from entry to entry. No entry starts after the log end offset.
+- An epoch covers the offsets from its start to the start of the next entry. The last epoch extends to the log end offset.
+- The checkpoint file omits an epoch that has no records yet. No other replica has records of that epoch either, and so an election costs an
+  idle log no write.
 
-Sources: KIP-101 (truncation by epoch), KIP-279 (the answer for an epoch the leader does not know), KIP-595.
+Sources: KIP-101 (truncation by epoch), KIP-279 (the response for an epoch that the leader does not know), KIP-595.
 """
 
 from __future__ import annotations
@@ -33,7 +33,7 @@ class LeaderEpochCache:
 
     @property
     def entries(self) -> list[tuple[int, int]]:
-        """(epoch, start offset), oldest first."""
+        """The (epoch, start offset) pairs, oldest first."""
         return list(zip(self._epochs, self._start_offsets, strict=True))
 
     @property
@@ -42,12 +42,12 @@ class LeaderEpochCache:
         return self._epochs[-1] if self._epochs else UNDEFINED_EPOCH
 
     def epoch_at(self, offset: int) -> int:
-        """The epoch of the record at `offset`, or `UNDEFINED_EPOCH` when it is before the first known one."""
+        """Returns the epoch of the record at `offset`, or `UNDEFINED_EPOCH` if the offset is before the first known epoch."""
         index = bisect_right(self._start_offsets, offset)
         return self._epochs[index - 1] if index else UNDEFINED_EPOCH
 
     def assign(self, epoch: int, start_offset: int) -> None:
-        """Notes that `epoch` begins at `start_offset`; entries that contradict it were of a log that is gone, and go."""
+        """Records that `epoch` starts at `start_offset`. Conflicting entries belong to truncated data and are removed."""
         if self._epochs and self._epochs[-1] == epoch and self._start_offsets[-1] <= start_offset:
             return
         keep = min(bisect_left(self._epochs, epoch), bisect_left(self._start_offsets, start_offset))
@@ -57,9 +57,10 @@ class LeaderEpochCache:
         self._start_offsets.append(start_offset)
 
     def end_offset_for(self, epoch: int) -> tuple[int, int]:
-        """The largest known epoch that is not above `epoch`, and its exclusive end offset.
+        """Returns the largest known epoch that is not above `epoch`, and its exclusive end offset.
 
-        Above all known epochs the answer is undefined (-1, -1); below all of them it is `epoch` itself with the first known start offset.
+        If `epoch` is above all known epochs, returns (-1, -1). If it is below all of them, returns `epoch` and the first known start
+        offset.
         """
         if not self._epochs or epoch > self._epochs[-1] or epoch == UNDEFINED_EPOCH:
             return UNDEFINED_EPOCH, UNDEFINED_OFFSET
@@ -71,14 +72,14 @@ class LeaderEpochCache:
         return self._epochs[higher - 1], self._start_offsets[higher]
 
     def truncate_from_end(self, end_offset: int) -> None:
-        """The log now ends at `end_offset`: forgets epochs that start there or behind."""
+        """Removes the epochs that start at or after the new log end offset."""
         keep = bisect_left(self._start_offsets, end_offset)
         if keep < len(self._epochs):
             del self._epochs[keep:]
             del self._start_offsets[keep:]
 
     def truncate_from_start(self, start_offset: int) -> None:
-        """The log now starts at `start_offset`: forgets epochs that end there or before, and shortens the one that covers it."""
+        """Removes the epochs that end at or before the new log start offset, and moves the start of the epoch that contains it."""
         index = bisect_right(self._start_offsets, start_offset)
         if index == 0 or (index == 1 and self._start_offsets[0] == start_offset):
             return
@@ -91,28 +92,30 @@ class LeaderEpochCache:
         self._start_offsets.clear()
 
     def load(self, entries: Sequence[tuple[int, int]]) -> None:
-        """Takes the entries of the checkpoint file."""
+        """Loads the entries that were read from the checkpoint file."""
         self._epochs.clear()
         self._start_offsets.clear()
         self._in_file = list(entries)
         self.extend(entries)
 
     def extend(self, entries: Iterable[tuple[int, int]]) -> None:
-        """Assigns one entry after the other."""
+        """Assigns each entry in order."""
         for epoch, start_offset in entries:
             self.assign(epoch, start_offset)
 
     @property
     def file_is_behind(self) -> bool:
-        """Whether the checkpoint file says something else."""
+        """Whether the checkpoint file is out of date."""
         return self._of_records() != self._in_file
 
     def encode(self) -> bytes:
-        """The content of the checkpoint file, which is to be written with it: from here on the file is taken to say this."""
+        """Returns the content of the checkpoint file. The caller must write it, because the cache now assumes that the file
+        is up to date.
+        """
         self._in_file = self._of_records()
         return encode_leader_epochs(self._in_file)
 
     def _of_records(self) -> list[tuple[int, int]]:
-        """The epochs that have records."""
+        """Returns the epochs that have records."""
         end_offset = self._log_end_offset()
         return [entry for entry in self.entries if entry[1] < end_offset]

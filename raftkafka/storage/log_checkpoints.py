@@ -1,11 +1,11 @@
-"""Writing the checkpoints of all log directories: where each log starts, up to where it is stable, committed and compacted.
+"""Writes the offset checkpoints of all log directories: log start offsets, recovery points, high watermarks and cleaner offsets.
 
 Invariants
-- A checkpointed recovery point was stable when it was written, and the leader epochs up to it are on disk.
-- No checkpoint promises more than its log holds: before a log is cut, or made in the place of another one, the file is replaced at once.
-- The segments that lie before a log's start go when its checkpoint is stable.
+- A checkpointed recovery point was durable when it was written, and the leader epochs up to it are on disk.
+- A checkpoint never claims more than its log holds. If necessary, it is rewritten synchronously before a log is truncated or recreated.
+- Segments below a log start offset are deleted only after the checkpoint of that offset is durable.
 
-Sources: the format of Apache Kafka's files; `LogDirectory` for what they say.
+Sources: Apache Kafka's file formats. `LogDirectory` holds the content of the files.
 """
 
 from __future__ import annotations
@@ -26,11 +26,11 @@ from raftkafka.storage.log_retention import LogRetention
 from raftkafka.storage.partition_log import PartitionLog
 
 LOGS_PER_LOOK = 500
-"""So many logs are asked in a step where they stand: one or two milliseconds."""
+"""The number of logs whose offsets are collected in one step, which takes one or two milliseconds."""
 
 
 class LogCheckpoints:
-    """Keeps the high watermarks that were told, and writes the checkpoints now and then. `failed` is told where one was not written."""
+    """Stores the reported high watermarks and writes the checkpoints periodically. Calls `failed` if a write fails."""
 
     def __init__(
         self,
@@ -56,7 +56,7 @@ class LogCheckpoints:
         self._now_ms = 0
 
     def high_watermark(self, key: PartitionKey) -> int:
-        """The high watermark as last told or as found on disk; 0 when there is none."""
+        """Returns the last reported high watermark, or the one loaded from disk, or 0."""
         known = self._high_watermarks.get(key)
         if known is not None:
             return known
@@ -66,23 +66,23 @@ class LogCheckpoints:
         return directory.high_watermarks.get(TopicPartition(log.topic, log.partition), 0)
 
     def note(self, directory: LogDirectory, log: PartitionLog) -> None:
-        """The next checkpoints of the directory say where this log stands now."""
+        """Records the log's current offsets for the directory's next checkpoints."""
         directory.note(log, self.high_watermark(log.key))
 
     def forget(self, key: PartitionKey) -> None:
-        """The log is no longer one of ours."""
+        """Drops the state of a removed log."""
         self._high_watermarks.pop(key, None)
 
     def due_by(self, now_ms: int) -> None:
-        """They are to be written in the next `tick`."""
+        """Schedules the checkpoints for the next `tick`."""
         self._due_ms = now_ms
 
     def next_deadline_ms(self) -> int:
-        """When `tick` has something to do; at once while the logs are being asked."""
+        """Returns when `tick` must be called next. That is immediately while offsets are being collected."""
         return 0 if self._to_note else self._due_ms
 
     def tick(self, now_ms: int) -> None:
-        """Writes what is due, or goes on with it."""
+        """Starts or continues writing the checkpoints if they are due."""
         self._now_ms = now_ms
         if self._retention.retired:
             self._due_ms = now_ms
@@ -93,12 +93,12 @@ class LogCheckpoints:
             self._write(now_ms)
 
     def write(self, high_watermarks: Mapping[PartitionKey, int]) -> None:
-        """Takes note of high watermarks and writes all checkpoint files that have changed."""
+        """Records the high watermarks and writes all checkpoint files that have changed."""
         self._high_watermarks.update((key, offset) for key, offset in high_watermarks.items() if key in self._logs)
         self._write(self._now_ms)
 
     def _write(self, now_ms: int) -> None:
-        """Looks where all logs stand, some of them in each step, and then replaces the checkpoints that have changed."""
+        """Collects the offsets of all logs over several steps, and then replaces the checkpoint files that have changed."""
         self._to_note = deque(self._logs.values())
         self._note_some(now_ms)
 
@@ -111,7 +111,7 @@ class LogCheckpoints:
             self._replace(now_ms)
 
     def _replace(self, now_ms: int) -> None:
-        """When the new ones are stable, the segments go that lie before the new log starts."""
+        """Writes the changed checkpoints. Once they are durable, the segments below the new log start offsets are removed."""
         retired, self._retention.retired = self._retention.retired, []
         for directory in list(self._placement.online()):
             own = [log for log in retired if self._placement.get(log.key) is directory]
@@ -131,25 +131,25 @@ class LogCheckpoints:
         self._retention.remove(retired, now_ms)
 
     def _not_written(self, directory: LogDirectory, writes: Sequence[FileWrite], retired: Sequence[PartitionLog], error: DiskError) -> None:
-        """They are written the next time: older ones are right too, they only make a recovery longer."""
+        """Schedules a retry after a failed write. The older checkpoints are still correct, and only make recovery slower."""
         for write in writes:
             directory.not_written(write)
         self._retention.retired += retired
         self._failed(directory, error)
 
     def recovery_point_lowered(self, log: PartitionLog) -> None:
-        """What was committed is cut, after an unclean election: the checkpoint must say so before."""
+        """Rewrites the checkpoint before committed records are truncated, which happens after an unclean leader election."""
         directory = self._placement.of(log.key)
         self.note(directory, log)
         if directory.promises_more(TopicPartition(log.topic, log.partition), log.recovery_point):
             self.replace_now(directory)
 
     def replace_now(self, directory: LogDirectory) -> None:
-        """For what is rare, and may not wait: the node waits for the disk."""
+        """Writes the checkpoints synchronously. This blocks the node, so it is only for rare cases that cannot wait."""
         told_before = directory.told_last
         for write in directory.changed_checkpoints():
             self._disk.replace_file(write.path, write.data)
-            if self._flushes.is_replacing(write.path):  # by an older one, which may come later
+            if self._flushes.is_replacing(write.path):  # An older write is in flight and could overwrite this one.
                 self._flushes.begin(Flush(directory=directory), writes=[write])
         if directory.told_last is not told_before and not self._flushes.is_replacing(directory.file(RECOVERY_POINT_FILE)):
             directory.is_stable(directory.told_last)

@@ -1,10 +1,10 @@
-"""The clean stop of the logs in one directory: each is closed, all of it is made stable, and then what vouches for that is written.
+"""The clean shutdown of one log directory: closes each log, flushes it, and then writes the clean shutdown marker.
 
 Invariants
-- Nothing is appended to a log once it is closed; `finish` is called when all that was closed is stable, and never when a log was offline
-  or a flush has failed.
-- What has not changed since the last stop costs no write and no sync.
-- Logs are made stable `LOGS_PER_FLUSH` at a time, so that whoever watches sees how far the stop is.
+- Nothing is appended to a closed log. `finish` is called once all closed logs are durable, and never if a log was offline or a flush
+  failed.
+- A log that has not changed since the last clean shutdown costs no write and no fsync.
+- Logs are flushed `LOGS_PER_FLUSH` at a time, so that the broker can report its progress.
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ from raftkafka.storage.partition_log import PartitionLog
 STOPPING = "the broker is stopping"
 LOGS_PER_FLUSH = 250
 CLOSE_US = 300
-"""What it takes to close a log that has changed."""
+"""The estimated time to close a log that has changed."""
 LOOKS_PER_US = 2
 
 
@@ -34,7 +34,7 @@ def closing_logs(
     observe: Callable[[Observed], None],
     finish: Callable[[], None],
 ) -> Generator[int, None, None]:
-    """Closes the logs bit by bit."""
+    """Closes the logs in steps."""
     stop = _Stop(directory, logs, flushes, unsafe_skip_sync=unsafe_skip_sync, observe=observe, finish=finish)
     looked_at = 0
     for index, log in enumerate(logs):
@@ -57,7 +57,7 @@ def closing_logs(
 
 
 class _Stop:
-    """What was closed and is not stable yet."""
+    """Tracks the logs that are closed but not yet durable."""
 
     def __init__(
         self,
@@ -81,14 +81,14 @@ class _Stop:
         self._all_closed = False
 
     def add(self, log: PartitionLog, end_offset: int, syncs: Sequence[str], *, left: int) -> None:
-        """A log is closed; `left` are not."""
+        """Adds a closed log. `left` is the number of logs that are still open."""
         self._logs.append((log, end_offset))
         self._syncs += syncs
         if len(self._logs) == LOGS_PER_FLUSH:
             self._flush(left)
 
     def all_closed(self) -> None:
-        """The last flush comes also when there is nothing for it: one that began before the stop has then ended, too."""
+        """Starts the last flush, even if it is empty. When it completes, any flush from before the shutdown has completed too."""
         self._all_closed = True
         self._flush(0)
 

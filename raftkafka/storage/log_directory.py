@@ -1,13 +1,13 @@
-"""One log directory: the marker of a clean stop and the offset checkpoints in it.
+"""One log directory, with its clean shutdown marker and offset checkpoints.
 
 Invariants
-- One that has failed (`offline_reason`) is not touched any more until the process ends.
-- A damaged marker counts as none, and a damaged checkpoint as empty: both are always safe, only slower.
-- `changed_checkpoints` gives a file again until it was written: who could not write it says so (`not_written`).
-- The checkpoint of the recovery points promises no more than is committed. So a truncation, which leaves that alone but for an unclean
-  election, needs no other checkpoint first: a start would look at nothing below the recovery point, and take what is there for damage.
+- A failed directory (`offline_reason`) is not accessed again by this process.
+- A corrupt marker counts as missing, and a corrupt checkpoint as empty. Both are safe, and only make recovery slower.
+- If a write fails, the caller reports it with `not_written`, and `changed_checkpoints` returns that file again.
+- A checkpointed recovery point never exceeds the high watermark. So a truncation needs no new checkpoint first, except after an unclean
+  leader election. Recovery trusts the data below the recovery point, and would treat truncated data there as corruption.
 
-Sources: the format of Apache Kafka's files; KIP-858 (directory ids), KIP-966 (the broker epoch in the marker).
+Sources: Apache Kafka's file formats; KIP-858 (directory ids), KIP-966 (the broker epoch in the marker).
 """
 
 from __future__ import annotations
@@ -36,24 +36,24 @@ from raftkafka.storage.partition_log import PartitionLog
 
 CHECKPOINTS = (RECOVERY_POINT_FILE, HIGH_WATERMARK_FILE, LOG_START_OFFSET_FILE, CLEANER_OFFSET_FILE)
 OF_ALL_LOGS = (RECOVERY_POINT_FILE, HIGH_WATERMARK_FILE)
-"""The others name a log only when it does not start at 0, or when some of it was compacted."""
+"""These files list every log. The others list a log only if its offset is not 0."""
 
 
 @attrs.define(eq=False)
 class LogDirectory:
-    """One log directory and what its checkpoint files say."""
+    """One log directory and the content of its checkpoint files."""
 
     path: str
     directory_id: DirectoryId = NO_DIRECTORY_ID
-    """Who it is (`meta.properties`); `NO_DIRECTORY_ID` when it does not say, or could not be read."""
+    """The id from `meta.properties`, or `NO_DIRECTORY_ID` if the file is missing or unreadable."""
     offline_reason: str | None = None
-    """Why it cannot be used."""
+    """The reason why the directory is offline, or None."""
     clean: bool = False
-    """Whether the last process stopped cleanly here."""
+    """Whether the previous process left a clean shutdown marker here."""
     is_marker_revoked: bool = False
     """Whether a log needed recovery despite the clean shutdown marker."""
     clean_broker_epoch: int | None = None
-    """The broker epoch in the marker of a clean stop."""
+    """The broker epoch in the clean shutdown marker."""
     recovery_points: dict[TopicPartition, int] = attrs.field(factory=dict)
     high_watermarks: dict[TopicPartition, int] = attrs.field(factory=dict)
     log_start_offsets: dict[TopicPartition, int] = attrs.field(factory=dict)
@@ -65,14 +65,14 @@ class LogDirectory:
     _lines: dict[str, dict[TopicPartition, str]] = attrs.field(factory=dict)
     _changed: dict[str, None] = attrs.field(factory=dict)
     _told: list[Mapping[TopicPartition, int]] = attrs.field(factory=lambda: [{}])
-    """The recovery points of each checkpoint that may be the one on the disk, oldest first."""
+    """The content of each recovery point checkpoint that may currently be on disk, oldest first."""
 
     def file(self, name: str) -> str:
-        """The path of what has this name in the directory."""
+        """Returns the path of an entry in this directory."""
         return f"{self.path}/{name}" if self.path else name
 
     def load_identity(self, disk: Disk) -> None:
-        """Reads who it is, and the marker of a clean stop. Raises `DiskError`, or `CorruptRecord` when it does not know who it is."""
+        """Reads the directory id and the clean shutdown marker. Raises `DiskError`, or `CorruptRecord` if `meta.properties` is corrupt."""
         meta = read_meta_properties(disk, self.path)
         if meta is not None:
             self.directory_id = meta.directory_id
@@ -92,7 +92,7 @@ class LogDirectory:
             self.is_marker_revoked = True
 
     def loading_checkpoints(self, disk: Disk, observe: Callable[[Observed], None]) -> Generator[int, None, None]:
-        """Reads the offset checkpoints, bit by bit."""
+        """Reads the offset checkpoints in steps."""
         self.recovery_points = yield from self._loading_offsets(disk, RECOVERY_POINT_FILE, observe)
         self._told = [dict(self.recovery_points)]
         self.high_watermarks = yield from self._loading_offsets(disk, HIGH_WATERMARK_FILE, observe)
@@ -100,26 +100,28 @@ class LogDirectory:
         self.clean_end_offsets = yield from self._loading_offsets(disk, CLEANER_OFFSET_FILE, observe)
 
     def promises_more(self, place: TopicPartition, recovery_point: int) -> bool:
-        """Whether the checkpoint on the disk may say more than this of the log in this place."""
+        """Returns whether the checkpoint on disk may have a higher recovery point than this for the partition."""
         return any(told.get(place, -1) > recovery_point for told in self._told)
 
     @property
     def told_last(self) -> Mapping[TopicPartition, int]:
-        """What the newest checkpoint of the recovery points says, stable or not."""
+        """The content of the newest recovery point checkpoint, which may not be durable yet."""
         return self._told[-1]
 
     def is_stable(self, told: Mapping[TopicPartition, int]) -> None:
-        """The checkpoint that says this is stable: the ones before it are gone. Nothing when a later one has taken its place already."""
+        """Records that this checkpoint is durable, so older ones can no longer be on disk. Does nothing if a newer one is
+        already durable.
+        """
         place = next((index for index, each in enumerate(self._told) if each is told), 0)
         self._told = self._told[place:]
 
     def forget(self, place: TopicPartition) -> None:
-        """Takes nothing over for a new log from one of the same name."""
+        """Drops the loaded offsets of a partition, so that a new log does not inherit them from an old log with the same name."""
         for offsets in (self.recovery_points, self.high_watermarks, self.log_start_offsets, self.clean_end_offsets):
             offsets.pop(place, None)
 
     def note(self, log: PartitionLog, high_watermark: int) -> None:
-        """Takes down where a log of this directory stands; the next checkpoints say so. Cheap when nothing has changed."""
+        """Records a log's current offsets for the next checkpoints. It is cheap if nothing has changed."""
         recovery_point = min(log.recovery_point, high_watermark)
         stands = (recovery_point, high_watermark, log.log_start_offset, log.clean_end_offset)
         before = self._noted.get(log)
@@ -134,7 +136,7 @@ class LogDirectory:
                 self._changed[name] = None
 
     def drop(self, log: PartitionLog) -> None:
-        """The log is not here any more."""
+        """Removes a log from the next checkpoints."""
         if self._noted.pop(log, None) is not None:
             place = TopicPartition(log.topic, log.partition)
             self._recovery_points_now.pop(place, None)
@@ -143,14 +145,14 @@ class LogDirectory:
                 self._changed[name] = None
 
     def changed_checkpoints(self) -> list[FileWrite]:
-        """The checkpoint files whose content has changed."""
+        """Returns the writes for the checkpoint files whose content has changed."""
         files: list[FileWrite] = []
         for name in CHECKPOINTS:
             if name not in self._changed and name in self._written:
                 continue
             lines = list(filter(None, self._lines.get(name, {}).values()))
             if name == CLEANER_OFFSET_FILE and not lines and name not in self._written:
-                continue  # nothing is compacted here
+                continue  # No log in this directory has been compacted.
             data = encode_checkpoint_lines(lines)
             if self._written.get(name) != data:
                 self._written[name] = data
@@ -161,7 +163,7 @@ class LogDirectory:
         return files
 
     def not_written(self, write: FileWrite) -> None:
-        """It is not certain that a checkpoint was written: the next time it counts as changed."""
+        """Records that a checkpoint write may have failed, so that the file is written again next time."""
         self._written.pop(write.path.rpartition("/")[2], None)
 
     def _loading_offsets(

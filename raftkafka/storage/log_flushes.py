@@ -1,9 +1,9 @@
-"""What of the logs is being made stable: `Persist`s under way, and the logs that wait for one.
+"""Schedules log flushes. It tracks the `Persist` effects in flight and the logs that wait for one.
 
 Invariants
-- A flush of records is of one log directory: when it fails, nothing is in doubt elsewhere.
-- A flush that logs ask for is begun when none of these is under way; it takes everything that is due: one fsync for all that has gathered.
-- Of two `Persist`s that replace the same file the later one is carried out when the earlier one has ended.
+- A flush of records covers one log directory, so its failure does not affect other directories.
+- Flushes requested by logs use group commit. The next one starts when none is in flight, and covers everything that is due by then.
+- If two `Persist` effects replace the same file, the later one starts only after the earlier one has ended.
 """
 
 from __future__ import annotations
@@ -27,21 +27,21 @@ def _nothing() -> None:
 
 @attrs.frozen(kw_only=True)
 class Flush:
-    """One `Persist`: the logs whose records below an offset it makes stable, and what is done then."""
+    """One `Persist`: the logs that it makes durable up to an offset, and its completion callbacks."""
 
     directory: LogDirectory | None = None
     logs: Sequence[tuple[PartitionLog, int]] = ()
     done: Callable[[], None] = _nothing
     failed: Callable[[DiskError], None] | None = None
-    """Called when it has failed, if that leaves nothing in doubt."""
+    """A failure callback for flushes whose failure leaves no log in an unknown state."""
 
 
 class LogFlushes:
-    """`emit` carries out a `Persist`."""
+    """The flush scheduler of one node. `emit` outputs a `Persist` for the runtime to execute."""
 
     def __init__(self, emit: Callable[[Persist], None]) -> None:
         self.asked = False
-        """Whether a log has asked for a flush since this was last set back: the deadline may be nearer."""
+        """Whether a log has requested a flush since this flag was last cleared. If so, the deadline may be earlier."""
         self._emit = emit
         self._next_token = 1
         self._in_flight: dict[int, Flush] = {}
@@ -52,20 +52,20 @@ class LogFlushes:
 
     @property
     def under_way(self) -> bool:
-        """Whether something is being made stable."""
+        """Whether any flush is in flight."""
         return bool(self._in_flight)
 
     def want(self, log: PartitionLog) -> None:
-        """The log has something to be made stable soon."""
+        """Registers a log that needs a flush soon."""
         self._wanted[log.key] = log
         self.asked = True
 
     def forget(self, key: PartitionKey) -> None:
-        """The log is no longer one of ours."""
+        """Drops the flush request of a removed log."""
         self._wanted.pop(key, None)
 
     def begin(self, flush: Flush, *, syncs: Sequence[str] = (), writes: Sequence[FileWrite] = ()) -> int:
-        """Makes these writes and paths stable; returns the token by which it will be told of."""
+        """Starts making these writes and paths durable. Returns the token that identifies the `Persist`."""
         token = self._next_token
         self._next_token += 1
         self._in_flight[token] = flush
@@ -75,14 +75,14 @@ class LogFlushes:
         return token
 
     def ended(self, token: int) -> Flush:
-        """A `Persist` has succeeded or failed."""
+        """Handles the success or failure of a `Persist`, and returns its `Flush`."""
         self._asked_for.discard(token)
         self._replacing = {path: other for path, other in self._replacing.items() if other != token}
         self._emit_possible()
         return self._in_flight.pop(token)
 
     def _emit_possible(self) -> None:
-        """Lets those go that replace no file which is being replaced already, by one that is under way or waits itself."""
+        """Emits each queued `Persist` unless an earlier one, queued or in flight, replaces one of the same files."""
         waiting: set[str] = set()
         for _ in range(len(self._held)):
             persist = self._held.popleft()
@@ -95,17 +95,17 @@ class LogFlushes:
                 self._emit(persist)
 
     def is_replacing(self, path: str) -> bool:
-        """Whether this file is being replaced, or is about to be."""
+        """Returns whether a queued or in-flight `Persist` replaces this file."""
         return path in self._replacing or any(write.path == path for persist in self._held for write in persist.writes)
 
     def deadline_ms(self) -> int:
-        """When `tick` has something to do."""
+        """Returns when `tick` must be called next."""
         if not self._wanted or self._asked_for:
             return LONG_MAX
         return min(log.flush_deadline_ms() for log in self._wanted.values())
 
     def tick(self, now_ms: int, directory_of: Callable[[PartitionKey], LogDirectory]) -> None:
-        """Gathers what is due into one `Persist` a directory."""
+        """Combines all due flushes into one `Persist` per directory."""
         if not self._wanted or self._asked_for:
             return
         logs: dict[LogDirectory, list[tuple[PartitionLog, int]]] = {}

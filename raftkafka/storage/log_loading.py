@@ -1,12 +1,11 @@
-"""What the log directories hold at a start: logs, copies that were under way to another directory, and the rest of deleted ones.
+"""Scans the log directories at startup for logs, unfinished copies from directory moves, and leftovers of deleted logs.
 
 Invariants
-- Of one partition there is one log. A crash while a log was replaced by its copy in another directory (`log_moves`) leaves both. So does a
-  directory that comes back after the replica was removed, and added again, without it. Each log says when it was made (`Generation`):
-  the later one is the log.
-- A copy that had not replaced its log yet is worth nothing as long as the log is there: it goes, and the move begins anew.
+- Each partition has one log. Two directories can hold the same partition after a crash during a move (see `log_moves.py`), or when a failed
+  directory returns after the replica was recreated elsewhere. The log with the later `Generation` wins.
+- A copy that has not yet replaced its source log is deleted if the source still exists, and the move restarts.
 
-Sources: the format of Apache Kafka's files (names and suffixes).
+Sources: Apache Kafka's file formats (names and suffixes).
 """
 
 from __future__ import annotations
@@ -33,33 +32,33 @@ from raftkafka.storage.segment import LOG_SUFFIX
 
 FUTURE_SUFFIX = "-future"
 IS_BEING_DELETED = re.compile(rf".+\.[^.]+{DELETE_SUFFIX}")
-"""The directories that `LogRemoval` has renamed, and no others."""
+"""Matches exactly the directories that `LogRemoval` has renamed for deletion."""
 FIND_US = 30
 DELETE_US = 300
-"""What it takes to look at one directory, or to delete it."""
+"""The estimated times to inspect one directory and to delete one."""
 LOOKS_PER_BIT = 250
 LOOK_US = 2
 TOLD_EVERY_US = 1_000_000
 
 
 class Generation(NamedTuple):
-    """When a log was made: the epoch of the broker that created it, and how often it has moved since.
+    """The version of a log: the broker epoch in which it was created, and the number of times it has moved since.
 
-    The later of two is greater: a log in a directory that has failed does not move, and another one is created in a later process.
+    The later of two logs compares greater, because a log in a failed directory cannot move and its replacement is created by a later
+    process.
     """
 
     broker_epoch: int = -1
     moves: int = 0
 
     def is_moved_to(self, later: Generation) -> bool:
-        """Whether the later log is this one, in another directory: then it has everything that this one has. One that was created anew has
-        nothing of it."""
+        """Returns whether `later` is this log after a move, and so has all of its records. A recreated log has none of them."""
         return self.broker_epoch == later.broker_epoch and self.moves < later.moves
 
 
 @attrs.frozen(kw_only=True)
 class FoundLog:
-    """The directory of a log."""
+    """A partition directory found at startup."""
 
     directory: LogDirectory
     name: str
@@ -67,7 +66,7 @@ class FoundLog:
     topic_id: TopicId
     generation: Generation = attrs.field(factory=Generation)
     has_moved: bool = False
-    """Of one that is replaced: whether the later one has all of it."""
+    """For a superseded log: whether its successor resulted from a move, and so has all of its records."""
 
     @property
     def path(self) -> str:
@@ -76,21 +75,21 @@ class FoundLog:
 
 @attrs.define
 class Found:
-    """What there is."""
+    """The result of scanning one log directory."""
 
     logs: list[FoundLog] = attrs.field(factory=list)
     copies: list[FoundLog] = attrs.field(factory=list)
-    """Of moves that were under way."""
+    """The copies left by unfinished moves."""
     nameless: list[str] = attrs.field(factory=list)
-    """The names of directories that hold records, and do not tell of which topic."""
+    """The names of directories that contain records but have no readable topic id."""
 
 
 def finding_logs(
     disk: Disk, directory: LogDirectory, found: Found, observe: Callable[[Observed], None], *, with_generations: bool
 ) -> Generator[int, None, None]:
-    """Looks through one log directory, bit by bit, and adds what it finds; what was being deleted goes. `DiskError` when it cannot be read.
+    """Scans one log directory in steps and adds the results to `found`. Also finishes pending deletions. Raises `DiskError`.
 
-    Only a node that has several directories needs to know when each log was made.
+    Only a node with several log directories needs `with_generations`.
     """
     for name in disk.list_dir(directory.path):
         path = directory.file(name)
@@ -118,7 +117,7 @@ def finding_logs(
 
 
 def _has_records(disk: Disk, path: str) -> bool:
-    """Whether any segment in the directory of a log holds something."""
+    """Returns whether any segment in a partition directory is non-empty."""
     for name in disk.list_dir(path):
         if name.endswith(LOG_SUFFIX):
             file = disk.open(f"{path}/{name}")
@@ -140,7 +139,7 @@ def opening_found(
     nothing_lost: bool,
     before_loss: Callable[[], None],
 ) -> Generator[int, None, PartitionLog]:
-    """Opens a log with what the checkpoints of its directory say of it, recovering it unless the last process stopped cleanly there."""
+    """Opens a log with the offsets from its directory's checkpoints. Recovers it unless the directory had a clean shutdown."""
     directory, place = found.directory, found.place
     log = yield from opening_log(
         disk,
@@ -164,7 +163,7 @@ def opening_found(
 
 
 def finding_replaced(logs: Iterable[FoundLog]) -> Generator[int, None, list[FoundLog]]:
-    """Those of which there is a later one in another directory."""
+    """Returns the logs that are superseded by a later generation in another directory."""
     kept: dict[PartitionKey, FoundLog] = {}
     older: list[tuple[PartitionKey, FoundLog]] = []
     for number, log in enumerate(logs):
@@ -179,7 +178,7 @@ def finding_replaced(logs: Iterable[FoundLog]) -> Generator[int, None, list[Foun
 
 
 def read_generation(disk: Disk, directory: str) -> Generation:
-    """When the log in this directory was made; before all others when it does not say."""
+    """Returns the generation of the log in this directory, or the lowest generation if the file is missing or corrupt."""
     path = f"{directory}/{GENERATION_FILE}"
     try:
         broker_epoch, moves = disk.read_file(path).split() if disk.exists(path) else (b"-1", b"0")
@@ -189,19 +188,19 @@ def read_generation(disk: Disk, directory: str) -> Generation:
 
 
 def write_generation(disk: Disk, directory: str, generation: Generation) -> str:
-    """Notes in the directory of a new log when it was made; returns the path that is to be made stable."""
+    """Writes the generation of a new log. Returns the path, which the caller must fsync."""
     path = f"{directory}/{GENERATION_FILE}"
     write_new_file(disk, path, b"%d %d" % generation)
     return path
 
 
 def replace_generation(disk: Disk, directory: str, generation: Generation) -> None:
-    """Makes the log in this directory another one, for good; it waits for the disk."""
+    """Changes the generation of a log durably. It blocks on the disk."""
     disk.replace_file(f"{directory}/{GENERATION_FILE}", b"%d %d" % generation)
 
 
 class LoadingProgress:
-    """Tells how far the opening of logs is, about every second that it takes."""
+    """Reports the progress of log loading about once per second of work."""
 
     def __init__(self, observe: Callable[[Observed], None]) -> None:
         self.log_count = 0
@@ -211,7 +210,7 @@ class LoadingProgress:
         self._told_us = 0
 
     def watch(self, found: FoundLog, opening: Generator[int, None, PartitionLog]) -> Generator[int, None, PartitionLog]:
-        """Opens a log."""
+        """Runs the task that opens one log, and reports progress."""
         while True:
             try:
                 bit_us = next(opening)
@@ -226,6 +225,6 @@ class LoadingProgress:
             yield bit_us
 
     def ended(self) -> None:
-        """All logs are open; who was told of the way is told of the end."""
+        """Reports that all logs are open, if any progress was reported before."""
         if self._told_us:
             self._observe(observed("logs-open", logs=self._opened))

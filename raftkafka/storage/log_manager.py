@@ -1,18 +1,17 @@
-"""All logs of a node: finding and recovering them at start, creating and deleting them, checkpoints, retention, flushes, the clean stop.
+"""The log manager: loads and recovers all logs of a node, creates and deletes them, and runs checkpoints, retention, flushes and shutdown.
 
 Invariants
-- One directory a partition; a log is known by topic id, so a recreated topic never meets the records of its predecessor.
-- The marker of a clean stop is gone, and that is stable, before `ready`: whatever a node does after it has begun to serve counts as unclean
-  until it stops cleanly (rule D9).
-- The marker of a clean stop is written when all that it vouches for is stable, and nothing is appended any more from its beginning on.
-- A damaged log goes offline alone; a failed disk operation takes the log directory offline with all its logs, and when there is no other
-  directory, the process must end (`failure`).
-- A log that may lie in a directory that has failed is not created anew in another one.
-- A directory without the name of its topic is set aside, never written to.
-- The effects are to be carried out in the order given.
+- Each partition has one directory. A log is identified by topic id, so a recreated topic never sees the records of its predecessor.
+- The clean shutdown marker is durably removed before `ready`. Once a node serves, any exit other than a clean shutdown is unclean (D9).
+- The clean shutdown marker is written only after all logs are durable. Nothing is appended once the shutdown has closed a log.
+- A corrupt log goes offline by itself. A failed disk operation takes the log directory offline with all its logs. If no other directory is
+  left, the process must exit (`failure`).
+- A log that may be in a failed directory is not recreated in another directory.
+- A partition directory without a readable topic id is set aside and never written to.
+- The runtime must execute the effects in the order given.
 
-Sources: the format of Apache Kafka's files; KIP-112, KIP-858 (failed directories), KIP-966 (the broker epoch in the marker);
-docs/invariants.md D9.
+Sources: Apache Kafka's file formats; KIP-112, KIP-858 (failed directories), KIP-966 (the broker epoch in the marker); docs/invariants.md
+D9.
 """
 
 from __future__ import annotations
@@ -67,37 +66,41 @@ CLEAN_EPOCH_UNKNOWN = -1
 
 @attrs.frozen(kw_only=True)
 class LogManagerSettings:
-    """`default_config` holds until the topic's own config is set on the log (`configure`); until then nothing is deleted."""
+    """The log manager's configs. A log uses `default_config`, and deletes nothing, until `configure` gives it its topic's config."""
 
     default_config: LogConfig = attrs.field(factory=LogConfig)
     retention_check_interval_ms: int = 300_000
     checkpoint_interval_ms: int = 60_000
-    """How often recovery points and log start offsets are written, beside each call of `checkpoint`."""
+    """How often recovery points and log start offsets are written, in addition to each `checkpoint` call."""
     cleaner: CleanerSettings = attrs.field(factory=CleanerSettings)
     disabled_rules: Rules = NO_RULES
-    """Rules broken on purpose; see `base.rules`."""
+    """The safety rules that are disabled for teaching; see `base.rules`."""
 
 
 class LogManager:
-    """The logs of one node. Outputs of `drain`: `Persist` (report it with `persisted`) and `Observed`."""
+    """Manages the logs of one node. `drain` returns events and `Persist` effects. Report each completed `Persist` with `persisted`."""
 
     def __init__(
         self, *, disk: Disk, log_dirs: Sequence[str], settings: LogManagerSettings | None = None, rng: random.Random | None = None
     ) -> None:
         self.previous_broker_epoch = CLEAN_EPOCH_UNKNOWN
-        """The broker epoch of the last process here, if nothing of what it wrote is lost: it stopped cleanly, or was killed while the
-        machine stayed up. Else -1, also when the opening of the logs finds that something is missing (`lost`)."""
+        """The broker epoch of the previous process, if it lost no data: it shut down cleanly, or was killed without a reboot of the host.
+
+        Otherwise -1. It also becomes -1 if loading finds that data is missing (see `lost`).
+        """
         self.lost = False
-        """Whether something that was written is gone, as far as this process knows."""
+        """Whether this process knows that written data may have been lost."""
         self.failure: str | None = None
-        """Why the process must end: the disk of the last log directory has failed. As long as it ran it would keep the leaderships of logs
-        that it can neither write nor read, and no other replica would take over."""
+        """The reason why the process must exit, such as the failure of the last log directory.
+
+        A running broker would keep the leadership of logs that it can neither read nor write, and no other replica would take over.
+        """
         self.broker_epoch = CLEAN_EPOCH_UNKNOWN
-        """The epoch of this process, once it is known (`registered`): no log is created before."""
+        """The broker epoch of this process, set by `registered`. No log is created before that."""
         self.on_replaced: Callable[[PartitionLog], None] | None = None
-        """Called with the log that has just taken the place of the one of its partition, in another directory."""
+        """Called with the new log object when a move to another directory completes."""
         self.failures = Failures()
-        """What fails for a reason that nobody foresaw costs one log; its owner sets the one of the node."""
+        """Contains unexpected exceptions, so that each affects only one log. The node replaces it with its own instance."""
         self._disk = disk
         self._settings = settings or LogManagerSettings()
         self._rng = rng or random.Random(0)
@@ -135,7 +138,7 @@ class LogManager:
             observe=self._observe,
             report_offline=self._report_offline,
         )
-        """Deletes the records that are too old or too many."""
+        """Deletes the segments that exceed the retention time or size."""
         self._checkpoints = LogCheckpoints(
             self._logs,
             disk=disk,
@@ -146,7 +149,7 @@ class LogManager:
             failed=self._checkpoints_failed,
         )
         self.high_watermark_of: Callable[[PartitionKey], int] = self._checkpoints.high_watermark
-        """How far a log is committed at this moment; who knows better than the checkpoints says so here."""
+        """Returns a log's current high watermark. It defaults to the checkpointed value, and the node replaces it with the live one."""
         self.cleaner = LogCleaner(
             disk=disk,
             settings=self._settings.cleaner,
@@ -159,22 +162,22 @@ class LogManager:
 
     @property
     def ready(self) -> bool:
-        """Whether it is safe to serve: the markers of the last process's clean stop are gone for good."""
+        """Whether it is safe to serve: the logs are loaded and the previous clean shutdown markers are durably removed."""
         return self._loaded and not self._withdrawing
 
     @property
     def shut_down(self) -> bool:
-        """Whether a clean stop is complete: everything is stable, and so is the marker that says so."""
+        """Whether the clean shutdown is complete: all logs and the markers are durable."""
         return self._closed and not self._flushes.under_way
 
     def load(self, wall_ms: int) -> None:
-        """Opens all logs in one go, for whoever serves nobody meanwhile. Serve only when `ready`."""
+        """Opens all logs synchronously, for callers that have nothing else to do. Serve only when `ready`."""
         del wall_ms
         self.identify()
         run_through(self.loading())
 
     def identify(self) -> None:
-        """Reads who the directories are, and how the last process ended: what others are told before the logs are open."""
+        """Reads the directory ids and how the previous process exited. The broker needs these to register before its logs are open."""
         self._loading = True
         self._in_each(lambda directory: directory.load_identity(self._disk))
         if self.placement.online_ids():
@@ -186,7 +189,7 @@ class LogManager:
             self.previous_broker_epoch = self._running.killed_epoch()
 
     def loading(self) -> Generator[int, None, None]:
-        """Opens all logs bit by bit, recovering those that need it. It ends early when the node is to stop."""
+        """Opens all logs in steps, and recovers those that need it. Ends early if the node is shutting down."""
         progress = LoadingProgress(self._observe)
         found = {directory.path: Found() for directory in self.placement.directories}
         for directory in list(self.placement.online()):
@@ -217,12 +220,12 @@ class LogManager:
         self._checkpoints.due_by(0)
 
     def registered(self, broker_epoch: int) -> None:
-        """This process serves under that epoch."""
+        """Records the broker epoch of this process, and writes the running marker."""
         self.broker_epoch = broker_epoch
         self._running.write(broker_epoch)
 
     def get(self, key: PartitionKey) -> PartitionLog | None:
-        """The log of a partition."""
+        """Returns the log of a partition, or None."""
         return self._logs.get(key)
 
     def __iter__(self) -> Iterator[PartitionLog]:
@@ -241,10 +244,10 @@ class LogManager:
         directory_id: DirectoryId = NO_DIRECTORY_ID,
         is_new: bool = True,
     ) -> PartitionLog:
-        """The log of a partition, created empty when there is none. A log of another topic id in its place is set aside.
+        """Returns the log of a partition, and creates an empty one if there is none. A same-named log with another topic id is set aside.
 
-        `directory_id` is where the metadata has it. Refuses (KAFKA_STORAGE_ERROR) to create one that is not new while a directory that may
-        hold it does not work.
+        `directory_id` is the directory that the metadata assigns. Raises KAFKA_STORAGE_ERROR if the replica is not new and its log may be
+        in a failed directory.
         """
         log = self._logs.get(key)
         if log is not None:
@@ -269,16 +272,16 @@ class LogManager:
             return log
 
     def delete(self, key: PartitionKey, now_ms: int) -> None:
-        """Takes a log out of service at once; its files go after `file.delete.delay.ms`, or stay when the disk does not let us."""
+        """Takes a log out of service immediately, and deletes its files after `file.delete.delay.ms`. They stay if the disk fails."""
         found = self._take_out(key)
         if found is not None:
             log, directory = found
             due_ms = now_ms + log.config.file_delete_delay_ms
             if self._removal.schedule(directory, log.directory, f"{log.topic}-{log.partition}", due_ms=due_ms):
-                self._checkpoints.due_by(now_ms)  # so that a new topic of the same name does not find these offsets
+                self._checkpoints.due_by(now_ms)  # A new topic with the same name must not find these offsets.
 
     def set_aside(self, key: PartitionKey, now_ms: int, *, why: str) -> None:
-        """Takes a log out of service that nobody has asked to delete; its files stay, under another name."""
+        """Takes a stray log out of service. Its files are kept under another name, because no deletion was requested."""
         found = self._take_out(key)
         if found is not None:
             log, directory = found
@@ -304,9 +307,9 @@ class LogManager:
         return log, directory
 
     def move(self, place: TopicPartition, path: str) -> None:
-        """Moves the log of a partition to another directory, or remembers where it is to be created.
+        """Moves a partition's log to another directory, or records where to create it.
 
-        Refuses with LOG_DIR_NOT_FOUND, KAFKA_STORAGE_ERROR, or REPLICA_NOT_AVAILABLE when there is no log yet.
+        Raises LOG_DIR_NOT_FOUND, KAFKA_STORAGE_ERROR, or REPLICA_NOT_AVAILABLE if there is no log yet.
         """
         target = self.placement.named(path)
         if target is None:
@@ -320,15 +323,15 @@ class LogManager:
         self.moves.move(log, target)
 
     def space(self, directory: LogDirectory) -> tuple[int, int]:
-        """The bytes of a directory's file system, and those that can still be used; raises `DiskError`."""
+        """Returns the total and usable bytes of a directory's file system. Raises `DiskError`."""
         return self._disk.space(directory.path)
 
     def checkpointed_high_watermark(self, key: PartitionKey) -> int:
-        """The high watermark as last told or as found on disk; 0 when there is none."""
+        """Returns the last reported high watermark, or the one loaded from disk, or 0."""
         return self._checkpoints.high_watermark(key)
 
     def checkpoint(self, high_watermarks: Mapping[PartitionKey, int]) -> None:
-        """Takes note of high watermarks and writes all checkpoint files that have changed."""
+        """Records the high watermarks and writes all checkpoint files that have changed."""
         for key, high_watermark in high_watermarks.items():
             log = self._logs.get(key)
             if log is not None:  # a replica that no consumer reads would otherwise keep every transaction in memory
@@ -336,13 +339,15 @@ class LogManager:
         self._checkpoints.write(high_watermarks)
 
     def tick(self, now_ms: int, wall_ms: int) -> None:
-        """Does what is due: retention, delayed deletions, flushes, checkpoints, moves. Nothing before all logs are open: the checkpoints
-        would forget the others."""
+        """Runs the work that is due: retention, checkpoints, moves, delayed deletions, cleaning and flushes.
+
+        Does nothing until all logs are open, because a checkpoint would omit the logs that are still closed.
+        """
         if self._loading:
             return
         try:
             self.retention.tick(now_ms, wall_ms)
-        except Exception as error:  # at one log, which was taken off the list before; the others follow
+        except Exception as error:  # The failing log has already left the queue, so the next tick continues with the others.
             self.failures.refusal(error, part="retention")
         self._checkpoints.tick(now_ms)
         if not self._stopping and self.moves.tick(now_ms, delete_delay_ms=self._settings.default_config.file_delete_delay_ms):
@@ -356,7 +361,7 @@ class LogManager:
         self._flushes.tick(now_ms, self.placement.of)
 
     def next_deadline_ms(self) -> int:
-        """When `tick` has something to do."""
+        """Returns when `tick` must be called next."""
         if self._loading:
             return FAR_FUTURE_MS
         deadline = min(
@@ -370,17 +375,17 @@ class LogManager:
 
     @property
     def has_news(self) -> bool:
-        """Whether since the last `drain` there is something for it, or a log that wants to be flushed, which moves the deadline."""
+        """Whether there are new outputs since the last `drain`, or a new flush request that may have moved the deadline."""
         return self._flushes.asked or bool(self._outputs)
 
     def drain(self) -> list[Persist | Observed]:
-        """What to carry out, in order."""
+        """Returns and clears the pending effects and events, in order."""
         outputs, self._outputs = self._outputs, []
         self._flushes.asked = False
         return outputs
 
     def persisted(self, token: int) -> None:
-        """A `Persist` is stable."""
+        """Handles a completed `Persist`."""
         flush = self._flushes.ended(token)
         for log, end_offset in flush.logs:
             log.flushed(end_offset)
@@ -388,8 +393,10 @@ class LogManager:
         flush.done()
 
     def persist_failed(self, token: int, error: DiskError) -> None:
-        """A `Persist` failed: what of its logs is stable is unknown, so they go offline with their directory, which denies it the marker of
-        a clean stop."""
+        """Handles a failed `Persist`. The durable state of its logs is unknown, so they go offline with their directory.
+
+        The directory then gets no clean shutdown marker.
+        """
         flush = self._flushes.ended(token)
         self._something_lost()
         if flush.failed is not None:
@@ -405,15 +412,14 @@ class LogManager:
         self.cleaner.persist_failed(token, error)
 
     def clean_shutdown(self, broker_epoch: int) -> None:
-        """`closing` in one go."""
+        """Runs `closing` synchronously."""
         run_through(self.closing(broker_epoch))
 
     def closing(self, broker_epoch: int) -> Generator[int, None, None]:
-        """Closes all logs for good, bit by bit: in each directory everything becomes stable, then the marker of a clean stop is written.
+        """Closes all logs permanently, in steps. Each directory is flushed, and then its clean shutdown marker is written.
 
-        The process may end once `shut_down`. A log that is offline, or a failure on the way, denies the marker: the next start has to look
-        at everything in that directory. Logs that were not all open yet have not been touched: what the marker that is still there says of
-        them stays true.
+        The process may exit once `shut_down` is true. An offline log or a failure prevents the marker, so the next startup recovers that
+        directory. If the logs were still loading, they are unmodified and the existing marker remains valid.
         """
         self._stopping = True
         self.cleaner.stop()
@@ -446,7 +452,7 @@ class LogManager:
     # Loading.
 
     def _in_each(self, do: Callable[[LogDirectory], object]) -> None:
-        """Does it in each directory that works. One where it cannot be done has failed; when it is the only one, that is for the caller."""
+        """Runs `do` on each online directory. An error takes that directory offline, or propagates if it is the only directory."""
         for directory in list(self.placement.online()):
             try:
                 do(directory)
@@ -456,7 +462,7 @@ class LogManager:
                 self._directory_failed(directory, str(error))
 
     def _in_directory(self, directory: LogDirectory, work: Iterator[int]) -> Generator[int, None, None]:
-        """As `_in_each`, bit by bit."""
+        """Runs a task on one directory in steps, with the error handling of `_in_each`."""
         try:
             yield from work
         except (DiskError, CorruptRecord) as error:
@@ -467,7 +473,7 @@ class LogManager:
     def _look_through(self, directory: LogDirectory, found: Found) -> Generator[int, None, None]:
         yield from directory.loading_checkpoints(self._disk, self._observe)
         yield from finding_logs(self._disk, directory, found, self._observe, with_generations=self.placement.several)
-        for name in found.nameless:  # the log may be in another directory, and come here later
+        for name in found.nameless:  # Free the name: the log may be in another directory and move here later.
             self._removal.set_aside(directory, name, name, why="it does not tell which topic it is of")
 
     def _open_logs(self, directory: LogDirectory, logs: Sequence[FoundLog], progress: LoadingProgress) -> Generator[int, None, None]:
@@ -493,7 +499,7 @@ class LogManager:
             self._add(directory, log)
 
     def _offline(self, found: FoundLog, error: Exception) -> PartitionLog:
-        """A log that could not be opened: its files stay as they are, and nobody reads or writes it."""
+        """Returns an offline placeholder for a log that failed to open. Its files stay untouched."""
         log = PartitionLog(
             disk=self._disk,
             directory=found.path,
@@ -507,13 +513,13 @@ class LogManager:
         return log
 
     def _withdraw_markers(self) -> None:
-        """An empty marker counts as none: replacing is atomic and stable, where a deletion might be undone by a power failure."""
+        """Overwrites the clean shutdown markers with empty files, which count as missing. A power failure could undo a plain deletion."""
         self._withdrawing = {directory: None for directory in self.placement.online() if directory.clean}
         for directory in self._withdrawing:
             flush = Flush(directory=directory, done=partial(self._withdrawing.pop, directory))
             self._flushes.begin(flush, writes=[FileWrite(directory.file(CLEAN_SHUTDOWN_FILE), b"")])
 
-    # Where logs are.
+    # Log placement.
 
     def _create_in(self, directory: LogDirectory, key: PartitionKey, topic: str, config: LogConfig, now_ms: int) -> PartitionLog:
         place = TopicPartition(topic, key.partition)
@@ -524,7 +530,7 @@ class LogManager:
         if self.placement.several:
             write_generation(self._disk, path, Generation(self.broker_epoch))
         directory.forget(place)
-        if directory.promises_more(place, -1):  # of a log that was there before: its start and its end are not those of the new one
+        if directory.promises_more(place, -1):  # The checkpoint still has the offsets of an earlier log with this name.
             self._checkpoints.replace_now(directory)
         log = PartitionLog(
             disk=self._disk,
@@ -546,7 +552,7 @@ class LogManager:
         log.on_disk_failure = self._disk_failed
 
     def _log_replaced(self, directory: LogDirectory, log: PartitionLog) -> None:
-        """A log has moved: this is it, from here on."""
+        """Switches to the new log object after a move."""
         self._flushes.forget(log.key)
         old = self._logs.get(log.key)
         if old is not None:
@@ -571,7 +577,9 @@ class LogManager:
     # Failures.
 
     def _something_lost(self) -> None:
-        """What was written may be gone, or is about to be cut: this node does not vouch for it, nor does the next process."""
+        """Records that written data may be lost or is about to be truncated. Neither this process nor the next one may claim a complete
+        log.
+        """
         self.lost = True
         if not self._loaded:
             self.previous_broker_epoch = CLEAN_EPOCH_UNKNOWN
@@ -587,7 +595,7 @@ class LogManager:
         self._outputs.append(observed("log-offline", topic=log.topic, partition=log.partition, reason=reason))
 
     def _disk_failed(self, log: PartitionLog) -> None:
-        """A stop that is under way goes on: it ends the process anyway, and its marker is denied."""
+        """Handles a disk failure in a log. A shutdown in progress continues, because the process exits anyway and writes no marker."""
         self._something_lost()
         if self._stopping:
             return
@@ -599,13 +607,13 @@ class LogManager:
             self._directory_failed(directory, log.offline_reason or "")
 
     def _checkpoints_failed(self, directory: LogDirectory, error: DiskError) -> None:
-        """Where there are other directories, this one counts as failed."""
+        """Reports a failed checkpoint write. The directory goes offline if the node has other directories."""
         self._outputs.append(observed("checkpoint-not-written", path=error.path, reason=str(error)))
         if self.placement.several and not self._stopping:
             self._directory_failed(directory, str(error))
 
     def _directory_failed(self, directory: LogDirectory, reason: str) -> None:
-        """Takes all of it offline; only the end of the process brings it back."""
+        """Takes a directory and all its logs offline until the process restarts."""
         if directory.offline_reason is not None:
             return
         self._something_lost()
@@ -615,11 +623,11 @@ class LogManager:
             log = self._logs[key]
             log.offline_reason = log.offline_reason or f"its log directory has failed: {reason}"
         self.moves.give_up(directory)
-        self._withdrawing.pop(directory, None)  # the marker that stays there has another epoch than that of the next clean stop
+        self._withdrawing.pop(directory, None)  # The marker left there will have a different epoch from that of the next clean shutdown.
         if not any(True for _ in self.placement.online()) and not self._stopping:
             self.failure = f"every log directory has failed, the last one with: {reason}"
 
-    # Work that is done now and then.
+    # Background work.
 
     def _want_flush(self, log: PartitionLog) -> None:
         self._flushes.want(log)
@@ -627,7 +635,7 @@ class LogManager:
             self.cleaner.note(log)
 
     def _cleanable_end(self, log: PartitionLog) -> int:
-        """Up to where a log is committed, and free of open transactions."""
+        """Returns the offset below which the log is committed and has no open transactions."""
         if Rule.CLEAN_BELOW_HIGH_WATERMARK in self._settings.disabled_rules:  # Unsafe: compacts uncommitted records.
             return log.log_end_offset
         if log in self.moves:
@@ -639,7 +647,7 @@ class LogManager:
 
 
 def _require_identity(directory: LogDirectory) -> None:
-    """Where the others know who they are, one that does not is not what it was: an empty mount point."""
+    """Rejects a directory without an id when the other directories have one. It is probably an empty mount point."""
     if directory.directory_id == NO_DIRECTORY_ID:
         raise CorruptRecord(f"{directory.path} has no meta.properties")
 

@@ -1,14 +1,14 @@
-"""Moving a log to another directory of the same broker: a copy grows beside it and takes its place.
+"""Copies a log to another directory on the same broker. Apache Kafka calls the copy a future replica.
 
-    copying ──all copied──▶ syncing ──stable──▶ (copying what came meanwhile) ──▶ replaced
+    copying ──caught up──▶ syncing ──durable──▶ (copying new records) ──▶ replaced
 
 Invariants
-- The log goes on being read and written where it is; the copy is never served before it has replaced the log, and then it has everything.
-- The copy has the same batches at the same offsets: where the log was truncated, the copy is, by epochs, before anything is added to it.
-- Nothing is copied for longer than a slice at a time, so that nobody waits, and not faster than the limit.
-- What was stable of the log is stable of the copy before it replaces it.
+- The source log keeps serving reads and writes. The copy serves nothing until it has all records and has replaced the source.
+- The copy has the same batches at the same offsets. If the source was truncated, the copy is truncated by leader epoch before it grows.
+- Each step copies at most one chunk, so that requests are not delayed, and the copy rate respects the throttle.
+- All records that were durable in the source are durable in the copy before it replaces the source.
 
-Sources: KIP-113 (replicas move between directories), KIP-101 (truncation by epochs).
+Sources: KIP-113 (moving replicas between directories), KIP-101 (truncation by leader epoch).
 """
 
 from __future__ import annotations
@@ -30,12 +30,12 @@ from raftkafka.storage.log_removal import unique_name
 from raftkafka.storage.partition_log import PartitionLog
 
 SLICE_BYTES = 1 << 20
-"""So much is copied at a time: one or two milliseconds."""
+"""The number of bytes copied in one step, which takes one or two milliseconds."""
 
 
 @attrs.define(eq=False, kw_only=True)
 class LogMove:
-    """A log on its way. `synced` says that the copy was made stable when it last had everything; `syncing`, that this is under way."""
+    """A move in progress. `syncing` means that the copy is being flushed. `synced` means that it was flushed when it last caught up."""
 
     log: PartitionLog
     copy: PartitionLog
@@ -47,21 +47,21 @@ class LogMove:
 
     @property
     def lag(self) -> int:
-        """How many offsets the copy is behind."""
+        """The number of offsets by which the copy lags."""
         return self.log.log_end_offset - self.copy.log_end_offset
 
     def copy_is_stable(self) -> None:
-        """What the copy had when this was asked for is stable."""
+        """Records that the flush of the copy has completed."""
         self.syncing, self.synced = False, True
 
     @property
     def place(self) -> TopicPartition:
-        """Which partition it is."""
+        """The topic name and partition of the log."""
         return TopicPartition(self.log.topic, self.log.partition)
 
 
 class LogMoves:
-    """The moves under way."""
+    """The moves in progress."""
 
     def __init__(self, disk: Disk, rng: random.Random, observe: Callable[[Observed], None]) -> None:
         self._rate_bytes = LONG_MAX
@@ -77,7 +77,7 @@ class LogMoves:
         return iter(self._moves.values())
 
     def get(self, key: PartitionKey) -> LogMove | None:
-        """The move of a partition."""
+        """Returns the move of a partition, or None."""
         return self._moves.get(key)
 
     def limit(self, rate_bytes: int) -> None:
@@ -86,7 +86,7 @@ class LogMoves:
         self._next_ms = min(self._next_ms, self._end_of_wait_ms())
 
     def begin(self, log: PartitionLog, target: LogDirectory) -> LogMove:
-        """Begins to copy a log; raises `DiskError` when the other directory does not let us."""
+        """Starts copying a log. Raises `DiskError` if the target directory fails."""
         path = target.file(unique_name(f"{log.topic}-{log.partition}", FUTURE_SUFFIX, self._rng))
         self._disk.make_dir(path)
         write_new_file(self._disk, f"{path}/{PARTITION_METADATA_FILE}", encode_partition_metadata(log.topic_id))
@@ -107,11 +107,11 @@ class LogMoves:
         return move
 
     def end(self, move: LogMove) -> None:
-        """The move is complete, or given up; its files are not touched."""
+        """Stops tracking a move that is complete or abandoned. Its files are not touched."""
         self._moves.pop(move.log.key, None)
 
     def discard(self, move: LogMove, why: str) -> None:
-        """Gives a move up and deletes the copy."""
+        """Abandons a move and deletes the copy."""
         self.end(move)
         self._observe(observed("log-move-given-up", partition=str(move.place), target=move.copy.directory, why=why))
         for segment in move.copy.segments:
@@ -122,22 +122,22 @@ class LogMoves:
             self._observe(observed("files-not-deleted", directory=move.copy.directory, reason=str(error)))
 
     def next_deadline_ms(self) -> int:
-        """When `work` has something to do; 0 for at once."""
+        """Returns when `work` must be called next, or 0 for immediately."""
         active = [move for move in self._moves.values() if not self._rests(move)]
         if not active:
             return LONG_MAX
         return 0 if any(move.lag == 0 for move in active) else self._next_ms
 
     def work(self, now_ms: int) -> LogMove | None:
-        """Copies a slice of one log; returns the move when its copy has everything: it is to be made stable, or to replace the log.
+        """Copies one chunk of one log. Returns the move if its copy has caught up, so that the caller can flush it or swap it in.
 
-        A move that cannot go on is given up here. The limit of the rate holds back only those that have something to copy.
+        A move that fails is abandoned here. The throttle delays only the moves that have data to copy.
         """
         may_copy = now_ms >= self._next_ms
         move = next((each for each in self._moves.values() if not self._rests(each) and (may_copy or each.lag == 0)), None)
         if move is None:
             return None
-        self._moves[move.log.key] = self._moves.pop(move.log.key)  # the others have their turn before it comes again
+        self._moves[move.log.key] = self._moves.pop(move.log.key)  # Round-robin: this move goes to the end of the queue.
         try:
             copied = _copy_slice(move)
         except (ApiError, CorruptRecord, DiskError) as error:
@@ -156,7 +156,7 @@ class LogMoves:
 
 
 def _copy_slice(move: LogMove) -> int:
-    """Brings the copy nearer to the log; returns how many bytes were copied."""
+    """Truncates the copy where it diverges, then appends the next chunk. Returns the number of bytes copied."""
     log, copy = move.log, move.copy
     if log.offline_reason is not None:
         raise ApiError(ErrorCode.KAFKA_STORAGE_ERROR, log.offline_reason)
@@ -170,7 +170,7 @@ def _copy_slice(move: LogMove) -> int:
 
 
 def matching_end_offset(log: PartitionLog, copy: PartitionLog) -> int:
-    """Up to where (exclusive) a copy has what its log has, by their epochs; the copy's end when it is a prefix of the log."""
+    """Returns the offset (exclusive) up to which the copy matches its source, according to their leader epochs."""
     epoch = min(copy.latest_epoch(), log.latest_epoch())
     while epoch >= 0:
         (log_epoch, log_end), (copy_epoch, copy_end) = log.epochs.end_offset_for(epoch), copy.epochs.end_offset_for(epoch)

@@ -21,12 +21,12 @@ _CHECKSUM_MARK = "~"
 
 
 def existing_names(disk: Disk, directory: LogDirectory, place: TopicPartition) -> list[str]:
-    """The entries of a log directory that are named after this partition, in exactly its spelling."""
+    """Returns the entries of a log directory that are named after this partition, matching case exactly."""
     return [name for name in _names(place) if disk.exists(directory.file(name)) and name in disk.list_dir(directory.path)]
 
 
 def free_name(disk: Disk, directory: LogDirectory, place: TopicPartition) -> str:
-    """The name for a new directory of this partition. Raises `ApiError` (KAFKA_STORAGE_ERROR) if no name is available."""
+    """Returns the name for a new directory of this partition. Raises `ApiError` (KAFKA_STORAGE_ERROR) if no name is available."""
     for name in _names(place):
         if len(name) <= MAX_NAME_LENGTH and not disk.exists(directory.file(name)):
             return name
@@ -38,7 +38,7 @@ def free_name(disk: Disk, directory: LogDirectory, place: TopicPartition) -> str
 
 
 def partition_of(name: str) -> TopicPartition | None:
-    """The partition that a directory name stands for, or None for any other name."""
+    """Returns the partition that a directory name stands for, or None for any other name."""
     topic, dash, number = name.rpartition("-")
     if not dash or not number.isdecimal():
         return None

@@ -1,12 +1,12 @@
-"""Which log lies in which directory, and where new ones go.
+"""Tracks the log directory of each log, and chooses the directory for new logs.
 
 Invariants
-- A new log goes where it was assigned or asked for, else to the directory with the fewest logs; never into one that has failed, and into a
-  cordoned one only when all are (the controller places nothing on such a broker by itself).
-- A log that is not new is made again only when every directory works: one that has failed may hold it.
-- `news` names the partitions whose directory may not be what the metadata says. A broker with one directory has no such news.
+- A new log goes to the requested or assigned directory, or else to the directory with the fewest logs. It never goes to a failed directory.
+  It goes to a cordoned directory only if all are cordoned (the controller does not place replicas on such a broker by itself).
+- The missing log of an existing replica is recreated only if all directories are online, because a failed directory may hold it.
+- `changed` lists the partitions whose directory may differ from the metadata. It stays empty on a broker with one directory.
 
-Sources: KIP-858 (assignments), KIP-113 (a replica is created in the directory that was asked for), KIP-1066 (cordoned directories).
+Sources: KIP-858 (assignments), KIP-113 (creating a replica in a requested directory), KIP-1066 (cordoned directories).
 """
 
 from __future__ import annotations
@@ -21,7 +21,7 @@ ALL_CORDONED = "*"
 
 
 class LogPlacement:
-    """The directories of a node and what lies in them."""
+    """The log directories of a node and the logs in each."""
 
     def __init__(self, paths: Sequence[str]) -> None:
         self.directories = [LogDirectory(path) for path in paths]
@@ -38,66 +38,66 @@ class LogPlacement:
         return len(self.directories) > 1
 
     def online(self) -> Iterator[LogDirectory]:
-        """Those that work."""
+        """Returns the online directories."""
         return (directory for directory in self.directories if directory.offline_reason is None)
 
     def online_ids(self) -> tuple[DirectoryId, ...]:
-        """The ids of those that work; none when they do not say who they are."""
+        """Returns the ids of the online directories that have one."""
         return tuple(directory.directory_id for directory in self.online() if directory.directory_id != NO_DIRECTORY_ID)
 
     def named(self, path: str) -> LogDirectory | None:
-        """The directory with this path."""
+        """Returns the directory with this path, or None."""
         return next((directory for directory in self.directories if directory.path == path), None)
 
     def containing(self, path: str) -> LogDirectory | None:
-        """The directory in which this path lies."""
+        """Returns the directory that contains this path, or None."""
         return next((directory for directory in self.directories if path.startswith(f"{directory.path}/")), None)
 
     def of(self, key: PartitionKey) -> LogDirectory:
-        """Where a log is."""
+        """Returns the directory of an existing log."""
         return self._of[key]
 
     def get(self, key: PartitionKey) -> LogDirectory | None:
-        """Where a log is; None when there is none."""
+        """Returns the directory of a log, or None if there is no such log."""
         return self._of.get(key)
 
     def keys_in(self, directory: LogDirectory) -> list[PartitionKey]:
-        """What lies in a directory."""
+        """Returns the partitions in a directory."""
         return [key for key, each in self._of.items() if each is directory]
 
     def put(self, key: PartitionKey, directory: LogDirectory) -> None:
-        """The log is there now."""
+        """Records the directory of a log."""
         self.remove(key)
         self._of[key] = directory
         directory.log_count += 1
         self._changed(key)
 
     def remove(self, key: PartitionKey) -> None:
-        """There is no such log any more."""
+        """Records that a log no longer exists."""
         self._lost.pop(key, None)
         directory = self._of.pop(key, None)
         if directory is not None:
             directory.log_count -= 1
 
     def lost(self, key: PartitionKey) -> None:
-        """No directory that works has the log, which should be there."""
+        """Records that an expected log is in none of the online directories."""
         self._lost[key] = None
         self._changed(key)
 
     def created_anew(self, key: PartitionKey) -> None:
-        """A log that should have been there was not, and is empty now."""
+        """Records that an expected log was missing and has been recreated empty."""
         self._made_anew[key] = None
 
     def is_made_anew(self, key: PartitionKey) -> bool:
-        """Whether the controller must still be told that this log is empty, and was not."""
+        """Returns whether the log was recreated empty and the controller has not been informed yet."""
         return key in self._made_anew
 
     def is_known(self, key: PartitionKey) -> None:
-        """The controller has been told of this log."""
+        """Records that the controller has been informed about this log."""
         self._made_anew.pop(key, None)
 
     def failed(self, directory: LogDirectory, reason: str) -> list[PartitionKey]:
-        """A directory cannot be used any more; returns what lies there."""
+        """Marks a directory offline, and returns the partitions in it."""
         directory.offline_reason = reason
         keys = self.keys_in(directory)
         for key in keys:
@@ -105,30 +105,32 @@ class LogPlacement:
         return keys
 
     def assignment(self, key: PartitionKey) -> DirectoryId:
-        """The directory of a log as the metadata should have it; `NO_DIRECTORY_ID` when there is none, and no choice."""
+        """Returns the directory id that the metadata should have for a log: `LOST_DIRECTORY_ID` if it is lost, `NO_DIRECTORY_ID` if
+        unknown.
+        """
         if key in self._lost:
             return LOST_DIRECTORY_ID
         directory = self._of.get(key)
         return NO_DIRECTORY_ID if directory is None else directory.directory_id
 
     def want(self, place: TopicPartition, directory: LogDirectory) -> None:
-        """A log that is not there yet is to be created in this directory."""
+        """Requests a directory for a log that does not exist yet."""
         self._wanted[place] = directory
 
     def cordon(self, paths: Sequence[str]) -> None:
-        """These directories take no new logs; `*` stands for all."""
+        """Sets the directories that accept no new logs. `*` means all."""
         self._cordoned = tuple(paths)
 
     def cordoned(self) -> tuple[DirectoryId, ...]:
-        """Those that work, and take no new logs."""
+        """Returns the ids of the online directories that are cordoned."""
         return tuple(each.directory_id for each in self.online() if self.is_cordoned(each)) if self._cordoned else ()
 
     def is_cordoned(self, directory: LogDirectory) -> bool:
-        """Whether it takes no new logs."""
+        """Returns whether the directory accepts no new logs."""
         return ALL_CORDONED in self._cordoned or directory.path in self._cordoned
 
     def choose(self, place: TopicPartition, assigned: DirectoryId, *, is_new: bool) -> LogDirectory:
-        """Where a log is to be created; refuses (KAFKA_STORAGE_ERROR) when nowhere, or when it may lie in a directory that has failed."""
+        """Returns the directory for a new log. Raises KAFKA_STORAGE_ERROR if none is online or the log may be in a failed directory."""
         working = list(self.online())
         if not working or (len(working) < len(self.directories) and not is_new):
             raise ApiError(ErrorCode.KAFKA_STORAGE_ERROR, f"{place} may lie in a log directory that has failed")

@@ -1,10 +1,10 @@
-"""Logs that move to another directory, from the request to the end of the old one's files.
+"""Coordinates the move of a log to another directory, from the request to the deletion of the old files.
 
-    begin ─▶ the copy grows (`log_moves`) ─▶ made stable ─▶ in place (`log_replacement`) ─▶ that is stable ─▶ the old log is deleted
+    start ─▶ copy (`log_moves`) ─▶ fsync ─▶ swap (`log_replacement`) ─▶ fsync ─▶ delete the old log
 
 Invariants
-- The old log is deleted only when it is stable that the copy is in its place.
-- A move that a crash interrupted begins anew at the next start, to the same directory.
+- The old log is deleted only after the swap is durable.
+- A move that a crash interrupted restarts at the next startup, with the same target directory.
 
 Sources: KIP-113.
 """
@@ -38,7 +38,7 @@ MOVED = "it was moved to another log directory"
 
 @attrs.frozen(kw_only=True)
 class Ports:
-    """What is needed of the log manager: its logs, and what it does when one has another place or a directory fails."""
+    """The callbacks into the log manager: log lookups, and notifications of a completed move or a failed directory."""
 
     log_of: Callable[[PartitionKey], PartitionLog | None]
     high_watermark: Callable[[PartitionLog], int]
@@ -48,7 +48,7 @@ class Ports:
 
 
 class LogRelocation:
-    """The moves of one node's logs. Iterates over those under way."""
+    """Manages the moves of one node's logs. Iterating over it yields the moves in progress."""
 
     def __init__(
         self,
@@ -77,13 +77,13 @@ class LogRelocation:
         return self._moves.get(log.key) is not None
 
     def limit(self, rate_bytes: int) -> None:
-        """How many bytes may be copied in a second."""
+        """Sets the copy rate in bytes per second."""
         self._moves.limit(rate_bytes)
 
     def move(self, log: PartitionLog, target: LogDirectory) -> None:
-        """Takes a log to another directory, or has it stay; one that is on its way to a third goes there no longer.
+        """Starts moving a log to `target`, unless it is already there. Cancels any move of the log to a different directory.
 
-        Refuses (KAFKA_STORAGE_ERROR) when the log, or the other directory, does not work.
+        Raises KAFKA_STORAGE_ERROR if the log or the target directory has failed.
         """
         move = self._moves.get(log.key)
         if move is not None and move.target is target:
@@ -102,9 +102,9 @@ class LogRelocation:
         begun.copy.on_disk_failure = lambda copy: self._ports.directory_failed(target, copy.offline_reason or "")
 
     def beginning_anew(self, copies: Sequence[FoundLog]) -> Generator[int, None, None]:
-        """At a start: the copies of moves that were under way are worth nothing, and the moves begin again. `DiskError` when one stays.
+        """At startup, deletes the copies of unfinished moves and restarts the moves. Raises `DiskError` if a copy cannot be deleted.
 
-        A copy without its log may be all that is left of that: it is set aside.
+        A copy whose source log is missing may hold the only remaining data, so it is set aside instead.
         """
         for copy in copies:
             log = self._ports.log_of(PartitionKey(copy.topic_id, copy.place.partition))
@@ -118,11 +118,13 @@ class LogRelocation:
             yield DELETE_US
 
     def has_been_replaced(self, old: Sequence[FoundLog]) -> None:
-        """These logs are not needed any more."""
+        """Queues superseded logs for removal."""
         self._replaced += old
 
     def give_up(self, directory: LogDirectory) -> None:
-        """A directory has failed: nothing moves to it or away from it. A copy of what lies there may be all that is left, and stays."""
+        """Cancels all moves to or from a failed directory. A copy of a log in that directory may hold the only remaining data, so it is
+        kept.
+        """
         for move in list(self._moves):
             if move.target is directory:
                 self._moves.discard(move, f"{directory.path} has failed")
@@ -139,22 +141,22 @@ class LogRelocation:
             self._ports.observe(observed("log-not-set-aside", directory=move.copy.directory, reason=str(error)))
 
     def forget(self, key: PartitionKey) -> None:
-        """The log is deleted."""
+        """Cancels the move of a deleted log."""
         move = self._moves.get(key)
         if move is not None:
             self._moves.discard(move, "the replica is deleted")
 
     def stop(self) -> None:
-        """The node stops: the next start begins the moves anew."""
+        """Stops all moves for a shutdown. The next startup restarts them."""
         for move in list(self._moves):
             self._moves.end(move)
 
     def next_deadline_ms(self) -> int:
-        """When `tick` has something to do."""
+        """Returns when `tick` must be called next."""
         return 0 if self._replaced else self._moves.next_deadline_ms()
 
     def tick(self, now_ms: int, *, delete_delay_ms: int) -> bool:
-        """Copies a slice, and deletes what was replaced; whether checkpoints should be written."""
+        """Copies one chunk and removes superseded logs. Returns whether the checkpoints should be written."""
         replaced, self._replaced = self._replaced, []
         for old in replaced:
             if old.directory.offline_reason is not None:
@@ -169,25 +171,25 @@ class LogRelocation:
         return bool(replaced)
 
     def _copied(self, move: LogMove) -> None:
-        """A copy has everything: it is made stable first, and when it then has everything again it replaces the log."""
+        """Handles a copy that has caught up. The copy is flushed first, and replaces the log when it catches up again."""
         try:
             if not move.synced or move.copy.recovery_point < move.log.recovery_point:
                 plan = move.copy.plan_flush(move.copy.log_end_offset)
                 move.syncing = True
                 flush = Flush(directory=move.target, logs=[(move.copy, plan.end_offset)], done=move.copy_is_stable)
                 self._flushes.begin(flush, syncs=[*plan.syncs, move.generation_path])
-            elif not existing_names(self._disk, move.target, move.place):  # what is there may be going away
+            elif not existing_names(self._disk, move.target, move.place):  # A directory with this name may still be waiting for removal.
                 self._replace(move)
         except (ApiError, DiskError) as error:
             self._failed(error, move.target)
 
     def _failed(self, error: ApiError | DiskError, target: LogDirectory) -> None:
-        """A move needs both directories: the one that the error names has failed, as a rule that of the copy."""
+        """Takes offline the directory that the error names, or the target directory if it names none."""
         named = self._placement.containing(error.path) if isinstance(error, DiskError) else None
         self._ports.directory_failed(named or target, str(error))
 
     def _replace(self, move: LogMove) -> None:
-        """From here on the copy is the log."""
+        """Replaces the log with its copy."""
         log, target = move.log, move.target
         try:
             name = free_name(self._disk, target, move.place)

@@ -1,15 +1,14 @@
-"""Taking the directories of logs out of the way: those that are deleted, later for good, and those that belong to nobody. The files of
-segments that retention has taken out are deleted here too.
+"""Removes files: the directories of deleted logs, stray logs, and the segments that retention has expired.
 
 Invariants
-- A directory that is to be deleted has lost its name at once: a new log of that name never meets its files.
-- At most `DELETIONS_PER_TICK` directories or files go at a time: a topic of a thousand partitions must not hold the node up until
-  others take it for dead.
-- What is left over by a crash is deleted at the next start (by its name).
-- Only what was deleted on request is ever deleted. What is merely unknown is set aside as `<topic>-<partition>.<id>-stray`, stays for good,
-  and is never looked at again: the metadata may be what was lost, or put back from a backup.
+- A directory is renamed as soon as its deletion is scheduled, so a new log with the same name never sees its files.
+- Each tick deletes at most `DELETIONS_PER_TICK` directories or files. Otherwise a topic with a thousand partitions could block the node
+  until its peers consider it dead.
+- The next startup recognizes the leftovers of a crash by their names and deletes them.
+- A log is deleted only on request. A log that is merely unknown is renamed to `<topic>-<partition>.<id>-stray`, kept forever and never
+  loaded again, because the metadata may have been lost or restored from a backup.
 
-Sources: `file.delete.delay.ms`; the format of Apache Kafka's files (the suffixes).
+Sources: `file.delete.delay.ms`; Apache Kafka's file formats (the suffixes).
 """
 
 from __future__ import annotations
@@ -32,16 +31,16 @@ STRAY_SUFFIX = "-stray"
 
 
 class LogRemoval:
-    """The directories that wait for their end."""
+    """The directories and files that are scheduled for deletion."""
 
     def __init__(self, disk: Disk, rng: random.Random, observe: Callable[[Observed], None]) -> None:
         self._disk = disk
         self._rng = rng
         self._observe = observe
-        self._due: list[tuple[int, str]] = []  # a heap
+        self._due: list[tuple[int, str]] = []  # A heap of (due time, path).
 
     def schedule(self, directory: LogDirectory, path: str, name: str, *, due_ms: int) -> bool:
-        """Renames the directory of a log and deletes it when due; false when the disk does not let us."""
+        """Renames a log's directory and schedules its deletion. Returns False if the rename fails."""
         new_path = directory.file(unique_name(name, DELETE_SUFFIX, self._rng))
         try:
             self._disk.rename(path, new_path)
@@ -52,13 +51,15 @@ class LogRemoval:
         return True
 
     def schedule_files(self, paths: Iterable[str], *, due_ms: int) -> None:
-        """Deletes files, which are part of no log any more, when due."""
+        """Schedules the deletion of files that no longer belong to a log."""
         for path in paths:
             heapq.heappush(self._due, (due_ms, path))
 
     def set_aside(self, directory: LogDirectory, name: str, place: str, *, why: str) -> None:
-        """Renames a directory that belongs to nobody we know, for a person to decide: it may hold the last copy of its records. `place` is
-        the name of its partition. Nothing when there is none; raises `DiskError`."""
+        """Renames a stray directory and leaves it for an operator, because it may hold the last copy of its records.
+
+        `place` is the name of its partition. Does nothing if the directory does not exist. Raises `DiskError`.
+        """
         path = directory.file(name)
         if self._disk.exists(path):
             new_path = directory.file(unique_name(place, STRAY_SUFFIX, self._rng))
@@ -66,11 +67,11 @@ class LogRemoval:
             self._observe(observed("log-set-aside", directory=path, new_name=new_path, why=why))
 
     def next_deadline_ms(self) -> int:
-        """When `tick` has something to do."""
+        """Returns when `tick` must be called next."""
         return self._due[0][0] if self._due else LONG_MAX
 
     def tick(self, now_ms: int) -> None:
-        """Deletes a few of the directories and files that are due; what the disk refuses, the next start tries again."""
+        """Deletes a few of the directories and files that are due. The next startup retries any deletion that fails."""
         for _ in range(DELETIONS_PER_TICK):
             if not self._due or now_ms < self._due[0][0]:
                 return
@@ -82,6 +83,6 @@ class LogRemoval:
 
 
 def unique_name(name: str, suffix: str, rng: random.Random) -> str:
-    """A name for the directory of a log that nothing else has: cut where the file system would not take it."""
+    """Returns a unique directory name for a log, shortened to the file system's limit if necessary."""
     suffix = f".{id_to_text(random_id(rng))}{suffix}"
     return name[: MAX_NAME_LENGTH - len(suffix)] + suffix

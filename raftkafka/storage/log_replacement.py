@@ -1,10 +1,9 @@
-"""The moment at which the copy of a log in another directory takes its place.
+"""Swaps a log for its copy in another directory.
 
 Invariants
-- The checkpoints of the copy's directory speak of it before it is there under the name of its partition: nothing older is ever taken for
-  its offsets.
-- After a crash at any point the later one of the two logs has everything that the node had told anybody of (`log_loading`): when the disk
-  does not say whether the copy is in place, the log that goes on being used is made the later one.
+- The target directory's checkpoints include the copy before it gets its final name, so it never inherits stale offsets.
+- After a crash at any point, the log with the later generation has all records that the node has acknowledged (see `log_loading.py`). If a
+  disk error leaves the outcome of the swap unknown, the source log stays in use and gets the later generation.
 
 Sources: KIP-113.
 """
@@ -32,7 +31,7 @@ def replace_log(
     observe: Callable[[Observed], None],
     disabled_rules: Rules,
 ) -> PartitionLog:
-    """Puts the copy in place, opened. Raises `ApiError` or `DiskError`: the log goes on then."""
+    """Renames the copy into place and returns it, opened. If this raises `ApiError` or `DiskError`, the source log stays in use."""
     log, copy, target = move.log, move.copy, move.target
     copy.take_over(log)
     copy.advance_log_start(min(log.log_start_offset, copy.log_end_offset))
@@ -63,6 +62,6 @@ def replace_log(
         raise
     finally:
         target.drop(copy)
-    moved.is_stable_before(min(log.recovery_point, copy.recovery_point))  # a power failure may still bring the old one back
+    moved.is_stable_before(min(log.recovery_point, copy.recovery_point))  # A power failure may still undo the rename.
     moved.take_over(log)
     return moved

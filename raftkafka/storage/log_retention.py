@@ -1,10 +1,10 @@
-"""Retention: looks at all logs now and then, and takes out the segments that are too old, too many, or below the start of their log.
+"""Retention: periodically checks all logs, and removes the segments that exceed the time or size limit or lie below the log start offset.
 
 Invariants
-- A look goes through the logs in slices: thousands of partitions, or of expired segments, never hold the node up.
-- The files of a segment go when it is stable that the log starts behind it, and after `file.delete.delay.ms`.
+- A check runs in steps, so thousands of partitions or expired segments never block the node.
+- A segment's files are deleted only after the new log start offset is durable and `file.delete.delay.ms` has passed.
 
-Sources: `log.retention.check.interval.ms`; `SegmentList.expired` for what may go.
+Sources: `log.retention.check.interval.ms`. `SegmentList.expired` selects the segments.
 """
 
 from __future__ import annotations
@@ -21,11 +21,11 @@ from raftkafka.storage.partition_log import PartitionLog
 
 LOGS_PER_SLICE = 200
 SEGMENTS_PER_SLICE = 20
-"""A slice ends after so many segments: for each, some files are renamed."""
+"""A step ends after this many segments, because each one takes several file operations."""
 
 
 class LogRetention:
-    """The look at all logs that is due, or under way. `on_log_start_moved` is told the logs that start later now."""
+    """The periodic retention check. Calls `on_log_start_moved` for each log whose start offset it advances."""
 
     def __init__(
         self,
@@ -39,7 +39,7 @@ class LogRetention:
     ) -> None:
         self.on_log_start_moved: Callable[[PartitionKey], None] | None = None
         self.retired: list[PartitionLog] = []
-        """The logs of which segments were taken out since their owner has last made the log starts stable; he calls `remove` then."""
+        """The logs that have expired segments. The owner calls `remove` for them once their new log start offsets are durable."""
         self._logs = logs
         self._removal = removal
         self._interval_ms = interval_ms
@@ -50,15 +50,15 @@ class LogRetention:
         self._left: deque[PartitionKey] = deque()
 
     def begin(self) -> None:
-        """The logs are loaded: the first look is due."""
+        """Schedules the first check, once the logs are loaded."""
         self._due_ms = 0
 
     def next_deadline_ms(self) -> int:
-        """When `tick` has something to do; at once while a look is under way."""
+        """Returns when `tick` must be called next. That is immediately while a check is in progress."""
         return 0 if self._left else self._due_ms
 
     def tick(self, now_ms: int, wall_ms: int) -> None:
-        """Begins a look that is due, or goes on with it."""
+        """Starts a check that is due, or continues the current one."""
         if not self._left:
             if now_ms < self._due_ms:
                 return
@@ -73,7 +73,7 @@ class LogRetention:
                     break
 
     def remove(self, logs: Iterable[PartitionLog], now_ms: int) -> None:
-        """It is stable where these logs start: what lies before may go."""
+        """Schedules the deletion of these logs' expired segments. Their log start offsets must be durable."""
         for log in logs:
             if self._logs.get(log.key) is log and log.offline_reason is None:
                 try:
@@ -84,7 +84,7 @@ class LogRetention:
                     self._removal.schedule_files(files, due_ms=now_ms + log.config.file_delete_delay_ms)
 
     def _apply(self, log: PartitionLog, now_ms: int, wall_ms: int) -> int:
-        """How many segments were taken out of the log."""
+        """Applies retention to one log, and returns the number of segments removed."""
         try:
             deleted = log.retention(wall_ms, self._high_watermark(log.key))
         except ApiError as error:

@@ -1,6 +1,6 @@
-"""`meta.properties`: which node, directory and cluster a log directory belongs to. Formatting a directory writes it.
+"""The `meta.properties` file, which records the node id, directory id and cluster id of a log directory. Formatting writes it.
 
-Sources: the format of Apache Kafka's files; KIP-858 (directory ids).
+Sources: Apache Kafka's file formats; KIP-858 (directory ids).
 """
 
 from __future__ import annotations
@@ -15,7 +15,7 @@ from raftkafka.base.java_properties import decode_properties, load_properties
 
 META_PROPERTIES_FILE = "meta.properties"
 METADATA_DIRECTORY = "__cluster_metadata-0"
-"""Of the metadata log, in the metadata directory."""
+"""The name of the metadata log's directory."""
 VERSION = 1
 
 
@@ -29,7 +29,7 @@ class MetaProperties:
 
 
 def encode_meta_properties(meta: MetaProperties) -> bytes:
-    """The content of the file."""
+    """Returns the content of the file."""
     lines = (
         f"node.id={meta.node_id}",
         f"directory.id={id_to_text(meta.directory_id)}",
@@ -40,7 +40,7 @@ def encode_meta_properties(meta: MetaProperties) -> bytes:
 
 
 def decode_meta_properties(data: bytes) -> MetaProperties:
-    """What the file says; `CorruptRecord` when a line is missing or makes no sense, `NewerFormat` when a newer version has written it."""
+    """Parses the file. Raises `CorruptRecord` if a line is missing or invalid, and `NewerFormat` if a newer release wrote it."""
     try:
         fields = {key: value.strip() for key, value in load_properties(decode_properties(data), source="line").items()}
         require_known_format(META_PROPERTIES_FILE, fields["version"], newest=VERSION)
@@ -58,7 +58,7 @@ def decode_meta_properties(data: bytes) -> MetaProperties:
 
 
 def read_meta_properties(disk: Disk, log_dir: str) -> MetaProperties | None:
-    """The identity of a log directory; `None` when it was never formatted."""
+    """Returns the identity of a log directory, or None if it was never formatted."""
     path = meta_properties_path(log_dir)
     return decode_meta_properties(disk.read_file(path)) if disk.exists(path) else None
 
@@ -71,5 +71,5 @@ def write_meta_properties(disk: Disk, log_dir: str, meta: MetaProperties) -> Non
 
 
 def meta_properties_path(log_dir: str) -> str:
-    """Where the file lies in a log directory ("" is the data root itself)."""
+    """Returns the path of the file in a log directory. An empty `log_dir` means the data root."""
     return f"{log_dir}/{META_PROPERTIES_FILE}" if log_dir else META_PROPERTIES_FILE

@@ -1,12 +1,12 @@
-"""The log of one partition: segments of record batches, with the leader epochs and the producer states that follow from them.
+"""The log of one partition: segments of record batches, plus the leader epochs and producer state derived from them.
 
 Invariants
-- Offsets are dense but for compaction, leader epochs never decrease from batch to batch (rule D12); what violates this is not appended.
-- `log_start_offset <= log_end_offset`; the last segment is the one that is written.
-- Everything below `recovery_point` is stable; it is what a recovery need not look at.
-- After a failed disk operation the state of the files is unknown: the log is offline, and every later operation is refused.
+- Offsets are contiguous except after compaction, and leader epochs never decrease (D12). Batches that violate this are not appended.
+- `log_start_offset <= log_end_offset`. Only the last (active) segment is appended to.
+- All records below `recovery_point` are durable, so recovery need not scan them.
+- After a failed disk operation the state of the files is unknown. The log goes offline and rejects all later operations.
 
-Sources: the format of Apache Kafka's files; KIP-101 (epochs), KIP-98 (producers), KIP-107 (log start offset).
+Sources: Apache Kafka's file formats; KIP-101 (leader epochs), KIP-98 (producer state), KIP-107 (log start offset).
 """
 
 from __future__ import annotations
@@ -51,7 +51,7 @@ NO_TIME = -1
 
 @attrs.define
 class AppendResult:
-    """Where a batch is now. `log_append_time_ms` is -1 unless the topic's records bear the broker's time."""
+    """The result of an append. `log_append_time_ms` is -1 unless the topic uses LogAppendTime."""
 
     base_offset: int
     last_offset: int
@@ -63,7 +63,7 @@ class AppendResult:
 
 @attrs.define
 class LogRead:
-    """Whole batches. The first may begin before the offset asked for; `next_offset` is where to read on."""
+    """The complete batches of a read. The first may start before the requested offset. The next read continues at `next_offset`."""
 
     records: Sequence[Buffer]
     size_bytes: int
@@ -71,7 +71,7 @@ class LogRead:
 
 
 class PartitionLog:
-    """A partition's log in one directory. Create or open it with `LogManager`, or with `open_log` of `recovery`."""
+    """A partition's log in one directory. Create or open it with `LogManager` or `recovery.open_log`."""
 
     def __init__(
         self,
@@ -94,18 +94,18 @@ class PartitionLog:
         self.key = PartitionKey(topic_id, partition)
         self.config = config
         self.is_configured = False
-        """Whether `config` is the topic's own; until the metadata is known it is the broker's, which may say less of what must be kept."""
+        """Whether `config` is the topic's own. Until the metadata is known it is the broker default, which may retain less."""
         self.producers = ProducerStates()
         self.epochs = LeaderEpochCache(self._end_offset)
         self.offline_reason: str | None = None
         self.has_gaps = disk.exists(f"{directory}/{OFFSET_GAPS_FILE}")
-        """Whether offsets may be left out, by compaction here or at a leader."""
+        """Whether the log may have offset gaps, because it or a leader's log was compacted."""
         self.on_flush_wanted: Callable[[PartitionLog], None] | None = None
-        """Called when something is to be made stable soon: a segment was rolled, `flush.messages` or `flush.ms` applies."""
+        """Called when the log needs a flush soon: after a segment roll, or because of `flush.messages` or `flush.ms`."""
         self.on_flushed: Callable[[PartitionLog], None] | None = None
-        """Called when what was to be made stable is: `recovery_point` may be further."""
+        """Called when a flush completes. `recovery_point` may have advanced."""
         self.on_recovery_point_lowered: Callable[[PartitionLog], None] | None = None
-        """Called before a truncation below it: the checkpoint of it must not promise more."""
+        """Called before a truncation below the recovery point, so that its checkpoint can be lowered first."""
         self._retired: list[LogSegment] = []
         self.on_disk_failure: Callable[[PartitionLog], None] | None = None
         """Called when a failed disk operation has taken the log offline."""
@@ -116,24 +116,24 @@ class PartitionLog:
         self._writes: tuple[FileWrite, ...] = ()
         self._is_closed = False
         self._has_changed = True
-        """Whether the files of its active segment may lack something that a start after a clean stop needs."""
+        """Whether the active segment's files may lack data that a startup after a clean shutdown needs."""
         self._recall_before: int | None = None
-        """Where the producers' snapshot ends whose forgotten batches have not been looked up; none are to be when this is None."""
+        """The end offset of the loaded producer snapshot, until the batches that it omits have been looked up. Otherwise None."""
         self._segments = SegmentList(segments or [LogSegment(disk, directory, log_start_offset)])
         self.log_start_offset = log_start_offset
-        """The first offset that may be read; only this log changes it."""
+        """The first readable offset. Only this class may change it."""
         self.log_end_offset = max(self._segments.active.next_offset, log_start_offset)
-        """The offset of the next record; only this log changes it."""
+        """The offset of the next record. Only this class may change it."""
         self.clean_end_offset = 0
-        """Everything below was compacted; 0 when nothing was, or when it is not known."""
+        """The offset below which the log has been compacted, or 0 if it has not been or this is unknown."""
         self._flush = FlushState(min(recovery_point, self.log_end_offset))
         self._marked_up_to: int | None = None
-        """See `_marked_offset`; None until somebody asks."""
+        """The cached value of `_checkpoint_offset`, or None before its first use."""
         self._bytes_since_landmark = 0
-        """With what a scan of each batch costs."""
+        """The bytes appended since the last recovery checkpoint, plus a fixed scan cost per batch."""
 
     def configure(self, config: LogConfig) -> None:
-        """Takes the configuration of its topic."""
+        """Applies the topic's config."""
         is_cleanable = config.compact and not (self.is_configured and self.config.compact)
         self.config = config
         self.is_configured = True
@@ -141,17 +141,17 @@ class PartitionLog:
             self._want_flush()
 
     def is_as_it_was_left(self) -> None:
-        """The last process stopped cleanly: everything here is stable."""
+        """Marks the whole log as durable and unchanged, because the previous process shut down cleanly."""
         self._has_changed = False
         self._flush = FlushState(self.log_end_offset)
 
     def is_stable_before(self, offset: int) -> None:
-        """What lies behind may have been written to other names, which a power failure could bring back."""
+        """Resets the recovery point to `offset`. Later records may exist only under file names that a power failure could revert."""
         self._has_changed = True
         self._flush = FlushState(min(offset, self.log_end_offset))
 
     def take_over(self, other: PartitionLog) -> None:
-        """Goes on in the place of a log that has the same records: what these alone do not tell is taken from it."""
+        """Takes over from a log with the same records, and copies the state that cannot be derived from the records alone."""
         self.config, self.is_configured = other.config, other.is_configured
         self.epochs.clear()
         self.epochs.extend(other.epochs.entries)
@@ -159,16 +159,16 @@ class PartitionLog:
         self._recall_before = other._recall_before
 
     def failed(self, error: Exception) -> None:
-        """Goes offline: after this nobody knows what its files hold."""
+        """Takes the log offline, because the content of its files is now unknown."""
         self.offline_reason = str(error)
         if isinstance(error, DiskError) and self.on_disk_failure is not None:
             self.on_disk_failure(self)
 
-    # What it holds.
+    # State.
 
     @property
     def recovery_point(self) -> int:
-        """Everything below is stable."""
+        """The offset below which all records are durable."""
         return self._flush.recovery_point
 
     @property
@@ -177,16 +177,16 @@ class PartitionLog:
 
     @property
     def segments(self) -> SegmentList:
-        """Oldest first; the last is the active one."""
+        """The segments, oldest first. The last is the active segment."""
         return self._segments
 
     @property
     def needs_close(self) -> bool:
-        """Whether a clean stop has anything to write or to make stable: a log costs nothing that is empty, or as the last one left it."""
+        """Whether a clean shutdown has anything to write or flush. An empty or unchanged log needs no work."""
         return self.log_end_offset > 0 and (self._has_changed or self.epochs.file_is_behind)
 
     def first_batch_offset(self) -> int:
-        """Where the batch begins that the log starts with, or in."""
+        """Returns the base offset of the batch that contains the log start offset."""
         segment = self._segments.at(self.log_start_offset)
         if segment.next_offset <= self.log_start_offset:
             return self.log_start_offset
@@ -194,7 +194,7 @@ class PartitionLog:
             return min(segment.find(self.log_start_offset)[1], self.log_start_offset)
 
     def latest_epoch(self) -> int:
-        """The last leader epoch that was assigned, or -1."""
+        """Returns the last assigned leader epoch, or -1."""
         return self.epochs.latest_epoch
 
     # Appending.
@@ -208,12 +208,12 @@ class PartitionLog:
         origin: AppendOrigin = AppendOrigin.CLIENT,
         has_own_epoch: bool = False,
     ) -> AppendResult:
-        """Appends the one batch in `records` with the next offsets; they are patched in place when `records` is writable.
+        """Appends the single batch in `records` and assigns its offsets. The batch is patched in place if `records` is writable.
 
-        `has_own_epoch` is said of markers, see `ProducerStates.check_marker`.
+        `has_own_epoch` applies only to transaction markers. See `ProducerStates.check_marker`.
 
-        Refuses (`ApiError`) what is damaged, too large, untimely or out of sequence. A batch that was appended before is answered with its
-        offsets then, and `duplicate`.
+        Raises `ApiError` if the batch is corrupt, too large, out of sequence or has an invalid timestamp. A duplicate is not appended
+        again: the result has the offsets of the original, with `duplicate` set.
         """
         self._check_online()
         config = self.config
@@ -256,16 +256,16 @@ class PartitionLog:
         except ApiError:
             raise
         except Exception as error:
-            self.failed(error)  # it may be half-written, or not say what it holds
+            self.failed(error)  # The batch may be half written, or the epochs and producer state may not match the log.
             raise
         return AppendResult(
             base_offset, last_offset, wall_ms if log_append_time else NO_TIME, False, extent.size_bytes, self.log_start_offset
         )
 
     def append_as_follower(self, records: Buffer) -> AppendResult:
-        """Appends batches as the leader has them, offsets and epochs included; a partial last one is left out.
+        """Appends batches with the offsets and leader epochs that the leader assigned. A partial last batch is ignored.
 
-        `CorruptRecord` when a batch is damaged, overlaps the log, or has an epoch before the last one; the batches before it are appended.
+        Raises `CorruptRecord` if a batch is corrupt, overlaps the log or has an older epoch. The batches before it are still appended.
         """
         self._check_online()
         first_offset = self.log_end_offset
@@ -289,7 +289,7 @@ class PartitionLog:
         return AppendResult(first_offset, self.log_end_offset - 1, NO_TIME, False, size_bytes, self.log_start_offset)
 
     def roll(self) -> None:
-        """Begins a new segment; nothing when the active one is empty."""
+        """Starts a new segment, unless the active segment is empty."""
         if self._segments.active.size_bytes:
             self._roll_at(self.log_end_offset)
 
@@ -306,10 +306,10 @@ class PartitionLog:
     # Reading.
 
     def read(self, start_offset: int, *, max_bytes: int, end_offset: int | None = None, at_least_one_batch: bool = True) -> LogRead:
-        """Whole batches from the one that contains `start_offset` to before the one that contains `end_offset`.
+        """Reads complete batches, from the one that contains `start_offset` up to but excluding the one that contains `end_offset`.
 
-        At most `max_bytes` of them, or one larger one when `at_least_one_batch`. They come from one segment: a reader goes on at
-        `next_offset`. Refuses (OFFSET_OUT_OF_RANGE) what is outside of the log.
+        Returns at most `max_bytes`, or one larger batch if `at_least_one_batch` is set. All batches come from one segment, and the caller
+        continues at `next_offset`. Raises OFFSET_OUT_OF_RANGE if `start_offset` is outside the log.
         """
         if not self.log_start_offset <= start_offset <= self.log_end_offset:
             raise ApiError(
@@ -325,7 +325,7 @@ class PartitionLog:
             segment = self._segments.at(start_offset)
         try:
             data, next_offset = segment.read(start_offset, end_offset=end, max_bytes=max_bytes, at_least_one_batch=at_least_one_batch)
-        except (DiskError, CorruptRecord) as error:  # as `_OfflineOnFailure`, which would cost each fetch three calls
+        except (DiskError, CorruptRecord) as error:  # `_OfflineOnFailure` inlined, which saves three calls per fetch.
             self.failed(error)
             raise ApiError(ErrorCode.KAFKA_STORAGE_ERROR, str(error)) from error
         if not data:
@@ -333,29 +333,29 @@ class PartitionLog:
         return LogRead((data,), len(data), next_offset)
 
     def offset_for_timestamp(self, timestamp: int) -> tuple[int, int] | None:
-        """The (timestamp, offset) of the first record that is not before `timestamp`; `None` when there is none."""
+        """Returns the (timestamp, offset) of the first record whose timestamp is at least `timestamp`, or None."""
         self._check_online()
         with _OfflineOnFailure(self):
             return self._segments.offset_for_timestamp(timestamp, self.log_start_offset)
 
     def offset_of_max_timestamp(self) -> tuple[int, int] | None:
-        """The (timestamp, offset) of the first record with the latest time; `None` for an empty log."""
+        """Returns the (timestamp, offset) of the first record with the max timestamp, or None if the log is empty."""
         self._check_online()
         with _OfflineOnFailure(self):
             return self._segments.offset_of_max_timestamp(self.log_start_offset)
 
     def first_unstable_offset(self, high_watermark: int) -> int | None:
-        """Where the oldest transaction begins whose end is not below the high watermark; `None` when there is none."""
+        """Returns the first offset of the oldest transaction that has no marker below the high watermark, or None."""
         unstable = self.producers.first_unstable_offset(high_watermark)
         return None if unstable is None else max(unstable, self.log_start_offset)
 
     def last_stable_offset(self, high_watermark: int) -> int:
-        """Up to where (exclusive) a `read_committed` consumer may read (rule D17)."""
+        """Returns the offset (exclusive) up to which a `read_committed` consumer may read (D17)."""
         unstable = self.first_unstable_offset(high_watermark)
         return high_watermark if unstable is None or unstable > high_watermark else unstable
 
     def aborted_transactions(self, start_offset: int, end_offset: int) -> list[AbortedTransaction]:
-        """The aborted transactions that have records in [start_offset, end_offset)."""
+        """Returns the aborted transactions that have records in [start_offset, end_offset)."""
         found: list[AbortedTransaction] = []
         for segment in self._segments.from_offset(start_offset):
             index = segment.transaction_index
@@ -365,14 +365,14 @@ class PartitionLog:
                     break
         return found
 
-    # Shortening.
+    # Truncation and deletion.
 
     def truncate_to(self, offset: int) -> bool:
-        """Removes everything at `offset` and behind; a batch that contains it goes as a whole. Whether anything was removed."""
+        """Removes all records at or above `offset`, including the whole batch that contains it. Returns whether anything was removed."""
         self._check_online()
         self._has_changed = True
         if offset >= self.log_end_offset:
-            self.epochs.truncate_from_end(offset)  # also one in which nothing was written: another leader did not go on from there
+            self.epochs.truncate_from_end(offset)  # Also drops an epoch without records, which the next leader's log does not have.
             return False
         if offset <= self.log_start_offset:
             self.truncate_fully_and_start_at(offset)
@@ -384,7 +384,7 @@ class PartitionLog:
             while self._segments.active.base_offset > offset:
                 self._segments.drop_last()
             end_offset = self._segments.truncate_active(offset)
-            if end_offset <= self.log_start_offset:  # a batch that the log start lies in went as a whole
+            if end_offset <= self.log_start_offset:  # The removed batch contained the log start offset.
                 self.truncate_fully_and_start_at(self.log_start_offset)
                 return True
             self.log_end_offset = end_offset
@@ -398,17 +398,17 @@ class PartitionLog:
         return True
 
     def truncate_fully_and_start_at(self, offset: int) -> None:
-        """Removes all records; the log is empty and its next offset is `offset`."""
+        """Removes all records, and restarts the empty log at `offset`."""
         self._check_online()
         self._has_changed = True
         self._remove_landmark()
         self._lower_recovery_point(0)
         with _OfflineOnFailure(self):
-            self.remove_retired()  # a new segment may have the name of one of them
+            self.remove_retired()  # The new segment may have the same name as one of them.
             self.log_start_offset = self.log_end_offset = offset
             self.clean_end_offset = 0
             self._segments.replace_all(LogSegment(self._disk, self.directory, offset))
-            self._segments.active.create_file()  # its name is what tells the next start where the log begins
+            self._segments.active.create_file()  # The file name tells the next startup where the log begins.
             self.epochs.clear()
             self.producers.clear()
             producer_snapshots.delete_all(self._disk, self.directory)
@@ -416,7 +416,9 @@ class PartitionLog:
         self._want_flush()
 
     def advance_log_start(self, offset: int) -> bool:
-        """Makes `offset` the first one to be read (DeleteRecords, or a leader that deleted). Refuses one behind the end."""
+        """Advances the log start offset, for DeleteRecords or to follow the leader. Returns whether it moved. Raises if it is past the log
+        end.
+        """
         if offset > self.log_end_offset:
             raise ApiError(ErrorCode.OFFSET_OUT_OF_RANGE, f"Cannot start the log at {offset}: it ends at {self.log_end_offset}")
         if offset <= self.log_start_offset:
@@ -426,12 +428,12 @@ class PartitionLog:
         return True
 
     def retention(self, wall_ms: int, high_watermark: int) -> int:
-        """Takes out the oldest segments that are no longer wanted and lie below the high watermark; returns how many.
+        """Removes the oldest segments that have expired and lie below the high watermark. Returns how many were removed.
 
-        Their files stay until `remove_retired`, which is to be called when the new log start is stable in its checkpoint: a power failure
-        may leave any of several renamings, and a start must know then which segments count.
+        Their files stay until `remove_retired`, which must be called only after the new log start offset is durably checkpointed. A power
+        failure may keep any subset of the renames, and the next startup must still know which segments are valid.
 
-        Nothing before the topic's own configuration is known: it may ask for a longer retention, or for none, as compacted topics do.
+        Does nothing until the topic's config is known, because the topic may have a longer retention or be compacted.
         """
         self._check_online()
         if not self.is_configured:
@@ -441,10 +443,10 @@ class PartitionLog:
         if count == 0:
             return 0
         with _OfflineOnFailure(self):
-            self._recall_batches()  # while they can be looked up
+            self._recall_batches()  # Look the batches up before their segments are removed.
             if count == len(self._segments):
                 self.roll()
-                self._segments.active.create_file()  # nothing else tells the next start where the log goes on
+                self._segments.active.create_file()  # Only this file tells the next startup where the log continues.
             self.advance_log_start(max(self._segments[count].base_offset, self.log_start_offset))
             for index in range(count):
                 producer_snapshots.delete(self._disk, self.directory, self._segments[index].base_offset)
@@ -452,15 +454,15 @@ class PartitionLog:
         return count
 
     def remove_retired(self) -> list[str]:
-        """Renames the files of the segments that retention has taken out; returns their paths, to be deleted later."""
+        """Renames the files of the segments that retention removed. Returns their paths, for later deletion."""
         retired, self._retired = self._retired, []
         with _OfflineOnFailure(self):
             return [path for segment in retired for path in segment.retire()]
 
     def _lower_recovery_point(self, offset: int) -> None:
-        """Before a truncation: what is cut and written anew is not stable, and a start that takes it for stable would not look at it.
+        """Lowers the recovery point before a truncation. Otherwise recovery would trust rewritten data that is not durable.
 
-        The checkpoint is replaced, and stable, before the files are changed.
+        The checkpoint is durably replaced before the segment files change.
         """
         if self.recovery_point > offset:
             self._flush.truncated(offset)
@@ -469,14 +471,14 @@ class PartitionLog:
                     self.on_recovery_point_lowered(self)
 
     def note_gaps(self) -> None:
-        """From now on offsets may be left out here: recovery must not take a gap for damage."""
+        """Records that the log may have offset gaps, so that recovery does not treat a gap as corruption."""
         if not self.has_gaps:
             with _OfflineOnFailure(self):
                 write_new_file(self._disk, f"{self.directory}/{OFFSET_GAPS_FILE}", b"")
             self.has_gaps = True
 
     def swap_in(self, old: Sequence[LogSegment]) -> LogSegment:
-        """Puts the segment that was made from these neighbours in their place. Its files must be complete and durable."""
+        """Replaces these adjacent segments with their cleaned segment. Its files must be complete and durable."""
         self._check_online()
         if self._marked_offset <= old[-1].next_offset:
             self._remove_landmark()
@@ -488,10 +490,10 @@ class PartitionLog:
                 producer_snapshots.delete(self._disk, self.directory, segment.base_offset)
         return cleaned
 
-    # Stability.
+    # Durability.
 
     def needs_flush(self, now_ms: int) -> FlushPlan | None:
-        """What to make stable now; `None` when nothing is due. Report it back with `flushed`."""
+        """Returns the flush that is due now, or None. Report its completion with `flushed`."""
         if self.offline_reason is not None:
             return None
         if self._flush.limit_reached(self.config, now_ms, self.log_end_offset):
@@ -504,14 +506,14 @@ class PartitionLog:
         return None
 
     def plan_flush(self, end_offset: int) -> FlushPlan:
-        """What must be synced so that everything below `end_offset` is stable, with what `take_writes` gives then."""
+        """Returns the files to fsync so that all records below `end_offset` are durable. The flush must also include `take_writes`."""
         syncs = [] if self._flush.is_named else list(self._name_paths)
         if self.has_gaps:
             syncs.append(f"{self.directory}/{OFFSET_GAPS_FILE}")
         changed_from = min(self.recovery_point, self._flush.changed_from)
         with _OfflineOnFailure(self):
             for segment in self._segments.from_offset(changed_from):
-                if segment is self._segments.active and not self._is_closed:  # only a start after a clean stop needs its indexes
+                if segment is self._segments.active and not self._is_closed:  # Its indexes are needed only after a clean shutdown.
                     syncs.append(segment.log_path)
                     if segment.transaction_index.entries:  # after a roll at the recovery point, recovery does not rebuild this index
                         syncs.append(segment.transaction_index.path)
@@ -525,22 +527,22 @@ class PartitionLog:
         return FlushPlan(end_offset=end_offset, syncs=tuple(syncs))
 
     def take_writes(self) -> tuple[FileWrite, ...]:
-        """The small files that are to be replaced with the flush that was planned last."""
+        """Returns and clears the small file writes that belong to the last planned flush."""
         writes, self._writes = self._writes, ()
         return writes
 
     def flushed(self, end_offset: int) -> None:
-        """Everything below `end_offset` is stable (unless it was truncated meanwhile)."""
+        """Records that the records below `end_offset` are durable, unless they were truncated during the flush."""
         self._flush.flushed(end_offset)
         if self.on_flushed is not None:
             self.on_flushed(self)
 
     def flush_deadline_ms(self) -> int:
-        """When `needs_flush` will have something; far in the future when nothing waits."""
+        """Returns when `needs_flush` must be called next, or the far future if nothing is pending."""
         return self._flush.deadline_ms(self.config, self.log_end_offset) if self.offline_reason is None else LONG_MAX
 
     def close(self) -> None:
-        """Writes indexes and a producer snapshot, so that the next start need not scan, and closes the files."""
+        """Writes the indexes and a producer snapshot, so that the next startup need not scan, and closes the files."""
         if self.offline_reason is None:
             with _OfflineOnFailure(self):
                 for segment in self._segments:
@@ -554,12 +556,15 @@ class PartitionLog:
         self._is_closed = True
 
     def reload_producers(self) -> None:
-        """`reloading_producers` in one go."""
+        """Runs `reloading_producers` synchronously."""
         run_through(self.reloading_producers())
 
     def reloading_producers(self, *, rebuild_index_from: int | None = None, end_offset: int | None = None) -> Generator[int, None, None]:
-        """Derives the producer states anew, bit by bit: from the newest snapshot, and the batches behind it, also those that were deleted
-        and are still there: their producers may send them again (KIP-360). `replaying_producers` says what the offsets mean."""
+        """Rebuilds the producer state in steps, from the newest snapshot and the batches after it.
+
+        Batches below the log start offset count if they are still on disk, because their producers may retry them (KIP-360). See
+        `replaying_producers` for the parameters.
+        """
         self.producers.clear()
         if self._unsafe_skip_producer_state:
             return
@@ -571,7 +576,9 @@ class PartitionLog:
         )
 
     def begins_transaction(self, header: BatchHeader) -> bool:
-        """Whether a client's batch would begin a transaction here: it would be appended, and its producer has none open in this epoch."""
+        """Returns whether a client's batch would begin a transaction: it would be appended, and its producer has none open
+        in this epoch.
+        """
         if self.producers.has_open_transaction(header.producer_id, header.producer_epoch):
             return False
         try:
@@ -580,7 +587,9 @@ class PartitionLog:
             return False
 
     def _checked(self, header: BatchHeader) -> AppendedBatch | None:
-        """`ProducerStates.check`, with what the snapshot kept of each producer and, before anything is refused, what the log has of it."""
+        """Calls `ProducerStates.check`. Before rejecting a sequence number, it looks up the batches that the snapshot omitted and checks
+        again.
+        """
         try:
             return self.producers.check(header)
         except ApiError as error:
@@ -590,16 +599,16 @@ class PartitionLog:
         return self.producers.check(header)
 
     def _recall_batches(self) -> None:
-        """Puts back what the snapshot does not tell: a producer may send again any of the batches that it has in flight."""
+        """Restores the recent batches that the snapshot omits, because a producer may retry any batch that it has in flight."""
         end_offset, self._recall_before = self._recall_before, None
         if end_offset is not None:
             self.producers.recall(recalled_batches(self._segments, end_offset))
 
-    # Within.
+    # Internals.
 
     @property
     def _name_paths(self) -> tuple[str, ...]:
-        """What tells which log this is."""
+        """The paths of the files that identify this log."""
         return f"{self.directory}/{PARTITION_METADATA_FILE}", f"{self.directory}/{GENERATION_FILE}"
 
     def _end_offset(self) -> int:
@@ -610,13 +619,13 @@ class PartitionLog:
             raise ApiError(ErrorCode.KAFKA_STORAGE_ERROR, f"{self.topic}-{self.partition} is offline: {self.offline_reason}")
 
     def _write(self, buffer: Buffer, extents: Sequence[Extent]) -> None:
-        """Writes batches to the active segment, or to a new one when they do not fit or it is too old."""
+        """Writes batches to the active segment. Rolls a new segment first if they do not fit or the active segment is too old."""
         config = self.config
         if self._bytes_since_landmark > config.index_interval_bytes * landmarks.INDEX_INTERVALS:
             self._leave_landmark()
         active = self._segments.active
         if extents[-1].last_offset - active.base_offset > MAX_RELATIVE_OFFSET:
-            active.create_file()  # a log that begins with so many offsets left out still says where it begins
+            active.create_file()  # Keeps the log's start on disk, even if the log begins with such a large gap.
             self._roll_at(extents[0].base_offset)
             active = self._segments.active
         elif active.size_bytes and (
@@ -641,7 +650,7 @@ class PartitionLog:
             self._want_flush()
 
     def _leave_landmark(self) -> None:
-        """Notes where the log stands, for a start after a kill; before an append, when all that follows from the last one is known."""
+        """Writes a recovery checkpoint. Called before an append, when the epochs and producer state reflect all earlier appends."""
         self._bytes_since_landmark = 0
         if len(self.producers) > landmarks.MAX_PRODUCERS:
             return
@@ -660,7 +669,7 @@ class PartitionLog:
 
     @property
     def _marked_offset(self) -> int:
-        """Up to where the landmark speaks of the log; 0 without one. It is read when it first matters: most logs are only added to."""
+        """The end offset of the recovery checkpoint, or 0 if there is none. It is read lazily, because most logs are never truncated."""
         if self._marked_up_to is None:
             with _OfflineOnFailure(self):
                 landmark = landmarks.find(self._disk, self.directory)
@@ -674,7 +683,9 @@ class PartitionLog:
             self._marked_up_to = 0
 
     def _roll_jitter_ms(self, config: LogConfig) -> int:
-        """How much earlier than others the active segment is rolled, so that not all do so at once; the same for all replicas."""
+        """Returns how much earlier to roll the active segment, so that partitions do not all roll together. All replicas get the same
+        value.
+        """
         if config.segment_jitter_ms == 0:
             return 0
         seed = f"{self.topic}-{self.partition}-{self._segments.active.base_offset}"
@@ -711,7 +722,7 @@ class PartitionLog:
 
 
 class _OfflineOnFailure:
-    """Turns what the disk or damaged bytes do to an operation into a refusal, and takes the log offline."""
+    """A context manager that takes the log offline on a disk error or corruption, and raises KAFKA_STORAGE_ERROR."""
 
     __slots__ = ("_log",)
 

@@ -1,4 +1,4 @@
-"""What the batches of a log tell of its producers, where a snapshot does not: after a start, and when a producer sends again what is older.
+"""Rebuilds producer state from the log where a snapshot is not enough: at startup, and when a producer retries an older batch.
 
 Sources: KIP-98, KIP-360.
 """
@@ -12,20 +12,20 @@ from raftkafka.storage.record_batch import CONTROL_FLAG, BatchHeader, read_end_t
 from raftkafka.storage.segments import SegmentList
 
 RECALLED_BYTES = 8 << 20
-"""How much of the log before a producer snapshot is searched for the batches that the snapshot does not tell of."""
+"""How far before a producer snapshot to search for the batches that the snapshot omits."""
 
 BATCHES_PER_BIT = 250
 WALK_US = 3
-"""What it takes to read the header of a batch, and to note what it says of its producer."""
+"""The estimated time to read one batch header and update its producer's state."""
 
 
 def replaying_producers(
     segments: SegmentList, producers: ProducerStates, start_offset: int, *, end_offset: int | None, rebuild_index_from: int | None
 ) -> Generator[int, None, None]:
-    """Brings the states, which are those at `start_offset`, to the end of the log, bit by bit.
+    """Replays the log from `start_offset` into `producers`, in steps. `producers` must hold the state at that offset.
 
-    With `rebuild_index_from`, the transaction index (which ends there) is derived from this offset on as well. Segments from `end_offset`
-    on are known to tell nothing of producers.
+    With `rebuild_index_from`, the transaction index (which ends there) is rebuilt from that offset too. Segments from `end_offset` on are
+    skipped, because they are known to have no producer ids.
     """
     batch_count = 0
     for segment in segments:
@@ -49,7 +49,9 @@ def replaying_producers(
 
 
 def recalled_batches(segments: SegmentList, end_offset: int) -> list[BatchHeader]:
-    """The last batches of producers before `end_offset`, oldest first: any that is in flight may be sent again."""
+    """Returns the headers of the last idempotent batches before `end_offset`, oldest first. A producer may retry any that it
+    has in flight.
+    """
     headers: list[BatchHeader] = []
     wanted_bytes = RECALLED_BYTES
     for segment in reversed(list(segments)):

@@ -1,10 +1,10 @@
-"""The producer snapshot files of a log's directory, each named after the offset before which it tells the producers' states.
+"""The producer snapshot files of a log. Each is named after an offset, and holds the producer state of the records below it.
 
 Invariants
-- They are stable with the next flush of their log. One that a power failure has torn does not fit its checksum and counts as none: the log
-  tells the same, from the snapshot before on.
+- A snapshot becomes durable with the next flush of its log. One that a power failure has torn fails its checksum and is ignored. The state
+  is then rebuilt from the previous snapshot and the log.
 
-Sources: the format of Apache Kafka's files.
+Sources: Apache Kafka's file formats.
 """
 
 from __future__ import annotations
@@ -19,17 +19,17 @@ SUFFIX = ".snapshot"
 
 
 def write(disk: Disk, directory: str, producers: ProducerStates, end_offset: int) -> None:
-    """Writes the states as of `end_offset`."""
+    """Writes a snapshot of the producer state at `end_offset`."""
     restore(disk, directory, producers.encode(), end_offset)
 
 
 def restore(disk: Disk, directory: str, data: bytes, end_offset: int) -> None:
-    """Writes what `ProducerStates.encode` gave when the log ended with `end_offset`."""
+    """Writes a snapshot from the bytes that `ProducerStates.encode` returned when the log ended at `end_offset`."""
     write_new_file(disk, _path(directory, end_offset), data)
 
 
 def load_newest(disk: Disk, directory: str, producers: ProducerStates, start_offset: int, end_offset: int) -> int:
-    """Loads the newest intact snapshot of an offset in [start_offset, end_offset]; its offset, or `start_offset` when there is none."""
+    """Loads the newest intact snapshot in [start_offset, end_offset]. Returns its offset, or `start_offset` if there is none."""
     for offset in reversed(_offsets(disk, directory)):
         if start_offset <= offset <= end_offset:
             try:
@@ -48,14 +48,14 @@ def delete(disk: Disk, directory: str, offset: int) -> None:
 
 
 def delete_after(disk: Disk, directory: str, end_offset: int) -> None:
-    """Deletes the snapshots of offsets behind `end_offset`."""
+    """Deletes the snapshots above `end_offset`."""
     for offset in reversed(_offsets(disk, directory)):
         if offset > end_offset:
             disk.delete(_path(directory, offset))
 
 
 def delete_stray(disk: Disk, directory: str, segment_offsets: Collection[int]) -> None:
-    """Deletes those that are neither the newest nor at the beginning of a segment: each clean stop leaves one at the end of the log."""
+    """Deletes the snapshots that are neither the newest nor at a segment boundary. Each clean shutdown leaves one at the log end."""
     for offset in _offsets(disk, directory)[:-1]:
         if offset not in segment_offsets:
             disk.delete(_path(directory, offset))
@@ -66,7 +66,7 @@ def delete_all(disk: Disk, directory: str) -> None:
 
 
 def paths_after(disk: Disk, directory: str, offset: int) -> list[str]:
-    """The snapshot files of offsets behind `offset`."""
+    """Returns the paths of the snapshots above `offset`."""
     return [_path(directory, other) for other in _offsets(disk, directory) if other > offset]
 
 

@@ -1,13 +1,13 @@
-"""What a log knows of its producers: the last batches of each (for deduplication) and their transactions (for the last stable offset).
+"""A log's producer state: each producer's last batches (for deduplication) and its transactions (for the last stable offset).
 
 Invariants
-- The state is a function of the log alone: replaying its batches gives the same (rule D16), so deduplication survives a failover. What is
-  loaded from a snapshot file lacks the batches before a producer's last one, as in Kafka; `recall` puts them back from the log.
-- `ongoing` holds the first offset of every transaction without a marker, `undecided` additionally those whose marker is not below the high
-  watermark; both in ascending order of first offsets.
+- The state depends only on the log. Replaying the batches gives the same state (D16), so deduplication survives a failover.
+- A snapshot file holds only the last batch of each producer, as in Apache Kafka. `recall` restores the earlier ones from the log.
+- `_ongoing` holds the first offset of every transaction without a marker, in ascending order. `_unreplicated` holds the completed
+  transactions whose marker is not yet known to be below the high watermark.
 
 Sources: KIP-98 (idempotence and transactions), KIP-360 (a producer id whose state has expired), KIP-890 (an epoch for each transaction);
-docs/invariants.md T1, T2, D17; the format of Apache Kafka's files (the snapshot file).
+docs/invariants.md T1, T2, D17; Apache Kafka's file formats (the snapshot file).
 """
 
 from __future__ import annotations
@@ -32,18 +32,18 @@ from raftkafka.storage.record_batch import (
 )
 
 KEPT_BATCHES = 5
-"""A producer may have this many batches in flight, so this many must be recognised when they come again."""
+"""A producer may have this many batches in flight, so the log must recognize this many as duplicates."""
 
 NO_OFFSET = -1
 MARKER_EPOCH = 32_767
-"""The highest epoch, which no producer is given: with it whoever has the last one can still be fenced."""
+"""The highest producer epoch. No producer gets it, so that a marker can still fence a producer that has the last usable epoch."""
 _SNAPSHOT_VERSION = 1
 _SNAPSHOT_HEADER = struct.Struct(">hIi")
 _SNAPSHOT_ENTRY = struct.Struct(">qhiqiqiq")
 
 
 class AppendOrigin(enum.Enum):
-    """Who wrote a batch; only clients are held to sequence numbers."""
+    """The source of a batch. Only batches from clients are checked for sequence numbers."""
 
     CLIENT = "client"
     COORDINATOR = "coordinator"
@@ -51,7 +51,7 @@ class AppendOrigin(enum.Enum):
 
 
 class AppendedBatch(NamedTuple):
-    """What is remembered of a producer's batch. Sequences and offset are those of its last record."""
+    """The metadata kept for one of a producer's recent batches. The sequence and offset are those of its last record."""
 
     last_sequence: int
     last_offset: int
@@ -68,7 +68,7 @@ class AppendedBatch(NamedTuple):
 
 
 class ProducerEntry:
-    """One producer id: its current epoch, its last batches (newest last), its open transaction."""
+    """The state of one producer id: its current epoch, its last batches (newest last) and its open transaction."""
 
     __slots__ = ("batches", "coordinator_epoch", "last_timestamp", "producer_epoch", "producer_id", "transaction_first_offset")
 
@@ -90,7 +90,7 @@ class ProducerEntry:
 
 
 class ProducerStates:
-    """The producers of one log."""
+    """The state of all producers of one log."""
 
     __slots__ = ("_entries", "_ongoing", "_unreplicated", "last_change_offset", "snapshot_end_offset")
 
@@ -112,17 +112,17 @@ class ProducerStates:
 
     @property
     def oldest_transaction_ms(self) -> int | None:
-        """When the last record came of the open transaction that has been silent for longest; None without an open one."""
+        """The last record timestamp of the open transaction that has been idle longest, or None if no transaction is open."""
         return min((self._entries[producer_id].last_timestamp for producer_id in self._ongoing.values()), default=None)
 
     def get(self, producer_id: int) -> ProducerEntry | None:
         return self._entries.get(producer_id)
 
     def check(self, header: BatchHeader) -> AppendedBatch | None:
-        """Whether a client's batch may be appended: `None` for yes, the earlier batch when this is a duplicate of it.
+        """Validates a client's batch. Returns None if it may be appended, or the original batch if it is a duplicate.
 
-        Refuses a stale epoch, a sequence that does not follow the last one, and a batch inside a transaction that is none of it; a producer
-        that is not known may start anywhere, because its state may have expired (KIP-360), and so may one that names no epoch.
+        Raises `ApiError` for a stale epoch, an out-of-order sequence, or a non-transactional batch inside a transaction. An unknown
+        producer may start at any sequence, because its state may have expired (KIP-360). So may a producer without an epoch.
         """
         entry = self._entries.get(header.producer_id)
         if entry is None:
@@ -157,25 +157,25 @@ class ProducerStates:
         return None
 
     def check_epoch(self, header: BatchHeader) -> None:
-        """Refuses the batch of a producer whose transactional id has passed to another one."""
+        """Rejects a batch from a producer that a newer epoch has fenced."""
         entry = self._entries.get(header.producer_id)
         if entry is not None:
             self._check_epoch(entry, header.producer_epoch)
 
     def has_open_transaction(self, producer_id: int, producer_epoch: int) -> bool:
-        """Whether the producer, in this epoch, has begun a transaction here that is not ended."""
+        """Returns whether the producer has an open transaction here with this epoch."""
         entry = self._entries.get(producer_id)
         return entry is not None and entry.transaction_first_offset != NO_OFFSET and entry.producer_epoch == producer_epoch
 
     def open_transactions(self) -> list[tuple[int, int]]:
-        """The producer and the first offset of each transaction without a marker, oldest first."""
+        """Returns the (producer id, first offset) of each open transaction, oldest first."""
         return [(producer_id, first_offset) for first_offset, producer_id in self._ongoing.items()] if self._ongoing else []
 
     def check_marker(self, header: BatchHeader, marker: EndTransactionMarker, *, has_own_epoch: bool = False) -> None:
-        """Whether a coordinator's marker may be appended; refuses a stale producer epoch or a stale coordinator.
+        """Validates a transaction marker. Raises `ApiError` for a stale producer epoch or coordinator epoch.
 
-        `has_own_epoch`: each transaction has an epoch of its own, and its marker the next one (KIP-890). One of the present epoch then
-        comes a second time, and must not end what has begun since.
+        With `has_own_epoch`, each transaction has its own epoch and its marker carries the next one (KIP-890). A marker with the current
+        epoch is then a duplicate, and must not end a transaction that has begun since.
         """
         entry = self._entries.get(header.producer_id)
         if entry is None:
@@ -195,7 +195,7 @@ class ProducerStates:
             )
 
     def appended(self, header: BatchHeader, base_offset: int, last_offset: int) -> None:
-        """Takes note of a data batch that is now in the log."""
+        """Updates the state for a data batch that was appended."""
         producer_id = header.producer_id
         entry = self._entries.get(producer_id)
         if entry is None:
@@ -215,7 +215,7 @@ class ProducerStates:
             self._ongoing[base_offset] = producer_id
 
     def marker_appended(self, header: BatchHeader, offset: int, marker: EndTransactionMarker) -> AbortedTransaction | None:
-        """Takes note of a marker that is now in the log at `offset`; returns the transaction when it is one that was aborted."""
+        """Updates the state for a marker that was appended at `offset`. Returns the transaction if the marker aborted one."""
         entry = self._entries.get(header.producer_id)
         if entry is None:
             entry = self._entries[header.producer_id] = ProducerEntry(header.producer_id, header.producer_epoch)
@@ -237,7 +237,7 @@ class ProducerStates:
         return AbortedTransaction(header.producer_id, first_offset, offset, stable)
 
     def first_unstable_offset(self, high_watermark: int) -> int | None:
-        """The first offset of the oldest transaction whose end is not known to be committed; `None` when all are."""
+        """Returns the first offset of the oldest transaction that has no marker below the high watermark, or None."""
         if self._unreplicated:
             self.forget_replicated(high_watermark)
         oldest = next(iter(self._ongoing), None)
@@ -249,11 +249,11 @@ class ProducerStates:
     def forget_replicated(self, high_watermark: int) -> None:
         """Forgets the completed transactions whose markers are below the high watermark."""
         if self._unreplicated:
-            # A new dictionary, because iterating over one takes as long as it was large before its keys were deleted.
+            # Build a new dictionary. Iterating over one with deleted keys stays as slow as it was at its largest.
             self._unreplicated = {first: marker for first, marker in self._unreplicated.items() if marker >= high_watermark}
 
     def expire(self, wall_ms: int, expiration_ms: int) -> int:
-        """Forgets producers without an open transaction that were silent for `expiration_ms`; returns how many."""
+        """Removes the producers that have no open transaction and were idle for `expiration_ms`. Returns how many were removed."""
         stale = [
             entry.producer_id
             for entry in self._entries.values()
@@ -264,9 +264,9 @@ class ProducerStates:
         return len(stale)
 
     def recall(self, headers: Sequence[BatchHeader]) -> None:
-        """Adds the batches that a snapshot does not tell of. `headers`: batches of the log before the snapshot's end, in order.
+        """Adds the batches that a snapshot omits. `headers` are the log's batches before the snapshot's offset, in order.
 
-        Only batches that lead without a gap to what is known of their producer are added, up to `KEPT_BATCHES` of each.
+        A batch is added only if it directly precedes the producer's known batches in sequence, up to `KEPT_BATCHES` per producer.
         """
         for header in reversed(headers):
             entry = self._entries.get(header.producer_id)
@@ -285,7 +285,7 @@ class ProducerStates:
         self.snapshot_end_offset = 0
 
     def encode(self) -> bytes:
-        """The content of a snapshot file. It keeps the last batch of each producer only, as Kafka's does."""
+        """Returns the content of a snapshot file. Like Apache Kafka's, it holds only the last batch of each producer."""
         body = bytearray()
         for entry in self._entries.values():
             last = entry.batches[-1] if entry.batches else AppendedBatch(NO_SEQUENCE, NO_OFFSET, 0, 0)
@@ -303,7 +303,7 @@ class ProducerStates:
         return struct.pack(">hI", _SNAPSHOT_VERSION, crc32c(covered)) + covered
 
     def load(self, data: bytes, end_offset: int) -> None:
-        """Takes the state of the log before `end_offset` from a snapshot file; `CorruptRecord` when it is damaged."""
+        """Loads the state of the log below `end_offset` from a snapshot file. Raises `CorruptRecord` if the file is corrupt."""
         self.clear()
         if len(data) < _SNAPSHOT_HEADER.size:
             raise CorruptRecord("the producer snapshot is too short")
@@ -320,7 +320,7 @@ class ProducerStates:
             entry.transaction_first_offset = first_offset
             self._entries[producer_id] = entry
         self.snapshot_end_offset = end_offset if self._entries else 0
-        self.last_change_offset = end_offset - 1  # a marker may have been there: the snapshot does not say
+        self.last_change_offset = end_offset - 1  # The snapshot does not show whether that offset held a marker.
         for entry in sorted(self._entries.values(), key=lambda entry: entry.transaction_first_offset):
             if entry.transaction_first_offset != NO_OFFSET:
                 self._ongoing[entry.transaction_first_offset] = entry.producer_id

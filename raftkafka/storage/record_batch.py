@@ -1,14 +1,14 @@
-"""Record batches, format version 2: the unit that producers send, logs keep and consumers fetch.
+"""Record batches, format version 2: the unit that producers send, logs store and consumers fetch.
 
-A batch is a 61-byte header and its records, which may be compressed as a whole. The CRC covers everything from the attributes on, so a
-broker sets the base offset and the leader epoch of a batch in place without touching its checksum.
+A batch is a 61-byte header followed by its records, which may be compressed together. The CRC covers everything from the attributes on, so
+a broker can set the base offset and leader epoch in place without recomputing it.
 
 Invariants
 - Reading a header never decodes a record.
-- A header that `batches` yields lies in the buffer as a whole, with its records.
+- `batches` yields only batches that are completely inside the buffer.
 
-Sources: the record batch chapter of the Kafka protocol guide; KIP-98 (producer fields, control batches), KIP-101 (leader epoch),
-KIP-32 (timestamp types); the format of Apache Kafka's files.
+Sources: the record batch chapter of the Kafka protocol guide; KIP-98 (producer fields, control batches), KIP-101 (leader epoch), KIP-32
+(timestamp types); Apache Kafka's file formats.
 """
 
 from __future__ import annotations
@@ -53,7 +53,7 @@ _HALF = 1 << 63
 
 
 class BatchHeader(NamedTuple):
-    """The header of a batch, field by field as it lies on the disk and on the wire."""
+    """A batch header, with the fields in their on-disk and on-wire order."""
 
     base_offset: int
     batch_length: int
@@ -103,13 +103,14 @@ class BatchHeader(NamedTuple):
 
     @property
     def compression_id(self) -> int:
-        """Bits 0-2 of the attributes; a number that no `Compression` has is possible."""
+        """Bits 0-2 of the attributes. The value may not be a valid `Compression`."""
         return self.attributes & COMPRESSION_MASK
 
 
 class Record(NamedTuple):
-    """One record. Millisecond timestamps; `headers` is a sequence of (key, value) pairs in the order written. What is not
-    UTF-8 in a header key has become replacement characters: whoever writes records again copies their bytes instead.
+    """One record. `timestamp` is in milliseconds, and `headers` holds (key, value) pairs in their original order.
+
+    Invalid UTF-8 in a header key is decoded to replacement characters, so code that rewrites records must copy their bytes instead.
     """
 
     offset: int
@@ -120,7 +121,7 @@ class Record(NamedTuple):
 
 
 class ControlType(enum.IntEnum):
-    """The type of a control record, as its key says."""
+    """The type of a control record, which is stored in its key."""
 
     ABORT = 0
     COMMIT = 1
@@ -132,19 +133,19 @@ class ControlType(enum.IntEnum):
 
 
 class EndTransactionMarker(NamedTuple):
-    """What a control batch says about the end of a producer's transaction."""
+    """The content of a control batch that commits or aborts a transaction."""
 
     control_type: ControlType
     coordinator_epoch: int
 
 
 def read_header(buffer: Buffer, position: int = 0) -> BatchHeader:
-    """The header at `position`; the buffer must hold at least `HEADER_SIZE` bytes from there."""
+    """Returns the header at `position`. The buffer must hold at least `HEADER_SIZE` bytes from there."""
     return BatchHeader._make(HEADER.unpack_from(buffer, position))
 
 
 def batches(buffer: Buffer, position: int = 0) -> Iterator[tuple[int, BatchHeader]]:
-    """The position and header of every whole batch from `position`, up to a partial one; `CorruptRecord` for an impossible header."""
+    """Yields the position and header of each complete batch, and stops at a partial one. Raises `CorruptRecord` for an invalid header."""
     size = len(buffer)
     unpack = HEADER.unpack_from
     while position + HEADER_SIZE <= size:
@@ -158,7 +159,7 @@ def batches(buffer: Buffer, position: int = 0) -> Iterator[tuple[int, BatchHeade
 
 
 def check_header(header: BatchHeader) -> None:
-    """Raises `CorruptRecord` when no batch can have this header."""
+    """Raises `CorruptRecord` if the header is invalid."""
     if header.magic != MAGIC:
         raise CorruptRecord(f"magic {header.magic} instead of {MAGIC} at offset {header.base_offset}")
     if header.batch_length < HEADER_SIZE - LENGTH_OVERHEAD:
@@ -168,12 +169,12 @@ def check_header(header: BatchHeader) -> None:
 
 
 def crc_matches(buffer: Buffer, header: BatchHeader, position: int = 0) -> bool:
-    """Whether the checksum of the whole batch at `position` is right."""
+    """Returns whether the checksum of the batch at `position` is correct."""
     return crc32c(memoryview(buffer)[position + CRC_START : position + header.batch_length + LENGTH_OVERHEAD]) == header.crc
 
 
 def validate(buffer: Buffer, position: int = 0) -> BatchHeader:
-    """The header of the whole, intact batch at `position`; `CorruptRecord` when there is none."""
+    """Returns the header of the batch at `position`. Raises `CorruptRecord` if the batch is incomplete or corrupt."""
     if len(buffer) - position < HEADER_SIZE:
         raise CorruptRecord(f"{len(buffer) - position} bytes are less than a batch header")
     header = read_header(buffer, position)
@@ -186,13 +187,13 @@ def validate(buffer: Buffer, position: int = 0) -> BatchHeader:
 
 
 def patch_offset_and_epoch(buffer: bytearray | memoryview, position: int, *, base_offset: int, leader_epoch: int) -> None:
-    """Gives the batch at `position` its place in the log; the checksum does not cover these fields."""
+    """Sets the base offset and leader epoch of the batch at `position`. The checksum does not cover these fields."""
     _OFFSET.pack_into(buffer, position, base_offset)
     _EPOCH.pack_into(buffer, position + 12, leader_epoch)
 
 
 def patch_log_append_time(buffer: bytearray | memoryview, position: int, *, wall_ms: int) -> None:
-    """Makes `wall_ms` the time of all records of the batch, and renews the checksum."""
+    """Sets `wall_ms` as the log append time of the batch, and recomputes the checksum."""
     header = read_header(buffer, position)
     _ATTRIBUTES.pack_into(buffer, position + CRC_START, header.attributes | LOG_APPEND_TIME_FLAG)
     _OFFSET.pack_into(buffer, position + 35, wall_ms)
@@ -200,7 +201,7 @@ def patch_log_append_time(buffer: bytearray | memoryview, position: int, *, wall
 
 
 def decode_records(buffer: Buffer, position: int = 0, *, limit_bytes: int = DEFAULT_LIMIT_BYTES) -> list[Record]:
-    """The records of the batch at `position`, decompressed; `CorruptRecord` when they are not what the header says."""
+    """Decompresses and decodes the records of the batch at `position`. Raises `CorruptRecord` if they do not match the header."""
     header = read_header(buffer, position)
     if header.compression_id not in Compression._value2member_map_:
         raise CorruptRecord(f"unknown compression {header.compression_id}")
@@ -220,10 +221,10 @@ def decode_records(buffer: Buffer, position: int = 0, *, limit_bytes: int = DEFA
 
 
 def read_end_transaction_marker(buffer: Buffer, position: int = 0) -> EndTransactionMarker | None:
-    """What the control batch at `position` says of a transaction; `None` when it is a control batch of another kind."""
+    """Returns the transaction marker in the control batch at `position`, or None if the batch is empty or of another type."""
     records = decode_records(buffer, position)
     if not records:
-        return None  # compacted away
+        return None  # Compaction removed the record.
     key, value = records[0].key, records[0].value
     if key is None or len(key) < 4:
         raise CorruptRecord("a control record without its type")
@@ -250,7 +251,9 @@ def build_batch(
     log_append_time_ms: int | None = None,
     keep_offsets: bool = False,
 ) -> bytes:
-    """A batch of these records, numbered from `base_offset`, unless `keep_offsets` (compaction leaves gaps) keeps their own offsets."""
+    """Builds a batch. The records are numbered from `base_offset`, unless `keep_offsets` preserves their own offsets, which
+    may have gaps.
+    """
     parts: list[bytes] = []
     base_timestamp = max_timestamp = NO_TIMESTAMP
     last_delta = count = 0
@@ -278,7 +281,7 @@ def build_batch(
 
 
 def with_header(payload: Buffer, header: BatchHeader) -> bytearray:
-    """The batch of these records, compressed as the header says, with this header but for its length and its checksum."""
+    """Builds a batch from a header and a payload that is already compressed to match it. Recomputes the length and the checksum."""
     batch = bytearray(HEADER_SIZE + len(payload))
     HEADER.pack_into(batch, 0, *header._replace(batch_length=len(batch) - LENGTH_OVERHEAD, crc=0))
     batch[HEADER_SIZE:] = payload
@@ -287,14 +290,14 @@ def with_header(payload: Buffer, header: BatchHeader) -> bytearray:
 
 
 def seal(batch: bytearray) -> None:
-    """Writes the checksum of the one whole batch."""
+    """Computes and writes the checksum of a single batch."""
     _CRC.pack_into(batch, 17, crc32c(memoryview(batch)[CRC_START:]))
 
 
 def build_end_transaction_marker(
     *, producer_id: int, producer_epoch: int, control_type: ControlType, coordinator_epoch: int, timestamp: int
 ) -> bytes:
-    """The control batch that ends a producer's transaction in a partition."""
+    """Builds the control batch that ends a producer's transaction in a partition."""
     record = Record(0, timestamp, struct.pack(">hh", 0, control_type), struct.pack(">hi", 0, coordinator_epoch))
     return build_batch([record], producer_id=producer_id, producer_epoch=producer_epoch, is_transactional=True, is_control=True)
 
@@ -304,7 +307,7 @@ def _decode_record(plain: bytes, start: int, header: BatchHeader) -> tuple[Recor
     end = position + length
     if length < 0 or end > len(plain):
         raise IndexError("it is longer than its batch")
-    timestamp_delta, position = read_varint(plain, position + 1)  # the byte skipped holds attributes, none of which is defined
+    timestamp_delta, position = read_varint(plain, position + 1)  # Skips the unused attributes byte.
     offset_delta, position = read_varint(plain, position)
     key, position = _read_bytes(plain, position)
     value, position = _read_bytes(plain, position)
@@ -330,13 +333,13 @@ def _decode_record(plain: bytes, start: int, header: BatchHeader) -> tuple[Recor
 
 
 def record_time(base_timestamp: int, timestamp_delta: int) -> int:
-    """The time of a record, a number of 64 bits: a sum that has more wraps, as it does for every client that reads it."""
+    """Returns a record's timestamp. The sum wraps at 64 bits, as it does in every client."""
     timestamp = base_timestamp + timestamp_delta
     return timestamp if -_HALF <= timestamp < _HALF else (timestamp + _HALF) % (2 * _HALF) - _HALF
 
 
 def read_varint(buffer: bytes, position: int) -> tuple[int, int]:
-    """The signed number of up to 64 bits at `position`, and the position behind it."""
+    """Reads a signed varint of up to 64 bits. Returns the value and the position after it."""
     byte = buffer[position]
     position += 1
     if byte < 0x80:
@@ -367,7 +370,7 @@ def _read_bytes(buffer: bytes, position: int) -> tuple[bytes | None, int]:
 
 
 def encode_record(record: Record, *, offset_delta: int, timestamp_delta: int) -> bytes:
-    """A record as it lies in a batch whose base offset and base timestamp are so much lower."""
+    """Encodes a record with these deltas from its batch's base offset and base timestamp."""
     body = bytearray(1)
     write_varint(body, timestamp_delta)
     write_varint(body, offset_delta)
@@ -383,7 +386,7 @@ def encode_record(record: Record, *, offset_delta: int, timestamp_delta: int) ->
 
 
 def write_varint(out: bytearray, value: int) -> None:
-    """Appends a signed number; `read_varint` reads it."""
+    """Appends a signed varint."""
     zigzag = (value << 1) ^ (value >> 63)
     while zigzag >= 0x80:
         out.append((zigzag & 0x7F) | 0x80)
@@ -393,7 +396,7 @@ def write_varint(out: bytearray, value: int) -> None:
 
 def _write_bytes(out: bytearray, data: bytes | None) -> None:
     if data is None:
-        out.append(1)  # -1
+        out.append(1)  # -1 as a zigzag varint
     else:
         write_varint(out, len(data))
         out += data

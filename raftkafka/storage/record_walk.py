@@ -1,15 +1,15 @@
-"""A walk over the plain records of a batch, without making objects of them: are they whole, and what is their latest time?
+"""Validates the uncompressed records of a batch and finds their max timestamp, without creating record objects.
 
-A record is a chain of lengths, each of which says where the next one is. A walk reads every length, the time and the offset delta, and
-steps over the rest. Most producers send records of one size; those that are laid out like the one before are walked over together: a slice
-of the batch with the record's size as its step has the same byte of each of them, and is compared as a whole. That is the same check of the
-same bytes, at a tenth of the cost.
+A record is a chain of length-prefixed fields. The walk reads every length, the timestamp delta and the offset delta, and skips the rest.
+Most producers send records of equal size, so consecutive records with the same layout are checked together. A slice of the batch whose step
+is the record size (a *column*) holds the same byte of each record, and one comparison checks the whole column. This checks the same bytes
+at a tenth of the cost.
 
 Invariants
-- A walk that returns has seen every byte that is no content: lengths that fit into each other, as many records as were promised, and
-  nothing behind the last one.
+- If a walk returns, it has checked every structural byte: the lengths are consistent, the record count matches, and no bytes follow the
+  last record.
 
-Sources: the record batch chapter of the Kafka protocol guide (the fields of a record, zigzag varints).
+Sources: the record batch chapter of the Kafka protocol guide (the record fields, zigzag varints).
 """
 
 from __future__ import annotations
@@ -22,44 +22,44 @@ from raftkafka.base.errors import CorruptRecord
 from raftkafka.storage.record_batch import read_varint
 
 TOGETHER_FROM = 16
-"""With fewer records left, it is not worth looking for those that are alike."""
+"""The fewest remaining records for which a column check is worthwhile."""
 MAX_LENGTH_BYTES = 5
 MAX_TIME_BYTES = 10
 HUGE = 1 << 62
 MAX_STRIDE = 512
-"""The most records that are walked over one by one before it is tried again whether the next ones are alike."""
+"""The most records to walk one by one before trying a column check again."""
 
 _POSITIVE = bytes(range(0, 256, 2))
 _NEGATIVE = bytes(range(1, 256, 2))
-"""The first bytes of numbers: a zigzag varint keeps the sign in its lowest bit."""
+"""The possible first bytes of non-negative and negative numbers. A zigzag varint keeps the sign in its lowest bit."""
 _LAST = bytes(range(128))
 _CONTINUED = bytes(range(128, 256))
-"""A varint goes on behind such a byte, and ends with one of `_LAST`."""
+"""The bytes after which a varint continues. It ends with a byte in `_LAST`."""
 
 _BLOCK = 8192
 _LOW_LAST = bytes(delta << 1 & 0x7F for delta in range(64))
 _LOW_CONTINUED = bytes(delta << 1 & 0x7F | 0x80 for delta in range(64)) * (_BLOCK // 64)
 _HIGH_LAST = bytes(delta >> 6 for delta in range(_BLOCK))
 _HIGH_CONTINUED = bytes(delta >> 6 | 0x80 for delta in range(_BLOCK))
-"""The first and the second byte of consecutive offset deltas; a third one is the same within a block."""
+"""The first and second bytes of consecutive offset deltas. A third byte is constant within a block."""
 
 
 @attrs.define
 class WalkedRecords:
-    """What a walk has seen."""
+    """The result of a walk."""
 
     latest: int = -1
-    """The latest time, as it is written: twice its difference to the base timestamp; -1 when all are before that."""
+    """The largest timestamp delta, zigzag-encoded (twice its value), or -1 if all deltas are negative."""
     lacks_key: bool = False
     """Whether some record has no key."""
     is_numbered: bool = True
     """Whether the offset deltas are 0, 1, 2 and so on."""
     has_huge_delta: bool = False
-    """Whether a time is so far from the base timestamp that their sum may not fit into 64 bits."""
+    """Whether a timestamp delta is so large that adding it to the base timestamp may overflow 64 bits."""
 
 
 def walk_records(plain: bytes, count: int) -> WalkedRecords:
-    """Looks at the `count` records that `plain` must hold, and nothing else; `CorruptRecord` when it does not."""
+    """Checks that `plain` holds exactly `count` well-formed records. Raises `CorruptRecord` if it does not."""
     seen = WalkedRecords()
     position = done = 0
     stride = 1
@@ -82,7 +82,7 @@ def walk_records(plain: bytes, count: int) -> WalkedRecords:
 
 
 def time_deltas(plain: bytes, count: int) -> Iterator[int]:
-    """The time differences of records that were walked over."""
+    """Yields the timestamp deltas of records that have already been validated."""
     position = 0
     for _ in range(count):
         length, position = _read(plain, position)
@@ -91,9 +91,9 @@ def time_deltas(plain: bytes, count: int) -> Iterator[int]:
 
 
 def _walk_each(plain: bytes, position: int, done: int, count: int, seen: WalkedRecords) -> tuple[int, int]:
-    """Walks over `count` records, of which the first has the number `done`; returns where the last one begins, and where it ends.
+    """Walks `count` records one by one, starting with record number `done`. Returns the start and end positions of the last one.
 
-    Every common case is written out, for this is what each record costs.
+    The common cases are inlined, because this loop determines the cost per record.
     """
     latest = seen.latest
     start = position
@@ -108,8 +108,8 @@ def _walk_each(plain: bytes, position: int, done: int, count: int, seen: WalkedR
                 position += 1
             else:
                 length, position = _read(plain, start)
-        end = (position << 1) + length  # twice the position; odd for a negative length, which no position is
-        time = plain[position + 1]  # the byte skipped holds attributes, none of which is defined
+        end = (position << 1) + length  # Twice the end position. A negative length makes it odd, so it never matches.
+        time = plain[position + 1]  # Skips the unused attributes byte.
         position += 2
         if time >= 0x80:
             byte = plain[position]
@@ -162,7 +162,7 @@ def _walk_each(plain: bytes, position: int, done: int, count: int, seen: WalkedR
 
 
 def _walk_headers(plain: bytes, position: int, lengths: list[int]) -> int:
-    """Steps over the headers of a record, whose number is at `position`; adds the positions of all lengths."""
+    """Skips a record's headers, whose count is at `position`. Appends the positions of all length bytes to `lengths`."""
     begin = position
     count, position = _read(plain, position)
     lengths += range(begin, position)
@@ -183,7 +183,7 @@ def _walk_headers(plain: bytes, position: int, lengths: list[int]) -> int:
 
 
 def _count_alike(plain: bytes, start: int, end: int, done: int, left: int, seen: WalkedRecords) -> int:
-    """How many of the next records, `left` at most, are laid out like the one that lies from `start` to `end`: these are walked over."""
+    """Validates up to `left` following records that have the same layout as the record from `start` to `end`. Returns their number."""
     size = end - start
     lengths, times, offsets = _layout(plain, start)
     count = min(left, (len(plain) - end) // size, _same_size(done, len(offsets)))
@@ -198,7 +198,7 @@ def _count_alike(plain: bytes, start: int, end: int, done: int, left: int, seen:
             count -= len(column.lstrip(byte))
     numbers = _numbers(done, count, len(offsets))
     if any(plain[at + size : at + size * count + 1 : size] != column for at, column in zip(offsets, numbers, strict=True)):
-        return 0  # they are walked over one by one, which tells what is wrong
+        return 0  # Fall back to walking one by one, which detects the problem.
     columns = [plain[position + size : position + size * count + 1 : size] for position in times]
     for column in columns:
         kind = _LAST if column is columns[-1] else _CONTINUED
@@ -210,7 +210,7 @@ def _count_alike(plain: bytes, start: int, end: int, done: int, left: int, seen:
 
 
 def _layout(plain: bytes, start: int) -> tuple[list[int], range, range]:
-    """Where a record has its lengths, its time and its offset delta."""
+    """Returns the byte positions of a record's lengths, timestamp delta and offset delta."""
     position = _behind(plain, start)
     lengths = [*range(start, position)]
     times = range(position + 1, _behind(plain, position + 1))
@@ -228,16 +228,16 @@ def _layout(plain: bytes, start: int) -> tuple[list[int], range, range]:
 
 
 def _same_size(done: int, offset_bytes: int) -> int:
-    """How many offset deltas from `done` on have as many bytes as this, and the same third one."""
+    """Returns how many offset deltas from `done` on are encoded in `offset_bytes` bytes and share the same third byte."""
     if offset_bytes == 1:
         return max(64 - done, 0)
-    if offset_bytes > 3 or done >> 20:  # nobody sends a million records at once
+    if offset_bytes > 3 or done >> 20:  # Batches of a million records are not worth optimizing.
         return 0
     return _BLOCK - done % _BLOCK if (done >= _BLOCK) == (offset_bytes == 3) else 0
 
 
 def _numbers(done: int, count: int, offset_bytes: int) -> Sequence[bytes]:
-    """The columns of consecutive offset deltas from `done` on."""
+    """Returns the expected columns of consecutive offset deltas from `done` on."""
     if offset_bytes == 1:
         return (_LOW_LAST[done : done + count],)
     first = done % _BLOCK
@@ -248,12 +248,12 @@ def _numbers(done: int, count: int, offset_bytes: int) -> Sequence[bytes]:
 
 
 def _latest(columns: Sequence[bytes]) -> int:
-    """The greatest number in columns of varints, as it is written; -1 when all are negative."""
+    """Returns the largest value in these varint columns, still zigzag-encoded, or -1 if all are negative."""
     low = columns[0]
     if len(columns) == 1:
         last = low[-1]
         if not last & 1 and not low.translate(None, _POSITIVE[: (last >> 1) + 1]):
-            return last  # no other is later
+            return last  # The last record has the largest timestamp.
         return max(low.translate(None, _NEGATIVE), default=-1)
     numbers = zip(*reversed(columns), strict=True)
     if low.translate(None, _POSITIVE):
@@ -262,14 +262,14 @@ def _latest(columns: Sequence[bytes]) -> int:
 
 
 def _behind(plain: bytes, position: int) -> int:
-    """The position behind the number at `position`."""
+    """Returns the position after the varint at `position`."""
     while plain[position] >= 0x80:
         position += 1
     return position + 1
 
 
 def _read(plain: bytes, position: int, max_bytes: int = MAX_LENGTH_BYTES) -> tuple[int, int]:
-    """The number at `position`, as it is written, and the position behind it."""
+    """Returns the varint at `position`, still zigzag-encoded, and the position after it."""
     value = 0
     for shift in range(0, 7 * max_bytes, 7):
         byte = plain[position]

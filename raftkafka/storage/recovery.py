@@ -1,17 +1,18 @@
-"""Opening a log: as it is after a clean stop, by a scan of what may not be stable after any other end.
+"""Opens a log. After a clean shutdown it trusts the files. After a crash it scans the data that may not be durable.
 
 Invariants
-- What a scan accepts is whole batches with right checksums, increasing offsets and leader epochs that do not decrease.
-- What was never known to be stable, above the recovery point, is cut where it is damaged, in the middle too: a crash writes pages in any
-  order, and who has the rest sends it again. Damage below is none of a crash: the disk has lost what it had promised, perhaps of the last
-  copy. It is reported, takes the log offline, and nothing behind it is touched.
-- Indexes, leader epochs and producer states of the scanned part come from its batches alone: the files about it may be of another history
-  (a truncation that was undone by the crash).
-- A process that was killed has left everything that it wrote: the scan begins at its last landmark (`landmarks`).
-- No bit of the work (`base.slices`) grows with the log.
+- A scan accepts only complete batches with correct checksums, increasing offsets and non-decreasing leader epochs.
+- Above the recovery point, the log is truncated at the first invalid batch, even if valid batches follow. A crash can persist pages in any
+  order, and the other replicas can resend the rest.
+- Below the recovery point, a crash cannot explain invalid data: the disk has lost fsynced records, perhaps their last replica. Recovery
+  reports the corruption, takes the log offline and leaves the later data untouched.
+- The indexes, leader epochs and producer state of the scanned range are rebuilt from its batches alone. The existing files may describe a
+  different history, if the crash undid a truncation.
+- If the process was killed without a reboot, all its writes survive, and the scan starts at the last `RecoveryCheckpoint`.
+- The size of a step does not depend on the size of the log.
 
-Sources: the format of Apache Kafka's files; Alagappan et al., "Protocol-Aware Recovery for Consensus-Based Storage" (FAST 2018): a
-crash is told from corruption by where the damage lies.
+Sources: Apache Kafka's file formats; Alagappan et al., "Protocol-Aware Recovery for Consensus-Based Storage" (FAST 2018), which
+distinguishes a crash from corruption by the position of the damage.
 """
 
 from __future__ import annotations
@@ -37,9 +38,9 @@ from raftkafka.storage.segment import DELETED_SUFFIX, LOG_SUFFIX, SUFFIXES, LogS
 from raftkafka.storage.segment_scan import SegmentScan, scan_segment
 
 OPEN_LOG_US = 80
-"""What it takes to list the directory of a log and to make what stands for it."""
+"""The estimated time to list a log's directory and create its objects."""
 OPEN_SEGMENT_US = 100
-"""What it takes to read the ends of a segment's files."""
+"""The estimated time to read the ends of a segment's files."""
 
 
 def open_log(
@@ -56,7 +57,7 @@ def open_log(
     observe: Callable[[Observed], None],
     disabled_rules: Rules = NO_RULES,
 ) -> PartitionLog:
-    """`opening_log` in one go."""
+    """Runs `opening_log` synchronously."""
     return run_through(
         opening_log(
             disk,
@@ -91,11 +92,11 @@ def opening_log(
     before_loss: Callable[[], None] = lambda: None,
     before_scan: Callable[[], None] = lambda: None,
 ) -> Generator[int, None, PartitionLog]:
-    """Opens the log in a directory, bit by bit. One that is damaged comes back offline, with the reason.
+    """Opens the log in a directory, in steps. A corrupt log is returned offline, with the reason.
 
-    `nothing_lost`: the last process was killed, and what it wrote is there. `before_loss` is called before anything is cut that was written
-    whole: all but the write that the end of the process interrupted. `before_scan` is called before recovery clears the indexes that it
-    rebuilds: if this process ends before the log is open, the next one must recover it too.
+    `nothing_lost` means that the previous process was killed and all its writes survive. `before_loss` is called before recovery truncates
+    anything other than the one write that the crash interrupted. `before_scan` is called before recovery clears the indexes that it
+    rebuilds: if this process exits before the log is open, the next one must recover it too.
     """
     problem: str | None = None
     scanned: _Recovery | None = None
@@ -156,7 +157,7 @@ def _load_derived(
     start_offset: int,
     epochs: list[tuple[int, int]] | None,
 ) -> Generator[int, None, str | None]:
-    """Epochs and producers; returns what is wrong, if anything is."""
+    """Loads the leader epochs and the producer state. Returns an error description, or None on success."""
     try:
         if epochs is not None:
             log.epochs.load(epochs)
@@ -185,7 +186,7 @@ def _load_derived(
 
 
 def _read_epochs(disk: Disk, directory: str) -> list[tuple[int, int]] | None:
-    """The leader epochs that the log's file tells. One that is empty or damaged counts as missing: the batches tell them again."""
+    """Reads the leader epoch checkpoint. Returns None if it is empty or corrupt, and recovery then rebuilds the epochs from the batches."""
     try:
         return decode_leader_epochs(disk.read_file(f"{directory}/{LEADER_EPOCH_FILE}"))
     except CorruptRecord:
@@ -193,14 +194,16 @@ def _read_epochs(disk: Disk, directory: str) -> list[tuple[int, int]] | None:
 
 
 def _drop_before(segments: list[LogSegment], log_start_offset: int) -> None:
-    """Removes the segments that lie before the start of the log. Retention had taken them out, and of its renamings a power failure may
-    have left any: the others would seem to follow a gap."""
+    """Deletes the segments below the log start offset.
+
+    Retention had already removed them, but a power failure may have undone any of its renames, which would look like a gap in the log.
+    """
     while len(segments) > 1 and segments[1].base_offset <= log_start_offset:
         segments.pop(0).delete()
 
 
 def _find_segments(disk: Disk, directory: str, names: Sequence[str]) -> list[int]:
-    """The base offsets of the segments; files that belong to none (left by a deletion) are removed."""
+    """Returns the base offsets of the segments. Deletes the orphaned files that an interrupted deletion left."""
     stems = {name.removesuffix(LOG_SUFFIX) for name in names if name.endswith(LOG_SUFFIX)}
     for name in names:
         stem, dot, suffix = name.rpartition(".")
@@ -214,7 +217,7 @@ def _is_empty(segments: Sequence[LogSegment]) -> bool:
 
 
 def _load_clean(segments: Sequence[LogSegment]) -> Generator[int, None, bool]:
-    """Takes the segments as they are; `False` when they are not what a clean stop leaves."""
+    """Loads the segments without a scan. Returns False if they are not in the state that a clean shutdown leaves."""
     try:
         for segment, following in pairwise(segments):
             segment.load_sealed(following.base_offset)
@@ -227,7 +230,7 @@ def _load_clean(segments: Sequence[LogSegment]) -> Generator[int, None, bool]:
 
 
 class _Recovery:
-    """The scan of one log after an end that was not clean. Removes from `segments` those that go."""
+    """The scan of one log after an unclean shutdown. It removes dropped segments from `segments`."""
 
     def __init__(
         self,
@@ -242,13 +245,13 @@ class _Recovery:
         self.unsafe_skip_crc = False
         self.before_loss: Callable[[], None] = lambda: None
         self.has_epochs = True
-        """Whether the epochs before the recovery point are known; without them everything is scanned."""
+        """Whether the leader epochs below the recovery point are known. If not, the whole log is scanned."""
         self.start_offset = 0
-        """Where the scanned part begins."""
+        """The offset at which the scan starts."""
         self.has_producers = False
-        """Whether any batch of that part tells something of a producer."""
+        """Whether any scanned batch has a producer id."""
         self.landmark: Landmark | None = None
-        """Up to where nothing needs to be looked at."""
+        """The recovery checkpoint, if there is a usable one. The data before it is not scanned."""
         self._disk = disk
         self._has_gaps = disk.exists(f"{directory}/{OFFSET_GAPS_FILE}")
         self._directory = directory
@@ -258,7 +261,7 @@ class _Recovery:
         self._index_interval_bytes = config.index_interval_bytes
 
     def run(self) -> Generator[int, None, None]:
-        """Scans; raises `CorruptRecord` when stable data is damaged."""
+        """Runs the scan. Raises `CorruptRecord` if durable data is corrupt."""
         segments = self._segments
         first = yield from self._find_first()
         first = self._find_landmark(first)
@@ -287,7 +290,7 @@ class _Recovery:
             yield OPEN_SEGMENT_US
 
     def _find_first(self) -> Generator[int, None, int]:
-        """Which segment the scan begins with. The last one is always scanned: its file may be torn, whatever is stable."""
+        """Returns the index of the first segment to scan. The last segment is always scanned, because its tail may be torn."""
         if not self.has_epochs:
             return 0
         first = len(self._segments) - 1
@@ -299,7 +302,9 @@ class _Recovery:
         return first
 
     def _find_landmark(self, first: int) -> int:
-        """Which segment to begin with: that of the landmark, behind its place, unless the scan would begin later without it."""
+        """Returns the index of the recovery checkpoint's segment. Deletes the checkpoint and returns `first` if it is
+        unusable or earlier.
+        """
         landmark, self.landmark = self.landmark, None
         if landmark is not None:
             for index, segment in enumerate(self._segments[first:], first):
@@ -314,7 +319,7 @@ class _Recovery:
         return first
 
     def _judge(self, segment: LogSegment, found: SegmentScan, *, is_last: bool) -> None:
-        """What was never known to be stable is cut by whoever goes on; anything else raises."""
+        """Handles invalid data. Raises if it is below the recovery point. Otherwise reports it, and the caller truncates it."""
         if found.next_offset < self._recovery_point:
             raise CorruptRecord(
                 f"records that were stable, up to offset {self._recovery_point}, are damaged from offset {found.next_offset} on "
@@ -328,8 +333,10 @@ class _Recovery:
         )
 
     def _reaches_beyond(self, segment: LogSegment, following: LogSegment) -> Generator[int, None, bool]:
-        """Whether a segment holds batches that belong behind the beginning of the next one. Its index, which is stable, leads to the last;
-        one that does not costs a scan."""
+        """Returns whether a segment extends past the base offset of the next one.
+
+        Its durable index normally leads to the last batch. If it does not, the segment is scanned.
+        """
         try:
             segment.load_tail()
             yield OPEN_SEGMENT_US
@@ -339,10 +346,13 @@ class _Recovery:
         return end_offset > following.base_offset
 
     def _cut_overlap(self, segment: LogSegment, found: SegmentScan, following: LogSegment) -> Generator[int, None, None]:
-        """Cuts what a truncation removed before the next segment began, and a crash brought back: the next one is then of a newer epoch."""
+        """Truncates overlapping records that were removed before the next segment was created, and that a crash restored.
+
+        In that case the next segment has a newer leader epoch.
+        """
         if found.next_offset <= following.base_offset:
             return
-        newer = (yield from self._scan(following)).epochs  # epochs that are newer than those before this segment
+        newer = (yield from self._scan(following)).epochs  # Only the epochs that are newer than those before this segment.
         if not newer or newer[-1][0] <= (found.epochs[-1][0] if found.epochs else NO_EPOCH):
             return
         self.before_loss()
@@ -353,15 +363,19 @@ class _Recovery:
         )
 
     def _continues(self, index: int) -> bool:
-        """Whether a segment goes on where the one before ends; one that does not was truncated away, and the crash brought it back."""
+        """Returns whether a segment starts where the previous one ends. If not, it was removed by a truncation and restored
+        by the crash.
+        """
         before, segment = self._segments[index - 1], self._segments[index]
         if segment.base_offset == before.next_offset:
             return True
-        is_wide = segment.base_offset - before.base_offset > MAX_RELATIVE_OFFSET // 2  # what is behind such a gap begins a segment
+        is_wide = segment.base_offset - before.base_offset > MAX_RELATIVE_OFFSET // 2  # A gap this wide forces a new segment.
         return self._has_gaps and before.next_offset < segment.base_offset and (is_wide or segment.base_offset <= self._recovery_point)
 
     def _drop_from(self, index: int) -> None:
-        """Deletes what is behind the end of the log. What was stable is never taken for that: a file before it may be missing."""
+        """Deletes the segments from `index` on. Raises instead if that would drop durable records, because an earlier file
+        may be missing.
+        """
         end_offset = self._segments[index - 1].next_offset
         if end_offset < self._recovery_point:
             raise CorruptRecord(f"records that were stable are missing in {self._directory} from offset {end_offset} on")
@@ -385,9 +399,9 @@ class _Recovery:
 
 
 def _is_unfinished(beginning: bytes, size_bytes: int) -> bool:
-    """Whether these bytes at the end of a log are the beginning of a batch whose write did not come to its end."""
+    """Returns whether these bytes at the end of a log are the start of a batch whose write was interrupted."""
     if size_bytes < HEADER_SIZE:
-        return True  # no whole batch is as short
+        return True  # Every complete batch is longer.
     header = read_header(memoryview(beginning), 0)
     try:
         check_header(header)

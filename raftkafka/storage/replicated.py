@@ -1,9 +1,9 @@
-"""Batches as a follower fetches them: checked, and divided into portions that fit into segments.
+"""Validates the batches that a follower has fetched, and splits them into portions that fit into segments.
 
 Invariants
-- Every batch of a portion is whole and intact, follows the one before, and has no older epoch (rule D12): a follower appends exactly
-  what the leader has.
-- The offsets of a portion lie so close together that one segment can hold them: a log that was compacted for long may leave any number out.
+- Every batch in a portion is complete and intact, comes after the previous batch, and has no older leader epoch (D12). A follower appends
+  exactly the leader's bytes.
+- The offset range of a portion fits into one segment. A heavily compacted log can have arbitrarily large offset gaps.
 
 Sources: KIP-101; docs/invariants.md D4, D12.
 """
@@ -20,20 +20,22 @@ from raftkafka.storage.record_batch import BatchHeader, batches, crc_matches
 
 
 class Portion(NamedTuple):
-    """Consecutive batches to be written at once: their bytes, and where in these each begins. The headers name the latest times of the
-    records, also where the bytes do not."""
+    """Consecutive batches for one write: their bytes, and the position and header of each.
+
+    The headers have the true max timestamps, even where the bytes do not.
+    """
 
     data: memoryview
     found: list[tuple[int, BatchHeader]]
     is_dense: bool
-    """Whether each batch begins where the one before ends."""
+    """Whether the offsets are contiguous."""
 
 
 def portions(view: memoryview, *, next_offset: int, epoch: int, room_bytes: int, segment_bytes: int) -> Iterator[Portion]:
-    """The whole batches of a fetched buffer; a partial last one is left out.
+    """Splits a fetched buffer into portions of complete batches. A partial last batch is ignored.
 
-    The first portion takes at most `room_bytes`, the others `segment_bytes` (but one batch in any case). Raises `CorruptRecord` for a batch
-    that must not be appended, after the portions before it.
+    The first portion has at most `room_bytes` and the others at most `segment_bytes`, but each has at least one batch. Raises
+    `CorruptRecord` for an invalid batch, after yielding the portions before it.
     """
     found: list[tuple[int, BatchHeader]] = []
     start = end = 0

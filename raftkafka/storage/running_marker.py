@@ -1,18 +1,18 @@
-"""The marker that a running process leaves in its log directories, from which the next one learns whether anything was lost.
+"""The marker that a running process writes to its log directories. The next process uses it to tell whether any data was lost.
 
-A process that ends without a clean stop may have lost what it had not synced, but only if its machine went down with it: while the machine
-stays up, the operating system holds every byte that was written. So the marker names the boot of the machine and the epoch of the broker.
+A process that exits without a clean shutdown loses its unflushed data only if the host goes down too. While the host stays up, the
+operating system keeps every byte that was written. So the marker records the host's boot id and the broker epoch.
 
-A process that was killed has lost nothing, and its replicas stay eligible to lead as after a clean stop (KIP-966), when all of this holds:
-- the machine is in the boot that every log directory names (an unknown boot is another one);
-- they name one broker epoch, which the controller compares with the last one that it gave;
-- no directory, and no sync, has failed since: the kernel may have dropped what it could not write;
-- recovery has cut nothing but a write that the kill interrupted, which nobody was told of.
+A killed process has lost nothing, and its replicas stay eligible to lead as after a clean shutdown (KIP-966), if all of these hold:
+- The marker in every log directory names the current boot. An unknown boot id never matches.
+- All markers name the same broker epoch, which the controller compares with the last one that it assigned.
+- No directory and no fsync has failed since, because the kernel may have dropped the pages that it could not write.
+- Recovery truncated at most the write that the kill interrupted, which was never acknowledged.
 
-Invariant: the marker is withdrawn before anything is cut that was written whole, so that a second kill cannot hide the loss. It needs no
-sync: a power failure that undoes it also ends the boot that it names.
+Invariant: the marker is withdrawn before recovery truncates a completed write, so that a second kill cannot hide the loss. The withdrawal
+needs no fsync, because a power failure that undoes it also ends the boot that the marker names.
 
-Format: JSON with a version; a newer one counts as none.
+Format: JSON with a version. A marker with a newer version counts as missing.
 """
 
 from __future__ import annotations
@@ -40,17 +40,17 @@ class RunningMarker:
         self._unsafe_ignore_reboot = Rule.TELL_KILLS_FROM_POWER_CUTS in disabled_rules
 
     def killed_epoch(self) -> int:
-        """The epoch of the broker that was killed here and has lost nothing of what it wrote; -1 when something may be missing."""
+        """Returns the broker epoch of the previous process if it was killed without losing data, or -1 if data may be missing."""
         epochs = {self._read(directory) for directory in self._directories()}
         return epochs.pop() if len(epochs) == 1 else NOTHING_KNOWN
 
     def write(self, broker_epoch: int) -> None:
-        """A process has begun to serve under this epoch. What cannot be written leaves an older epoch, which vouches for nothing."""
+        """Writes the marker for this broker epoch. If the write fails, an older epoch remains, which the controller will not accept."""
         data = json.dumps({"version": VERSION, "boot": self._disk.boot_id, "brokerEpoch": broker_epoch}).encode()
         self._replace(data)
 
     def withdraw(self) -> None:
-        """Something that was written may be gone."""
+        """Invalidates the marker, because written data may have been lost."""
         self._replace(b"")
 
     def _replace(self, data: bytes) -> None:

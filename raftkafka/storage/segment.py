@@ -1,12 +1,12 @@
-"""One segment of a log: a file of batches with its indexes, named after its first offset.
+"""One log segment: a file of batches and its indexes, named after its base offset.
 
 Invariants
-- The file holds whole batches with increasing offsets, from `base_offset` on, and ends before `next_offset`.
-- The file is created at the first append and opened when first needed: an idle partition costs neither.
-- `_boundaries` maps an offset to the position where a batch begins with it (or the file ends before it): those of the newest appends and of
-  the last reads, so that a reader who goes on where it stopped costs one dictionary look-up and one read.
+- The file holds complete batches with increasing offsets in [`base_offset`, `next_offset`).
+- The file is created at the first append and opened on first use, so an idle partition needs neither a file nor a descriptor.
+- `_boundaries` caches the file positions of the batch boundaries of recent appends and reads, by offset. So a sequential reader needs only
+  one dictionary lookup and one read.
 
-Sources: the format of Apache Kafka's files.
+Sources: Apache Kafka's file formats.
 """
 
 from __future__ import annotations
@@ -40,7 +40,7 @@ _WALK_CHUNK_BYTES = 8192
 
 
 class Extent(NamedTuple):
-    """A batch as the segment sees it."""
+    """The fields of a batch that a segment needs for indexing."""
 
     base_offset: int
     last_offset: int
@@ -49,14 +49,14 @@ class Extent(NamedTuple):
 
 
 class SegmentRead(NamedTuple):
-    """Whole batches and the offset behind the last of them."""
+    """Complete batches, and the offset after the last one."""
 
     data: Buffer
     next_offset: int
 
 
 class LogSegment:
-    """Batches from `base_offset` to `next_offset`."""
+    """The batches from `base_offset` up to `next_offset` (exclusive)."""
 
     __slots__ = (
         "_boundaries",
@@ -80,7 +80,7 @@ class LogSegment:
     )
 
     def __init__(self, disk: Disk, directory: str, base_offset: int, suffix: str = "") -> None:
-        """`suffix` is added to the names of files that are not a segment of their log yet."""
+        """`suffix` is appended to the file names of a segment that is not yet part of its log."""
         stem = f"{directory}/{base_offset:020d}"
         self._stem = stem
         self._suffix = suffix
@@ -103,7 +103,7 @@ class LogSegment:
 
     @property
     def paths(self) -> tuple[str, ...]:
-        """All files of the segment, whether they exist or not."""
+        """The paths of all the segment's files, whether or not they exist."""
         return tuple(self._stem + suffix + self._suffix for suffix in SUFFIXES)
 
     @property
@@ -119,7 +119,7 @@ class LogSegment:
         return self._time_index
 
     def append(self, buffer: Buffer, extents: Sequence[Extent], index_interval_bytes: int) -> None:
-        """Writes whole batches, in one call to the disk, and takes note of where they lie."""
+        """Writes complete batches in one disk call, and updates the indexes in memory."""
         file = self._file
         if file is None:
             file = self._open(create=True)
@@ -146,7 +146,7 @@ class LogSegment:
         self._remember(last_offset + 1, position)
 
     def read(self, start_offset: int, *, end_offset: int, max_bytes: int, at_least_one_batch: bool) -> SegmentRead:
-        """Whole batches from the one that contains `start_offset` (or the next one) to before the one that contains `end_offset`."""
+        """Reads batches from the one that contains (or follows) `start_offset` up to but excluding the one that contains `end_offset`."""
         position, _ = self._locate(start_offset)
         limit, next_offset = (self.size_bytes, self.next_offset) if end_offset >= self.next_offset else self._locate(end_offset)
         length = limit - position
@@ -159,16 +159,16 @@ class LogSegment:
         return SegmentRead(data, next_offset)
 
     def find(self, offset: int) -> tuple[int, int]:
-        """The position and base offset of the batch that contains `offset`, or of the next one; the end when there is none."""
+        """Returns the position and base offset of the batch that contains or follows `offset`, or the segment's end if there is none."""
         for position, header in self._headers(self.offset_index.floor(offset)):
             if header.base_offset + header.last_offset_delta >= offset:
                 return position, header.base_offset
         return self.size_bytes, self.next_offset
 
     def walk(self, position: int = 0) -> Iterator[tuple[int, BatchHeader]]:
-        """The position and header of every batch from `position`, which must be the start of one.
+        """Yields the position and header of every batch from `position`, which must be the start of a batch.
 
-        The header names the latest time of the records, also where that on the disk does not: only then are they read.
+        If a stored header has an inconsistent max timestamp, the records are read and the yielded header has the true value.
         """
         for start, header in self._headers(position):
             if header.max_timestamp < header.base_timestamp:
@@ -176,7 +176,7 @@ class LogSegment:
             yield start, header
 
     def _headers(self, position: int) -> Iterator[tuple[int, BatchHeader]]:
-        """As `walk`, with the headers as they are on the disk."""
+        """Like `walk`, but yields the headers exactly as stored."""
         while position + HEADER_SIZE <= self.size_bytes:
             chunk = self._read(position, min(_WALK_CHUNK_BYTES, self.size_bytes - position))
             inside = 0
@@ -190,11 +190,11 @@ class LogSegment:
             position += inside
 
     def read_batch(self, position: int, header: BatchHeader) -> bytes:
-        """The whole batch at `position`."""
+        """Returns the batch at `position`."""
         return self._read(position, header.size_bytes)
 
     def read_bytes(self, position: int, length: int) -> bytes:
-        """The file's bytes, whatever they are: for recovery."""
+        """Returns raw bytes of the file without validation, for recovery."""
         return self._read(position, length)
 
     def create_file(self) -> None:
@@ -202,11 +202,11 @@ class LogSegment:
         self._open(create=True)
 
     def file_size_bytes(self) -> int:
-        """The size of the file, whatever it holds: for recovery."""
+        """Returns the size of the file, including any invalid data, for recovery."""
         return self._open(create=True).size_bytes
 
     def offset_for_timestamp(self, timestamp: int, start_offset: int) -> TimedRecord | None:
-        """The first record at or behind `start_offset` that is not before `timestamp`."""
+        """Returns the first record at or after `start_offset` whose timestamp is at least `timestamp`."""
         if timestamp > self.max_timestamp:
             return None
         from_offset = max(self.time_index.floor(timestamp), start_offset)
@@ -219,7 +219,7 @@ class LogSegment:
         return None
 
     def offset_of_max_timestamp(self) -> TimedRecord | None:
-        """The first record with the latest time."""
+        """Returns the first record with the max timestamp."""
         for position, header in self.walk(self.find(self.max_timestamp_offset)[0]):
             if header.max_timestamp == self.max_timestamp:
                 record = latest_record(self.read_batch(position, header), header)
@@ -229,26 +229,26 @@ class LogSegment:
         return self._latest_of_all_batches()
 
     def first_batch_timestamp(self) -> int:
-        """The latest time in the first batch; `NO_TIMESTAMP` when there is none."""
+        """Returns the max timestamp of the first batch, or `NO_TIMESTAMP` if the segment is empty."""
         return next((header.max_timestamp for _, header in self.walk()), NO_TIMESTAMP)
 
     def truncate_to(self, offset: int) -> int:
-        """Removes the batch that contains `offset` and all behind it; returns the new end offset."""
+        """Removes the batch that contains `offset` and all later batches. Returns the new end offset."""
         position, base_offset = self.find(offset)
         if position < self.size_bytes or self.next_offset > offset:
             if position < self.size_bytes:
                 self.cut(position, end_offset=min(offset, base_offset))
-            self.next_offset = self._last_batch_end()  # compaction may have left nothing right before
+            self.next_offset = self._last_batch_end()  # Compaction may have left a gap before the truncation point.
             self._forget_boundaries()
         return self.next_offset
 
     def cut(self, position: int, *, end_offset: int) -> None:
-        """Cuts the file at `position`, the start of a batch; the segment now ends with `end_offset`."""
+        """Truncates the file at `position`, which is the start of a batch. The segment then ends at `end_offset`."""
         self._open(create=False).truncate(position)
         self._end_at(position, end_offset)
 
     def load_beginning(self, position: int, end_offset: int) -> None:
-        """Takes the segment as it was when it ended here; what is behind is left for a scan. `CorruptRecord` when no batch ends here."""
+        """Loads the segment up to this position, and leaves the rest for a scan. Raises `CorruptRecord` if no batch ends there."""
         if self._open(create=False).size_bytes < position:
             raise CorruptRecord(f"{self.log_path} ends before position {position}")
         self._load_indexes()
@@ -266,7 +266,9 @@ class LogSegment:
         self._derive_max_timestamp()
 
     def load_tail(self) -> None:
-        """After a clean stop: finds the end of the segment from the last index entry on; `CorruptRecord` when batches do not lead to it."""
+        """Finds the segment's end after a clean shutdown, starting at the last index entry. Raises `CorruptRecord` if the
+        tail is invalid.
+        """
         self.size_bytes = self._open(create=False).size_bytes
         self._load_indexes()
         self.transaction_index.load()
@@ -283,16 +285,16 @@ class LogSegment:
         self._derive_max_timestamp()
 
     def load_sealed(self, next_base_offset: int) -> None:
-        """Takes a segment that is no longer written as it is; its end and its latest time come from its neighbour and its time index.
+        """Loads an inactive segment without a scan. Its end offset comes from the next segment, and its max timestamp from the time index.
 
-        Without a time there its batches are asked: a segment of no known time would be taken for one that is too old to keep.
+        If the time index has no timestamp, it is rebuilt from the batches. Otherwise retention could delete the segment too early.
         """
         self.size_bytes = self._open(create=False).size_bytes
         self.next_offset = next_base_offset
         self.transaction_index.load()
         self._load_indexes()
         if self.size_bytes == 0 or next_base_offset - self.base_offset > MAX_RELATIVE_OFFSET // 2:
-            self.next_offset = self._last_batch_end()  # the next one may begin behind a gap that is too wide for an index
+            self.next_offset = self._last_batch_end()  # The next segment may start after a gap that is too wide for an index.
         self._forget_boundaries()
         last = self._time_index.last()
         self.max_timestamp, self.max_timestamp_offset = last or (NO_TIMESTAMP, self.base_offset)
@@ -301,12 +303,12 @@ class LogSegment:
         self.release()
 
     def seal(self) -> None:
-        """Adds the last time entry, by which the next start knows the segment's time; nothing may be appended to it afterwards."""
+        """Adds the final time index entry, from which the next startup reads the max timestamp. Nothing may be appended afterwards."""
         if self.max_timestamp != NO_TIMESTAMP:
             self.time_index.append(self.max_timestamp, self.max_timestamp_offset)
 
     def write_indexes(self, *, closing: bool) -> None:
-        """Brings the index files up to date; `closing` seals the segment."""
+        """Brings the index files up to date. With `closing`, it seals the segment first."""
         if closing:
             self.seal()
         if self._indexes_loaded:
@@ -314,7 +316,7 @@ class LogSegment:
             self._time_index.write()
 
     def release(self) -> None:
-        """Lets go of memory that can be read again, of a segment that is not written any more; indexes built anew are written first."""
+        """Frees the in-memory indexes of an inactive segment, after writing any unwritten entries. They are reloaded on demand."""
         if self._indexes_loaded:
             if not (self._offset_index.is_written and self._time_index.is_written):
                 self.write_indexes(closing=False)
@@ -328,9 +330,9 @@ class LogSegment:
             self._file = None
 
     def retire(self) -> list[str]:
-        """Closes the segment and renames its files, which belong to no log from then on; returns their paths, to be deleted later.
+        """Closes the segment and renames its files with the `.deleted` suffix. Returns the new paths, for later deletion.
 
-        The log itself goes first: indexes without one are taken for what is left of a deletion.
+        The `.log` file is renamed first, because startup treats index files without one as leftovers of a deletion.
         """
         self.close()
         retired = []
@@ -363,7 +365,7 @@ class LogSegment:
         self._indexes_loaded = True
 
     def _read_cut(self, position: int, max_bytes: int, at_least_one_batch: bool, start_offset: int) -> tuple[Buffer, int]:
-        """As many whole batches as `max_bytes` allow; the first one in any case when `at_least_one_batch`."""
+        """Reads as many complete batches as fit in `max_bytes`. With `at_least_one_batch`, it always returns the first."""
         data = self._read(position, max_bytes) if max_bytes >= HEADER_SIZE else b""
         end = max(self.offset_index.floor_position(position + len(data)) - position, 0)
         next_offset = start_offset
@@ -389,7 +391,7 @@ class LogSegment:
         raise CorruptRecord(f"{self.log_path}: no batch at position {position}")
 
     def _locate(self, offset: int) -> tuple[int, int]:
-        """As `find`, from what is remembered where possible."""
+        """Like `find`, but uses the boundary cache if possible."""
         position = self._boundaries.get(offset)
         if position is None:
             position = self._older_boundaries.get(offset)
@@ -408,7 +410,9 @@ class LogSegment:
             self._boundaries = {offset: position}
 
     def _latest_of_all_batches(self) -> TimedRecord | None:
-        """Where a header names a time that no record has: compaction has removed it, or it was never there."""
+        """Searches all batches for the max timestamp. Needed if no record has a header's value, because it was compacted
+        away or was wrong.
+        """
         found: TimedRecord | None = None
         held = [(header.max_timestamp, -position) for position, header in self.walk() if header.record_count]
         for latest, position in sorted(held, reverse=True):
@@ -436,7 +440,7 @@ class LogSegment:
         self._note_times_from(self.offset_index.last_position())
 
     def _build_time_index(self) -> None:
-        """For a segment whose headers do not name the times: look-ups, and the next start, find them here."""
+        """Rebuilds the time index of a segment whose headers lack timestamps, for lookups and for the next startup."""
         next_entry = 0
         for position, header in self.walk():
             if header.max_timestamp > self.max_timestamp:

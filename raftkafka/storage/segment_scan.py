@@ -1,11 +1,11 @@
-"""The look at every batch of a segment after an end that was not clean: how far the file is whole, with its indexes built anew.
+"""Scans a segment after an unclean shutdown. It finds the end of the valid batches and rebuilds the indexes.
 
 Invariants
-- Of all batches only the last one is remembered: memory does not grow with the segment.
-- A scan goes on in bits (`base.slices`) of `CHUNK_BYTES` or `BATCHES_PER_BIT`, whichever comes first.
-- Whatever is wrong ends the scan and is told; what that means is for `recovery` to judge.
+- The scan remembers only the last batch, so its memory does not grow with the segment.
+- The scan yields after `CHUNK_BYTES` or `BATCHES_PER_STEP`, whichever comes first.
+- Any invalid data ends the scan and is reported. `recovery.py` decides whether it is a torn write or corruption.
 
-Sources: the format of Apache Kafka's files.
+Sources: Apache Kafka's file formats.
 """
 
 from __future__ import annotations
@@ -23,35 +23,35 @@ from raftkafka.storage.segment import LogSegment
 CHUNK_BYTES = 1 << 18
 BATCHES_PER_BIT = 250
 BATCH_US = 3
-"""What the look at one batch takes, beside the checksum."""
+"""The estimated time to check one batch, excluding its checksum."""
 BYTES_PER_US = 1_000
-"""How much is read and summed up in a microsecond."""
+"""The estimated number of bytes read and checksummed per microsecond."""
 INDEX_WRITTEN_BYTES = 8 << 20
-"""After so much of a segment its new index entries are written: thousands of them at the end would be a long step."""
+"""New index entries are written after this many segment bytes. Writing thousands at the end would make one step too long."""
 
 
 class _Whole(NamedTuple):
-    """A batch that is whole, and where it lies."""
+    """A valid batch and its position."""
 
     position: int
     base_offset: int
     last_offset: int
     end_offset_before: int
-    """Where the log ends without it."""
+    """The end offset of the log without this batch."""
 
 
 @attrs.define
 class SegmentScan:
-    """How far a segment is whole: up to the position `end` of its file and the offset `next_offset`."""
+    """The result of a scan. The segment is valid up to file position `end` and offset `next_offset`."""
 
     next_offset: int
     end: int = 0
     epochs: list[tuple[int, int]] = attrs.field(factory=list)
-    """Leader epochs that are newer than those before the segment, and where each begins."""
+    """The (epoch, start offset) of each leader epoch that is newer than those before the segment."""
     has_producers: bool = False
-    """Whether any batch is of a producer that numbers them."""
+    """Whether any batch has a producer id."""
     problem: str | None = None
-    """Why the scan ended before the end of the file."""
+    """The reason why the scan stopped before the end of the file, or None."""
 
 
 def scan_segment(
@@ -63,9 +63,11 @@ def scan_segment(
     index_interval_bytes: int | None = None,
     goes_on: bool = False,
 ) -> Generator[int, None, SegmentScan]:
-    """Checks batch after batch; `epoch` is the last one before the segment. With `index_interval_bytes` its indexes are built anew, and the
-    transaction index is left empty: it follows from the producers' states. `goes_on`: only what is behind the present end is looked
-    at, and added to them."""
+    """Validates the batches of a segment in order. `epoch` is the last leader epoch before the segment.
+
+    With `index_interval_bytes`, the offset and time indexes are rebuilt. The transaction index is cleared, and is rebuilt later with the
+    producer state. With `resume`, the scan starts at the segment's current end and extends the existing indexes.
+    """
     found = SegmentScan(segment.next_offset, segment.size_bytes) if goes_on else SegmentScan(segment.base_offset)
     indexes = None if index_interval_bytes is None else _Indexes(segment, index_interval_bytes, goes_on=goes_on)
     size = segment.file_size_bytes()
@@ -82,7 +84,7 @@ def scan_segment(
                 chunk, inside, found.next_offset, epoch, remaining=size - found.end - inside, unsafe_skip_crc=unsafe_skip_crc
             )
             if problem is None and header is not None and header.base_offset > found.next_offset and not may_have_gaps:
-                # Its base offset is damaged, or it is of a history that was truncated, and a crash brought its bytes back.
+                # Either the base offset is corrupt, or the batch had been truncated and a crash restored its bytes.
                 problem = f"offset {header.base_offset} follows {found.next_offset - 1} in a log that is not compacted"
             if problem is not None:
                 doubt = _doubt(last, chunk[inside:], [(NO_EPOCH, -1), (first_epoch, -1), *found.epochs])
@@ -115,7 +117,7 @@ def scan_segment(
 
 
 class _Indexes:
-    """The indexes of a segment, built as an append builds them."""
+    """Rebuilds a segment's indexes exactly as appends would build them."""
 
     def __init__(self, segment: LogSegment, interval_bytes: int, *, goes_on: bool) -> None:
         self._segment = segment
@@ -134,7 +136,7 @@ class _Indexes:
         segment.transaction_index.clear()
 
     def note(self, header: BatchHeader, position: int) -> None:
-        """The next whole batch."""
+        """Indexes the next valid batch."""
         if header.max_timestamp > self._max_timestamp:
             self._max_timestamp, self._max_timestamp_offset = header.max_timestamp, header.last_offset
         if self._bytes_since_entry > self._interval_bytes:
@@ -150,7 +152,10 @@ class _Indexes:
 def _examine(
     chunk: memoryview, inside: int, next_offset: int, epoch: int, *, remaining: int, unsafe_skip_crc: bool
 ) -> tuple[str | None, BatchHeader | None, int]:
-    """What is wrong with the bytes at `inside`, or the header of the whole batch there, or how many bytes must be there to tell more."""
+    """Checks the batch at `inside`. Returns (problem, header, size).
+
+    If both the problem and the header are None, the chunk is too short, and the size is the number of bytes needed.
+    """
     if remaining < HEADER_SIZE:
         return f"{remaining} bytes are less than a batch header", None, 0
     if len(chunk) - inside < HEADER_SIZE:
@@ -175,9 +180,9 @@ def _examine(
 
 
 def _doubt(last: _Whole | None, following: memoryview, epochs: Sequence[tuple[int, int]]) -> str | None:
-    """Why the last whole batch is damaged, rather than what follows it; None when nothing says so.
+    """Returns a reason if the last accepted batch is the corrupt one rather than its successor, and otherwise None.
 
-    The checksum covers neither the base offset nor the leader epoch: where one is damaged, what is right behind it looks out of order.
+    The checksum covers neither the base offset nor the leader epoch. If either is corrupt, the valid batch after it looks out of order.
     """
     if last is None or len(following) < HEADER_SIZE:
         return None

@@ -1,9 +1,9 @@
-"""The segments of one log, oldest first; the last is the active one, which is written.
+"""The segments of one log, oldest first. The last is the active segment, which receives appends.
 
 Invariants
-- There is always one; base offsets strictly increase.
+- There is always at least one segment, and base offsets strictly increase.
 
-Sources: the format of Apache Kafka's files.
+Sources: Apache Kafka's file formats.
 """
 
 from __future__ import annotations
@@ -28,7 +28,7 @@ class SegmentList:
         self._bases = [segment.base_offset for segment in segments]
         self.active = self._segments[-1]
         self.version = 0
-        """Raised whenever segments are removed, replaced or truncated."""
+        """A counter that increases whenever segments are removed, replaced or truncated."""
 
     def __len__(self) -> int:
         return len(self._segments)
@@ -44,18 +44,18 @@ class SegmentList:
         return sum(segment.size_bytes for segment in self._segments)
 
     def at(self, offset: int) -> LogSegment:
-        """The segment that contains `offset`, or the next one that has records (compaction leaves holes)."""
+        """Returns the segment that contains `offset`, or the next one with records if compaction left a gap there."""
         for segment in self.from_offset(offset):
             if segment.next_offset > offset:
                 return segment
         return self.active
 
     def from_offset(self, offset: int) -> Sequence[LogSegment]:
-        """The segments from the one in whose range `offset` lies."""
+        """Returns the segment whose range includes `offset`, and all later segments."""
         return self._segments[max(bisect_right(self._bases, offset) - 1, 0) :]
 
     def offset_for_timestamp(self, timestamp: int, log_start_offset: int) -> TimedRecord | None:
-        """The first record of the log that is not before `timestamp`; `None` when there is none."""
+        """Returns the first record whose timestamp is at least `timestamp`, or None."""
         for segment in self._segments:
             if segment.next_offset > log_start_offset:
                 found = segment.offset_for_timestamp(timestamp, log_start_offset)
@@ -64,19 +64,19 @@ class SegmentList:
         return None
 
     def offset_of_max_timestamp(self, log_start_offset: int) -> TimedRecord | None:
-        """The first record of the log with the latest time; `None` when it is empty."""
+        """Returns the first record with the max timestamp, or None if the log is empty."""
         found: TimedRecord | None = None
         segments = [segment for segment in self._segments if segment.size_bytes and segment.next_offset > log_start_offset]
         for segment in sorted(segments, key=lambda segment: segment.max_timestamp, reverse=True):
             if found is not None and found[0] >= segment.max_timestamp:
                 break
-            latest = segment.offset_of_max_timestamp()  # earlier than `max_timestamp` where a header has named a time of no record
+            latest = segment.offset_of_max_timestamp()  # It may be below `max_timestamp` if no record has a header's value.
             if latest is not None and (found is None or latest[0] > found[0]):
                 found = latest
         return found
 
     def add(self, segment: LogSegment) -> None:
-        """Adds a segment, which becomes the active one; the one before the last is not written any more and lets go of its memory."""
+        """Adds a new active segment, and frees the indexes of the segment before the previously active one."""
         if len(self._segments) > 1:
             self._segments[-2].release()
         self._segments.append(segment)
@@ -84,7 +84,7 @@ class SegmentList:
         self.active = segment
 
     def replace_all(self, segment: LogSegment) -> None:
-        """Deletes all segments, the newest first, and begins with this one."""
+        """Deletes all segments, newest first, and makes this segment the only one."""
         self.version += 1
         while self._segments:
             self._segments.pop().delete()
@@ -105,7 +105,7 @@ class SegmentList:
         return self.active.truncate_to(offset)
 
     def replace(self, old: Sequence[LogSegment], cleaned: LogSegment) -> None:
-        """Puts one segment in the place of neighbours, whose files are gone already."""
+        """Replaces adjacent segments, whose files are already gone, with one segment."""
         self.version += 1
         first = self._segments.index(old[0])
         assert self._segments[first : first + len(old)] == list(old)
@@ -114,7 +114,7 @@ class SegmentList:
         self._bases[first : first + len(old)] = [cleaned.base_offset]
 
     def take_first(self, count: int) -> list[LogSegment]:
-        """Takes out the oldest segments; their files are left as they are."""
+        """Removes and returns the oldest segments, without touching their files."""
         self.version += 1
         taken = self._segments[:count]
         del self._segments[:count]
@@ -122,7 +122,10 @@ class SegmentList:
         return taken
 
     def expired(self, config: LogConfig, *, wall_ms: int, high_watermark: int, log_start_offset: int) -> int:
-        """How many of the oldest may go: by size, by age, or because the log starts behind them; none that reaches the high watermark."""
+        """Returns how many of the oldest segments have expired by size, by age or by the log start offset.
+
+        A segment that extends past the high watermark never expires.
+        """
         excess = self.size_bytes - config.retention_bytes if config.delete and config.retention_bytes >= 0 else -1
         count = 0
         for index, segment in enumerate(self._segments):
@@ -138,6 +141,6 @@ class SegmentList:
         return count
 
     def _latest_time(self, index: int, wall_ms: int) -> int:
-        """The latest time of a segment's records; of records without a time, that of the next ones that have one, or now."""
+        """Returns a segment's max timestamp. If it has none, returns that of the next segment that has one, or else the current time."""
         times = (segment.max_timestamp for segment in self._segments[index:] if segment.max_timestamp != NO_TIMESTAMP)
         return next(times, wall_ms)

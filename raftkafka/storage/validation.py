@@ -1,16 +1,15 @@
-"""What a leader checks of a batch that a client sends, and the rare cases in which it must write it anew.
+"""Validates the batches that clients send to a leader, and rewrites a batch in the rare cases that require it.
 
 Invariants
-- Every record that a client sends is walked over before it is stored (`record_walk`): consumers, the cleaner and look-ups by time read
-  whatever is in a log, and only here can somebody be told. Followers copy what a leader has, and do not look again.
-- The header of a stored batch names the latest time of its records. Some clients leave it out, and retention, look-ups by time and what is
-  known of producers go by it.
-- The records themselves are never changed. What is written anew is their batch: in the topic's own compression, or with the offsets counted
-  right.
+- The leader checks every record before storing it (see `record_walk.py`). Consumers, the cleaner and timestamp lookups read whatever is in
+  the log, and only the produce path can report an error to the client. Followers copy the leader's batches without checking the records.
+- The header of a stored batch has the true max timestamp of its records. Some clients do not set it, but retention, timestamp lookups and
+  producer expiration depend on it.
+- The content of the records never changes. A batch is re-encoded only to apply the topic's compression or to correct its offset deltas.
 
-Sources: KIP-32 (timestamps), KIP-98 (producer fields), KIP-467 (errors of single records), KIP-937 (timestamps of the future and the
-past). What is refused, and with which code, follows Apache Kafka 4.3.1; where that one fails for a reason it did not foresee
-(UNKNOWN_SERVER_ERROR), such as damaged compressed data, this is INVALID_RECORD.
+Sources: KIP-32 (timestamps), KIP-98 (producer fields), KIP-467 (per-record errors), KIP-937 (timestamp limits). The checks and error codes
+follow Apache Kafka 4.3.1. Where Apache Kafka returns UNKNOWN_SERVER_ERROR, as for corrupt compressed data, this module returns
+INVALID_RECORD.
 """
 
 from __future__ import annotations
@@ -42,18 +41,18 @@ from raftkafka.storage.record_walk import WalkedRecords, time_deltas, walk_recor
 
 MIN_INFLATED_BYTES = 16 << 20
 INFLATED_TO_MESSAGE = 4
-"""The records of a compressed batch may take 16 MiB, or four times `max.message.bytes` where that is more."""
+"""The records of a compressed batch may expand to 16 MiB or four times `max.message.bytes`, whichever is larger."""
 MIN_RECORDS = 150_000
 MIN_RECORD_BYTES = 7
-"""A compressed batch may have 150,000 records, or as many as `max.message.bytes` hold without compression where that is more."""
+"""A compressed batch may have 150,000 records or as many as fit uncompressed in `max.message.bytes`, whichever is more."""
 SENSIBLE_TIME = 1 << 62
-"""Sums of times and differences below this do not overflow."""
+"""Adding a timestamp and a delta that are both below this value cannot overflow."""
 
 
 def read_produced_batch(records: Buffer, config: LogConfig, origin: AppendOrigin) -> BatchHeader:
-    """The header of the one batch that `records` must hold; refuses what is damaged, too large, or not for this origin to write.
+    """Returns the header of the single batch in `records`. Raises `ApiError` if it is corrupt, too large or not allowed for this origin.
 
-    A part of another batch may follow, which nobody gets to see.
+    A partial second batch may follow. It is discarded.
     """
     size = len(records)
     if size < HEADER_SIZE:
@@ -83,16 +82,15 @@ def checked_batch(
     partition_name: str,
     unsafe_keep_max_timestamp: bool = False,
 ) -> Buffer:
-    """The batch as it is to be stored: as it is, or changed as little as the topic and its records ask for.
+    """Returns the batch to store: the original, or a copy with the fewest changes that the topic and the records require.
 
-    Without `names_latest_time` its header keeps what the client has written there (a rule is broken).
-
-    Refuses a client's batch whose records are not what the header says, untimely, or without the key that a compacted topic needs.
+    Raises `ApiError` if a client's records do not match the header, have an invalid timestamp, or lack a key in a compacted topic.
+    `unsafe_keep_max_timestamp` breaks a safety rule: the header keeps the max timestamp that the client wrote.
     """
     codec = header.attributes & COMPRESSION_MASK
     target = codec if config.compression_type == "producer" else COMPRESSION_BY_NAME[config.compression_type]
     if header.attributes & CONTROL_FLAG or (origin is not AppendOrigin.CLIENT and target == codec):
-        return records  # written by this broker itself
+        return records  # This broker built the batch itself.
     whole = header.batch_length + LENGTH_OVERHEAD
     if whole < len(records):
         records = memoryview(records)[:whole]
@@ -134,9 +132,9 @@ def _check_size(size_bytes: int, config: LogConfig) -> None:
 
 
 def _inflated(payload: Buffer, codec: Compression, record_count: int, config: LogConfig) -> bytes:
-    """The records, decompressed. A few bytes may stand for any number of zeros, or of records: what would take too long is refused.
+    """Decompresses the records. A few bytes can expand to any size or record count, so both are limited.
 
-    With MESSAGE_TOO_LARGE, at which Kafka's producer divides its batch and sends the parts.
+    The error is MESSAGE_TOO_LARGE, which makes Kafka's producer split the batch and retry.
     """
     limit_records = max(MIN_RECORDS, config.max_message_bytes // MIN_RECORD_BYTES)
     if record_count > limit_records:
@@ -179,14 +177,14 @@ def _check_client_fields(header: BatchHeader) -> None:
 
 
 def _latest_time(plain: bytes, header: BatchHeader, walked: WalkedRecords) -> int:
-    """The latest time of the records, by their own words; a time before 1970 is none."""
+    """Returns the max timestamp computed from the records. A timestamp before 1970 counts as no timestamp."""
     if walked.latest >= 0 and NO_TIMESTAMP <= header.base_timestamp < SENSIBLE_TIME and not walked.has_huge_delta:
         return header.base_timestamp + (walked.latest >> 1)
     return max(NO_TIMESTAMP, *(record_time(header.base_timestamp, delta) for delta in time_deltas(plain, header.record_count)))
 
 
 def _may_be_refused(header: BatchHeader, config: LogConfig, walked: WalkedRecords, max_timestamp: int, wall_ms: int) -> bool:
-    """Whether the topic may not take some of the records: only then are they looked at one by one."""
+    """Returns whether any record might violate the topic's limits. Only then are the records checked individually."""
     if header.attributes & LOG_APPEND_TIME_FLAG or (config.compact and walked.lacks_key):
         return True
     return config.timestamp_type is TimestampType.CREATE_TIME and (
@@ -198,7 +196,7 @@ def _may_be_refused(header: BatchHeader, config: LogConfig, walked: WalkedRecord
 
 
 def _refuse_records(plain: bytes, header: BatchHeader, config: LogConfig, *, wall_ms: int, partition_name: str) -> None:
-    """Refuses a batch with records that the topic does not take, and names them."""
+    """Raises `ApiError`, with per-record errors, if any record violates the topic's limits."""
     sets_append_time = header.attributes & LOG_APPEND_TIME_FLAG != 0
     errors: list[RecordError] = []
     of_time = False
@@ -223,7 +221,7 @@ def _refuse_records(plain: bytes, header: BatchHeader, config: LogConfig, *, wal
 
 
 def _untimely(timestamp: int, index: int, config: LogConfig, wall_ms: int, *, sets_append_time: bool) -> str | None:
-    """What is wrong with the time of a record, if anything is."""
+    """Returns the error message for an invalid record timestamp, or None if it is valid."""
     if config.timestamp_type is TimestampType.CREATE_TIME and timestamp != NO_TIMESTAMP:
         earliest, latest = wall_ms - config.before_max_ms, wall_ms + config.after_max_ms
         if earliest <= timestamp <= latest:

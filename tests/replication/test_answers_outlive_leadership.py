@@ -1,5 +1,7 @@
-"""A leader that is replaced answers its producers when it knows what became of their records: a producer without sequence numbers must not
-find them twice because a leader moved, nor be told of records that are gone."""
+"""A former leader responds to its producers only once it knows the outcome of their appends.
+
+A leader change must neither duplicate the records of a non-idempotent producer nor acknowledge records that were lost.
+"""
 
 from __future__ import annotations
 
@@ -17,7 +19,7 @@ from tests.replication.world import KEY, Answer, Node, World, batch
 
 
 def world_with_unheard_followers(*, nodes: int = 3, settings: ReplicaSettings | None = None) -> World:
-    """Broker 1 leads; what it appends reaches 2 and 3, but it does not hear that they have it."""
+    """Returns a cluster in which broker 1 leads. Its appends reach brokers 2 and 3, but their fetch requests do not reach it."""
     world = World(nodes=nodes, settings=settings or ReplicaSettings(replica_lag_time_max_ms=1_000))
     world.create_topic()
     world.produce(1, "a")
@@ -67,7 +69,7 @@ def test_each_answer_is_that_of_its_own_records() -> None:
     world.separate((1, 2), (1, 3))
     lost = world.produce(1, "c")
     world.elect(2)
-    taken = world.produce(2, "d")  # at the offset that "c" has at the old leader
+    taken = world.produce(2, "d")  # The same offset that "c" has on the old leader.
     world.heal()
     world.advance(20)
     assert (kept.produced.error_code, lost.produced.error_code, taken.produced.error_code) == (0, ErrorCode.NOT_LEADER_OR_FOLLOWER, 0)
@@ -75,7 +77,7 @@ def test_each_answer_is_that_of_its_own_records() -> None:
 
 
 class SlowWorld(World):
-    """Its `busy` node takes in all that arrives before it settles."""
+    """A cluster whose `busy` node receives all messages before it processes pending work."""
 
     busy = -1
 
@@ -133,7 +135,7 @@ def test_answer_outlives_several_changes_in_a_row() -> None:
 
 
 def test_records_that_were_cut_off_and_come_back_with_a_later_leader_are_acknowledged() -> None:
-    """Refused when they are cut off, they would be sent again: broker 2 has them all the while, and is in the ISR."""
+    """Broker 2 is in the ISR and still has the records, so a rejection at truncation time would make the producer duplicate them."""
     world = World()
     world.create_topic()
     world.produce(1, "a")
@@ -176,7 +178,7 @@ def test_deleted_partition_is_not_waited_for() -> None:
 
 
 def test_replica_that_is_taken_away_with_its_leadership_stays_until_its_producers_are_answered() -> None:
-    """The last step of a reassignment: the leader is none of the replicas that remain."""
+    """This is the last step of a reassignment in which the leader is not among the remaining replicas."""
     world = world_with_unheard_followers(nodes=4)
     kept = world.produce(1, "b")
     world.run()
@@ -227,7 +229,7 @@ def test_replica_that_is_taken_away_and_given_back_is_in_sync_again() -> None:
 
 
 def test_failed_disk_of_a_leader_that_was_replaced_leaves_nobody_waiting() -> None:
-    """Its successor may have the record: to say that it was not stored would be a lie."""
+    """The new leader may have the record, so the response must not claim that it was not stored."""
     world = world_with_unheard_followers()
     answer = world.produce(1, "b")
     world[1].partition().log.offline_reason = "the disk is gone"
@@ -248,7 +250,7 @@ def test_idempotent_producer_that_asks_again_is_answered_with_the_first() -> Non
 
 
 def doubles_after_moves(seed: int, *, settings: ReplicaSettings, pause: int) -> Counter[str]:
-    """Plain producers write while leaders move, each `pause` messages apart, and messages take their time. What is there more than once."""
+    """Runs non-idempotent producers while the leader changes every `pause` steps. Returns the duplicated values."""
     rng = random.Random(seed)
     world = World(settings=settings)
     world.create_topic()

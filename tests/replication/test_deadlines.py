@@ -1,4 +1,4 @@
-"""Who waits until when."""
+"""The timer set for waiting requests."""
 
 from __future__ import annotations
 

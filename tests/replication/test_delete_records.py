@@ -1,4 +1,4 @@
-"""DeleteRecords (KIP-107): the leader's log start moves at once, and the answer waits for the replicas that are alive."""
+"""DeleteRecords (KIP-107): the leader advances its log start offset immediately, and the response waits for the live replicas."""
 
 from __future__ import annotations
 
@@ -137,7 +137,7 @@ def test_requests_are_answered_each_when_its_own_offset_is_reached(world: World)
 
 
 def test_replica_drops_what_may_be_of_a_lost_history_when_the_leader_has_deleted_all_there_is_to_compare() -> None:
-    """Found by a seed: records of epoch 3 that only replica 3 had stayed below the start of its log, with the producers they tell of."""
+    """Otherwise the epoch 3 records that only replica 3 has would stay below its log start offset, along with their producer state."""
     world = World()
     for node_id in (1, 2):
         world.seed(node_id, (1, "ab"), (4, "ef"))
@@ -174,7 +174,7 @@ def test_replica_that_is_sure_of_its_records_keeps_them_until_retention_takes_th
 
 @pytest.mark.parametrize("offset", [3, 4])
 def test_replica_that_has_nothing_joins_where_the_log_begins_within_a_batch(offset: int) -> None:
-    """It gets that batch as a whole, as the others have it, and shows as little of it."""
+    """The follower stores the whole batch, like the other replicas, and has the same log start offset."""
     world = World()
     world.separate((1, 3), (2, 3))
     world.create_topic(1, 2, 3, isr=(1, 2))

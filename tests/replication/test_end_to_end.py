@@ -20,7 +20,9 @@ def test_records_reach_all_replicas_and_are_acknowledged() -> None:
 
 
 def test_acks_all_takes_one_exchange_with_each_follower() -> None:
-    """DESIGN section 3: append -> parked fetch answered -> follower appends and fetches -> producer answered; no timer is involved."""
+    """The append completes the waiting fetches, each follower appends and fetches again, and the producer gets its response without a
+    timer.
+    """
     world = World()
     world.create_topic()
     world.run()

@@ -1,4 +1,4 @@
-"""Serving fetches: bounds, fencing, long polls, sessions, followers as sources (KIP-227, KIP-320, KIP-392, KIP-951, KIP-1166)."""
+"""Serving fetches: offset ranges, fencing, long polling, sessions and follower reads (KIP-227, KIP-320, KIP-392, KIP-951, KIP-1166)."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from tests.replication.world import KEY, SETTINGS, TOPIC, Answer, World, batch
 
 
 def committed(*letters: str, nodes: int = 3, **options: object) -> World:
-    """A topic with one committed batch for each letter, known as committed everywhere."""
+    """Returns a cluster with one batch per letter, which every replica knows to be committed."""
     world = World(nodes=nodes, **options)  # type: ignore[arg-type]
     world.create_topic(*range(1, nodes + 1))
     world.run()
@@ -108,7 +108,7 @@ def test_long_poll_waits_for_min_bytes() -> None:
 
 
 def test_waiting_consumer_is_told_when_the_leader_goes() -> None:
-    """KIP-951: with the new leader's name. A consumer that may read from followers (version 11 and later) goes on here."""
+    """The error names the new leader (KIP-951). A consumer that can read from followers (version 11 and later) keeps waiting here."""
     world = committed("a")
     old = world.consume(1, 1, version=10)
     new = world.consume(1, 1, version=17)
@@ -135,7 +135,7 @@ def test_waiting_fetch_of_the_old_epoch_is_fenced_when_the_epoch_is_bumped() -> 
 
 
 def test_consumer_whose_last_epoch_ended_earlier_is_told_where() -> None:
-    """KIP-320 and KIP-595: truncation that a consumer would otherwise not notice."""
+    """KIP-320 and KIP-595: otherwise the consumer would not notice the truncation."""
     world = World(nodes=1)
     world.seed(1, (1, "ab"), (3, "cd"))
     world.create_topic(1, epoch=4)
@@ -153,7 +153,7 @@ def test_unknown_topics_are_refused_as_they_were_named() -> None:
 
 
 def test_broker_that_is_no_replica_is_unknown_to_the_leader() -> None:
-    """The leader's metadata may lag behind the follower's: it asks again (KIP-320)."""
+    """The leader's metadata may lag behind the follower's, so the follower must retry (KIP-320)."""
     world = World(nodes=3)
     world.create_topic(1, 2)
     answer = Answer()
@@ -164,7 +164,7 @@ def test_broker_that_is_no_replica_is_unknown_to_the_leader() -> None:
 
 
 def test_follower_serves_consumers_up_to_its_own_high_watermark() -> None:
-    """KIP-392; above it the leader may have more: OFFSET_NOT_AVAILABLE, not OFFSET_OUT_OF_RANGE."""
+    """KIP-392. Above it the leader may have more, so the error is OFFSET_NOT_AVAILABLE rather than OFFSET_OUT_OF_RANGE."""
     world = committed("a", "b")
     world.separate((1, 2), (2, 3))
     world.produce(1, "c", acks=1)
@@ -184,12 +184,12 @@ def test_long_poll_at_a_follower_is_answered_when_its_high_watermark_advances() 
     world.produce(1, "b")
     world.run()
     assert answer.times == 0
-    world.advance(10)  # news of the high watermark lingers a few milliseconds
+    world.advance(10)  # The leader lingers a few milliseconds before it sends a new high watermark.
     assert answer.result.records_size == len(batch("b"))
 
 
 def test_consumer_is_sent_to_the_replica_in_its_rack() -> None:
-    """KIP-392: in the ISR, unfenced, and with the offset; the leader itself when it is in that rack, or nobody is."""
+    """KIP-392: the replica must be in the ISR, unfenced and have the offset. The leader serves its own rack and racks without a replica."""
     world = committed("a", settings=attrs.evolve(SETTINGS, rack_aware_selector=True), racks=True)
     redirected = world.consume(1, 0, rack="rack-3").result
     assert (redirected.preferred_read_replica, redirected.records_size) == (3, 0)
@@ -205,7 +205,7 @@ def test_consumer_is_sent_to_the_replica_in_its_rack() -> None:
 
 
 def test_news_of_the_high_watermark_reaches_followers_without_new_records() -> None:
-    """KIP-1166: not only with the next record or at the end of the long poll."""
+    """KIP-1166: followers need not wait for the next record or the end of the long poll."""
     world = committed()
     world.produce(1, "a")
     world.run()
@@ -265,7 +265,7 @@ def test_partition_that_found_no_room_in_a_response_is_in_the_next() -> None:
 
 
 def test_change_of_the_high_watermark_or_the_log_start_alone_is_told() -> None:
-    """KIP-227: a consumer that is not told would stall silently."""
+    """KIP-227: otherwise a consumer would stall silently."""
     world = committed("a", "b")
     world.separate((1, 2), (1, 3))
     session = Session(world, 1, {0: 2})

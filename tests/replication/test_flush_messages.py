@@ -1,4 +1,4 @@
-"""With `flush.messages` a record is on the disk of each replica that says it has it (Apache Kafka: UnifiedLog.append, `flushInterval`)."""
+"""With `flush.messages`, a replica acknowledges a record only after flushing it (Apache Kafka: UnifiedLog.append, `flushInterval`)."""
 
 from __future__ import annotations
 
@@ -80,7 +80,7 @@ def test_of_more_than_one_message_only_the_append_that_reaches_the_number_waits(
 
 
 def test_replica_that_comes_back_says_what_it_has_when_that_is_on_the_disk() -> None:
-    """What a killed process wrote is still in the memory of its machine, and may never have been on the disk."""
+    """The writes of a killed process are still in the page cache, and may never have reached the disk."""
     world = durable_world()
     world.produce(1, "a")
     world.run()

@@ -1,4 +1,4 @@
-"""What is committed, when it may be told, and what acks mean (KIP-966 part 1)."""
+"""The high watermark, the offsets that clients may see, and the acks settings (KIP-966 part 1)."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ def list_offset(world: World, timestamp: int, *, node_id: int = 1, replica_id: i
 
 
 def alone(*, min_insync_replicas: int) -> World:
-    """Three replicas; the leader has lost its followers, first from the network, then from the ISR."""
+    """Returns three replicas whose leader is partitioned from both followers. They are still in the ISR."""
     world = World(min_insync_replicas=min_insync_replicas)
     world.create_topic()
     world.produce(1, "a")
@@ -48,7 +48,7 @@ def test_acks_all_is_refused_before_the_append_when_the_isr_is_under_its_minimum
 
 
 def test_acks_all_is_refused_when_the_members_that_are_missing_seem_to_be_down() -> None:
-    """The controllers may be gone with them: then nobody shrinks the ISR, and waiting for a time-out would tell the producer nothing."""
+    """The controllers may be down too. Then the ISR cannot shrink, and a timeout would tell the producer nothing."""
     world = alone(min_insync_replicas=2)
     world[1].manager.unreachable.refused(NodeId(2), world.now_ms)
     waiting = world.produce(1, "b", timeout_ms=300)
@@ -139,7 +139,7 @@ def test_duplicate_of_uncommitted_records_waits_for_them_and_gets_their_offset()
 
 
 def test_producer_is_deduplicated_by_the_next_leader() -> None:
-    """Rule D16: the producer states of a new leader are those of its log."""
+    """D16: a new leader's producer state is derived from its log."""
     world = World()
     world.create_topic()
     world.produce(1, records=batch("a", producer_id=7, producer_epoch=0, base_sequence=0))
@@ -160,7 +160,7 @@ def test_producer_is_told_of_the_new_leader() -> None:
 
 
 def test_broker_whose_logs_are_closed_for_its_stop_still_names_the_new_leader() -> None:
-    """An error of the disk, without the name, makes librdkafka wait for most of a second."""
+    """A storage error without a leader hint would make librdkafka wait for most of a second."""
     world = alone(min_insync_replicas=1)
     world.elect(2, isr=(2, 3))
     world[1].partition().log.offline_reason = STOPPING
@@ -181,7 +181,7 @@ def test_waiting_producer_waits_on_when_the_same_broker_leads_the_next_epoch() -
 
 
 def test_new_leader_does_not_tell_latest_before_its_high_watermark_has_caught_up() -> None:
-    """KIP-207: the answer would go back behind what was told before."""
+    """KIP-207: otherwise the latest offset could be lower than one that the previous leader returned."""
     world = World(nodes=2)
     world.seed(1, (1, "abc"))
     world.seed(2, (1, "abc"))

@@ -12,7 +12,7 @@ from tests.replication.world import KEY, Answer, World
 
 
 def lagging_follower(*, min_insync_replicas: int = 1) -> World:
-    """Three in sync; then node 3 is cut off and has missed a record."""
+    """Returns three in-sync replicas, of which node 3 is partitioned from the leader and has missed a record."""
     world = World(min_insync_replicas=min_insync_replicas)
     world.create_topic()
     world.run()
@@ -23,7 +23,7 @@ def lagging_follower(*, min_insync_replicas: int = 1) -> World:
 
 
 def proposed(world: World) -> list[int]:
-    """The members of the oldest unanswered proposal."""
+    """Returns the members of the oldest pending proposal."""
     return [int(member.node_id) for member in world.alter_requests[0][1].partitions[0].new_isr]
 
 
@@ -41,7 +41,7 @@ def test_follower_that_lags_too_long_is_taken_out_and_its_lack_no_longer_holds_b
 
 
 def test_high_watermark_does_not_wait_for_a_follower_whose_log_directory_has_failed() -> None:
-    """It was caught up a moment ago, and may join no more: a producer waited for it until it lagged too long (KIP-858)."""
+    """The follower was caught up but may no longer join, so producers must not wait for its lag time to pass (KIP-858)."""
     works, failed = DirectoryId(b"works" * 3 + b"."), DirectoryId(b"fails" * 3 + b".")
     world = World()
     world.create_topic()
@@ -91,7 +91,7 @@ def test_follower_that_caught_up_is_taken_in_again() -> None:
 
 
 def test_high_watermark_counts_the_union_of_old_and_proposed_isr() -> None:
-    """KIP-497, rule D3: a proposal in flight may or may not have been applied."""
+    """KIP-497, D3: the controller may or may not have applied a proposal in flight."""
     world = World()
     world.controller_answers = False
     world.create_topic()
@@ -118,7 +118,7 @@ def test_proposed_member_counts_before_the_controller_has_answered() -> None:
     world.run()
     assert answer.times == 0
     world.answer_alter_partition()
-    assert answer.times == 0  # now it is a member
+    assert answer.times == 0  # Node 3 is now an ISR member.
 
 
 def test_one_proposal_is_in_flight_at_a_time() -> None:
@@ -147,7 +147,7 @@ def test_refusal_that_certainly_was_not_applied_reverts(error: ErrorCode) -> Non
     world.advance(600)
     world.answer_alter_partition(error)
     assert world[1].leader().maximal_isr == {1, 2}
-    assert world.alter_requests == []  # not at once again: the controller may know something that has not come here yet
+    assert world.alter_requests == []  # The leader pauses, because the controller may have newer metadata.
     world.advance(200)
     assert proposed(world) == [1, 2, 3]
 
@@ -174,7 +174,7 @@ def test_refusal_after_which_it_may_have_been_applied_stays_pending_until_metada
     assert world.alter_requests == []
     assert world[1].leader().maximal_isr == {1, 2, 3}
     world.change_isr(1, 2)
-    assert world[1].leader().maximal_isr == {1, 2} or world.alter_requests  # settled; it may ask again
+    assert world[1].leader().maximal_isr == {1, 2} or world.alter_requests  # Resolved. The leader may propose again.
 
 
 @pytest.mark.parametrize("reply", [None, AlterPartitionReply(error=ErrorCode.NOT_CONTROLLER)])
@@ -209,7 +209,7 @@ def test_answer_that_is_older_than_the_metadata_changes_nothing() -> None:
 
 
 def test_fenced_replica_is_not_proposed() -> None:
-    """KIP-841: else the controller would refuse for ever while the high watermark is held back."""
+    """KIP-841: otherwise the controller would reject the proposal forever while it holds the high watermark back."""
     world = lagging_follower()
     world.advance(2_000)
     world.fence(3)
@@ -220,16 +220,16 @@ def test_fenced_replica_is_not_proposed() -> None:
     answer = world.produce(1, "b")
     world.separate((1, 3))
     world.run()
-    assert answer.produced.error_code == 0  # nobody waits for it
+    assert answer.produced.error_code == 0  # The leader does not wait for the fenced replica.
     world.heal()
     world.advance(20)
     world.fence(3, fenced=False)
     world.run()
-    assert sorted(world.isr()) == [1, 2, 3]  # without another fetch: unfencing alone lets it in
+    assert sorted(world.isr()) == [1, 2, 3]  # Unfencing is enough, without another fetch.
 
 
 def test_replica_that_fetched_as_an_earlier_incarnation_is_not_proposed() -> None:
-    """KIP-903: it may have come back with an empty disk since."""
+    """KIP-903: the broker may have restarted with an empty disk since its last fetch."""
     world = World()
     world.create_topic()
     world.produce(1, "a")
@@ -239,7 +239,7 @@ def test_replica_that_fetched_as_an_earlier_incarnation_is_not_proposed() -> Non
     world.change_isr(1, 2)
     world.controller_answers = False
     world.separate((1, 3))
-    world.restart(3)  # unfenced as another incarnation; that it had everything is what the one before said
+    world.restart(3)  # A new broker epoch. The leader's progress data is from the previous one.
     world.advance(200)
     assert world.alter_requests == []
     world.heal()
@@ -257,7 +257,7 @@ def test_proposal_carries_the_broker_epoch_of_the_last_fetch() -> None:
 
 
 def test_follower_must_have_reached_the_start_of_the_leader_epoch() -> None:
-    """KIP-320: at the high watermark is not enough, which lags after an election; committed records lie up to the epoch's start."""
+    """KIP-320: the high watermark lags after an election, and committed records may extend to the start of the epoch."""
     world = World(nodes=3)
     world.seed(1, (1, "abc"))
     world.seed(2, (1, "abc"))
@@ -270,7 +270,7 @@ def test_follower_must_have_reached_the_start_of_the_leader_epoch() -> None:
 
 
 def test_new_leader_does_not_expand_before_its_high_watermark_has_reached_its_epoch() -> None:
-    """What is decided by the high watermark must not go back behind what an earlier leader committed."""
+    """Until then, the high watermark may be below the offset that an earlier leader committed."""
     world = World(nodes=3)
     for node_id in (1, 2, 3):
         world.seed(node_id, (1, "abc"))
@@ -278,14 +278,14 @@ def test_new_leader_does_not_expand_before_its_high_watermark_has_reached_its_ep
     world.create_topic(isr=(1, 2), epoch=2)
     world.advance(50)
     assert world[1].partition().high_watermark == 0
-    assert world.isr() == (1, 2)  # node 3 has all, but node 2 has not yet confirmed that it is committed
+    assert world.isr() == (1, 2)  # Node 3 has all records, but node 2 has not fetched yet.
     world.heal()
     world.advance(50)
     assert world.isr() == (1, 2, 3)
 
 
 def test_leader_under_its_minimum_expands_although_its_high_watermark_is_frozen() -> None:
-    """Else it could never leave that state: the high watermark waits for the ISR and the ISR for the high watermark."""
+    """Otherwise the high watermark would wait for the ISR, and the ISR for the high watermark."""
     world = World(nodes=3, min_insync_replicas=2)
     for node_id in (1, 2):
         world.seed(node_id, (1, "abc"))
@@ -296,7 +296,7 @@ def test_leader_under_its_minimum_expands_although_its_high_watermark_is_frozen(
 
 
 def test_new_leader_epoch_forgets_what_followers_had() -> None:
-    """An emptied replica must not be counted by what it acknowledged before."""
+    """A replica that has lost its data must not be counted with its earlier fetch offset."""
     world = World()
     world.create_topic()
     world.produce(1, "a")
@@ -342,7 +342,7 @@ def test_replica_that_left_the_isr_does_not_hold_back_the_high_watermark_while_i
 
 
 def waiting_for_a_replica_that_may_join() -> tuple[World, Answer]:
-    """Broker 3 has caught up and was refused as a member; the producer's record waits for it alone."""
+    """Broker 3 has caught up, but the controller rejected it as an ISR member. The produce request waits only for broker 3."""
     world = World()
     world.controller_answers = False
     world.create_topic(isr=(1, 2))

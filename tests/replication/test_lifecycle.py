@@ -1,4 +1,4 @@
-"""Partitions come, move and go; links fail; leaders change under the fetchers."""
+"""The replica lifecycle: partition creation, reassignment and deletion, link failures and leader changes."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ def test_deleted_topic_is_followed_by_nobody_and_its_log_goes() -> None:
 
 
 def test_recreated_topic_does_not_meet_the_records_of_its_predecessor() -> None:
-    """The identity of a topic is its id: also for a broker that slept through both the deletion and the creation."""
+    """A topic is identified by its id, even on a broker that was down during both the deletion and the creation."""
     world = World()
     world.create_topic()
     world.produce(1, "old")
@@ -42,7 +42,7 @@ def test_recreated_topic_does_not_meet_the_records_of_its_predecessor() -> None:
 
 
 def test_log_that_the_metadata_does_not_know_is_set_aside_and_never_deleted() -> None:
-    """Nobody can tell a topic that was deleted while the broker was down from one that the metadata has lost."""
+    """A broker cannot distinguish a topic that was deleted while it was down from one that the metadata has lost."""
     world = World()
     world.create_topic()
     world.produce(1, "the last copy")
@@ -128,7 +128,7 @@ def test_older_metadata_than_the_controllers_answer_changes_nothing() -> None:
 
 
 def test_failover_does_not_wait_for_a_long_poll_to_end() -> None:
-    """Node 3's fetch waits at node 2 for another partition when node 2 is elected: the new partition is asked for at once."""
+    """Node 3 has a fetch waiting at node 2 for another partition. When node 2 is elected, node 3 requests the new partition immediately."""
     world = World()
     world.create_topic()
     world.create_topic(2, 3, 1, key=PartitionKey(KEY.topic_id, 1))
@@ -203,7 +203,7 @@ def test_leader_that_forgot_the_session_is_asked_for_a_new_one() -> None:
     world = World()
     world.create_topic()
     world.advance(100)
-    world[1].manager._fetches.sessions._sessions.clear()  # as if another process answered on the same connection
+    world[1].manager._fetches.sessions._sessions.clear()  # As if another process responded on the same connection.
     world.advance(600)
     answer = world.produce(1, "a")
     world.advance(20)

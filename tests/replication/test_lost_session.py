@@ -1,4 +1,4 @@
-"""A leader that may have been replaced without hearing of it sends producers on, unless that could double their records."""
+"""A leader whose session has expired redirects producers, unless a retry could duplicate their records."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ from tests.replication.world import KEY, World, batch
 
 
 def cut_off_world() -> World:
-    """Broker 1 leads and hears nobody any more, neither followers nor the controller."""
+    """Returns a cluster in which broker 1 leads and is partitioned from its followers."""
     world = World()
     world.create_topic()
     world.produce(1, "a")
@@ -24,7 +24,7 @@ def lose_session(world: World, *, is_lost: bool = True) -> None:
 
 
 def test_what_comes_is_refused_before_it_is_appended() -> None:
-    """And nobody is named as the leader: this broker knows only itself."""
+    """The error has no leader hint, because this broker's metadata names only itself."""
     world = cut_off_world()
     lose_session(world)
     for acks in (-1, 1):

@@ -1,8 +1,7 @@
-"""Random walks through kills, restarts, power failures, cuts, late metadata, elections and ISR changes, with the invariants checked at
-every step.
+"""Random walks through kills, restarts, power failures, network partitions, delayed metadata, elections and ISR changes.
 
-The ids are those of docs/invariants.md. The controller of these walks elects from the ISR, or if it is empty from the eligible leader
-replicas, and a broker whose disk lost something is in neither, so nothing that was acknowledged may ever be lost.
+Every step checks the invariants, whose ids are those of docs/invariants.md. The controller elects from the ISR, or from the eligible leader
+replicas if the ISR is empty. A broker that lost data is in neither, so no acknowledged record may ever be lost.
 """
 
 from __future__ import annotations
@@ -23,7 +22,7 @@ STEPS = 120
 
 @attrs.define
 class Walk:
-    """One walk; everything in it follows from the seed."""
+    """One random walk, fully determined by its seed."""
 
     rng: random.Random
     world: World = attrs.field(factory=lambda: World(min_insync_replicas=2))
@@ -32,7 +31,7 @@ class Walk:
     told_high_watermarks: dict[int, int] = attrs.field(factory=dict)
     waiting: list[tuple[int, Answer]] = attrs.field(factory=list)
 
-    # What may happen.
+    # Actions.
 
     def step(self) -> None:
         self.rng.choices(
@@ -52,7 +51,7 @@ class Walk:
         )[0]()
 
     def produce(self) -> None:
-        """To any broker that believes to lead, also one that does not any more."""
+        """Produces to any broker that considers itself the leader, including a stale one."""
         leaders = [n for n in NODES if n not in self.world.down and self.partition_leads(n)]
         if leaders:
             value, leader = f"v{len(self.sent)}", self.rng.choice(leaders)
@@ -79,7 +78,7 @@ class Walk:
             self.take_out(node_id)
 
     def take_out(self, node_id: int) -> None:
-        """Fences a broker, as the controller does: out of the ISR and out of leadership (KIP-966: the ISR may become empty)."""
+        """Fences a broker as the controller does, removing it from the ISR and the leadership. The ISR may become empty (KIP-966)."""
         registration = self.registration()
         broker = self.world.image.brokers[NodeId(node_id)]
         records: list[Record] = [BrokerRegistrationChangeRecord(node_id=broker.node_id, broker_epoch=broker.broker_epoch, fenced=True)]
@@ -94,7 +93,7 @@ class Walk:
         self.elect_from_elr()
 
     def elect_from_elr(self) -> None:
-        """An empty ISR: an eligible leader replica that is there leads, and is the ISR."""
+        """If the ISR is empty, elects a live eligible leader replica as the leader and only ISR member."""
         registration = self.registration()
         alive = [n for n in registration.elr if self.world.image.brokers[n].is_active and n not in self.world.down]
         if registration.leader == NO_NODE and not registration.isr and alive:
@@ -112,7 +111,7 @@ class Walk:
             node_id = self.rng.choice(sorted(self.world.down))
             registration = self.registration()
             elr = tuple(n for n in registration.elr if n != node_id)
-            lossy = self.rng.random() < 0.5 and bool(registration.isr or elr)  # the last one that has all: what it loses is lost
+            lossy = self.rng.random() < 0.5 and bool(registration.isr or elr)  # The last complete replica must not lose data.
             self.told_high_watermarks.pop(node_id, None)
             if lossy and elr != registration.elr:
                 self.world.decide(PartitionChangeRecord(topic_id=KEY.topic_id, partition=0, elr=elr))
@@ -120,7 +119,7 @@ class Walk:
             self.elect_from_elr()
 
     def fence(self) -> None:
-        """A broker loses its session although it runs, or gets it back."""
+        """Fences a running broker, or unfences it."""
         node_id = self.rng.choice(NODES)
         if node_id in self.world.down:
             return
@@ -146,7 +145,7 @@ class Walk:
         if candidates:
             self.world.elect(self.rng.choice(candidates))
 
-    # What must hold.
+    # Invariants.
 
     def running(self) -> list[Node]:
         return [self.world[n] for n in NODES if n not in self.world.down and self.world[n].manager.partition(KEY) is not None]
@@ -191,7 +190,7 @@ class Walk:
                 assert all(records[index] == others[index] for index in same), "D4: one epoch, one offset, two records"
 
     def finish(self) -> None:
-        """Heals everything and demands progress."""
+        """Removes all faults and checks that the cluster makes progress."""
         world = self.world
         self.heal()
         for node_id in NODES:
@@ -217,7 +216,7 @@ def test_nothing_that_was_acknowledged_is_lost(first_seed: int) -> None:
 
 
 def run(seed: int) -> None:
-    """One walk."""
+    """Runs one walk."""
     walk = Walk(random.Random(seed))
     walk.world.slow_replies = True
     walk.world.create_topic()

@@ -1,4 +1,4 @@
-"""A batch that follows a rejected one is retried with it. It is neither appended first nor called out of order."""
+"""A batch that follows a rejected batch is retried with it. It is neither appended first nor rejected as out of order."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A follower that does not fetch is given up long before one that is slow, but only while producers wait, and by who hears another one."""
+"""A leader removes a silent follower much sooner than a slow one, but only while producers wait and another follower still fetches."""
 
 from __future__ import annotations
 
@@ -51,7 +51,7 @@ def test_nobody_is_given_up_while_nobody_waits() -> None:
 
 
 def test_coordinators_do_not_wait_longer_than_producers() -> None:
-    """What a group commits is appended by its coordinator, to whom nobody is owed an answer here."""
+    """A coordinator's append has no waiting produce request in the replica manager, but must still trigger the check."""
     world = three((1, 3))
     leader = world[1].manager
     leader.watch_high_watermark(KEY)

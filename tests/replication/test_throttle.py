@@ -1,4 +1,4 @@
-"""Replication throttles (KIP-73): they hold, over any time, at both ends; members of the ISR are not held back."""
+"""Replication throttles (KIP-73) limit both the leader and the follower over any interval, and do not apply to ISR members."""
 
 from __future__ import annotations
 
@@ -27,14 +27,14 @@ RATES = {"leader": (LEADER_RATE, LEADER_REPLICAS), "follower": (FOLLOWER_RATE, F
 
 
 def configure(world: World, name: str, value: str | None, *, broker: str | None = None) -> None:
-    """Sets a config of a broker, or (`broker` None) of the topic."""
+    """Sets a broker config, or a topic config if `broker` is None."""
     kind, resource = (ResourceType.TOPIC, TOPIC) if broker is None else (ResourceType.BROKER, broker)
     world.decide(ConfigRecord(resource_type=kind, resource_name=resource, name=name, value=value))
     world.run()
 
 
 def filled_world(count: int) -> World:
-    """Nodes 1 and 2 hold so many batches of about 1 KB; node 3 is about to be added."""
+    """Returns a cluster in which nodes 1 and 2 hold `count` batches of about 1 KB. Node 3 is not a replica yet."""
     world = World(settings=ReplicaSettings(replica_lag_time_max_ms=60_000, fetch_max_bytes=10_000))
     world.create_topic(1, 2)
     world.run()
@@ -162,7 +162,7 @@ def test_a_rate_of_nothing_stops_what_it_holds() -> None:
     steps=st.lists(st.tuples(st.integers(0, 3_000), st.integers(1, 50_000)), max_size=60),
 )
 def test_what_passes_in_any_time_is_bounded(limit: int, steps: list[tuple[int, int]]) -> None:
-    """Whoever sends only when something is available: at most the rate, one second's worth and one batch."""
+    """A sender that waits for a positive balance sends at most the rate, plus one second's burst, plus one batch."""
     rate, now_ms = ByteRate(), 1_000
     rate.set_limit(limit, now_ms)
     passed: list[tuple[int, int]] = []

@@ -1,4 +1,4 @@
-"""What leaders count and heartbeats tell: all of it once, over the time in which it was counted, whatever becomes of the heartbeats."""
+"""Traffic reports in heartbeats: each byte is reported once, with the right interval, even if heartbeats are lost."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ SIZE = len(batch("a"))
 
 
 def counting(partitions: int = 1) -> World:
-    """A topic that node 1 leads, and a heartbeat of node 1 that was answered just now."""
+    """Returns a cluster in which node 1 leads a topic and has just had a heartbeat acknowledged."""
     world = World()
     for partition in range(partitions):
         world.create_topic(1, 2, 3, key=PartitionKey(TOPIC_ID, partition))
@@ -26,7 +26,7 @@ def counting(partitions: int = 1) -> World:
 
 
 def acknowledged(world: World, node_id: int) -> CountedTraffic:
-    """A heartbeat that is answered."""
+    """Simulates an acknowledged heartbeat, and returns its traffic report."""
     counted = world[node_id].manager.traffic.take(world.now_ms)
     world[node_id].manager.traffic.acknowledged()
     return counted
@@ -73,7 +73,7 @@ def test_counts_are_told_again_until_a_heartbeat_is_answered() -> None:
     again = meter.take(world.now_ms)
     assert again.interval_ms == again.traffic[0].led_ms == 2_000
     assert counts(again.traffic[0]) == (2 * SIZE, 0, 2)
-    world.produce(1, "c")  # while the heartbeat is under way
+    world.produce(1, "c")  # while the heartbeat is in flight
     meter.acknowledged()
     world.advance(500)
     assert [counts(report) for report in acknowledged(world, 1).traffic] == [(SIZE, 0, 1)]
@@ -128,7 +128,7 @@ def test_only_the_busiest_are_named_and_the_others_summed_up(monkeypatch: pytest
 
 @given(st.lists(st.tuples(st.sampled_from(["produce", "lost", "told", "elsewhere", "here"]), st.integers(1, 400)), max_size=30))
 def test_nothing_is_told_that_was_not_counted_in_the_time_that_is_said(steps: list[tuple[str, int]]) -> None:
-    """The slow twin: every batch with its time; a report is the batches of its last `led_ms`."""
+    """The reference model keeps the time of every batch. A report must equal the batches of its last `led_ms`."""
     world = counting()
     meter = world[1].manager.traffic
     produced: list[int] = []

@@ -1,4 +1,4 @@
-"""The first batch of a transaction waits for its coordinator (KIP-890, rule T6)."""
+"""The first batch of a transaction waits for verification by the coordinator (KIP-890, invariant T6)."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ def entry(key: PartitionKey, sequence: int, *, producer_id: int = 7, epoch: int 
 
 
 class Producer:
-    """One producer whose leader is the only replica, and its coordinator, which answers when the test says so."""
+    """A producer, a single-replica leader, and a coordinator that responds only when the test calls `respond`."""
 
     def __init__(self, *, has_own_epoch: bool = True) -> None:
         self.world = World()
@@ -39,7 +39,7 @@ class Producer:
         self.transaction = ProducerTransaction(transactional_id="t", has_own_epoch=has_own_epoch, knows_abortable=True)
 
     def send(self, sequence: int, *, epoch: int = 0) -> list[ProducePartitionResult]:
-        """Its answer, when it is there."""
+        """Sends a batch. Returns a list that is filled when the response arrives."""
         return self.send_together(entry(KEY, sequence, epoch=epoch))
 
     def send_together(self, *entries: ProduceEntry) -> list[ProducePartitionResult]:
@@ -60,7 +60,7 @@ class Producer:
         answered(dict.fromkeys(question.partitions, code), Instant(START_MS, START_MS))
 
     def end(self, *, epoch: int, commits: bool = False) -> int:
-        """Writes the marker; its code."""
+        """Writes the marker and returns its error code."""
         results: list[ProducePartitionResult] = []
         entry = MarkerEntry(
             key=KEY,
@@ -96,7 +96,7 @@ def test_what_comes_while_the_coordinator_is_asked_keeps_its_order() -> None:
 
 
 def test_a_batch_that_comes_after_the_end_of_its_transaction_begins_none() -> None:
-    """KAFKA-14402: readers of committed records would wait for ever."""
+    """KAFKA-14402: a hanging transaction would block `read_committed` consumers forever."""
     producer = Producer()
     late = producer.send(0)
     producer.end(epoch=1)
@@ -124,7 +124,7 @@ def test_a_producer_is_told_what_its_client_can_act_on(said: ErrorCode, has_own_
 
 
 def test_t3_a_producer_that_is_not_known_here_begins_at_sequence_0() -> None:
-    """Only where each transaction has its epoch: the state of an older client may have expired."""
+    """This applies only with one epoch per transaction. For an older client, the producer state may have expired."""
     assert codes(Producer().send(5)) == [ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER]
     old = Producer(has_own_epoch=False)
     answer = old.send(5)
@@ -145,7 +145,7 @@ def test_t5_a_marker_that_comes_again_does_not_end_the_next_transaction() -> Non
 
 
 def test_what_an_older_epoch_has_left_open_is_aborted_before_the_next_begins() -> None:
-    """It would be committed with it."""
+    """Otherwise its records would be committed with the new transaction."""
     producer = Producer()
     producer.send(0)
     producer.answer()
@@ -166,7 +166,7 @@ def test_a_leader_of_later_knows_nothing_of_the_answer() -> None:
 
 
 def test_a_batch_whose_transaction_ends_while_its_neighbour_is_asked_for_begins_none() -> None:
-    """It needed no question when it came, and waited only because another partition of its request did."""
+    """The batch needed no verification when it arrived, and waited only for another partition of its request."""
     producer = Producer(has_own_epoch=False)
     producer.send(0)
     producer.answer()
@@ -188,7 +188,7 @@ def test_the_answer_for_one_producer_lets_no_other_in(other: dict[str, int]) -> 
 
 
 def test_a_batch_that_only_its_predecessor_in_the_request_would_make_room_for_begins_none() -> None:
-    """It is out of sequence when it comes, so that nobody would ask for it."""
+    """The transactional batch is out of sequence when it arrives, so it would not be verified."""
     producer = Producer(has_own_epoch=False)
     plain = [build_batch([Record(0, START_MS, None, b"v")], producer_id=7, producer_epoch=0, base_sequence=each) for each in (0, 1)]
     producer.send_together(ProduceEntry(KEY, TOPIC, plain[0]))

@@ -1,6 +1,6 @@
-"""Where the logs of a leader and a follower part, and how the follower finds out (KIP-101, KIP-279, KIP-320, KIP-595).
+"""How a follower finds where its log diverges from the leader's, and truncates it (KIP-101, KIP-279, KIP-320, KIP-595).
 
-A log is written as epochs with a letter for each record: `(1, "ab"), (3, "c")` is a and b in epoch 1, c in epoch 3.
+A log is written as epochs with one letter per record: `(1, "ab"), (3, "c")` means a and b in epoch 1, and c in epoch 3.
 """
 
 from __future__ import annotations
@@ -13,7 +13,7 @@ Log = tuple[tuple[int, str], ...]
 
 
 def replicate(leader: Log, follower: Log, *, leader_start: int = 0, follower_start: int = 0) -> World:
-    """Node 1 leads with one log, node 2 follows with another; both come to rest."""
+    """Starts node 1 as the leader and node 2 as a follower with these logs, and lets them replicate."""
     world = World(nodes=2)
     world.seed(1, *leader, start_offset=leader_start)
     world.seed(2, *follower, start_offset=follower_start)
@@ -49,7 +49,9 @@ def test_logs_become_equal(leader: Log, follower: Log) -> None:
 
 
 def test_an_epoch_that_has_not_begun_is_damage_and_goes_alone() -> None:
-    """No checksum covers the epoch of a batch. The leader knows nothing of this one, and would let the follower begin its log anew."""
+    """The checksum does not cover a batch's epoch. The leader does not know this epoch, and would make the follower restart
+    its whole log.
+    """
     world = World(nodes=2)
     world.seed(1, (1, "abcd"))
     world.seed(2, (1, "abc"), (1025, "d"))
@@ -66,19 +68,19 @@ def test_follower_below_the_leaders_log_start_begins_there() -> None:
 
 
 def test_follower_whose_log_starts_behind_the_leaders_end_begins_at_the_leaders_start() -> None:
-    """After an unclean election the leader may have less than the follower's retention left over."""
+    """After an unclean leader election, the leader's log may end before the follower's log starts."""
     world = replicate(((1, "ab"),), ((1, "xyz"),), follower_start=50)
     assert world[2].partition().log.log_start_offset == 0
     assert world[2].values() == ["a", "b"]
 
 
 def test_follower_does_not_truncate_to_its_high_watermark() -> None:
-    """KIP-101: the follower's high watermark lags; cutting there would lose a committed record when the leader then dies."""
+    """KIP-101: the follower's high watermark lags, so truncating there would lose a committed record if the leader then fails."""
     world = World(nodes=2, min_insync_replicas=1)
     world.create_topic(1, 2)
     world.run()
     answer = world.produce(1, "a")
-    world.run()  # committed at the leader; no time has passed, so the follower has not heard of it
+    world.run()  # Committed on the leader. No time has passed, so the follower does not know yet.
     assert answer.produced.error_code == 0
     assert world[2].partition().high_watermark == 0
     world.stop(2)
@@ -89,7 +91,7 @@ def test_follower_does_not_truncate_to_its_high_watermark() -> None:
 
 
 def test_leader_notes_its_epoch_even_without_records() -> None:
-    """KIP-279: epochs in which nothing was written are known too, so a follower of that epoch finds its place."""
+    """KIP-279: the leader also knows epochs without records, so it can give a follower the end offset of such an epoch."""
     world = World(nodes=2)
     world.create_topic(1, 2)
     world.produce(1, "a")
@@ -119,11 +121,11 @@ def test_former_leader_truncates_what_only_it_has() -> None:
 
 
 def test_answer_of_an_older_leader_epoch_is_not_used() -> None:
-    """KIP-320: truncating or appending by an outdated answer loses data."""
+    """KIP-320: truncating or appending according to a stale response loses data."""
     world = World(nodes=2)
     world.create_topic(1, 2)
     world.run()
-    world.produce(1, "a")  # the answer with it is on its way to node 2
+    world.produce(1, "a")  # The fetch response with this record is now in flight to node 2.
     world.elect(1)
     assert world.deliver()
     assert world[2].values() == []
@@ -140,7 +142,7 @@ def test_truncation_lowers_the_high_watermark_with_the_log() -> None:
     world.advance(20)
     assert world[2].partition().high_watermark == 2
     world.stop(1)
-    world[1].disk.delete("data/events-0")  # node 1 comes back with an empty disk and is elected all the same: unclean
+    world[1].disk.delete("data/events-0")  # Node 1 restarts with an empty disk and wins an unclean election.
     world.restart(1)
     world.elect(1, isr=(1,))
     world.advance(50)

@@ -1,4 +1,4 @@
-"""Three replica managers on real logs, a hand-driven network and a controller that says yes: the smallest cluster that replicates."""
+"""A minimal replicating cluster: replica managers on real logs, a manually driven network and a stub controller."""
 
 from __future__ import annotations
 
@@ -54,13 +54,13 @@ SETTINGS = ReplicaSettings(replica_lag_time_max_ms=1_000)
 
 
 def batch(*payloads: str, producer_id: int = -1, producer_epoch: int = -1, base_sequence: int = -1) -> bytearray:
-    """One record batch with these values."""
+    """Returns a record batch with these values."""
     records = [LogRecord(0, START_MS, None, payload.encode(), ()) for payload in payloads]
     return bytearray(build_batch(records, producer_id=producer_id, producer_epoch=producer_epoch, base_sequence=base_sequence))
 
 
 def everything(image: MetadataImage) -> MetadataDelta:
-    """What a broker is told first: all of the image is new."""
+    """Returns the first delta that a broker applies, in which the whole image is new."""
     return MetadataDelta(
         changed_partitions={key: None for key, _ in image.topics.partitions()},
         created_topics=image.topics.by_id,
@@ -73,7 +73,7 @@ def everything(image: MetadataImage) -> MetadataDelta:
 
 @attrs.define(eq=False)
 class Node:
-    """A broker: its manager, its logs, what it was told, what it said."""
+    """A broker with its replica manager, logs, metadata image and outputs."""
 
     node_id: NodeId
     disk: SimDisk
@@ -92,7 +92,7 @@ class Node:
     manager: ReplicaManager = attrs.field(init=False)
 
     def start(self) -> None:
-        """A new process on the disk that is there."""
+        """Starts a new process on the existing disk."""
         self.slices = Slices()
         self.logs = LogManager(disk=self.disk, log_dirs=["data"], rng=random.Random(self.node_id))
         self.logs.load(START_MS)
@@ -121,11 +121,11 @@ class Node:
         return leader
 
     def values(self, key: PartitionKey = KEY) -> list[str]:
-        """The values of all records in the log, in order."""
+        """Returns the values of all records in the log, in order."""
         return [value for _, value in self.records(key)]
 
     def records(self, key: PartitionKey = KEY) -> list[tuple[int, str]]:
-        """(leader epoch, value) of all records in the log, in order."""
+        """Returns the (leader epoch, value) of all records in the log, in order."""
         log = self.partition(key).log
         found: list[tuple[int, str]] = []
         offset = log.log_start_offset
@@ -143,7 +143,7 @@ class Node:
 
 @attrs.define
 class Answer:
-    """Where an answer arrives."""
+    """A callback that captures a response and counts its calls."""
 
     value: object = None
     times: int = 0
@@ -169,7 +169,7 @@ class Answer:
 
 
 class World:
-    """Nodes 1 to N. Nothing moves but by `run` (until it is quiet) or `advance` (time passes, then `run`)."""
+    """A cluster of nodes 1 to N. Messages are delivered only by `run`, or by `advance`, which also passes time."""
 
     def __init__(
         self,
@@ -207,7 +207,7 @@ class World:
     # Metadata.
 
     def decide(self, *records: Record) -> None:
-        """The controller commits these records; nodes that are not delayed apply them at once."""
+        """Commits these metadata records. Nodes whose metadata is not delayed apply them immediately."""
         for record in records:
             self.image, _ = self.image.apply([record], len(self.records), 1)
             self.records.append(record)
@@ -219,7 +219,7 @@ class World:
                 self.apply(node)
 
     def apply(self, node: Node) -> None:
-        """This node applies all metadata that it has not yet applied, each record for itself."""
+        """Applies all outstanding metadata records on this node, one at a time."""
         while node.applied < len(self.records):
             node.image, delta = node.image.apply([self.records[node.applied]], node.applied, 1)
             node.applied += 1
@@ -246,7 +246,7 @@ class World:
         self.decide(BrokerRegistrationChangeRecord(node_id=NodeId(node_id), broker_epoch=self.nodes[node_id].broker_epoch, fenced=fenced))
 
     def seed(self, node_id: int, *epochs: tuple[int, str], start_offset: int = 0, key: PartitionKey = KEY) -> None:
-        """Gives a node a log from before: (leader epoch, one letter for each record), each record a batch of its own."""
+        """Gives a node an existing log. Each item is (leader epoch, one letter per record), and each record is its own batch."""
         log = self.nodes[node_id].logs.create(key, TOPIC, LogConfig(), START_MS)
         if start_offset:
             log.truncate_fully_and_start_at(start_offset)
@@ -276,13 +276,15 @@ class World:
         self.decide(PartitionChangeRecord(topic_id=key.topic_id, partition=key.partition, isr=tuple(NodeId(node_id) for node_id in isr)))
 
     def isr(self, key: PartitionKey = KEY) -> tuple[int, ...]:
-        """The ISR that the controller has committed."""
+        """Returns the ISR that the controller has committed."""
         registration = self.image.partition(key)
         assert registration is not None
         return registration.isr
 
     def elr_after(self, key: PartitionKey, isr: tuple[NodeId, ...]) -> tuple[NodeId, ...]:
-        """The eligible leader replicas when the ISR becomes this one (KIP-966): who left it when it was at its minimum or under it."""
+        """Returns the eligible leader replicas for a new ISR (KIP-966): the replicas that left while it fell or stayed below
+        its minimum.
+        """
         registration = self.image.partition(key)
         assert registration is not None
         if len(isr) >= self.min_insync_replicas:
@@ -292,7 +294,7 @@ class World:
     # Disks.
 
     def flush(self, node_id: int) -> int:
-        """Carries out the flushes that are due on this node; how many there were."""
+        """Executes the flushes that are due on this node, and returns their number."""
         node = self.nodes[node_id]
         node.logs.tick(self.now_ms, self.now_ms)
         persists = [output for output in node.logs.drain() if isinstance(output, Persist)]
@@ -305,7 +307,7 @@ class World:
     # Network and processes.
 
     def stop(self, node_id: int) -> None:
-        """Kills a process: its links close."""
+        """Kills a node's process, which closes its links."""
         self.down.add(node_id)
         self.queue = deque(entry for entry in self.queue if node_id not in entry[:2])
         self.alter_requests = [entry for entry in self.alter_requests if entry[0].node_id != node_id]
@@ -316,7 +318,7 @@ class World:
                 self.process_pending(node)
 
     def restart(self, node_id: int, *, power_failure: random.Random | None = None) -> None:
-        """A new process with a new broker epoch on the old disk."""
+        """Starts a new process with a new broker epoch on the old disk."""
         node = self.nodes[node_id]
         if power_failure is None:
             node.disk.kill()
@@ -327,7 +329,7 @@ class World:
         self.register(node)
 
     def separate(self, *pairs: tuple[int, int]) -> None:
-        """Messages between these nodes wait until `heal`; links stay open."""
+        """Holds back the messages between these nodes until `heal`. Links stay open."""
         for one, other in pairs:
             self.cut |= {(one, other), (other, one)}
 
@@ -351,7 +353,7 @@ class World:
         return False
 
     def deliver_any(self, rng: random.Random) -> bool:
-        """Delivers the oldest message of some link: order holds within a link only."""
+        """Delivers the oldest message of a random link. Messages stay in order only within a link."""
         heads: dict[tuple[NodeId, NodeId], int] = {}
         for index, (source, target, _) in enumerate(self.queue):
             if (source, target) not in self.cut and target not in self.down and source not in self.down:
@@ -365,7 +367,7 @@ class World:
         return True
 
     def tick(self, duration_ms: int) -> None:
-        """Lets time pass at once; nothing is delivered."""
+        """Advances the clock in one jump, without delivering messages."""
         self.now_ms += duration_ms
         for node in self.nodes.values():
             if node.node_id not in self.down and node.manager.next_deadline_ms() <= self.now_ms:
@@ -373,7 +375,7 @@ class World:
                 self.process_pending(node)
 
     def advance(self, duration_ms: int, *, step_ms: int = 10) -> None:
-        """Lets time pass, in steps."""
+        """Advances the clock in steps, and delivers messages after each."""
         end_ms = self.now_ms + duration_ms
         while self.now_ms < end_ms:
             self.now_ms = min(self.now_ms + step_ms, end_ms)
@@ -445,7 +447,7 @@ class World:
     # The controller's side of AlterPartition.
 
     def answer_alter_partition(self, error: ErrorCode = ErrorCode.NONE) -> None:
-        """Applies the oldest unanswered request, or refuses every partition of it with `error`."""
+        """Applies the oldest pending request, or rejects all its partitions with `error`."""
         self._answer(self.alter_requests[0], error)
 
     def _answer(self, entry: tuple[Node, AlterPartition], error: ErrorCode = ErrorCode.NONE) -> None:
@@ -513,7 +515,7 @@ class World:
         key: PartitionKey = KEY,
         records: bytearray | None = None,
     ) -> Answer:
-        """Sends one batch to a node; the answer comes when it comes."""
+        """Sends one batch to a node. The returned object captures the response when it arrives."""
         answer = Answer()
         node = self.nodes[node_id]
         entry = ProduceEntry(key, TOPIC, records if records is not None else batch(*payloads))
@@ -535,7 +537,7 @@ class World:
         isolation_level: int = 0,
         key: PartitionKey = KEY,
     ) -> Answer:
-        """A consumer's fetch without a session."""
+        """Sends a consumer fetch without a session."""
         answer = Answer()
         node = self.nodes[node_id]
         wanted = FetchPartition(

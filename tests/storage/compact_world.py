@@ -1,4 +1,4 @@
-"""A compacted log on a simulated disk that can lose power in the middle of any operation, and what its readers must still find in it."""
+"""A test fixture: a compacted log on a simulated disk that can lose power during any operation."""
 
 from __future__ import annotations
 
@@ -44,7 +44,7 @@ class PowerCut(Exception):
 
 
 class CuttableDisk(SimDisk):
-    """Loses power at the operation when `left` gets to zero."""
+    """A disk that loses power after `left` more operations."""
 
     def __init__(self) -> None:
         super().__init__()
@@ -110,7 +110,7 @@ class _CountedFile:
 
 
 class CompactWorld:
-    """The log with its cleaner. Time is given by hand; `high_watermark` is the log's end unless set."""
+    """A log with its cleaner and a manual clock. `high_watermark` defaults to the log end offset."""
 
     def __init__(self, config: LogConfig = SMALL, cleaner: CleanerSettings | None = None) -> None:
         self.config = config
@@ -156,14 +156,14 @@ class CompactWorld:
         return self.log.append_as_leader(marker, leader_epoch=0, wall_ms=self.wall_ms, origin=AppendOrigin.COORDINATOR)
 
     def records(self) -> list[Record]:
-        """All records that a reader finds, in the order in which it finds them."""
+        """Returns all readable records, in log order."""
         return [record for batch in self.batches() for record in decode_records(batch) if record.offset >= self.log.log_start_offset]
 
     def headers(self) -> list[BatchHeader]:
         return [header for batch in self.batches() for _, header in batches(batch)]
 
     def batches(self) -> list[bytes]:
-        """All batches, read in small portions, as a consumer reads."""
+        """Returns all batches, read in small chunks as a consumer would."""
         found: list[bytes] = []
         offset = self.log.log_start_offset
         while offset < self.log.log_end_offset:
@@ -175,21 +175,21 @@ class CompactWorld:
         return found
 
     def last_values(self) -> dict[bytes | None, bytes | None]:
-        """The last value of each key, without deleted ones."""
+        """Returns the last value of each key that is not deleted."""
         latest = {record.key: record.value for record in self.records()}
         return {key: value for key, value in latest.items() if value is not None}
 
     def committed_records(self) -> list[Record]:
-        """The records that a `read_committed` consumer gets."""
+        """Returns the records that a `read_committed` consumer gets."""
         return list(read_committed(self.log, self.manager.high_watermark_of(KEY), max_bytes=300))
 
     def committed_values(self) -> dict[bytes | None, bytes | None]:
-        """The table that a `read_committed` consumer ends with."""
+        """Returns the table that a `read_committed` consumer ends with."""
         latest = {record.key: record.value for record in self.committed_records()}
         return {key: value for key, value in latest.items() if value is not None}
 
     def clean(self, *, roll: bool = True) -> int:
-        """Lets the cleaner do all that there is to do; returns how many rounds it took."""
+        """Runs the cleaner until it is idle, and returns the number of rounds."""
         before = sum(event.kind == "log-cleaned" for event in self.observed)
         if roll:
             self.log.roll()
@@ -199,7 +199,7 @@ class CompactWorld:
         return sum(event.kind == "log-cleaned" for event in self.observed) - before
 
     def pass_time(self, milliseconds: int) -> None:
-        """Time passes, and what is due then is done."""
+        """Advances the clock and runs the work that is due."""
         self.now_ms += milliseconds
         self.manager.tick(self.now_ms, self.wall_ms)
         self.settle()
@@ -208,7 +208,7 @@ class CompactWorld:
         carry_out(self.manager, self.disk, self.observed)
 
     def flush(self) -> None:
-        """Makes the whole log stable."""
+        """Makes the whole log durable."""
         plan = self.log.plan_flush(self.log.log_end_offset)
         self.disk.persist(Persist(0, writes=self.log.take_writes(), syncs=plan.syncs))
         self.log.flushed(plan.end_offset)
@@ -216,7 +216,7 @@ class CompactWorld:
         self.settle()
 
     def restart(self) -> None:
-        """A new process on what is on the disk."""
+        """Starts a new process on the existing disk."""
         self.disk.left = None
         self.disk.kill()
         settings = LogManagerSettings(default_config=self.config, cleaner=self.cleaner_settings)

@@ -1,4 +1,4 @@
-"""One partition's log on a simulated disk, with everything a test wants to do to it: append, flush, stop, kill, cut the power."""
+"""A test fixture: one partition's log on a simulated disk, with helpers to append, flush, shut down, kill and lose power."""
 
 from __future__ import annotations
 
@@ -26,21 +26,21 @@ from raftkafka.storage.record_batch import (
 KEY = PartitionKey(TopicId(b"the-topic-id-16b"), 0)
 DIRECTORY = "data/events-0"
 SMALL = LogConfig(segment_bytes=600, index_interval_bytes=100, retention_ms=-1)
-"""Segments of a handful of batches, with an index entry for about every other one."""
+"""A config with a few batches per segment and an index entry for about every second batch."""
 
 
 def produced(*values: bytes, timestamp: int = 1000, **fields: int | bool) -> bytes:
-    """A batch as a producer sends it."""
+    """Returns a batch as a producer sends it."""
     return build_batch([Record(0, timestamp + index, b"key", value) for index, value in enumerate(values)], **fields)  # type: ignore[arg-type]
 
 
 def replicated(base_offset: int, leader_epoch: int, *values: bytes) -> bytes:
-    """A batch as a follower fetches it."""
+    """Returns a batch as a follower fetches it."""
     return build_batch([Record(0, 1000, None, value) for value in values], base_offset=base_offset, leader_epoch=leader_epoch)
 
 
 def carry_out(manager: LogManager, disk: SimDisk, seen: list[Observed]) -> None:
-    """Does at once what the manager asks for; what it tells is added to `seen`."""
+    """Executes the manager's effects immediately, and appends its events to `seen`."""
     while outputs := manager.drain():
         for output in outputs:
             if isinstance(output, Persist):
@@ -55,7 +55,7 @@ def carry_out(manager: LogManager, disk: SimDisk, seen: list[Observed]) -> None:
 
 
 class LogWorld:
-    """A disk with one log. `log` is always the current object: `restart` replaces it."""
+    """A disk with one log. `restart` replaces the `log` object."""
 
     def __init__(self, config: LogConfig = SMALL) -> None:
         self.config = config
@@ -80,7 +80,7 @@ class LogWorld:
         return self.log.append_as_leader(marker, leader_epoch=0, wall_ms=1000, origin=AppendOrigin.COORDINATOR)
 
     def headers(self) -> list[BatchHeader]:
-        """The headers of all batches from the log start on, read in small portions."""
+        """Returns the headers of all batches from the log start offset on, read in small chunks."""
         found: list[BatchHeader] = []
         offset = self.log.log_start_offset
         while offset < self.log.log_end_offset:
@@ -92,7 +92,7 @@ class LogWorld:
         return found
 
     def values(self, start_offset: int | None = None, *, end_offset: int | None = None, max_bytes: int = 1 << 20) -> list[bytes | None]:
-        """The values of the records that reads from `start_offset` on return."""
+        """Returns the values of the records read from `start_offset` on."""
         found: list[bytes | None] = []
         offset = self.log.log_start_offset if start_offset is None else start_offset
         while True:
@@ -105,11 +105,11 @@ class LogWorld:
             offset = read.next_offset
 
     def settle(self) -> None:
-        """Carries out what the manager asks for."""
+        """Executes the manager's effects."""
         carry_out(self.manager, self.disk, self.observed)
 
     def flush(self) -> None:
-        """Makes the whole log stable and checkpoints that."""
+        """Makes the whole log durable and writes the checkpoints."""
         plan = self.log.plan_flush(self.log.log_end_offset)
         self.disk.persist(Persist(0, writes=self.log.take_writes(), syncs=plan.syncs))
         self.log.flushed(plan.end_offset)
@@ -121,13 +121,13 @@ class LogWorld:
         self.settle()
 
     def restart(self) -> None:
-        """Starts again on what is on the disk."""
+        """Kills the process and restarts on the same disk."""
         self.disk.kill()
         self.manager = self._new_manager()
         self.log = self.manager.create(KEY, "events", self.config, 0)
 
     def power_failure(self, seed: int) -> None:
-        """Loses what was not stable, and starts again."""
+        """Simulates a power failure, which may lose unflushed data, and restarts."""
         self.disk.crash(random.Random(seed))
         self.restart()
 

@@ -1,4 +1,4 @@
-"""Record batches as no careful client writes them: legal ones that are rarely seen, and damaged ones with a right checksum."""
+"""Unusual record batches: legal ones that are rare, and malformed ones with a correct checksum."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ Headers = Sequence[tuple[bytes | None, bytes | None]]
 
 
 def altered(batch: bytes | bytearray, **fields: int) -> bytes:
-    """The batch with other numbers in its header (see `BatchHeader`), and the checksum that belongs to them."""
+    """Returns the batch with these header fields changed (see `BatchHeader`) and a matching checksum."""
     changed = bytearray(batch)
     HEADER.pack_into(changed, 0, *read_header(changed)._replace(**fields))
     seal(changed)
@@ -49,7 +49,7 @@ def one_record(
     value_size: int | None = None,
     header_count: int | None = None,
 ) -> bytes:
-    """The bytes of a record. The sizes are right unless they are given; `bytes` take the place of a number as they are."""
+    """Encodes a record. Sizes are correct unless overridden. A `bytes` argument is inserted verbatim in place of a number."""
 
     def blob(data: bytes | None, size: int | None = None) -> bytes:
         size = size if size is not None else -1 if data is None else len(data)
@@ -64,14 +64,14 @@ def one_record(
 
 
 def batch_of(*records: bytes, time_ms: int, codec: int = 0, payload: bytes | None = None, **fields: int) -> bytes:
-    """A batch of these records, or with this `payload` in the place of theirs; `codec` is only named in the header."""
+    """Returns a batch of these records, or with `payload` in their place. `codec` only sets the header bits."""
     count = len(records)
     header = BatchHeader(0, 0, -1, 2, 0, codec, count - 1, time_ms, time_ms, -1, -1, -1, count)
     return altered(with_header(b"".join(records) if payload is None else payload, header), **fields)
 
 
 def damaged_batches(time_ms: int) -> dict[str, bytes]:
-    """What no consumer can read to its end, by what is wrong."""
+    """Returns malformed batches that no consumer can read, keyed by their defect."""
     good = build_batch([Record(0, time_ms, b"key", b"v" * 50)])
     two = [one_record(), one_record(offset=1)]
     plain = b"".join(two)
@@ -114,7 +114,7 @@ def damaged_batches(time_ms: int) -> dict[str, bytes]:
 
 
 def odd_batches(time_ms: int) -> dict[str, bytes]:
-    """What every consumer reads, though few clients write it. Each has records of `time_ms`, or of none."""
+    """Returns valid batches that few clients write. Their records have timestamps near `time_ms`, or none."""
     good = build_batch([Record(0, time_ms, b"key", b"value")])
     several = [Record(0, time_ms - 2, None, b"a"), Record(0, time_ms, b"k", None), Record(0, time_ms - 1, b"", b"")]
     odd = {

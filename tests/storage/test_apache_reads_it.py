@@ -1,4 +1,4 @@
-"""Apache Kafka's kafka-dump-log reads the files that we write: batches in every compression, the indexes, producer snapshots."""
+"""Apache Kafka's kafka-dump-log can read our files: batches in every compression, indexes and producer snapshots."""
 
 from __future__ import annotations
 
@@ -16,19 +16,19 @@ pytestmark = [pytest.mark.java, requires_java]
 
 
 def plain_records(index: int) -> list[Record]:
-    """Two records of a batch that are alike."""
+    """Returns two identical records for one batch."""
     return [Record(0, TIME + index, b"key%d" % index, b"value%d" % index, [("header", b"x")]) for _ in range(2)]
 
 
 @pytest.fixture(scope="module")
 def directory(tmp_path_factory: pytest.TempPathFactory) -> Path:
-    """A partition's directory with several segments, left by a clean stop."""
+    """A partition directory with several segments, after a clean shutdown."""
     config = LogConfig(segment_bytes=6000, index_interval_bytes=300)
     return write_log(tmp_path_factory.mktemp("data"), config=config, batch_count=100, marker_every=20, records=plain_records)
 
 
 def dump(directory: Path, suffixes: tuple[str, ...], *options: str) -> dict[str, list[str]]:
-    """What the tool prints of all files with these suffixes, by suffix."""
+    """Returns the tool's output for all files with these suffixes, keyed by suffix."""
     files = sorted(str(path) for path in directory.iterdir() if path.suffix in suffixes)
     result = run_tool("kafka-dump-log", *options, "--files", ",".join(files))
     assert result.exit_code == 0, result.stderr

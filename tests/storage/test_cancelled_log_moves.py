@@ -14,7 +14,7 @@ from tests.storage.test_log_moves import CONFIG, PLACE, World, copied_until_it_i
 
 
 def moving() -> tuple[World, str, str]:
-    """A log of several segments whose move has been requested, with its source and its target."""
+    """Returns a multi-segment log whose move has been requested, with its source and target directories."""
     world = World(1)
     for _ in range(30):
         world.append()
@@ -41,7 +41,7 @@ def complete(world: World, persist: Persist) -> None:
 
 
 def assert_nothing_is_lost(world: World, where: str) -> None:
-    """The log takes another record, ends up in one directory, and has all records, also after a restart."""
+    """Checks that the log accepts another record, ends up in one directory, and has all records before and after a restart."""
     world.append()
     copied_until_it_is_in_place(world)
     assert (world.where, world.directories(), world.found()) == (where, [where], world.values)

@@ -1,4 +1,4 @@
-"""What the log cleaner leaves of a log, and of its files."""
+"""Log compaction: the records and files that the cleaner keeps."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from tests.storage.compact_world import DELETE_RETENTION_MS, SMALL, CompactWorld
 
 
 def filled(*, rounds: int = 6, keys: int = 4, world: CompactWorld | None = None, **fields: object) -> CompactWorld:
-    """Every key is written in every round; the last round's values stay."""
+    """Writes every key once per round, so that compaction keeps only the last round."""
     world = world or CompactWorld()
     for number in range(rounds):
         for key in range(keys):

@@ -1,6 +1,6 @@
-"""A compacted log under any sequence of writes, cleanings, restarts and power failures in the middle of them, against a dictionary.
+"""A model test of a compacted log against a dictionary, under random writes, cleaning, restarts and power failures.
 
-What is committed is stable here (in a cluster others have it), so that after a power failure only uncommitted records may be missing.
+Committed records are flushed here (a cluster would have them on other replicas), so a power failure may lose only uncommitted records.
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ from tests.storage.compact_world import DELETE_RETENTION_MS, CompactWorld, Power
 KEYS = [b"a", b"b", b"c", b"d", b"e"]
 PRODUCERS = (11, 12)
 MAX_RECORDS = 4
-"""In a batch; each is a millisecond later than the one before."""
+"""The most records in a batch. Each has a timestamp one millisecond after the previous one."""
 
 
 class Written(NamedTuple):
@@ -32,7 +32,7 @@ class Written(NamedTuple):
 
 
 class CleanerMachine(RuleBasedStateMachine):
-    """`written` holds what is in the log, or was compacted away, by offset; `epochs` where leader epochs begin."""
+    """`written` holds every record by offset, including compacted ones. `epochs` holds the start offset of each leader epoch."""
 
     @initialize(compresses=st.booleans())
     def begin(self, compresses: bool) -> None:
@@ -72,7 +72,7 @@ class CleanerMachine(RuleBasedStateMachine):
 
     @rule(producer_id=st.sampled_from(PRODUCERS))
     def send_again(self, producer_id: int) -> None:
-        """What a producer sent last is recognised, whatever has become of its records."""
+        """A retry of a producer's last batch is a duplicate, even if its records were compacted."""
         if producer_id in self.last_batch:
             sequence, base_offset, records = self.last_batch[producer_id]
             result = self.world.append(

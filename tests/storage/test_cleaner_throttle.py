@@ -1,4 +1,4 @@
-"""`log.cleaner.io.max.bytes.per.second` acts at once, also on a round that is waiting."""
+"""A change of `log.cleaner.io.max.bytes.per.second` applies immediately, even to a round that is waiting."""
 
 from __future__ import annotations
 

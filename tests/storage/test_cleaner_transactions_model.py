@@ -1,7 +1,7 @@
-"""A compacted log under any sequence of transactions, cleanings, truncations, restarts and power failures, against a list of its writes.
+"""A model test of a compacted log against a list of its writes, under random transactions, cleaning, truncation and failures.
 
-The model never compacts. Whatever happens, a `read_committed` consumer must build the same table from the log as from the model. Data
-below the high watermark is durable here, as other replicas make it in a cluster.
+The model never compacts. A `read_committed` consumer must always build the same table from the log as from the model. Data below the high
+watermark is flushed here, because a cluster would have it on other replicas.
 """
 
 from __future__ import annotations
@@ -120,14 +120,14 @@ class Run:
         del self.entries[self.world.log.log_end_offset :]
 
     def check(self) -> None:
-        """The table is that of the model up to the last stable offset, and no open transaction lies below that offset."""
+        """Checks that the table matches the model up to the last stable offset, and that no open transaction lies below that offset."""
         assert self.world.log.log_end_offset == len(self.entries)
         stable_offset = self.world.log.last_stable_offset(self.high_watermark)
         assert first_open_offset(self.entries[: self.high_watermark]) <= stable_offset <= first_open_offset(self.entries)
         assert self.world.committed_values() == committed_table(self.entries, stable_offset)
 
     def check_new_follower(self) -> None:
-        """A replica that copies the compacted log, and compacts its copy, has the same table."""
+        """Checks that a new follower has the same table after it replicates the log, and again after it compacts its own."""
         follower = CompactWorld()
         for batch in self.world.batches():
             follower.log.append_as_follower(batch)

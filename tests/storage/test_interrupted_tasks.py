@@ -39,7 +39,7 @@ def durable_log(world: CompactWorld | None = None) -> CompactWorld:
 
 
 def assert_nothing_is_lost(world: CompactWorld) -> None:
-    """The table, the end of the log and the producer's state are intact, and stay so through cleaning and another restart."""
+    """Checks that the table, log end offset and producer state are intact, before and after cleaning and another restart."""
     for _ in range(2):
         assert world.committed_values() == TABLE
         assert world.log.log_end_offset == world.log.last_stable_offset(10) == 10

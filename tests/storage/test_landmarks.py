@@ -1,4 +1,4 @@
-"""A log that goes on after its process was killed, without being read through."""
+"""Recovery checkpoints: after a process is killed, a log reopens without a full scan."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from raftkafka.storage.record_batch import ControlType
 from tests.storage.log_world import DIRECTORY, LogWorld
 
 CONFIG = LogConfig(index_interval_bytes=100, retention_ms=-1)
-"""With a landmark after some 50 batches."""
+"""A config with a recovery checkpoint about every 50 batches."""
 
 
 @pytest.fixture
@@ -31,7 +31,7 @@ def append(world: LogWorld, producer_id: int, epoch: int, *, transactional: bool
 
 
 def fill(world: LogWorld, count: int = 200, *, epoch: int = 0) -> None:
-    """Batches of three producers, one of whose transactions end one way or the other."""
+    """Appends batches from three producers, one of which alternately commits and aborts transactions."""
     for _ in range(count):
         number = world.log.log_end_offset
         append(world, number % 2, epoch)

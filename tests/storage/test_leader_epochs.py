@@ -1,4 +1,4 @@
-"""The leader-epoch cache: KIP-101 and KIP-279, held against a slow twin that remembers the epoch of every offset."""
+"""The leader epoch cache (KIP-101, KIP-279), compared with a reference model that stores the epoch of every offset."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Several log directories of one node: what is where, and what a directory that has failed, or comes back, may and may not do."""
+"""Several log directories on one node (JBOD): placement, directory failures, and directories that return."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from tests.storage.test_log_manager import OTHER_KEY, persists
 
 
 class TwoDirectories:
-    """A node with the directories a and b, and its processes one after the other."""
+    """A restartable node with the log directories a and b."""
 
     def __init__(self) -> None:
         self.disk = SimDisk()
@@ -66,7 +66,7 @@ def test_log_that_is_nowhere_though_all_directories_work_is_made_anew_and_that_i
 
 
 def test_log_that_was_created_while_its_directory_was_away_is_the_later_one() -> None:
-    """The replica was taken from this broker and given to it again meanwhile: what comes back with the directory is old."""
+    """The replica was removed from this broker and added again in the meantime, so the returning directory has stale data."""
     node = TwoDirectories()
     old = node.create(KEY)
     old.append_as_leader(bytearray(produced(b"old")), leader_epoch=0, wall_ms=1000)
@@ -85,7 +85,7 @@ def test_log_of_a_deleted_topic_that_comes_back_does_not_replace_that_of_the_new
     node = TwoDirectories()
     old = node.create(KEY)
     where = old.directory[0]
-    node.manager.move(TopicPartition("events", 0), "b" if where == "a" else "a")  # of a higher generation
+    node.manager.move(TopicPartition("events", 0), "b" if where == "a" else "a")  # The move raises the log's generation.
     node.restart()
     where = next(log.directory[0] for log in node.manager)
     node.restart(failing=(where,))
@@ -99,7 +99,7 @@ def test_move_that_cannot_begin_since_the_log_cannot_be_read_does_not_cost_the_o
     node = TwoDirectories()
     where = node.create(KEY).directory[0]
     node.disk.failing = (where,)
-    node.disk.exists = lambda path: True  # type: ignore[method-assign]  # as far as the node knows
+    node.disk.exists = lambda path: True  # type: ignore[method-assign]  # The node still believes that the files exist.
     with pytest.raises(ApiError):
         node.manager.move(TopicPartition("events", 0), "b" if where == "a" else "a")
     assert [each.path for each in node.manager.placement.directories if each.offline_reason is not None] == [where]
@@ -131,5 +131,5 @@ def test_clean_stop_marks_the_directories_that_work() -> None:
     node.disk.failing = ()
     assert (node.disk.exists("a/.kafka_cleanshutdown"), node.disk.exists("b/.kafka_cleanshutdown")) == (True, False)
     manager = node.restart()
-    assert manager.previous_broker_epoch == -1  # what was in b is not vouched for
+    assert manager.previous_broker_epoch == -1  # Directory b has no clean shutdown marker.
     assert [log.log_end_offset for log in manager] == [1, 1, 1, 1]

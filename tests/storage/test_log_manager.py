@@ -1,4 +1,4 @@
-"""Many logs: creation, deletion, checkpoints, flushes, and what an idle partition costs."""
+"""The log manager: creation, deletion, checkpoints, flushes, shutdown, and the cost of an idle partition."""
 
 from __future__ import annotations
 
@@ -49,7 +49,7 @@ def test_deleted_log_goes_at_once_and_its_files_after_the_delay() -> None:
 
 
 def test_many_deleted_logs_are_removed_a_few_at_a_time() -> None:
-    """A thousand of them at once held a node up for so long that the others elected another controller."""
+    """Deleting a thousand at once would block the node long enough for the others to elect another controller."""
     world = LogWorld(attrs.evolve(SMALL, file_delete_delay_ms=100))
     for partition in range(50):
         key = PartitionKey(TopicId(b"a-topic-of-many!"), partition)
@@ -93,7 +93,7 @@ def test_recreated_topic_inherits_nothing() -> None:
 
 
 def test_checkpoint_that_is_overtaken_by_one_that_could_not_wait_is_no_error() -> None:
-    """A topic that comes again at once must not find the offsets of the old one, whatever is under way."""
+    """A topic that is recreated immediately must not find the old topic's offsets, even if a checkpoint write is in flight."""
     world = LogWorld()
     for _ in range(20):
         world.append(b"a")
@@ -138,7 +138,7 @@ def test_start_deletes_no_directory_that_it_has_not_named_itself() -> None:
 
 
 def test_stop_while_logs_are_being_opened_keeps_what_the_last_clean_stop_says() -> None:
-    """Also the checkpoints: those of logs that were not open yet would be missing."""
+    """The checkpoints stay unchanged too, because new ones would omit the logs that were not open yet."""
     world = LogWorld()
     for partition in range(1, 4):
         world.manager.create(PartitionKey(KEY.topic_id, partition), "events", SMALL, 0)
@@ -156,7 +156,7 @@ def test_stop_while_logs_are_being_opened_keeps_what_the_last_clean_stop_says() 
     assert not manager.ready
     manager.tick(100_000, 100_000)
     manager.clean_shutdown(broker_epoch=9)
-    assert len(list(loading)) <= 1  # it ends
+    assert len(list(loading)) <= 1  # Loading ends early.
     carry_out(manager, world.disk, [])
     assert manager.shut_down
     assert checkpoints == {name: world.disk.read_file(f"data/{name}") for name in checkpoints}
@@ -268,7 +268,9 @@ def test_retention_runs_by_itself_below_the_high_watermark() -> None:
 
 
 def test_retention_waits_for_the_topics_own_configuration() -> None:
-    """After each start the broker's default was applied once to what a topic keeps longer, or compacts: its old records were gone."""
+    """Otherwise each startup would apply the broker default to a topic that has a longer retention or is compacted, and
+    delete its records.
+    """
     world = LogWorld(attrs.evolve(SMALL, retention_ms=100))
     for index in range(40):
         world.append(b"%d" % index)
@@ -425,7 +427,7 @@ def test_a_flush_makes_the_name_of_the_topic_stable_too() -> None:
 
 
 def fail_writes(world: LogWorld, monkeypatch: pytest.MonkeyPatch, prefix: str) -> None:
-    """Makes small files under this path impossible to write."""
+    """Makes writes of small files under this path fail."""
     replace_file, open_file = world.disk.replace_file, world.disk.open
 
     def failing(path: str, data: bytes) -> None:

@@ -1,8 +1,8 @@
-"""A log under any sequence of appends, truncations, restarts and power failures, against a list of records as its model.
+"""A model test of a log against a list of records, under random appends, truncations, restarts and power failures.
 
-After a power failure the log may be any of its histories, within these bounds: what was stable and not truncated since is there; every
-record is one that was written at that offset in that leader epoch; offsets are dense and epochs do not decrease. The model then goes on
-from there.
+After a power failure the log may be in any earlier state that meets these conditions: durable records that were not truncated are present,
+every record was written at that offset in that leader epoch, offsets are contiguous, and epochs do not decrease. The model then continues
+from that state.
 """
 
 from __future__ import annotations
@@ -29,7 +29,7 @@ class ModelRecord(NamedTuple):
 
 
 class LogMachine(RuleBasedStateMachine):
-    """`records[i]` is the record at offset `start + i`; `ever` holds all that was ever written, by offset and epoch."""
+    """`records[i]` is the record at offset `start + i`. `ever` holds every value ever written, by offset and epoch."""
 
     @initialize()
     def begin(self) -> None:
@@ -188,7 +188,7 @@ class LogMachine(RuleBasedStateMachine):
         return known if known >= 0 else (entry.last_sequence if entry is not None else -1)
 
     def is_boundary_between(self, start: int, limit: int) -> bool:
-        """Whether a batch that contains `start` ends at or before `limit`."""
+        """Returns whether the batch that contains `start` ends at or before `limit`."""
         ends = [offset for offset, record in enumerate(self.records, self.start) if record.first_of_batch and offset > start]
         return min([*ends, self.end]) <= limit
 
@@ -211,7 +211,7 @@ class LogMachine(RuleBasedStateMachine):
 
 
 class MarkedLogMachine(LogMachine):
-    """With a landmark before each append, at which a start after a kill begins to look."""
+    """The same model with frequent recovery checkpoints, from which recovery starts after a kill."""
 
     @initialize()
     def begin(self) -> None:

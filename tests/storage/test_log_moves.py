@@ -1,4 +1,4 @@
-"""Moves of logs between directories, against a list of values, through crashes in the middle of any operation of the disk."""
+"""Moves of logs between directories, checked against a list of values, with crashes during any disk operation."""
 
 from __future__ import annotations
 
@@ -24,11 +24,11 @@ CONFIG = attrs.evolve(SMALL, file_delete_delay_ms=50)
 
 
 class Crash(Exception):
-    """The machine ends here."""
+    """Raised at the point where the host crashes."""
 
 
 class CrashingDisk(SimDisk):
-    """Ends the machine before one of its next operations that change something."""
+    """A disk that crashes before one of its next write operations."""
 
     def __init__(self) -> None:
         super().__init__()
@@ -111,7 +111,7 @@ class World:
         self.values = self.unsure
 
     def truncate(self) -> None:
-        """As a follower of another leader: the next records are of its epoch."""
+        """Truncates as a follower of a new leader does. The next records have a new epoch."""
         offset = self.rng.randint(max(0, len(self.values) - 6), len(self.values))
         self.unsure = self.values[:offset]
         self.log.truncate_to(offset)
@@ -171,7 +171,7 @@ def test_log_that_moves_loses_nothing_when_the_process_is_killed_in_the_middle(p
             world.disk.kill()
             world.start()
             assert world.log.offline_reason is None, seed
-            shorter, longer = sorted((world.values, world.unsure), key=len)  # a truncation takes away one segment after the other
+            shorter, longer = sorted((world.values, world.unsure), key=len)  # A truncation removes one segment at a time.
             found = world.found()
             assert longer[: len(found)] == found and len(found) >= len(shorter), seed
             world.values = found
@@ -195,7 +195,7 @@ def test_log_that_moves_keeps_what_was_stable_when_the_power_fails_in_the_middle
             try:
                 for _ in range(60):
                     world.step(truncates=False)
-                    stable = max(stable, world.log.recovery_point)  # what was stable once stays so, wherever the log is now
+                    stable = max(stable, world.log.recovery_point)  # Durable records stay durable across the move.
             except Crash:
                 pass
             world.disk.operations_left = None
@@ -219,7 +219,7 @@ def test_copy_follows_a_log_that_is_truncated_and_goes_on_in_another_epoch() -> 
         world.append()
     target = "b" if world.where == "a" else "a"
     world.manager.move(PLACE, target)
-    world.manager.tick(1, 1)  # all is copied
+    world.manager.tick(1, 1)  # The copy catches up.
     world.log.truncate_to(30)
     world.values = world.values[:30]
     world.epoch = 1

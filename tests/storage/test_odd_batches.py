@@ -1,6 +1,6 @@
-"""A log that holds whatever clients ever wrote: nothing that is asked of it, or done with it, ends in anything but an expected refusal.
+"""Every log operation copes with any batch that a client ever wrote, or fails with an expected error.
 
-The batches come as a follower copies them, from a leader that has looked at none of them.
+The batches are appended as a follower would append them, from a leader that did not validate them.
 """
 
 from __future__ import annotations
@@ -146,7 +146,7 @@ def test_latest_record_is_found_behind_segments_whose_headers_name_later_times()
 
 
 def test_damage_on_the_disk_still_takes_the_log_offline() -> None:
-    """Only bytes with a right checksum are what a client has sent."""
+    """Only a batch with a correct checksum can have come from a client."""
     world = LogWorld()
     copy(world, ["a latest time that no record has, GZIP"])
     world.disk.flip_bit(world.log.segments.active.log_path, 90)

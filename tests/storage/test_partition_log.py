@@ -1,4 +1,4 @@
-"""Appending, reading, truncating, finding by time, retention: one log, one idea a test."""
+"""One partition log: appends, reads, truncation, timestamp lookups, retention and transactions."""
 
 from __future__ import annotations
 
@@ -289,7 +289,7 @@ class TestRetention:
         assert world.append(b"next").base_offset == 40
 
     def test_records_without_a_time_are_as_old_as_those_behind_them(self) -> None:
-        """They were taken for older than anything, and deleted at the next look."""
+        """Otherwise they would count as infinitely old, and the next retention check would delete them."""
         world = LogWorld(attrs.evolve(SMALL, retention_ms=100))
         for index in range(20):
             world.append(b"%d" % index, timestamp=-1)
@@ -368,7 +368,7 @@ class TestTransactions:
 
 
 def test_truncating_at_the_end_forgets_an_epoch_in_which_nothing_was_written() -> None:
-    """Else the follower would tell a later leader that it knows an epoch which that leader's log never had (KIP-279)."""
+    """Otherwise the follower would report an epoch that a later leader's log never had (KIP-279)."""
     world = LogWorld()
     world.log.append_as_follower(memoryview(replicated(0, 1, b"a")))
     world.log.epochs.assign(5, 1)

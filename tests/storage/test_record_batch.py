@@ -1,4 +1,4 @@
-"""Record batches: our reader and writer against each other and against kafka-python's, and against damage."""
+"""Record batches: round trips, compatibility with kafka-python, and corrupt input."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The walk over the records of a batch: it takes and refuses the same as a parser that is slow and obvious, and sees the same."""
+"""The record walk accepts, rejects and reports the same as a simple reference parser."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ def plain_records(records: list[Record]) -> bytes:
 
 
 def number(plain: bytes, position: int, max_bytes: int) -> tuple[int, int]:
-    """A zigzag varint, and the position behind it."""
+    """Returns a zigzag varint and the position after it."""
     value = 0
     for index in range(max_bytes):
         byte = plain[position + index]
@@ -31,7 +31,7 @@ def number(plain: bytes, position: int, max_bytes: int) -> tuple[int, int]:
 
 
 def parse(plain: bytes, count: int) -> WalkedRecords:
-    """What a walk must tell, field by field; raises whatever it likes when the records are not what they should be."""
+    """The reference parser. Returns the expected walk result, and raises any exception for malformed records."""
     position = 0
     times: list[int] = []
     offsets: list[int] = []
@@ -63,7 +63,7 @@ def parse(plain: bytes, count: int) -> WalkedRecords:
 
 
 def agree(plain: bytes, count: int) -> bool:
-    """Whether both take the records, after a check that they say the same."""
+    """Asserts that the walk and the reference parser agree, and returns whether they accept the records."""
     try:
         expected = parse(plain, count)
     except (AssertionError, IndexError, ValueError):
@@ -96,7 +96,7 @@ def test_times_and_sizes_of_every_length(first_ms: int, size: int) -> None:
 @settings(deadline=None)
 @given(st.data())
 def test_records_of_any_layout_and_what_is_left_when_a_byte_changes(data: st.DataObject) -> None:
-    """Runs of records that are alike, between others; then one byte is another, or some are missing, or the number is wrong."""
+    """Mixes runs of records with the same layout. Then changes one byte, truncates the data, or passes a wrong count."""
     size = st.sampled_from([None, 0, 1, 63, 64, 130])
     blob = size.map(lambda length: None if length is None else b"x" * length)
     header = st.tuples(st.sampled_from(["", "a", "trace"]), blob)
@@ -116,7 +116,7 @@ def test_records_of_any_layout_and_what_is_left_when_a_byte_changes(data: st.Dat
 
 @pytest.mark.parametrize("count", [20, pytest.param(70, marks=pytest.mark.slow)])
 def test_any_byte_of_a_run_of_equal_records_is_looked_at(count: int) -> None:
-    """Every length of every record: a change that no column shows would be stored."""
+    """A corrupt length that no column check covers would be stored."""
     plain = plain_records(uniform(count, size=3, step_ms=1))
     taken = 0
     for position in range(len(plain)):

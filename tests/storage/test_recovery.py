@@ -1,4 +1,4 @@
-"""What a start makes of what it finds: clean stops, killed processes, torn tails, damage in the middle."""
+"""Log recovery after clean shutdowns, killed processes, torn tails and corruption."""
 
 from __future__ import annotations
 
@@ -81,7 +81,7 @@ def test_last_batch_damaged_is_cut() -> None:
 
 
 def test_damage_in_what_was_never_stable_is_cut_also_in_the_middle() -> None:
-    """A crash writes pages in any order; whoever has the rest sends it again."""
+    """A crash can persist pages in any order, and the other replicas can resend the rest."""
     world = filled()
     segment = world.log.segments[-1]
     world.disk.flip_bit(segment.log_path, 70)
@@ -109,7 +109,7 @@ def test_damage_in_what_was_stable_takes_the_log_offline_and_is_never_served_nor
 
 
 def test_damaged_base_offset_of_the_last_batch_is_cut() -> None:
-    """Nothing behind it contradicts, but a log that is not compacted leaves no offset out."""
+    """No later batch contradicts it, but a log that is not compacted has no offset gaps."""
     world = LogWorld(LogConfig(segment_bytes=1 << 20))
     for number in range(10):
         world.append(b"value-%d" % number)
@@ -135,7 +135,7 @@ def test_gaps_that_a_leader_s_compaction_left_outlive_a_crash() -> None:
 
 
 def test_truncation_below_the_recovery_point_survives_any_power_failure() -> None:
-    """The checkpoint of the recovery point was of the history that is cut: what is written anew must be looked at, and is no damage."""
+    """The checkpointed recovery point described the truncated data. Recovery must scan the rewritten data and not treat it as corrupt."""
     for seed in range(60):
         world = LogWorld()
         append_replicated(world, b"old", epoch=0, counts=(1, 3, 3))
@@ -151,7 +151,7 @@ def test_truncation_below_the_recovery_point_survives_any_power_failure() -> Non
 
 
 def append_replicated(world: LogWorld, name: bytes, *, epoch: int, counts: Sequence[int]) -> None:
-    """Batches of so many records, as a follower gets them with one answer."""
+    """Appends batches with these record counts, as a follower does for one fetch response."""
     data, offset = b"", world.log.log_end_offset
     for count in counts:
         data += replicated(offset, epoch, *(b"%s-%d|%s" % (name, offset + number, bytes(20)) for number in range(count)))
@@ -162,7 +162,7 @@ def append_replicated(world: LogWorld, name: bytes, *, epoch: int, counts: Seque
 @pytest.mark.parametrize("stable", [False, True])
 @pytest.mark.parametrize("index", [0, 1, 7])
 def test_damaged_base_offset_is_found_though_the_checksum_does_not_cover_it(index: int, stable: bool) -> None:
-    """What follows seems out of order, though it is this batch that is wrong: also where offsets may be left out."""
+    """The next batch looks out of order, but recovery must blame this one, even in a log that may have gaps."""
     world = LogWorld(LogConfig(segment_bytes=1 << 20))
     world.log.note_gaps()
     for number in range(10):
@@ -180,7 +180,7 @@ def test_damaged_base_offset_is_found_though_the_checksum_does_not_cover_it(inde
 
 @pytest.mark.parametrize("index", [0, 1, 7])
 def test_damaged_epoch_is_found_though_the_checksum_does_not_cover_it(index: int) -> None:
-    """It is greater than what follows, which would be taken for the damage, while this batch stays."""
+    """The corrupt epoch is higher than the next batch's. Recovery must not keep this batch and blame the next one."""
     world = LogWorld(LogConfig(segment_bytes=1 << 20))
     for number in range(10):
         world.append(b"value-%d" % number)
@@ -256,7 +256,7 @@ def test_segment_that_began_after_a_truncation_which_a_crash_undid_is_kept() -> 
 def test_scan_starts_at_the_recovery_point() -> None:
     world = filled()
     world.flush()
-    world.disk.flip_bit(world.log.segments[0].log_path, 70)  # unseen by a start, as it was stable; followers check what they fetch
+    world.disk.flip_bit(world.log.segments[0].log_path, 70)  # Recovery does not scan durable data. Followers check what they fetch.
     world.restart()
     assert world.log.offline_reason is None
     assert world.log.recovery_point == 40
@@ -284,7 +284,7 @@ def test_a_log_that_has_not_changed_since_a_clean_stop_needs_none() -> None:
 
 @pytest.mark.parametrize("left", [b"", b"0\n2\n0 0\n"])
 def test_leader_epochs_that_a_power_failure_has_emptied_are_read_from_the_log(left: bytes) -> None:
-    """KIP-101: who is not told where an epoch ended keeps what the others do not have."""
+    """KIP-101: a follower that does not learn where an epoch ended would keep diverging records."""
     world = filled()
     world.flush()
     before = world.log.epochs.entries
@@ -308,7 +308,7 @@ def test_damaged_small_files_cost_a_scan_only() -> None:
 
 
 def test_clean_marker_is_withdrawn_for_good_before_the_node_is_ready() -> None:
-    """Rule D9: what happens after the start counts as unclean, also when the power fails."""
+    """D9: after the startup, any exit other than a clean shutdown counts as unclean, including a power failure."""
     world = filled()
     world.stop_cleanly(broker_epoch=3)
     world.disk.kill()
@@ -347,7 +347,7 @@ def test_preallocated_index_tail_of_zeros_is_ignored() -> None:
 
 
 def test_flush_after_a_truncation_names_the_file_that_was_cut() -> None:
-    """Else the flush vouches for what follows, while a power failure brings the records back that were cut."""
+    """Otherwise the later records would count as durable while a power failure could restore the truncated ones."""
     world = filled(14)
     world.flush()
     old = world.log.segments[-1]
@@ -358,8 +358,8 @@ def test_flush_after_a_truncation_names_the_file_that_was_cut() -> None:
 
 
 def test_segments_that_were_recovered_know_their_time_when_they_are_loaded_again() -> None:
-    """Their time indexes were written without the last entry; a second restart took them for infinitely old, and retention deleted them."""
-    config = attrs.evolve(SMALL, index_interval_bytes=100_000, retention_ms=100_000)  # so that no index has an entry but the last
+    """Without the final time index entry, a second restart would consider the segments infinitely old, and retention would delete them."""
+    config = attrs.evolve(SMALL, index_interval_bytes=100_000, retention_ms=100_000)  # Each index then has only its final entry.
     world = LogWorld(config)
     for index in range(20):
         world.append(b"%d" % index, timestamp=1000)

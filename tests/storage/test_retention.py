@@ -1,4 +1,4 @@
-"""Retention by time and size, the roll of segments, and files that go later than the records in them."""
+"""Retention by time and size, segment rolling, and the delayed deletion of files."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ def segment_bases(world: LogWorld) -> list[int]:
 
 
 def retained(world: LogWorld, *, wall_ms: int) -> int:
-    """The log start after retention, with everything committed."""
+    """Applies retention with all records committed, and returns the log start offset."""
     world.log.retention(wall_ms, world.log.log_end_offset)
     return world.log.log_start_offset
 
@@ -75,7 +75,7 @@ def test_jitter_rolls_segments_earlier_each_by_its_own_time_and_replicas_alike()
     ],
 )
 def test_oldest_segments_go(config: LogConfig, wall_ms: int, start: int) -> None:
-    """Five segments of one batch (some 80 bytes) each, with the times 1000 to 5000."""
+    """The log has five segments of one batch (about 80 bytes) each, with timestamps 1000 to 5000."""
     world = LogWorld(config)
     for timestamp in (1_000, 2_000, 3_000, 4_000, 5_000):
         world.append(b"a", timestamp=timestamp)
@@ -139,7 +139,7 @@ def test_power_failure_after_retention_leaves_a_log_that_begins_with_a_whole_seg
 
 
 def test_producer_of_deleted_records_is_known_after_a_restart() -> None:
-    """It may not have heard of the acknowledgement yet, and sends the batch again (KIP-360)."""
+    """The producer may not have received the acknowledgement, and retries the batch (KIP-360)."""
     world = LogWorld()
     for sequence in range(3):
         world.append(b"%d" % sequence, producer_id=7, producer_epoch=0, base_sequence=sequence)
@@ -154,7 +154,7 @@ def test_producer_of_deleted_records_is_known_after_a_restart() -> None:
 
 @pytest.mark.parametrize("seed", [None, *range(20)])
 def test_log_of_which_all_has_expired_keeps_its_end_through_a_crash(seed: int | None) -> None:
-    """The log start is checkpointed now and then only; the name of the empty segment must tell where to go on."""
+    """The log start offset is checkpointed only periodically, so the name of the empty segment must show where the log continues."""
     world = LogWorld(attrs.evolve(SMALL, retention_ms=1_000))
     for number in range(12):
         world.append(b"%d" % number)
@@ -188,7 +188,7 @@ def test_a_look_at_many_logs_is_taken_in_slices() -> None:
 
 
 def test_batches_in_flight_are_known_again_after_a_clean_stop_also_when_their_records_have_gone_since() -> None:
-    """The snapshot of a clean stop tells of a producer's last batch only; those before are looked up before their segments go."""
+    """A snapshot holds only a producer's last batch, so the earlier ones are looked up before their segments are deleted."""
     world = LogWorld(attrs.evolve(SMALL, retention_ms=1_000))
     for sequence in range(4):
         world.append(b"%d" % sequence, producer_id=7, producer_epoch=0, base_sequence=sequence)

@@ -1,4 +1,4 @@
-"""A process that was killed has lost nothing that its machine still has; anything else that ends it is told from that."""
+"""The running marker distinguishes a killed process, which loses no data, from a power failure or other data loss."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ MARKER = f"data/{RUNNING_FILE}"
 
 
 def running(*, epoch: int = 17) -> LogWorld:
-    """A broker that serves under an epoch and has written some records."""
+    """Returns a broker that has registered with this epoch and written some records."""
     world = LogWorld()
     world.manager.registered(epoch)
     for index in range(20):
@@ -92,7 +92,7 @@ def test_damage_is_a_loss_also_for_the_process_after_the_next(damage: str) -> No
 
 
 def test_failed_sync_is_a_loss() -> None:
-    """The kernel may have dropped what it could not write, and the next process would read the file without it."""
+    """The kernel may have dropped the pages that it could not write, so the next process would not see them."""
     world = running()
     world.manager.clean_shutdown(17)
     for output in world.manager.drain():

@@ -1,4 +1,4 @@
-"""The simulated disk: what survives a kill, what survives a power failure."""
+"""The simulated disk: which data survives a kill, and which survives a power failure."""
 
 from __future__ import annotations
 
@@ -61,7 +61,7 @@ def test_unstable_truncation_may_be_undone(seed: int) -> None:
 
 
 def after_crashes(change: Callable[[SimDisk], None]) -> set[tuple[tuple[str, bytes], ...]]:
-    """What may be in the directory `data` after a power failure."""
+    """Returns the possible contents of the directory `data` after a power failure."""
     found = set()
     for seed in range(200):
         disk = make_disk()

@@ -1,4 +1,4 @@
-"""The small files of a log directory on a real disk: what replaces a file was synced before, and what was never synced may be empty."""
+"""The small files of a log directory on a real disk: a replacement is fsynced before its rename, and an unsynced file may end up empty."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ DAY_MS = 86_400_000
 
 
 class SyncedFiles:
-    """Which files of the machine are stable, as they are now."""
+    """Tracks which files have been fsynced in their current state."""
 
     def __init__(self, monkeypatch: pytest.MonkeyPatch) -> None:
         self._synced: set[tuple[int, int]] = set()

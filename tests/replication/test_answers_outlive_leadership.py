@@ -33,7 +33,7 @@ def reassign(world: World, *replicas: int, leader: int) -> None:
     world.decide(PartitionChangeRecord(topic_id=KEY.topic_id, partition=0, leader=NodeId(leader), replicas=ids, isr=ids))
 
 
-def test_records_that_the_new_leader_has_are_acknowledged_by_the_old_one() -> None:
+def test_former_leader_acknowledges_records_that_the_new_leader_has() -> None:
     world = world_with_unheard_followers()
     answer = world.produce(1, "b")
     world.run()
@@ -45,7 +45,7 @@ def test_records_that_the_new_leader_has_are_acknowledged_by_the_old_one() -> No
     assert [world[n].values() for n in (1, 2, 3)] == [["a", "b"]] * 3
 
 
-def test_records_that_the_new_leader_lacks_are_refused_when_they_are_cut_off() -> None:
+def test_former_leader_rejects_records_after_truncating_them() -> None:
     """KIP-951: the error names the leader and its epoch."""
     world = World()
     world.create_topic()
@@ -62,7 +62,7 @@ def test_records_that_the_new_leader_lacks_are_refused_when_they_are_cut_off() -
     assert world[1].values() == ["a"]
 
 
-def test_each_answer_is_that_of_its_own_records() -> None:
+def test_each_request_gets_the_outcome_of_its_own_records() -> None:
     world = world_with_unheard_followers()
     kept = world.produce(1, "b")
     world.run()
@@ -89,7 +89,7 @@ class SlowWorld(World):
             super().process_pending(node)
 
 
-def test_other_records_at_the_same_offset_are_not_taken_for_those_that_were_cut_off() -> None:
+def test_other_records_at_the_same_offset_do_not_acknowledge_truncated_ones() -> None:
     world = SlowWorld()
     world.create_topic()
     world.advance(20)
@@ -107,7 +107,7 @@ def test_other_records_at_the_same_offset_are_not_taken_for_those_that_were_cut_
     assert lost.produced.error_code == ErrorCode.NOT_LEADER_OR_FOLLOWER
 
 
-def test_leader_that_comes_back_goes_on_where_it_was() -> None:
+def test_reelected_leader_completes_its_waiting_requests() -> None:
     world = world_with_unheard_followers()
     answer = world.produce(1, "b")
     for leader in (2, 3, 1):
@@ -119,7 +119,7 @@ def test_leader_that_comes_back_goes_on_where_it_was() -> None:
     assert [world[n].values() for n in (1, 2, 3)] == [["a", "b"]] * 3
 
 
-def test_answer_outlives_several_changes_in_a_row() -> None:
+def test_request_survives_several_leader_changes() -> None:
     world = world_with_unheard_followers()
     answer = world.produce(1, "b")
     world.run()
@@ -134,7 +134,7 @@ def test_answer_outlives_several_changes_in_a_row() -> None:
     assert world[3].values() == ["a", "b"]
 
 
-def test_records_that_were_cut_off_and_come_back_with_a_later_leader_are_acknowledged() -> None:
+def test_truncated_records_restored_by_a_later_leader_are_acknowledged() -> None:
     """Broker 2 is in the ISR and still has the records, so a rejection at truncation time would make the producer duplicate them."""
     world = World()
     world.create_topic()
@@ -156,7 +156,7 @@ def test_records_that_were_cut_off_and_come_back_with_a_later_leader_are_acknowl
     assert world[1].values() == ["a", "b"]
 
 
-def test_time_is_up_for_a_leader_that_was_replaced_as_for_any() -> None:
+def test_request_on_a_former_leader_times_out() -> None:
     world = world_with_unheard_followers()
     answer = world.produce(1, "b", timeout_ms=300)
     world.elect(2)
@@ -168,7 +168,7 @@ def test_time_is_up_for_a_leader_that_was_replaced_as_for_any() -> None:
     assert not world[1].partition().acks
 
 
-def test_deleted_partition_is_not_waited_for() -> None:
+def test_deleting_the_partition_fails_waiting_requests() -> None:
     world = world_with_unheard_followers()
     answer = world.produce(1, "b")
     world.elect(2)
@@ -177,7 +177,7 @@ def test_deleted_partition_is_not_waited_for() -> None:
     assert world[1].manager.partition(KEY) is None
 
 
-def test_replica_that_is_taken_away_with_its_leadership_stays_until_its_producers_are_answered() -> None:
+def test_removed_leader_replica_stays_until_its_requests_complete() -> None:
     """This is the last step of a reassignment in which the leader is not among the remaining replicas."""
     world = world_with_unheard_followers(nodes=4)
     kept = world.produce(1, "b")
@@ -193,7 +193,7 @@ def test_replica_that_is_taken_away_with_its_leadership_stays_until_its_producer
     assert set(world[2].leader().followers) == {3}, "the leader does not count on it"
 
 
-def test_replica_that_is_taken_away_learns_what_was_cut_off_also_from_a_later_leader() -> None:
+def test_removed_replica_learns_of_truncation_from_a_later_leader() -> None:
     world = World()
     world.create_topic()
     world.advance(20)
@@ -207,7 +207,7 @@ def test_replica_that_is_taken_away_learns_what_was_cut_off_also_from_a_later_le
     assert world[1].manager.partition(KEY) is None
 
 
-def test_replica_that_is_taken_away_goes_when_its_producers_have_waited_long_enough() -> None:
+def test_removed_replica_is_deleted_when_its_requests_time_out() -> None:
     world = world_with_unheard_followers()
     answer = world.produce(1, "b", timeout_ms=300)
     reassign(world, 2, 3, leader=2)
@@ -216,7 +216,7 @@ def test_replica_that_is_taken_away_goes_when_its_producers_have_waited_long_eno
     assert world[1].manager.partition(KEY) is None
 
 
-def test_replica_that_is_taken_away_and_given_back_is_in_sync_again() -> None:
+def test_removed_and_readded_replica_rejoins_the_isr() -> None:
     world = world_with_unheard_followers()
     answer = world.produce(1, "b")
     world.run()
@@ -228,7 +228,7 @@ def test_replica_that_is_taken_away_and_given_back_is_in_sync_again() -> None:
     assert sorted(world.isr()) == [1, 2, 3]
 
 
-def test_failed_disk_of_a_leader_that_was_replaced_leaves_nobody_waiting() -> None:
+def test_disk_failure_on_a_former_leader_times_out_its_requests() -> None:
     """The new leader may have the record, so the response must not claim that it was not stored."""
     world = world_with_unheard_followers()
     answer = world.produce(1, "b")
@@ -237,7 +237,7 @@ def test_failed_disk_of_a_leader_that_was_replaced_leaves_nobody_waiting() -> No
     assert answer.produced.error_code == ErrorCode.REQUEST_TIMED_OUT
 
 
-def test_idempotent_producer_that_asks_again_is_answered_with_the_first() -> None:
+def test_idempotent_retry_gets_the_original_offset() -> None:
     world = world_with_unheard_followers()
     records = batch("b", producer_id=7, producer_epoch=0, base_sequence=0)
     first = world.produce(1, records=bytearray(records))
@@ -283,16 +283,16 @@ def doubles_after_moves(seed: int, *, settings: ReplicaSettings, pause: int) -> 
 @pytest.mark.slow
 @pytest.mark.parametrize("pause", [6, 10, 60])
 @pytest.mark.parametrize("seed", range(3))
-def test_plain_producers_find_nothing_twice_because_leaders_moved(seed: int, pause: int) -> None:
+def test_leader_changes_do_not_duplicate_non_idempotent_records(seed: int, pause: int) -> None:
     assert not doubles_after_moves(seed, settings=ReplicaSettings(), pause=pause)
 
 
-def test_refusing_at_once_doubles_records() -> None:
+def test_rejecting_on_leader_change_duplicates_records() -> None:
     broken = ReplicaSettings(disabled_rules=frozenset({Rule.ANSWERS_OUTLIVE_LEADERSHIP}))
     assert any(doubles_after_moves(seed, settings=broken, pause=60) for seed in range(3))
 
 
-def test_fetch_of_a_removed_replica_does_not_count_when_it_has_been_added_again() -> None:
+def test_fetch_of_a_leaving_replica_does_not_count_after_it_is_readded() -> None:
     """The former leader has not heard that it was added again, so it deletes its log as soon as its producers have their responses."""
     world = world_with_unheard_followers()
     world.produce(1, "b")

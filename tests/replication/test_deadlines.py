@@ -5,7 +5,7 @@ from __future__ import annotations
 from raftkafka.replication.deadlines import Deadlines
 
 
-def test_those_whose_time_is_up_leave_in_order_and_a_few_at_a_time() -> None:
+def test_waiters_expire_in_deadline_order_and_in_limited_batches() -> None:
     deadlines: Deadlines[str] = Deadlines(granularity_ms=10)
     for waiter, deadline_ms in {"c": 25, "a": 5, "b": 7, "d": 95}.items():
         deadlines.set(waiter, deadline_ms)

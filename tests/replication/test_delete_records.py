@@ -34,7 +34,7 @@ def log_starts(world: World) -> list[int]:
     return [world[node_id].partition().log.log_start_offset for node_id in (1, 2, 3)]
 
 
-def test_answer_comes_when_every_replica_has_moved_its_start(world: World) -> None:
+def test_response_waits_for_every_replica(world: World) -> None:
     answer = delete(world, 3)
     assert world[1].partition().log.log_start_offset == 3
     assert answer.times == 0
@@ -43,14 +43,14 @@ def test_answer_comes_when_every_replica_has_moved_its_start(world: World) -> No
     assert answer.value == [DeletedRecords(low_watermark=3)]
 
 
-def test_minus_one_deletes_everything_that_is_committed(world: World) -> None:
+def test_minus_one_deletes_up_to_the_high_watermark(world: World) -> None:
     answer = delete(world, TO_HIGH_WATERMARK)
     world.run()
     assert log_starts(world) == [5, 5, 5]
     assert answer.value == [DeletedRecords(low_watermark=5)]
 
 
-def test_earlier_offset_than_the_start_changes_nothing_and_is_answered_at_once(world: World) -> None:
+def test_offset_below_the_log_start_is_a_no_op(world: World) -> None:
     delete(world, 3)
     world.run()
     answer = delete(world, 1)
@@ -58,7 +58,7 @@ def test_earlier_offset_than_the_start_changes_nothing_and_is_answered_at_once(w
 
 
 @pytest.mark.parametrize("offset", [6, -2])
-def test_offset_outside_of_what_is_committed_is_refused(world: World, offset: int) -> None:
+def test_offset_outside_the_committed_range_is_rejected(world: World, offset: int) -> None:
     answer = delete(world, offset)
     assert answer.value == [DeletedRecords(error_code=ErrorCode.OFFSET_OUT_OF_RANGE)]
     assert log_starts(world) == [0, 0, 0]
@@ -68,7 +68,7 @@ def test_offset_outside_of_what_is_committed_is_refused(world: World, offset: in
     ("policy", "code"),
     [(("compact",), ErrorCode.POLICY_VIOLATION), (("compact", "delete"), ErrorCode.NONE)],
 )
-def test_topic_that_is_only_compacted_keeps_its_records(world: World, policy: tuple[str, ...], code: ErrorCode) -> None:
+def test_compact_only_topic_rejects_deletion(world: World, policy: tuple[str, ...], code: ErrorCode) -> None:
     world[1].partition().log.configure(attrs.evolve(LogConfig(), cleanup_policy=policy))
     answer = delete(world, 3)
     world.run()
@@ -76,11 +76,11 @@ def test_topic_that_is_only_compacted_keeps_its_records(world: World, policy: tu
     assert answer.value[0].error_code == code
 
 
-def test_follower_does_not_delete(world: World) -> None:
+def test_follower_rejects_deletion(world: World) -> None:
     assert delete(world, 3, node_id=2).value == [DeletedRecords(error_code=ErrorCode.NOT_LEADER_OR_FOLLOWER)]
 
 
-def test_replica_that_is_silent_is_waited_for_until_the_time_is_up(world: World) -> None:
+def test_unreachable_replica_causes_a_timeout(world: World) -> None:
     world.separate((1, 3))
     answer = delete(world, 3, timeout_ms=300)
     world.advance(250)
@@ -93,7 +93,7 @@ def test_replica_that_is_silent_is_waited_for_until_the_time_is_up(world: World)
     assert log_starts(world) == [3, 3, 3]
 
 
-def test_replica_whose_broker_is_fenced_is_not_waited_for(world: World) -> None:
+def test_fenced_replica_is_not_waited_for(world: World) -> None:
     world.separate((1, 3))
     answer = delete(world, 3, timeout_ms=60_000)
     world.run()
@@ -102,7 +102,7 @@ def test_replica_whose_broker_is_fenced_is_not_waited_for(world: World) -> None:
     assert answer.value == [DeletedRecords(low_watermark=3)]
 
 
-def test_leader_that_is_deposed_says_so(world: World) -> None:
+def test_leader_change_fails_the_request(world: World) -> None:
     world.separate((1, 3))
     answer = delete(world, 3, timeout_ms=60_000)
     world.run()
@@ -111,7 +111,7 @@ def test_leader_that_is_deposed_says_so(world: World) -> None:
     assert answer.value[0].error_code == ErrorCode.NOT_LEADER_OR_FOLLOWER
 
 
-def test_replica_that_returns_learns_the_start_from_whoever_leads(world: World) -> None:
+def test_restarted_replica_learns_the_log_start_from_the_new_leader(world: World) -> None:
     world.stop(3)
     world.fence(3)
     world.change_isr(1, 2)
@@ -125,7 +125,7 @@ def test_replica_that_returns_learns_the_start_from_whoever_leads(world: World) 
     assert log_starts(world) == [3, 3, 3]
 
 
-def test_requests_are_answered_each_when_its_own_offset_is_reached(world: World) -> None:
+def test_each_request_completes_independently(world: World) -> None:
     world.separate((1, 3))
     first = delete(world, 2, timeout_ms=300)
     second = delete(world, 4, timeout_ms=60_000)
@@ -136,7 +136,7 @@ def test_requests_are_answered_each_when_its_own_offset_is_reached(world: World)
     assert second.value == [DeletedRecords(low_watermark=4)]
 
 
-def test_replica_drops_what_may_be_of_a_lost_history_when_the_leader_has_deleted_all_there_is_to_compare() -> None:
+def test_follower_drops_an_unverifiable_tail() -> None:
     """Otherwise the epoch 3 records that only replica 3 has would stay below its log start offset, along with their producer state."""
     world = World()
     for node_id in (1, 2):
@@ -155,7 +155,7 @@ def test_replica_drops_what_may_be_of_a_lost_history_when_the_leader_has_deleted
     assert [segment.base_offset for segment in log.segments] == [4]
 
 
-def test_replica_that_is_sure_of_its_records_keeps_them_until_retention_takes_them() -> None:
+def test_follower_keeps_committed_segments_until_retention() -> None:
     world = World()
     world.create_topic(1, 2, 3)
     world.produce(1, "a", "b")
@@ -173,7 +173,7 @@ def test_replica_that_is_sure_of_its_records_keeps_them_until_retention_takes_th
 
 
 @pytest.mark.parametrize("offset", [3, 4])
-def test_replica_that_has_nothing_joins_where_the_log_begins_within_a_batch(offset: int) -> None:
+def test_empty_follower_joins_when_the_log_starts_inside_a_batch(offset: int) -> None:
     """The follower stores the whole batch, like the other replicas, and has the same log start offset."""
     world = World()
     world.separate((1, 3), (2, 3))

@@ -19,7 +19,7 @@ def test_records_reach_all_replicas_and_are_acknowledged() -> None:
     assert world[1].partition().high_watermark == 2
 
 
-def test_acks_all_takes_one_exchange_with_each_follower() -> None:
+def test_acks_all_takes_one_round_trip_per_follower() -> None:
     """The append completes the waiting fetches, each follower appends and fetches again, and the producer gets its response without a
     timer.
     """
@@ -34,7 +34,7 @@ def test_acks_all_takes_one_exchange_with_each_follower() -> None:
     assert world.fetches == before + 2
 
 
-def test_leader_fails_over_without_losing_what_was_acknowledged() -> None:
+def test_failover_keeps_acknowledged_records() -> None:
     world = World(min_insync_replicas=2)
     world.create_topic()
     world.run()

@@ -71,14 +71,14 @@ def test_consumer_reads_up_to_the_high_watermark_only() -> None:
     assert world.consume(1, 1, max_wait_ms=0).result.records_size == 0
 
 
-def test_offsets_outside_the_log_are_refused() -> None:
+def test_offsets_outside_the_log_are_rejected() -> None:
     world = committed("a", "b", "c")
     world[1].partition().log.advance_log_start(1)
     for offset in (0, 4):
         assert world.consume(1, offset).result.error_code == ErrorCode.OFFSET_OUT_OF_RANGE
 
 
-def test_long_poll_is_answered_when_records_are_committed_not_when_they_are_appended() -> None:
+def test_long_poll_completes_on_commit_not_on_append() -> None:
     world = committed("a")
     answer = world.consume(1, 1)
     world.produce(1, "b")
@@ -87,7 +87,7 @@ def test_long_poll_is_answered_when_records_are_committed_not_when_they_are_appe
     assert answer.result.records_size == len(batch("b"))
 
 
-def test_long_poll_without_news_is_answered_at_its_deadline() -> None:
+def test_long_poll_without_data_completes_at_its_deadline() -> None:
     world = committed("a")
     answer = world.consume(1, 1, max_wait_ms=300)
     world.advance(290)
@@ -107,7 +107,7 @@ def test_long_poll_waits_for_min_bytes() -> None:
     assert answer.result.records_size == 2 * len(batch("b"))
 
 
-def test_waiting_consumer_is_told_when_the_leader_goes() -> None:
+def test_waiting_consumer_learns_of_a_leader_change() -> None:
     """The error names the new leader (KIP-951). A consumer that can read from followers (version 11 and later) keeps waiting here."""
     world = committed("a")
     old = world.consume(1, 1, version=10)
@@ -134,7 +134,7 @@ def test_waiting_fetch_of_the_old_epoch_is_fenced_when_the_epoch_is_bumped() -> 
     assert answer.result.error_code == ErrorCode.FENCED_LEADER_EPOCH
 
 
-def test_consumer_whose_last_epoch_ended_earlier_is_told_where() -> None:
+def test_consumer_gets_the_diverging_epoch() -> None:
     """KIP-320 and KIP-595: otherwise the consumer would not notice the truncation."""
     world = World(nodes=1)
     world.seed(1, (1, "ab"), (3, "cd"))
@@ -143,7 +143,7 @@ def test_consumer_whose_last_epoch_ended_earlier_is_told_where() -> None:
     assert (result.diverging_epoch, result.records_size) == ((1, 2), 0)
 
 
-def test_unknown_topics_are_refused_as_they_were_named() -> None:
+def test_unknown_topic_error_depends_on_id_or_name() -> None:
     world = committed("a")
     unknown = PartitionKey(TopicId(b"another-topic-id"), 0)
     assert world.consume(1, 0, key=unknown).result.error_code == ErrorCode.UNKNOWN_TOPIC_ID
@@ -152,7 +152,7 @@ def test_unknown_topics_are_refused_as_they_were_named() -> None:
     assert world.consume(1, 0, version=12).result.error_code == ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
 
 
-def test_broker_that_is_no_replica_is_unknown_to_the_leader() -> None:
+def test_fetch_from_a_non_replica_gets_unknown_leader_epoch() -> None:
     """The leader's metadata may lag behind the follower's, so the follower must retry (KIP-320)."""
     world = World(nodes=3)
     world.create_topic(1, 2)
@@ -178,7 +178,7 @@ def test_follower_serves_consumers_up_to_its_own_high_watermark() -> None:
     assert world.consume(2, 3).result.error_code == ErrorCode.OFFSET_NOT_AVAILABLE
 
 
-def test_long_poll_at_a_follower_is_answered_when_its_high_watermark_advances() -> None:
+def test_long_poll_on_a_follower_completes_when_its_high_watermark_advances() -> None:
     world = committed("a")
     answer = world.consume(2, 1)
     world.produce(1, "b")
@@ -204,7 +204,7 @@ def test_consumer_is_sent_to_the_replica_in_its_rack() -> None:
     assert world.consume(1, 0, rack="rack-3").result.preferred_read_replica == -1
 
 
-def test_news_of_the_high_watermark_reaches_followers_without_new_records() -> None:
+def test_high_watermark_reaches_followers_without_new_records() -> None:
     """KIP-1166: followers need not wait for the next record or the end of the long poll."""
     world = committed()
     world.produce(1, "a")
@@ -225,7 +225,7 @@ def test_idle_followers_cost_one_request_for_each_long_poll() -> None:
 # Sessions.
 
 
-def test_session_tells_only_what_changed() -> None:
+def test_session_returns_only_changed_partitions() -> None:
     world = committed("a")
     world.create_topic(1, 2, 3, key=PartitionKey(KEY.topic_id, 1))
     session = Session(world, 1, {0: 1, 1: 0})
@@ -237,7 +237,7 @@ def test_session_tells_only_what_changed() -> None:
     assert [(r.partition, r.records_size > 0) for r in session.send({0: 2}).results] == []
 
 
-def test_session_sends_records_again_until_the_client_moves_on() -> None:
+def test_session_resends_records_until_the_fetch_offset_advances() -> None:
     world = committed("a")
     session = Session(world, 1, {0: 0})
     again = session.send({})
@@ -252,7 +252,7 @@ def test_session_forgets_partitions() -> None:
     assert len(world[1].partition().fetches) == watching - 1
 
 
-def test_partition_that_found_no_room_in_a_response_is_in_the_next() -> None:
+def test_partition_that_did_not_fit_is_in_the_next_response() -> None:
     world = committed("a")
     other = PartitionKey(KEY.topic_id, 1)
     world.create_topic(1, 2, 3, key=other)
@@ -264,7 +264,7 @@ def test_partition_that_found_no_room_in_a_response_is_in_the_next() -> None:
     assert [(r.partition, r.records_size > 0) for r in session.send({0: 1}).results if r.records_size] == [(1, True)]
 
 
-def test_change_of_the_high_watermark_or_the_log_start_alone_is_told() -> None:
+def test_session_reports_a_changed_log_start_offset() -> None:
     """KIP-227: otherwise a consumer would stall silently."""
     world = committed("a", "b")
     world.separate((1, 2), (1, 3))
@@ -280,7 +280,7 @@ def test_change_of_the_high_watermark_or_the_log_start_alone_is_told() -> None:
     ("session_id", "epoch", "error"),
     [(12345, 1, ErrorCode.FETCH_SESSION_ID_NOT_FOUND), (None, 7, ErrorCode.INVALID_FETCH_SESSION_EPOCH)],
 )
-def test_wrong_session_is_refused(session_id: int | None, epoch: int, error: ErrorCode) -> None:
+def test_invalid_session_id_or_epoch_is_rejected(session_id: int | None, epoch: int, error: ErrorCode) -> None:
     world = committed("a")
     session = Session(world, 1, {0: 0})
     session.session_id = session.session_id if session_id is None else session_id
@@ -288,7 +288,7 @@ def test_wrong_session_is_refused(session_id: int | None, epoch: int, error: Err
     assert session.send({}).error_code == error
 
 
-def test_newer_request_of_a_session_answers_the_one_that_waits() -> None:
+def test_newer_request_in_a_session_completes_the_waiting_one() -> None:
     world = committed("a")
     session = Session(world, 1, {0: 1})
     waiting = session.send_and_wait({})
@@ -298,7 +298,7 @@ def test_newer_request_of_a_session_answers_the_one_that_waits() -> None:
     assert newer.times == 0
 
 
-def test_sessions_are_bounded_and_only_old_ones_give_way() -> None:
+def test_full_session_cache_evicts_only_old_sessions() -> None:
     world = committed("a", settings=attrs.evolve(SETTINGS, fetch_session_slots=1))
     for node_id in (2, 3):
         world.stop(node_id)
@@ -310,7 +310,7 @@ def test_sessions_are_bounded_and_only_old_ones_give_way() -> None:
     assert Session(world, 1, {0: 0}).session_id != 0
 
 
-def test_partitions_in_the_sessions_of_clients_are_bounded_together(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_partitions_in_consumer_sessions_are_limited(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(fetch_context, "MAX_PARTITIONS", 5)
     monkeypatch.setattr(fetch_context, "MAX_PARTITIONS_PER_SESSION", 4)
     world = committed("a")
@@ -322,7 +322,7 @@ def test_partitions_in_the_sessions_of_clients_are_bounded_together(monkeypatch:
     assert Session(world, 1, dict.fromkeys(range(3), 0)).session_id != 0
 
 
-def test_session_that_is_not_used_ends_and_no_longer_burdens_the_partition() -> None:
+def test_idle_session_expires_and_stops_watching() -> None:
     world = committed("a")
     session = Session(world, 1, {0: 1})
     watching = len(world[1].partition().fetches)
@@ -331,7 +331,7 @@ def test_session_that_is_not_used_ends_and_no_longer_burdens_the_partition() -> 
     assert session.send({}).error_code == ErrorCode.FETCH_SESSION_ID_NOT_FOUND
 
 
-def test_follower_that_comes_back_again_and_again_has_one_session() -> None:
+def test_restarting_follower_keeps_one_session() -> None:
     world = committed("a")
     for _ in range(5):
         world.stop(2)

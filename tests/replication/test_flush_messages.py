@@ -20,7 +20,7 @@ def durable_world(*, nodes: int = 3, flush_messages: int = 1) -> World:
     return world
 
 
-def test_acks_1_waits_for_the_disk_of_the_leader() -> None:
+def test_acks_1_waits_for_the_leaders_flush() -> None:
     world = durable_world()
     answer = world.produce(1, "a", acks=1)
     world.advance(50)
@@ -33,7 +33,7 @@ def test_acks_0_waits_for_nothing() -> None:
     assert durable_world().produce(1, "a", acks=0).times == 1
 
 
-def test_acks_all_waits_for_the_disks_of_all_in_sync_replicas() -> None:
+def test_acks_all_waits_for_the_flush_of_every_isr_member() -> None:
     world = durable_world()
     answer = world.produce(1, "a")
     for node_id in (2, 1, 3):
@@ -46,7 +46,7 @@ def test_acks_all_waits_for_the_disks_of_all_in_sync_replicas() -> None:
     assert [world[n].values() for n in (1, 2, 3)] == [["a"]] * 3
 
 
-def test_a_leader_alone_commits_when_its_disk_has_the_records() -> None:
+def test_single_replica_commits_after_its_flush() -> None:
     world = durable_world(nodes=1)
     answer = world.produce(1, "a")
     world.advance(50)
@@ -55,7 +55,7 @@ def test_a_leader_alone_commits_when_its_disk_has_the_records() -> None:
     assert (answer.produced.error_code, world[1].partition().high_watermark) == (0, 1)
 
 
-def test_what_arrives_while_the_disk_is_busy_shares_the_next_flush() -> None:
+def test_appends_during_a_flush_share_the_next_flush() -> None:
     world = durable_world(nodes=1)
     first = world.produce(1, "a")
     logs = world[1].logs
@@ -71,7 +71,7 @@ def test_what_arrives_while_the_disk_is_busy_shares_the_next_flush() -> None:
     assert [answer.produced.error_code for answer in others] == [0, 0, 0]
 
 
-def test_of_more_than_one_message_only_the_append_that_reaches_the_number_waits() -> None:
+def test_only_appends_that_reach_flush_messages_wait() -> None:
     world = durable_world(nodes=1, flush_messages=3)
     answers = [world.produce(1, letter, acks=1) for letter in "abcd"]
     assert [answer.times for answer in answers] == [1, 1, 0, 0]
@@ -79,7 +79,7 @@ def test_of_more_than_one_message_only_the_append_that_reaches_the_number_waits(
     assert [answer.times for answer in answers] == [1, 1, 1, 1]
 
 
-def test_replica_that_comes_back_says_what_it_has_when_that_is_on_the_disk() -> None:
+def test_restarted_follower_acknowledges_only_after_a_flush() -> None:
     """The writes of a killed process are still in the page cache, and may never have reached the disk."""
     world = durable_world()
     world.produce(1, "a")
@@ -94,7 +94,7 @@ def test_replica_that_comes_back_says_what_it_has_when_that_is_on_the_disk() -> 
     assert world[1].leader().followers[3].log_end_offset == 1  # type: ignore[index]
 
 
-def test_setting_holds_for_what_was_there_before() -> None:
+def test_new_config_applies_to_existing_records() -> None:
     world = World(nodes=1)
     world.create_topic(1)
     world.produce(1, "a")
@@ -106,7 +106,7 @@ def test_setting_holds_for_what_was_there_before() -> None:
     assert log.recovery_point == 1
 
 
-def test_truncated_log_is_flushed_so_that_it_can_follow() -> None:
+def test_truncated_follower_flushes_and_resumes_fetching() -> None:
     world = durable_world()
     answer = world.produce(1, "a")
     for _ in range(4):
@@ -134,14 +134,14 @@ def test_truncated_log_is_flushed_so_that_it_can_follow() -> None:
 
 
 @pytest.mark.parametrize("acks", [1, -1])
-def test_time_is_up_when_the_disk_does_not_answer(acks: int) -> None:
+def test_request_times_out_if_the_flush_hangs(acks: int) -> None:
     world = durable_world(nodes=1)
     answer = world.produce(1, "a", acks=acks, timeout_ms=300)
     world.advance(400)
     assert answer.produced.error_code == ErrorCode.REQUEST_TIMED_OUT
 
 
-def test_nobody_waits_for_the_disk_when_the_setting_is_taken_away_meanwhile() -> None:
+def test_removing_the_config_releases_waiting_requests() -> None:
     world = durable_world()
     answer = world.produce(1, "a")
     world.advance(50)

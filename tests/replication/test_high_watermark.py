@@ -26,19 +26,19 @@ def alone(*, min_insync_replicas: int) -> World:
     return world
 
 
-def test_acks_0_and_1_are_answered_by_the_leaders_append() -> None:
+def test_acks_0_and_1_complete_on_the_leaders_append() -> None:
     world = alone(min_insync_replicas=3)
     assert world.produce(1, "b", acks=1).produced.base_offset == 1
     assert world.produce(1, "c", acks=0).produced.base_offset == 2
 
 
-def test_unknown_acks_are_refused_before_anything_is_appended() -> None:
+def test_invalid_acks_are_rejected_before_the_append() -> None:
     world = alone(min_insync_replicas=1)
     assert world.produce(1, "b", acks=2).produced.error_code == ErrorCode.INVALID_REQUIRED_ACKS
     assert world[1].values() == ["a"]
 
 
-def test_acks_all_is_refused_before_the_append_when_the_isr_is_under_its_minimum() -> None:
+def test_acks_all_is_rejected_under_min_isr() -> None:
     world = alone(min_insync_replicas=2)
     world.change_isr(1)
     result = world.produce(1, "b").produced
@@ -47,7 +47,7 @@ def test_acks_all_is_refused_before_the_append_when_the_isr_is_under_its_minimum
     assert world.produce(1, "c", acks=1).produced.error_code == 0
 
 
-def test_acks_all_is_refused_when_the_members_that_are_missing_seem_to_be_down() -> None:
+def test_acks_all_is_rejected_when_isr_members_seem_down() -> None:
     """The controllers may be down too. Then the ISR cannot shrink, and a timeout would tell the producer nothing."""
     world = alone(min_insync_replicas=2)
     world[1].manager.unreachable.refused(NodeId(2), world.now_ms)
@@ -62,7 +62,7 @@ def test_acks_all_is_refused_when_the_members_that_are_missing_seem_to_be_down()
     assert world[1].values() == ["a", "b"]
 
 
-def test_a_member_that_fetches_again_counts_again() -> None:
+def test_unreachable_member_counts_again_after_a_fetch() -> None:
     world = alone(min_insync_replicas=2)
     for node_id in (2, 3):
         world[1].manager.unreachable.refused(NodeId(node_id), world.now_ms)
@@ -73,7 +73,7 @@ def test_a_member_that_fetches_again_counts_again() -> None:
     assert world[1].partition().high_watermark == 2
 
 
-def test_high_watermark_is_frozen_under_the_minimum_and_moves_when_it_is_reached_again() -> None:
+def test_high_watermark_is_frozen_under_min_isr() -> None:
     world = alone(min_insync_replicas=2)
     answer = world.produce(1, "b")
     world.change_isr(1)
@@ -86,7 +86,7 @@ def test_high_watermark_is_frozen_under_the_minimum_and_moves_when_it_is_reached
     assert answer.produced.error_code == 0
 
 
-def test_records_appended_and_then_stuck_under_the_minimum_get_their_own_error() -> None:
+def test_isr_shrink_after_the_append_gives_not_enough_replicas_after_append() -> None:
     world = alone(min_insync_replicas=2)
     answer = world.produce(1, "b", timeout_ms=1_000)
     world.change_isr(1)
@@ -95,20 +95,20 @@ def test_records_appended_and_then_stuck_under_the_minimum_get_their_own_error()
     assert world[1].values() == ["a", "b"]
 
 
-def test_acks_all_times_out_when_a_member_does_not_confirm() -> None:
+def test_acks_all_times_out_when_a_member_does_not_fetch() -> None:
     world = alone(min_insync_replicas=1)
     answer = world.produce(1, "b", timeout_ms=300)
     world.advance(400)
     assert answer.produced.error_code == ErrorCode.REQUEST_TIMED_OUT
 
 
-def test_minimum_above_the_replication_factor_counts_as_the_factor() -> None:
+def test_min_isr_is_capped_at_the_replication_factor() -> None:
     world = World(nodes=1, min_insync_replicas=2)
     world.create_topic(1)
     assert world.produce(1, "a").produced.error_code == 0
 
 
-def test_request_over_two_partitions_is_answered_when_both_are_committed() -> None:
+def test_request_for_two_partitions_completes_when_both_are_committed() -> None:
     world = World()
     other = PartitionKey(KEY.topic_id, 1)
     world.create_topic()
@@ -151,7 +151,7 @@ def test_producer_is_deduplicated_by_the_next_leader() -> None:
     assert world[2].values() == ["a"]
 
 
-def test_producer_is_told_of_the_new_leader() -> None:
+def test_produce_error_names_the_new_leader() -> None:
     """KIP-951: the error names the leader and its epoch."""
     world = alone(min_insync_replicas=1)
     world.elect(2, isr=(2, 3))
@@ -159,7 +159,7 @@ def test_producer_is_told_of_the_new_leader() -> None:
     assert (refused.error_code, refused.current_leader) == (ErrorCode.NOT_LEADER_OR_FOLLOWER, (2, 1))
 
 
-def test_broker_whose_logs_are_closed_for_its_stop_still_names_the_new_leader() -> None:
+def test_broker_that_is_shutting_down_names_the_new_leader() -> None:
     """A storage error without a leader hint would make librdkafka wait for most of a second."""
     world = alone(min_insync_replicas=1)
     world.elect(2, isr=(2, 3))
@@ -170,7 +170,7 @@ def test_broker_whose_logs_are_closed_for_its_stop_still_names_the_new_leader() 
     assert (fetched.error_code, fetched.current_leader) == (ErrorCode.NOT_LEADER_OR_FOLLOWER, (2, 1))
 
 
-def test_waiting_producer_waits_on_when_the_same_broker_leads_the_next_epoch() -> None:
+def test_request_keeps_waiting_across_an_epoch_bump() -> None:
     world = alone(min_insync_replicas=1)
     answer = world.produce(1, "b")
     world.elect(1)
@@ -180,7 +180,7 @@ def test_waiting_producer_waits_on_when_the_same_broker_leads_the_next_epoch() -
     assert answer.produced.error_code == 0
 
 
-def test_new_leader_does_not_tell_latest_before_its_high_watermark_has_caught_up() -> None:
+def test_new_leader_withholds_the_latest_offset_until_it_catches_up() -> None:
     """KIP-207: otherwise the latest offset could be lower than one that the previous leader returned."""
     world = World(nodes=2)
     world.seed(1, (1, "abc"))
@@ -199,7 +199,7 @@ def test_new_leader_does_not_tell_latest_before_its_high_watermark_has_caught_up
     assert list_offset(world, START_MS) == ListedOffset(timestamp=START_MS, offset=0, leader_epoch=1)
 
 
-def test_offsets_behind_the_high_watermark_are_not_listed() -> None:
+def test_offsets_above_the_high_watermark_are_not_listed() -> None:
     world = alone(min_insync_replicas=1)
     world.produce(1, "b", acks=1)
     assert list_offset(world, LATEST).offset == 1
@@ -208,7 +208,7 @@ def test_offsets_behind_the_high_watermark_are_not_listed() -> None:
     assert list_offset(world, LATEST_TIERED) == ListedOffset()
 
 
-def test_question_of_another_leader_epoch_is_fenced() -> None:
+def test_offset_query_of_another_leader_epoch_is_fenced() -> None:
     """KIP-320."""
     world = World()
     world.create_topic(epoch=5)
@@ -224,7 +224,7 @@ def test_question_of_another_leader_epoch_is_fenced() -> None:
     assert refusal.value.code is ErrorCode.NOT_LEADER_OR_FOLLOWER
 
 
-def test_end_offset_for_an_epoch_is_that_of_the_largest_epoch_not_above_it() -> None:
+def test_offset_for_leader_epoch_uses_the_largest_epoch_not_above_it() -> None:
     """KIP-279."""
     world = World(nodes=1)
     world.seed(1, (1, "ab"), (4, "c"))
@@ -233,7 +233,7 @@ def test_end_offset_for_an_epoch_is_that_of_the_largest_epoch_not_above_it() -> 
     assert ends == [(0, 0), (1, 2), (1, 2), (4, 3), (6, 3), (-1, -1)]
 
 
-def test_unknown_partitions_are_refused_by_name_of_what_is_unknown() -> None:
+def test_unknown_topic_id_and_unknown_partition_have_different_errors() -> None:
     world = World()
     world.create_topic()
     other = PartitionKey(TopicId(b"another-topic-id"), 0)
@@ -251,7 +251,7 @@ def test_high_watermark_survives_a_restart() -> None:
     assert world[1].partition().high_watermark == 2
 
 
-def test_coordinator_hears_when_what_it_appended_is_committed() -> None:
+def test_coordinator_is_notified_when_its_append_is_committed() -> None:
     from raftkafka.replication.values import HighWatermarkAdvanced
 
     world = World()
@@ -269,7 +269,7 @@ def test_coordinator_hears_when_what_it_appended_is_committed() -> None:
     assert manager.read_local(KEY, 1, 1 << 20) == b""
 
 
-def test_coordinator_cannot_append_under_the_minimum() -> None:
+def test_coordinator_cannot_append_under_min_isr() -> None:
     world = alone(min_insync_replicas=2)
     world.change_isr(1)
     with pytest.raises(ApiError) as refusal:

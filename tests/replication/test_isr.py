@@ -27,7 +27,7 @@ def proposed(world: World) -> list[int]:
     return [int(member.node_id) for member in world.alter_requests[0][1].partitions[0].new_isr]
 
 
-def test_follower_that_lags_too_long_is_taken_out_and_its_lack_no_longer_holds_back_the_producer() -> None:
+def test_lagging_follower_is_removed_and_unblocks_the_producer() -> None:
     world = World()
     world.create_topic()
     world.run()
@@ -60,7 +60,7 @@ def test_high_watermark_does_not_wait_for_a_follower_whose_log_directory_has_fai
     assert answer.times == 1
 
 
-def test_idle_follower_stays_in_sync_although_its_session_names_nothing() -> None:
+def test_idle_follower_stays_in_the_isr() -> None:
     world = World()
     world.create_topic()
     world.produce(1, "a")
@@ -70,7 +70,7 @@ def test_idle_follower_stays_in_sync_although_its_session_names_nothing() -> Non
     assert world.isr() == (1, 2, 3)
 
 
-def test_follower_that_was_caught_up_until_now_gets_its_full_lag_time() -> None:
+def test_idle_follower_gets_its_full_lag_time_after_an_append() -> None:
     world = World()
     world.create_topic()
     world.advance(10_000, step_ms=100)
@@ -80,7 +80,7 @@ def test_follower_that_was_caught_up_until_now_gets_its_full_lag_time() -> None:
     assert world.isr() == (1, 2, 3)
 
 
-def test_follower_that_caught_up_is_taken_in_again() -> None:
+def test_caught_up_follower_rejoins_the_isr() -> None:
     world = lagging_follower()
     world.advance(2_000)
     assert world.isr() == (1, 2)
@@ -106,7 +106,7 @@ def test_high_watermark_counts_the_union_of_old_and_proposed_isr() -> None:
     assert answer.produced.error_code == 0
 
 
-def test_proposed_member_counts_before_the_controller_has_answered() -> None:
+def test_proposed_member_counts_before_the_controller_responds() -> None:
     world = lagging_follower()
     world.advance(2_000)
     world.controller_answers = False
@@ -139,7 +139,7 @@ def test_one_proposal_is_in_flight_at_a_time() -> None:
 
 
 @pytest.mark.parametrize("error", [ErrorCode.INELIGIBLE_REPLICA, ErrorCode.OPERATION_NOT_ATTEMPTED])
-def test_refusal_that_certainly_was_not_applied_reverts(error: ErrorCode) -> None:
+def test_definite_rejection_reverts_the_proposal(error: ErrorCode) -> None:
     world = lagging_follower()
     world.advance(2_000)
     world.controller_answers = False
@@ -163,7 +163,7 @@ def test_refusal_that_certainly_was_not_applied_reverts(error: ErrorCode) -> Non
         ErrorCode.NEW_LEADER_ELECTED,
     ],
 )
-def test_refusal_after_which_it_may_have_been_applied_stays_pending_until_metadata_comes(error: ErrorCode) -> None:
+def test_ambiguous_rejection_keeps_the_proposal_pending_until_new_metadata(error: ErrorCode) -> None:
     world = lagging_follower()
     world.advance(2_000)
     world.controller_answers = False
@@ -178,7 +178,7 @@ def test_refusal_after_which_it_may_have_been_applied_stays_pending_until_metada
 
 
 @pytest.mark.parametrize("reply", [None, AlterPartitionReply(error=ErrorCode.NOT_CONTROLLER)])
-def test_request_without_an_answer_is_sent_again_unchanged(reply: AlterPartitionReply | None) -> None:
+def test_request_without_a_response_is_resent_unchanged(reply: AlterPartitionReply | None) -> None:
     world = World()
     world.controller_answers = False
     world.create_topic()
@@ -193,7 +193,7 @@ def test_request_without_an_answer_is_sent_again_unchanged(reply: AlterPartition
     assert world.alter_requests[0][1] == first
 
 
-def test_answer_that_is_older_than_the_metadata_changes_nothing() -> None:
+def test_response_older_than_the_metadata_is_ignored() -> None:
     world = World()
     world.controller_answers = False
     world.metadata_delayed = set()
@@ -228,7 +228,7 @@ def test_fenced_replica_is_not_proposed() -> None:
     assert sorted(world.isr()) == [1, 2, 3]  # Unfencing is enough, without another fetch.
 
 
-def test_replica_that_fetched_as_an_earlier_incarnation_is_not_proposed() -> None:
+def test_replica_with_a_stale_broker_epoch_is_not_proposed() -> None:
     """KIP-903: the broker may have restarted with an empty disk since its last fetch."""
     world = World()
     world.create_topic()
@@ -284,7 +284,7 @@ def test_new_leader_does_not_expand_before_its_high_watermark_has_reached_its_ep
     assert world.isr() == (1, 2, 3)
 
 
-def test_leader_under_its_minimum_expands_although_its_high_watermark_is_frozen() -> None:
+def test_leader_under_min_isr_expands_despite_a_frozen_high_watermark() -> None:
     """Otherwise the high watermark would wait for the ISR, and the ISR for the high watermark."""
     world = World(nodes=3, min_insync_replicas=2)
     for node_id in (1, 2):
@@ -295,7 +295,7 @@ def test_leader_under_its_minimum_expands_although_its_high_watermark_is_frozen(
     assert world[1].partition().high_watermark == 3
 
 
-def test_new_leader_epoch_forgets_what_followers_had() -> None:
+def test_new_leader_epoch_resets_follower_progress() -> None:
     """A replica that has lost its data must not be counted with its earlier fetch offset."""
     world = World()
     world.create_topic()
@@ -325,7 +325,7 @@ def test_two_followers_that_are_ready_join_in_one_proposal() -> None:
     assert sorted(world.isr()) == [1, 2, 3]
 
 
-def test_replica_that_left_the_isr_does_not_hold_back_the_high_watermark_while_it_catches_up() -> None:
+def test_removed_replica_does_not_hold_back_the_high_watermark() -> None:
     world = World()
     world.create_topic()
     world.run()
@@ -356,13 +356,13 @@ def waiting_for_a_replica_that_may_join() -> tuple[World, Answer]:
     return world, answer
 
 
-def test_producer_no_longer_waits_for_a_replica_that_is_fenced_before_it_joined() -> None:
+def test_producer_stops_waiting_for_a_joining_replica_that_is_fenced() -> None:
     world, answer = waiting_for_a_replica_that_may_join()
     world.fence(3)
     assert answer.produced.error_code == 0
 
 
-def test_producer_no_longer_waits_for_a_replica_that_lagged_too_long_before_it_joined() -> None:
+def test_producer_stops_waiting_for_a_joining_replica_that_lags() -> None:
     world, answer = waiting_for_a_replica_that_may_join()
     world.advance(3_000)
     assert answer.produced.error_code == 0

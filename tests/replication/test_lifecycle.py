@@ -10,7 +10,7 @@ from raftkafka.replication.values import LeadershipGained, LeadershipLost, OpenL
 from tests.replication.world import KEY, START_MS, TOPIC, World
 
 
-def test_deleted_topic_is_followed_by_nobody_and_its_log_goes() -> None:
+def test_deleting_a_topic_removes_all_replicas_and_logs() -> None:
     world = World()
     world.create_topic()
     world.run()
@@ -23,7 +23,7 @@ def test_deleted_topic_is_followed_by_nobody_and_its_log_goes() -> None:
     assert all(world[n].manager.partition(KEY) is None and world[n].logs.get(KEY) is None for n in (1, 2, 3))
 
 
-def test_recreated_topic_does_not_meet_the_records_of_its_predecessor() -> None:
+def test_recreated_topic_does_not_inherit_old_records() -> None:
     """A topic is identified by its id, even on a broker that was down during both the deletion and the creation."""
     world = World()
     world.create_topic()
@@ -41,7 +41,7 @@ def test_recreated_topic_does_not_meet_the_records_of_its_predecessor() -> None:
     assert world[3].logs.get(KEY) is None
 
 
-def test_log_that_the_metadata_does_not_know_is_set_aside_and_never_deleted() -> None:
+def test_stray_log_is_set_aside_and_never_deleted() -> None:
     """A broker cannot distinguish a topic that was deleted while it was down from one that the metadata has lost."""
     world = World()
     world.create_topic()
@@ -58,7 +58,7 @@ def test_log_that_the_metadata_does_not_know_is_set_aside_and_never_deleted() ->
     assert not [name for name in world[1].disk.list_dir("data") if name.endswith("-stray")]
 
 
-def test_replica_that_is_moved_away_is_removed_and_the_new_one_fills_itself() -> None:
+def test_reassignment_removes_the_old_replica_and_fills_the_new_one() -> None:
     world = World(nodes=4)
     world.create_topic(1, 2, 3)
     world.produce(1, "a")
@@ -89,7 +89,7 @@ def test_partition_without_a_leader_is_not_fetched_until_it_has_one() -> None:
     assert answer.produced.error_code == 0
 
 
-def test_leadership_is_reported_to_those_who_keep_state_in_the_partition() -> None:
+def test_leadership_changes_are_reported_to_coordinators() -> None:
     world = World()
     world.create_topic()
     world.elect(2)
@@ -100,7 +100,7 @@ def test_leadership_is_reported_to_those_who_keep_state_in_the_partition() -> No
     assert world[2].told[-1] == LeadershipLost(KEY, TOPIC)
 
 
-def test_older_metadata_than_the_controllers_answer_changes_nothing() -> None:
+def test_metadata_older_than_the_alter_partition_response_is_ignored() -> None:
     world = World()
     world.create_topic()
     world.run()
@@ -140,7 +140,7 @@ def test_failover_does_not_wait_for_a_long_poll_to_end() -> None:
     assert answer.produced.error_code == 0  # no time has passed
 
 
-def test_follower_that_hears_of_an_election_first_asks_again_until_the_leader_has_heard_too() -> None:
+def test_follower_retries_until_the_new_leader_learns_of_its_election() -> None:
     world = World()
     world.create_topic()
     world.run()
@@ -156,7 +156,7 @@ def test_follower_that_hears_of_an_election_first_asks_again_until_the_leader_ha
     assert answer.produced.error_code == 0
 
 
-def test_leader_that_cannot_be_reached_is_dialled_again() -> None:
+def test_follower_reconnects_to_an_unreachable_leader() -> None:
     world = World()
     world.create_topic()
     world.produce(1, "a")
@@ -171,7 +171,7 @@ def test_leader_that_cannot_be_reached_is_dialled_again() -> None:
     assert answer.produced.error_code == 0
 
 
-def test_leader_that_takes_links_only_to_close_them_is_dialled_ever_less_often() -> None:
+def test_follower_backs_off_if_the_leader_closes_every_connection() -> None:
     world = World()
     world.create_topic()
     world.stop(1)
@@ -189,7 +189,7 @@ def test_leader_that_takes_links_only_to_close_them_is_dialled_ever_less_often()
     assert 1 < dialled < 20
 
 
-def test_leader_that_does_not_answer_is_given_up_and_dialled_again() -> None:
+def test_follower_reconnects_after_a_fetch_timeout() -> None:
     world = World()
     world.create_topic()
     world.advance(100)
@@ -199,7 +199,7 @@ def test_leader_that_does_not_answer_is_given_up_and_dialled_again() -> None:
     assert world[2].links.get(NodeId(1)) != link
 
 
-def test_leader_that_forgot_the_session_is_asked_for_a_new_one() -> None:
+def test_follower_opens_a_new_session_if_the_leader_lost_the_old_one() -> None:
     world = World()
     world.create_topic()
     world.advance(100)
@@ -211,7 +211,7 @@ def test_leader_that_forgot_the_session_is_asked_for_a_new_one() -> None:
     assert "fetch-session-refused" in world[2].kinds()
 
 
-def test_power_failure_of_a_follower_is_made_good_by_the_leader() -> None:
+def test_follower_refetches_records_lost_in_a_power_failure() -> None:
     import random
 
     world = World(min_insync_replicas=2)
@@ -227,7 +227,7 @@ def test_power_failure_of_a_follower_is_made_good_by_the_leader() -> None:
     assert sorted(world.isr()) == [1, 2, 3]
 
 
-def test_a_thousand_partitions_settle_without_a_request_for_each() -> None:
+def test_idle_partitions_cause_no_extra_fetch_requests() -> None:
     world = World(nodes=2)
     for partition in range(200):
         world.create_topic(1, 2, key=PartitionKey(KEY.topic_id, partition))

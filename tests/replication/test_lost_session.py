@@ -23,7 +23,7 @@ def lose_session(world: World, *, is_lost: bool = True) -> None:
     world.process_pending(world[1])
 
 
-def test_what_comes_is_refused_before_it_is_appended() -> None:
+def test_produce_is_rejected_before_the_append() -> None:
     """The error has no leader hint, because this broker's metadata names only itself."""
     world = cut_off_world()
     lose_session(world)
@@ -34,7 +34,7 @@ def test_what_comes_is_refused_before_it_is_appended() -> None:
     assert world[1].manager.may_be_replaced(KEY)
 
 
-def test_what_waits_with_sequence_numbers_times_out_at_once_and_is_there_once() -> None:
+def test_waiting_idempotent_batch_times_out_and_is_not_duplicated() -> None:
     world = cut_off_world()
     records = batch("b", producer_id=7, producer_epoch=0, base_sequence=0)
     waiting = world.produce(1, records=bytearray(records))
@@ -48,7 +48,7 @@ def test_what_waits_with_sequence_numbers_times_out_at_once_and_is_there_once() 
     assert world[1].values() == ["a", "b"]
 
 
-def test_what_waits_without_sequence_numbers_may_be_committed_and_waits_on() -> None:
+def test_waiting_non_idempotent_batch_keeps_waiting() -> None:
     world = World()
     world.create_topic()
     world.advance(20)
@@ -64,7 +64,7 @@ def test_what_waits_without_sequence_numbers_may_be_committed_and_waits_on() -> 
     assert world[2].values() == ["a"]
 
 
-def test_session_that_is_regained_takes_records_again_at_once() -> None:
+def test_leader_accepts_records_as_soon_as_its_session_is_valid_again() -> None:
     world = cut_off_world()
     lose_session(world)
     world.heal()
@@ -74,7 +74,7 @@ def test_session_that_is_regained_takes_records_again_at_once() -> None:
     assert answer.produced.error_code == 0
 
 
-def test_leader_that_is_alone_in_sync_cannot_be_replaced_and_serves_on() -> None:
+def test_only_isr_member_keeps_serving() -> None:
     world = World(nodes=1)
     world.create_topic(1)
     lose_session(world)
@@ -82,7 +82,7 @@ def test_leader_that_is_alone_in_sync_cannot_be_replaced_and_serves_on() -> None
     assert not world[1].manager.may_be_replaced(KEY)
 
 
-def test_consumer_reads_what_is_committed_here_and_is_sent_on_for_more() -> None:
+def test_consumer_reads_committed_records_and_is_then_redirected() -> None:
     world = cut_off_world()
     waiting = world.consume(1, 1, max_wait_ms=100)
     lose_session(world)

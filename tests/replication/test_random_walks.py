@@ -210,7 +210,7 @@ class Walk:
 
 
 @pytest.mark.parametrize("first_seed", [0, *(pytest.param(seed, marks=pytest.mark.slow) for seed in range(10, 100, 10))])
-def test_nothing_that_was_acknowledged_is_lost(first_seed: int) -> None:
+def test_no_acknowledged_record_is_lost(first_seed: int) -> None:
     for seed in range(first_seed, first_seed + 10):
         run(seed)
 

@@ -17,7 +17,7 @@ def three(*cut: tuple[int, int], min_insync_replicas: int = 1) -> World:
     return world
 
 
-def test_producers_go_on_without_a_follower_that_is_cut_off_from_the_leader_alone() -> None:
+def test_silent_follower_is_removed_and_unblocks_producers() -> None:
     world = three((1, 3))
     answer = world.produce(1, "a")
     world.advance(1_000)
@@ -28,7 +28,7 @@ def test_producers_go_on_without_a_follower_that_is_cut_off_from_the_leader_alon
     assert world.isr() == (1, 2)
 
 
-def test_a_leader_that_hears_no_follower_proposes_nothing() -> None:
+def test_isolated_leader_proposes_nothing() -> None:
     world = three((1, 2), (1, 3))
     answer = world.produce(1, "a")
     world.advance(5_000)
@@ -37,14 +37,14 @@ def test_a_leader_that_hears_no_follower_proposes_nothing() -> None:
     assert world.isr() == (1, 2, 3)
 
 
-def test_the_minimum_stays() -> None:
+def test_isr_does_not_shrink_below_min_isr() -> None:
     world = three((1, 3), min_insync_replicas=3)
     world.produce(1, "a")
     world.advance(5_000)
     assert world.isr() == (1, 2, 3)
 
 
-def test_nobody_is_given_up_while_nobody_waits() -> None:
+def test_no_follower_is_removed_while_no_request_waits() -> None:
     world = three((1, 3))
     world.advance(5_000)
     assert world.isr() == (1, 2, 3)

@@ -56,7 +56,7 @@ def copied_bytes(world: World) -> int:
 
 
 @pytest.mark.parametrize("end", ["leader", "follower"])
-def test_a_throttle_holds_at_either_end_and_the_move_still_finishes(end: str) -> None:
+def test_throttle_applies_on_either_side_and_the_reassignment_finishes(end: str) -> None:
     rate, replicas = RATES[end]
     world = filled_world(60)
     configure(world, rate, "5000", broker="1" if end == "leader" else "3")
@@ -71,7 +71,7 @@ def test_a_throttle_holds_at_either_end_and_the_move_still_finishes(end: str) ->
     assert world.now_ms - start_ms >= 9_000
 
 
-def test_without_a_throttle_the_same_is_done_at_once() -> None:
+def test_unthrottled_replica_catches_up_immediately() -> None:
     world = filled_world(60)
     replicated_bytes = world[1].manager.traffic.replicated_out_bytes
     assert replicated_bytes == world[2].manager.traffic.replicated_in_bytes == 60 * BATCH_BYTES
@@ -121,7 +121,7 @@ def test_many_partitions_share_a_throttle(end: str) -> None:
 
 @pytest.mark.parametrize("change", ["rate removed", "rate raised", "replicas removed"])
 @pytest.mark.parametrize("end", ["leader", "follower"])
-def test_a_throttle_that_is_lifted_lets_the_rest_pass_at_once(end: str, change: str) -> None:
+def test_lifting_a_throttle_takes_effect_promptly(end: str, change: str) -> None:
     rate, replicas = RATES[end]
     world = filled_world(40)
     configure(world, rate, "1", broker=CLUSTER_DEFAULT)
@@ -137,7 +137,7 @@ def test_a_throttle_that_is_lifted_lets_the_rest_pass_at_once(end: str, change: 
     assert 3 in world.isr()
 
 
-def test_the_rate_of_a_broker_goes_before_the_rate_of_all() -> None:
+def test_per_broker_rate_overrides_the_cluster_default() -> None:
     world = filled_world(40)
     configure(world, LEADER_RATE, "1", broker=CLUSTER_DEFAULT)
     configure(world, LEADER_RATE, "100000000", broker="1")
@@ -147,7 +147,7 @@ def test_the_rate_of_a_broker_goes_before_the_rate_of_all() -> None:
     assert 3 in world.isr()
 
 
-def test_a_rate_of_nothing_stops_what_it_holds() -> None:
+def test_zero_rate_pauses_throttled_replication() -> None:
     world = filled_world(10)
     configure(world, FOLLOWER_RATE, "0", broker="3")
     configure(world, FOLLOWER_REPLICAS, "*")
@@ -161,7 +161,7 @@ def test_a_rate_of_nothing_stops_what_it_holds() -> None:
     limit=st.integers(1, 1_000_000),
     steps=st.lists(st.tuples(st.integers(0, 3_000), st.integers(1, 50_000)), max_size=60),
 )
-def test_what_passes_in_any_time_is_bounded(limit: int, steps: list[tuple[int, int]]) -> None:
+def test_bytes_in_any_interval_are_bounded(limit: int, steps: list[tuple[int, int]]) -> None:
     """A sender that waits for a positive balance sends at most the rate, plus one second's burst, plus one batch."""
     rate, now_ms = ByteRate(), 1_000
     rate.set_limit(limit, now_ms)

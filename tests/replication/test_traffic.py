@@ -36,7 +36,7 @@ def counts(report: PartitionTraffic) -> tuple[int, int, int]:
     return report.bytes_in, report.bytes_out, report.requests
 
 
-def test_a_heartbeat_tells_what_producers_wrote_and_consumers_were_sent() -> None:
+def test_heartbeat_reports_produced_and_consumed_bytes() -> None:
     world = counting()
     world.produce(1, "a")
     world.advance(300)
@@ -62,7 +62,7 @@ def test_followers_count_nothing() -> None:
     assert acknowledged(world, 2) == CountedTraffic(interval_ms=600)
 
 
-def test_counts_are_told_again_until_a_heartbeat_is_answered() -> None:
+def test_counts_are_reported_again_until_a_heartbeat_is_acknowledged() -> None:
     world = counting()
     meter = world[1].manager.traffic
     world.produce(1, "a")
@@ -79,7 +79,7 @@ def test_counts_are_told_again_until_a_heartbeat_is_answered() -> None:
     assert [counts(report) for report in acknowledged(world, 1).traffic] == [(SIZE, 0, 1)]
 
 
-def test_a_new_leader_says_how_long_it_leads() -> None:
+def test_new_leader_reports_how_long_it_has_led() -> None:
     world = counting()
     acknowledged(world, 2)
     world.produce(1, "a")
@@ -94,7 +94,7 @@ def test_a_new_leader_says_how_long_it_leads() -> None:
     assert counts(new) == (SIZE, 0, 1)
 
 
-def test_who_leads_again_does_not_tell_of_the_time_before() -> None:
+def test_reelected_leader_omits_traffic_from_its_earlier_leadership() -> None:
     world = counting()
     world.produce(1, "a")
     world.advance(100)
@@ -110,12 +110,12 @@ def test_who_leads_again_does_not_tell_of_the_time_before() -> None:
     assert report.led_ms == 100
 
 
-def test_the_first_heartbeat_of_a_process_says_nothing() -> None:
+def test_first_heartbeat_reports_nothing() -> None:
     world = World()
     assert acknowledged(world, 1) == CountedTraffic()
 
 
-def test_only_the_busiest_are_named_and_the_others_summed_up(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_only_the_busiest_partitions_are_listed_and_the_rest_are_summed(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(traffic, "MAX_REPORTED", 2)
     world = counting(partitions=5)
     for partition, payloads in enumerate(["x", "xxxx", "xxx", "xxxxx", "xx"]):
@@ -127,7 +127,7 @@ def test_only_the_busiest_are_named_and_the_others_summed_up(monkeypatch: pytest
 
 
 @given(st.lists(st.tuples(st.sampled_from(["produce", "lost", "told", "elsewhere", "here"]), st.integers(1, 400)), max_size=30))
-def test_nothing_is_told_that_was_not_counted_in_the_time_that_is_said(steps: list[tuple[str, int]]) -> None:
+def test_report_covers_exactly_its_stated_interval(steps: list[tuple[str, int]]) -> None:
     """The reference model keeps the time of every batch. A report must equal the batches of its last `led_ms`."""
     world = counting()
     meter = world[1].manager.traffic

@@ -84,7 +84,7 @@ def codes(*answers: Sequence[ProducePartitionResult]) -> list[int | None]:
     return [answer[0].error_code if answer else None for answer in answers]
 
 
-def test_what_comes_while_the_coordinator_is_asked_keeps_its_order() -> None:
+def test_batches_that_arrive_during_verification_keep_their_order() -> None:
     producer = Producer()
     first, second = producer.send(0), producer.send(1)
     assert codes(first, second) == [None, None]
@@ -95,7 +95,7 @@ def test_what_comes_while_the_coordinator_is_asked_keeps_its_order() -> None:
     assert producer.stable_end == (0, 3)
 
 
-def test_a_batch_that_comes_after_the_end_of_its_transaction_begins_none() -> None:
+def test_late_batch_does_not_reopen_an_ended_transaction() -> None:
     """KAFKA-14402: a hanging transaction would block `read_committed` consumers forever."""
     producer = Producer()
     late = producer.send(0)
@@ -115,7 +115,7 @@ def test_a_batch_that_comes_after_the_end_of_its_transaction_begins_none() -> No
         (ErrorCode.TRANSACTION_ABORTABLE, False, ErrorCode.TRANSACTION_ABORTABLE),
     ],
 )
-def test_a_producer_is_told_what_its_client_can_act_on(said: ErrorCode, has_own_epoch: bool, told: ErrorCode) -> None:
+def test_coordinator_errors_are_mapped_for_the_producer(said: ErrorCode, has_own_epoch: bool, told: ErrorCode) -> None:
     producer = Producer(has_own_epoch=has_own_epoch)
     answer = producer.send(0)
     producer.answer(said)
@@ -123,7 +123,7 @@ def test_a_producer_is_told_what_its_client_can_act_on(said: ErrorCode, has_own_
     assert producer.stable_end == (0, 0)
 
 
-def test_t3_a_producer_that_is_not_known_here_begins_at_sequence_0() -> None:
+def test_t3_unknown_producer_must_start_at_sequence_0() -> None:
     """This applies only with one epoch per transaction. For an older client, the producer state may have expired."""
     assert codes(Producer().send(5)) == [ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER]
     old = Producer(has_own_epoch=False)
@@ -132,7 +132,7 @@ def test_t3_a_producer_that_is_not_known_here_begins_at_sequence_0() -> None:
     assert codes(answer) == [0]
 
 
-def test_t5_a_marker_that_comes_again_does_not_end_the_next_transaction() -> None:
+def test_t5_duplicate_marker_does_not_end_the_next_transaction() -> None:
     producer = Producer()
     producer.send(0)
     producer.answer()
@@ -144,7 +144,7 @@ def test_t5_a_marker_that_comes_again_does_not_end_the_next_transaction() -> Non
     assert producer.stable_end == (3, 4)
 
 
-def test_what_an_older_epoch_has_left_open_is_aborted_before_the_next_begins() -> None:
+def test_open_transaction_of_an_older_epoch_is_aborted_first() -> None:
     """Otherwise its records would be committed with the new transaction."""
     producer = Producer()
     producer.send(0)
@@ -156,7 +156,7 @@ def test_what_an_older_epoch_has_left_open_is_aborted_before_the_next_begins() -
     assert producer.stable_end == (2, 3)
 
 
-def test_a_leader_of_later_knows_nothing_of_the_answer() -> None:
+def test_verification_does_not_carry_over_to_a_new_leader_epoch() -> None:
     producer = Producer()
     answer = producer.send(0)
     producer.world.elect(1)
@@ -165,7 +165,7 @@ def test_a_leader_of_later_knows_nothing_of_the_answer() -> None:
     assert codes(answer) == [ErrorCode.NOT_LEADER_OR_FOLLOWER]
 
 
-def test_a_batch_whose_transaction_ends_while_its_neighbour_is_asked_for_begins_none() -> None:
+def test_batch_is_rejected_if_its_transaction_ends_while_it_waits() -> None:
     """The batch needed no verification when it arrived, and waited only for another partition of its request."""
     producer = Producer(has_own_epoch=False)
     producer.send(0)
@@ -178,7 +178,7 @@ def test_a_batch_whose_transaction_ends_while_its_neighbour_is_asked_for_begins_
 
 
 @pytest.mark.parametrize("other", [{"producer_id": 8}, {"epoch": 1}])
-def test_the_answer_for_one_producer_lets_no_other_in(other: dict[str, int]) -> None:
+def test_verification_covers_only_one_producer_and_epoch(other: dict[str, int]) -> None:
     producer = Producer()
     answer = producer.send_together(entry(OTHER_KEY, 0), entry(KEY, 0, **other))
     while producer.asked:
@@ -187,7 +187,7 @@ def test_the_answer_for_one_producer_lets_no_other_in(other: dict[str, int]) -> 
     assert producer.stable_end == (0, 0)
 
 
-def test_a_batch_that_only_its_predecessor_in_the_request_would_make_room_for_begins_none() -> None:
+def test_two_batches_for_one_partition_cannot_bypass_verification() -> None:
     """The transactional batch is out of sequence when it arrives, so it would not be verified."""
     producer = Producer(has_own_epoch=False)
     plain = [build_batch([Record(0, START_MS, None, b"v")], producer_id=7, producer_epoch=0, base_sequence=each) for each in (0, 1)]
@@ -198,7 +198,7 @@ def test_a_batch_that_only_its_predecessor_in_the_request_would_make_room_for_be
 
 
 @pytest.mark.parametrize("said", [ErrorCode.NONE, ErrorCode.NETWORK_EXCEPTION, ErrorCode.PRODUCER_FENCED])
-def test_a_batch_whose_replica_is_gone_when_the_coordinator_answers_is_refused(said: ErrorCode) -> None:
+def test_batch_is_rejected_if_its_replica_is_deleted_during_verification(said: ErrorCode) -> None:
     producer = Producer()
     answers = producer.send(0)
     producer.world.delete_topic()

@@ -38,7 +38,7 @@ CASES = {
 
 
 @pytest.mark.parametrize(("leader", "follower"), CASES.values(), ids=CASES.keys())
-def test_logs_become_equal(leader: Log, follower: Log) -> None:
+def test_logs_converge(leader: Log, follower: Log) -> None:
     world = replicate(leader, follower)
     assert world[2].records() == world[1].records() == [(epoch, letter) for epoch, letters in leader for letter in letters]
     assert world.isr() == (1, 2)
@@ -48,7 +48,7 @@ def test_logs_become_equal(leader: Log, follower: Log) -> None:
     assert world[2].records()[-1] == (9, "new")
 
 
-def test_an_epoch_that_has_not_begun_is_damage_and_goes_alone() -> None:
+def test_follower_truncates_only_records_with_a_corrupt_future_epoch() -> None:
     """The checksum does not cover a batch's epoch. The leader does not know this epoch, and would make the follower restart
     its whole log.
     """
@@ -61,13 +61,13 @@ def test_an_epoch_that_has_not_begun_is_damage_and_goes_alone() -> None:
     assert world[2].records() == world[1].records()
 
 
-def test_follower_below_the_leaders_log_start_begins_there() -> None:
+def test_follower_below_the_leaders_log_start_restarts_there() -> None:
     world = replicate(((5, "abc"),), ((1, "xy"),), leader_start=100)
     assert world[2].partition().log.log_start_offset == 100
     assert world[2].values() == ["a", "b", "c"]
 
 
-def test_follower_whose_log_starts_behind_the_leaders_end_begins_at_the_leaders_start() -> None:
+def test_follower_beyond_the_leaders_log_end_restarts_at_its_log_start() -> None:
     """After an unclean leader election, the leader's log may end before the follower's log starts."""
     world = replicate(((1, "ab"),), ((1, "xyz"),), follower_start=50)
     assert world[2].partition().log.log_start_offset == 0
@@ -90,7 +90,7 @@ def test_follower_does_not_truncate_to_its_high_watermark() -> None:
     assert world[2].values() == ["a"]
 
 
-def test_leader_notes_its_epoch_even_without_records() -> None:
+def test_leader_records_its_epoch_even_without_records() -> None:
     """KIP-279: the leader also knows epochs without records, so it can give a follower the end offset of such an epoch."""
     world = World(nodes=2)
     world.create_topic(1, 2)
@@ -105,7 +105,7 @@ def test_leader_notes_its_epoch_even_without_records() -> None:
     assert not any(event.kind == "log-truncated" for event in world[1].observed)
 
 
-def test_former_leader_truncates_what_only_it_has() -> None:
+def test_former_leader_truncates_unreplicated_records() -> None:
     world = World(nodes=3, min_insync_replicas=1)
     world.create_topic()
     world.produce(1, "a")
@@ -120,7 +120,7 @@ def test_former_leader_truncates_what_only_it_has() -> None:
     assert lost.produced.error_code == 6  # NOT_LEADER_OR_FOLLOWER
 
 
-def test_answer_of_an_older_leader_epoch_is_not_used() -> None:
+def test_response_from_an_older_leader_epoch_is_ignored() -> None:
     """KIP-320: truncating or appending according to a stale response loses data."""
     world = World(nodes=2)
     world.create_topic(1, 2)
@@ -152,7 +152,7 @@ def test_truncation_lowers_the_high_watermark_with_the_log() -> None:
     assert event.fields["below_high_watermark"] and event.fields["removed"] == 2
 
 
-def test_follower_takes_over_the_leaders_log_start() -> None:
+def test_follower_adopts_the_leaders_log_start_offset() -> None:
     world = World(nodes=2)
     world.create_topic(1, 2)
     world.run()
@@ -165,7 +165,7 @@ def test_follower_takes_over_the_leaders_log_start() -> None:
     assert world[2].partition().log.log_start_offset == 2
 
 
-def test_log_without_epochs_is_cut_at_the_high_watermark() -> None:
+def test_log_without_epochs_is_truncated_to_the_high_watermark() -> None:
     world = World(nodes=2)
     world.seed(1, (1, "ab"))
     world.seed(2, (1, "axx"))

@@ -31,7 +31,7 @@ def test_every_key_keeps_its_last_record_with_offset_time_and_headers() -> None:
     assert world.log.log_start_offset == 0
 
 
-def test_small_neighbours_become_one_segment() -> None:
+def test_small_adjacent_segments_are_merged() -> None:
     world = filled(rounds=30)
     assert len(world.log.segments) > 10
     world.clean()
@@ -46,7 +46,7 @@ def test_small_neighbours_become_one_segment() -> None:
 
 
 @pytest.mark.parametrize("compression", Compression)
-def test_what_is_left_of_a_batch_keeps_its_place(compression: Compression) -> None:
+def test_partly_cleaned_batch_keeps_its_offsets_and_sequence(compression: Compression) -> None:
     world = CompactWorld()
     world.append((b"a", b"1"), (b"b", b"1"), (b"c", b"1"), compression=compression, producer_id=7, base_sequence=0)
     filled(world=world)
@@ -61,7 +61,7 @@ def test_what_is_left_of_a_batch_keeps_its_place(compression: Compression) -> No
 
 
 class TestTombstones:
-    def test_a_tombstone_outlives_what_it_deletes_by_delete_retention_ms(self) -> None:
+    def test_tombstone_is_kept_for_delete_retention_ms(self) -> None:
         world = filled()
         world.append((b"k1", None))
         world.clean()
@@ -75,7 +75,7 @@ class TestTombstones:
         world.clean()
         assert b"k1" not in [record.key for record in world.records()]
 
-    def test_the_delete_horizon_is_in_the_batch_and_times_stay(self) -> None:
+    def test_delete_horizon_is_stored_in_the_batch_and_timestamps_are_kept(self) -> None:
         world = filled()
         result = world.append((b"k1", None), (b"x", b"1"), compression=Compression.LZ4)
         times = [record.timestamp for record in world.records() if record.offset >= result.base_offset]
@@ -92,7 +92,7 @@ class TestTombstones:
 
 
 class TestLimits:
-    def test_nothing_at_the_high_watermark_or_above_is_cleaned_or_cleans(self) -> None:
+    def test_uncommitted_records_are_not_cleaned_and_replace_nothing(self) -> None:
         world = filled(rounds=20)
         world.high_watermark = 30
         world.clean()
@@ -101,13 +101,13 @@ class TestLimits:
         assert 0 < cleaned_end <= 30
         assert offsets == [*range(cleaned_end - 4, cleaned_end), *range(cleaned_end, 80)]
 
-    def test_the_active_segment_stays(self) -> None:
+    def test_active_segment_is_not_cleaned(self) -> None:
         world = filled(rounds=2, keys=2)
         assert len(world.log.segments) == 1
         world.pass_time(100)
         assert len(world.records()) == 4
 
-    def test_an_open_transaction_holds_everything_up(self) -> None:
+    def test_open_transaction_limits_the_cleaned_range(self) -> None:
         world = filled(rounds=3)
         begin = world.append((b"k0", b"open"), producer_id=5, base_sequence=0, is_transactional=True).base_offset
         filled(world=world)
@@ -123,7 +123,7 @@ class TestLimits:
         world.clean()
         assert [record.offset for record in world.records()] == [*range(20, 28)]
 
-    def test_a_log_is_left_alone_until_the_dirty_part_is_worth_it(self) -> None:
+    def test_log_is_not_cleaned_below_the_dirty_ratio(self) -> None:
         world = CompactWorld(attrs.evolve(SMALL, min_cleanable_dirty_ratio=0.5))
         filled(world=world, keys=40, rounds=2)
         assert world.clean() == 1
@@ -140,12 +140,12 @@ class TestLimits:
         assert world.clean() == 1
         assert world.config.roll_ms == 300
 
-    def test_a_round_ends_where_memory_does_and_the_next_goes_on(self) -> None:
+    def test_full_offset_map_ends_the_round_and_the_next_continues(self) -> None:
         world = filled(world=CompactWorld(cleaner=CleanerSettings(backoff_ms=10, dedupe_buffer_bytes=3 * 160)), keys=7, rounds=4)
         assert world.clean() > 2
         assert [record.offset for record in world.records()] == [*range(21, 28)]
 
-    def test_disabled_nothing_is_cleaned(self) -> None:
+    def test_disabled_cleaner_cleans_nothing(self) -> None:
         world = filled(world=CompactWorld(cleaner=CleanerSettings(enabled=False)))
         world.log.roll()
         world.pass_time(100_000)
@@ -153,7 +153,7 @@ class TestLimits:
 
 
 class TestProducers:
-    def test_a_batch_sent_again_is_a_duplicate_also_when_its_records_are_gone(self) -> None:
+    def test_retry_is_a_duplicate_even_after_its_records_are_compacted(self) -> None:
         world = CompactWorld()
         first = world.append((b"a", b"1"), (b"b", b"1"), producer_id=7, base_sequence=0)
         world.append((b"a", b"2"), (b"b", b"2"), producer_id=7, base_sequence=2)
@@ -168,7 +168,7 @@ class TestProducers:
         with pytest.raises(ApiError):
             world.append((b"a", b"4"), producer_id=7, base_sequence=9)
 
-    def test_batches_of_a_forgotten_producer_go(self) -> None:
+    def test_batches_of_an_expired_producer_are_removed(self) -> None:
         world = CompactWorld(attrs.evolve(SMALL, producer_id_expiration_ms=1))
         world.append((b"a", b"1"), producer_id=7, base_sequence=0)
         filled(world=world)
@@ -178,7 +178,7 @@ class TestProducers:
         world.clean()
         assert 7 not in [header.producer_id for header in world.headers()[1:]]
 
-    def test_aborted_records_go_and_their_marker_after_them(self) -> None:
+    def test_aborted_records_are_removed_before_their_marker(self) -> None:
         world = CompactWorld()
         filled(world=world, rounds=2)
         world.append((b"k0", b"aborted"), (b"z", b"aborted"), producer_id=5, base_sequence=0, is_transactional=True)
@@ -203,7 +203,7 @@ class TestProducers:
         assert b"z" not in world.last_values()
 
 
-def test_epochs_begin_where_they_began_also_for_a_recovery_and_a_follower() -> None:
+def test_leader_epochs_survive_compaction_recovery_and_replication() -> None:
     world = CompactWorld()
     for epoch in range(4):
         filled(world=world, epoch=epoch)
@@ -221,7 +221,7 @@ def test_epochs_begin_where_they_began_also_for_a_recovery_and_a_follower() -> N
     assert world.log.epochs.entries == epochs
 
 
-def test_the_end_stays_when_all_that_led_to_it_is_deleted() -> None:
+def test_log_end_offset_survives_when_all_records_are_deleted() -> None:
     world = CompactWorld(attrs.evolve(SMALL, delete_retention_ms=0))
     filled(world=world, rounds=2)
     world.append(*[(b"k%d" % key, None) for key in range(4)])
@@ -237,7 +237,7 @@ def test_the_end_stays_when_all_that_led_to_it_is_deleted() -> None:
     assert world.headers()[-1].next_offset == end_offset
 
 
-def test_indexes_and_times_are_those_of_what_is_left() -> None:
+def test_timestamp_lookups_reflect_the_surviving_records() -> None:
     world = CompactWorld()
     for number in range(40):
         world.append((b"k%d" % (number % 5), b"v" * 30), timestamp=2_000_000 + number * 10)
@@ -250,7 +250,7 @@ def test_indexes_and_times_are_those_of_what_is_left() -> None:
     assert world.log.offset_of_max_timestamp() == (2_000_390, 39)
 
 
-def test_log_append_time_stays() -> None:
+def test_log_append_time_is_preserved() -> None:
     from raftkafka.storage.config import TimestampType
 
     world = CompactWorld(attrs.evolve(SMALL, timestamp_type=TimestampType.LOG_APPEND_TIME))
@@ -262,7 +262,7 @@ def test_log_append_time_stays() -> None:
 
 
 @pytest.mark.slow
-def test_truncation_retention_and_deletion_end_a_round_and_leave_nothing() -> None:
+def test_truncation_retention_and_deletion_abort_a_round_without_leftovers() -> None:
     for disturb in ("truncate", "drop", "delete"):
         world = filled(rounds=200, keys=10)
         world.high_watermark = 1900
@@ -304,7 +304,7 @@ def test_a_full_disk_leaves_the_log_as_it_was() -> None:
     assert len(world.records()) == 4
 
 
-def test_work_is_done_in_small_parts() -> None:
+def test_cleaner_works_in_small_steps() -> None:
     world = filled(rounds=150, keys=10)
     world.log.roll()
     ticks = 0

@@ -56,7 +56,7 @@ def state(world: LogWorld) -> object:
     return log.log_end_offset, log.epochs.entries, segments, log.producers.encode(), world.values()
 
 
-def test_a_start_after_a_kill_reads_little_and_finds_everything(world: LogWorld) -> None:
+def test_restart_after_a_kill_reads_little_and_recovers_everything(world: LogWorld) -> None:
     fill(world, 1000)
     fill(world, 50, epoch=3)
     before = state(world)
@@ -67,7 +67,7 @@ def test_a_start_after_a_kill_reads_little_and_finds_everything(world: LogWorld)
     assert moved_bytes < world.log.size_bytes / 2, "a scan reads all of it"
 
 
-def test_what_came_after_the_landmark_is_looked_at(world: LogWorld) -> None:
+def test_data_after_the_checkpoint_is_scanned(world: LogWorld) -> None:
     fill(world)
     end_offset = world.log.log_end_offset
     segment = world.log.segments.active
@@ -77,14 +77,14 @@ def test_what_came_after_the_landmark_is_looked_at(world: LogWorld) -> None:
     assert world.manager.lost
 
 
-def test_a_landmark_of_another_boot_counts_for_nothing(world: LogWorld) -> None:
+def test_checkpoint_from_another_boot_is_ignored(world: LogWorld) -> None:
     fill(world)
     world.flush()
     world.disk.crash(random.Random(0))
     assert landmarks.find(world.disk, DIRECTORY) is None
 
 
-def test_a_torn_landmark_counts_for_nothing(world: LogWorld) -> None:
+def test_torn_checkpoint_is_ignored(world: LogWorld) -> None:
     fill(world)
     before = state(world)
     file = world.disk.open(f"{DIRECTORY}/{landmarks.LANDMARK_FILE}")
@@ -95,7 +95,7 @@ def test_a_torn_landmark_counts_for_nothing(world: LogWorld) -> None:
     assert state(world) == before
 
 
-def test_a_landmark_with_any_corrupt_byte_is_ignored(world: LogWorld) -> None:
+def test_checkpoint_with_any_corrupt_byte_is_ignored(world: LogWorld) -> None:
     fill(world)
     path = f"{DIRECTORY}/{landmarks.LANDMARK_FILE}"
     for position in range(len(world.disk.peek(path))):
@@ -105,7 +105,7 @@ def test_a_landmark_with_any_corrupt_byte_is_ignored(world: LogWorld) -> None:
         world.disk.flip_bit(path, position)
 
 
-def test_a_landmark_of_version_1_is_ignored(world: LogWorld) -> None:
+def test_checkpoint_of_version_1_is_ignored(world: LogWorld) -> None:
     fill(world)
     before = state(world)
     world.disk.replace_file(f"{DIRECTORY}/{landmarks.LANDMARK_FILE}", msgpack.packb((1, world.disk.boot_id, 0, 0, 7, [], b"")))
@@ -113,7 +113,7 @@ def test_a_landmark_of_version_1_is_ignored(world: LogWorld) -> None:
     assert state(world) == before
 
 
-def test_a_landmark_goes_before_what_it_speaks_of_is_cut(world: LogWorld) -> None:
+def test_truncation_below_the_checkpoint_deletes_it(world: LogWorld) -> None:
     fill(world)
     landmark = landmarks.find(world.disk, DIRECTORY)
     assert landmark is not None
@@ -123,7 +123,7 @@ def test_a_landmark_goes_before_what_it_speaks_of_is_cut(world: LogWorld) -> Non
     assert landmarks.find(world.disk, DIRECTORY) is None
 
 
-def test_no_landmark_when_the_log_has_too_many_producers(world: LogWorld, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_no_checkpoint_when_the_log_has_too_many_producers(world: LogWorld, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(landmarks, "MAX_PRODUCERS", 2)
     fill(world)
     assert landmarks.find(world.disk, DIRECTORY) is None

@@ -23,17 +23,17 @@ def test_kip101_end_of_an_epoch_is_the_start_of_the_next() -> None:
     assert cache.end_offset_for(7) == (7, 100)
 
 
-def test_kip279_unknown_epoch_is_answered_with_the_largest_below() -> None:
+def test_kip279_unknown_epoch_returns_the_largest_epoch_below_it() -> None:
     cache = make([(2, 10), (4, 20), (7, 50)])
     assert cache.end_offset_for(3) == (2, 20)
     assert cache.end_offset_for(6) == (4, 50)
 
 
-def test_kip279_below_all_is_the_start_of_the_first() -> None:
+def test_kip279_epoch_below_all_returns_the_first_start_offset() -> None:
     assert make([(2, 10)]).end_offset_for(1) == (1, 10)
 
 
-def test_above_all_or_empty_is_undefined() -> None:
+def test_epoch_above_all_or_empty_cache_is_undefined() -> None:
     assert make([(2, 10)]).end_offset_for(3) == (-1, -1)
     assert make([]).end_offset_for(0) == (-1, -1)
     assert make([(2, 10)]).end_offset_for(-1) == (-1, -1)
@@ -45,7 +45,7 @@ def test_epoch_without_records_is_kept_until_another_takes_its_place() -> None:
     assert cache.entries == [(1, 0), (3, 10)]
 
 
-def test_checkpoint_round_trip_and_damage() -> None:
+def test_checkpoint_round_trip_and_corruption() -> None:
     cache = make([(2, 10), (4, 20)])
     assert cache.encode() == b"0\n2\n2 10\n4 20\n"
     other = make([])
@@ -57,7 +57,7 @@ def test_checkpoint_round_trip_and_damage() -> None:
 
 
 @given(st.lists(st.tuples(st.integers(0, 3), st.integers(1, 5)), max_size=8), st.integers(0, 40), st.integers(0, 40))
-def test_equals_the_slow_twin_after_truncation_at_both_ends(runs: list[tuple[int, int]], start: int, end: int) -> None:
+def test_matches_the_reference_model_after_truncation_at_both_ends(runs: list[tuple[int, int]], start: int, end: int) -> None:
     epochs: list[int] = []
     for step, count in runs:
         epochs += [(epochs[-1] if epochs else 0) + step] * count

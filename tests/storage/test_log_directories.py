@@ -43,7 +43,7 @@ class TwoDirectories:
         return self.manager.create(key, "events", SMALL, 0, is_new=is_new)
 
 
-def test_log_that_may_lie_in_a_failed_directory_is_not_created_anew() -> None:
+def test_log_that_may_be_in_a_failed_directory_is_not_recreated() -> None:
     node = TwoDirectories()
     where = node.create(KEY).directory[0]
     manager = node.restart(failing=(where,))
@@ -55,7 +55,7 @@ def test_log_that_may_lie_in_a_failed_directory_is_not_created_anew() -> None:
     assert node.create(KEY, is_new=False).directory[0] == where
 
 
-def test_log_that_is_nowhere_though_all_directories_work_is_made_anew_and_that_is_told() -> None:
+def test_missing_log_is_recreated_and_reported_when_all_directories_are_online() -> None:
     node = TwoDirectories()
     node.create(KEY, is_new=False)
     node.create(OTHER_KEY)
@@ -65,7 +65,7 @@ def test_log_that_is_nowhere_though_all_directories_work_is_made_anew_and_that_i
     assert not placement.is_made_anew(KEY)
 
 
-def test_log_that_was_created_while_its_directory_was_away_is_the_later_one() -> None:
+def test_log_created_while_a_directory_was_offline_supersedes_the_old_one() -> None:
     """The replica was removed from this broker and added again in the meantime, so the returning directory has stale data."""
     node = TwoDirectories()
     old = node.create(KEY)
@@ -81,7 +81,7 @@ def test_log_that_was_created_while_its_directory_was_away_is_the_later_one() ->
     assert not node.disk.exists(f"{where}/events-0")
 
 
-def test_log_of_a_deleted_topic_that_comes_back_does_not_replace_that_of_the_new_one() -> None:
+def test_returning_log_of_a_deleted_topic_does_not_replace_the_new_one() -> None:
     node = TwoDirectories()
     old = node.create(KEY)
     where = old.directory[0]
@@ -95,7 +95,7 @@ def test_log_of_a_deleted_topic_that_comes_back_does_not_replace_that_of_the_new
     assert {log.key: log.log_end_offset for log in manager} == {KEY: 0, OTHER_KEY: 1}
 
 
-def test_move_that_cannot_begin_since_the_log_cannot_be_read_does_not_cost_the_other_directory() -> None:
+def test_unreadable_source_does_not_fail_the_target_directory() -> None:
     node = TwoDirectories()
     where = node.create(KEY).directory[0]
     node.disk.failing = (where,)
@@ -105,7 +105,7 @@ def test_move_that_cannot_begin_since_the_log_cannot_be_read_does_not_cost_the_o
     assert [each.path for each in node.manager.placement.directories if each.offline_reason is not None] == [where]
 
 
-def test_directory_without_a_name_among_those_that_have_one_has_failed() -> None:
+def test_directory_without_meta_properties_is_offline() -> None:
     node = TwoDirectories()
     node.create(KEY)
     node.disk.delete("b")
@@ -114,7 +114,7 @@ def test_directory_without_a_name_among_those_that_have_one_has_failed() -> None
     assert [each.offline_reason is None for each in manager.placement.directories] == [True, False]
 
 
-def test_clean_stop_marks_the_directories_that_work() -> None:
+def test_clean_shutdown_marks_only_online_directories() -> None:
     node = TwoDirectories()
     keys = [PartitionKey(KEY.topic_id, partition) for partition in range(4)]
     for key in keys:

@@ -34,7 +34,7 @@ def test_new_partition_is_a_directory_with_its_topic_id_and_nothing_else() -> No
     assert world.disk.list_dir("data/events-0") == ["partition.metadata"]
 
 
-def test_deleted_log_goes_at_once_and_its_files_after_the_delay() -> None:
+def test_deleted_log_is_removed_immediately_and_its_files_after_the_delay() -> None:
     world = LogWorld(attrs.evolve(SMALL, file_delete_delay_ms=100))
     world.append(b"a")
     world.manager.delete(KEY, now_ms=1000)
@@ -92,7 +92,7 @@ def test_recreated_topic_inherits_nothing() -> None:
     assert (again.log_start_offset, reopened.checkpointed_high_watermark(OTHER_KEY)) == (0, 0)
 
 
-def test_checkpoint_that_is_overtaken_by_one_that_could_not_wait_is_no_error() -> None:
+def test_synchronous_checkpoint_may_overtake_one_in_flight() -> None:
     """A topic that is recreated immediately must not find the old topic's offsets, even if a checkpoint write is in flight."""
     world = LogWorld()
     for _ in range(20):
@@ -118,7 +118,7 @@ def test_checkpoint_that_is_overtaken_by_one_that_could_not_wait_is_no_error() -
     assert world.disk.read_file("data/replication-offset-checkpoint") == b"0\n1\nevents 0 0\n"
 
 
-def test_log_of_another_topic_id_in_the_place_is_set_aside() -> None:
+def test_log_with_the_same_name_and_another_topic_id_is_set_aside() -> None:
     world = LogWorld()
     world.append(b"a")
     log = world.manager.create(OTHER_KEY, "events", SMALL, 0)
@@ -128,7 +128,7 @@ def test_log_of_another_topic_id_in_the_place_is_set_aside() -> None:
     assert "00000000000000000000.log" in world.disk.list_dir(f"data/{stray}")
 
 
-def test_start_deletes_no_directory_that_it_has_not_named_itself() -> None:
+def test_startup_deletes_only_directories_renamed_for_deletion() -> None:
     world = LogWorld()
     world.disk.make_dir("data/before-the-great-delete")
     world.disk.make_dir("data/events-7.c2Vjb25k-delete")
@@ -137,7 +137,7 @@ def test_start_deletes_no_directory_that_it_has_not_named_itself() -> None:
     assert not world.disk.exists("data/events-7.c2Vjb25k-delete")
 
 
-def test_stop_while_logs_are_being_opened_keeps_what_the_last_clean_stop_says() -> None:
+def test_shutdown_during_loading_keeps_the_previous_clean_state() -> None:
     """The checkpoints stay unchanged too, because new ones would omit the logs that were not open yet."""
     world = LogWorld()
     for partition in range(1, 4):
@@ -176,7 +176,7 @@ def test_partitions_spread_over_the_log_directories() -> None:
     assert len(disk.list_dir("d1")) == len(disk.list_dir("d2")) == 2
 
 
-def test_checkpoints_have_kafkas_form() -> None:
+def test_checkpoints_use_kafkas_format() -> None:
     world = LogWorld()
     world.append(b"a", b"b")
     world.manager.checkpoint({KEY: 2})
@@ -190,7 +190,7 @@ def test_checkpoints_have_kafkas_form() -> None:
             decode_offsets(data)
 
 
-def test_rolled_segment_is_made_stable_and_moves_the_recovery_point() -> None:
+def test_rolled_segment_is_flushed_and_advances_the_recovery_point() -> None:
     world = LogWorld()
     while len(world.log.segments) == 1:
         world.append(b"a" * 50)
@@ -207,7 +207,7 @@ def test_rolled_segment_is_made_stable_and_moves_the_recovery_point() -> None:
     assert world.log.recovery_point == base
 
 
-def test_flush_under_way_does_not_vouch_for_what_replaced_a_truncated_tail() -> None:
+def test_flush_in_flight_does_not_cover_records_rewritten_after_a_truncation() -> None:
     world = LogWorld()
     for index in range(10):
         world.append(b"%d" % index)
@@ -316,7 +316,7 @@ def test_meta_properties() -> None:
         decode_meta_properties(theirs.replace(b"version=1", b"version=2"))
 
 
-def test_clean_stop_is_complete_only_when_data_and_then_marker_are_stable() -> None:
+def test_clean_shutdown_flushes_the_data_and_then_the_marker() -> None:
     world = LogWorld()
     world.append(b"a")
     world.manager.clean_shutdown(5)
@@ -330,7 +330,7 @@ def test_clean_stop_is_complete_only_when_data_and_then_marker_are_stable() -> N
     assert world.manager.shut_down
 
 
-def test_offline_log_denies_the_marker_of_a_clean_stop() -> None:
+def test_offline_log_prevents_the_clean_shutdown_marker() -> None:
     world = LogWorld()
     world.append(b"a")
     world.log.offline_reason = "damaged"
@@ -338,7 +338,7 @@ def test_offline_log_denies_the_marker_of_a_clean_stop() -> None:
     assert not world.disk.exists("data/.kafka_cleanshutdown")
 
 
-def test_clean_stop_makes_everything_stable() -> None:
+def test_clean_shutdown_makes_everything_durable() -> None:
     world = LogWorld()
     world.log.append_as_leader(bytearray(produced(b"a")), leader_epoch=0, wall_ms=1000)
     world.stop_cleanly()
@@ -347,7 +347,7 @@ def test_clean_stop_makes_everything_stable() -> None:
     assert world.manager.previous_broker_epoch == 5
 
 
-def test_nothing_is_appended_once_a_clean_stop_has_begun() -> None:
+def test_nothing_is_appended_after_a_clean_shutdown_begins() -> None:
     world = LogWorld()
     world.append(b"a")
     world.manager.clean_shutdown(5)
@@ -361,7 +361,7 @@ def test_nothing_is_appended_once_a_clean_stop_has_begun() -> None:
     assert world.manager.previous_broker_epoch == 5
 
 
-def test_a_clean_stop_that_could_not_make_all_stable_leaves_no_marker() -> None:
+def test_failed_flush_prevents_the_clean_shutdown_marker() -> None:
     world = LogWorld()
     world.append(b"a")
     world.manager.clean_shutdown(5)
@@ -371,7 +371,7 @@ def test_a_clean_stop_that_could_not_make_all_stable_leaves_no_marker() -> None:
     assert persists(world.manager) == []
 
 
-def test_a_log_that_cannot_be_closed_goes_alone_and_denies_the_marker(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_log_that_fails_to_close_prevents_the_marker_but_not_other_flushes(monkeypatch: pytest.MonkeyPatch) -> None:
     world = LogWorld()
     world.append(b"a")
     other = world.manager.create(OTHER_KEY, "other", SMALL, 0)
@@ -410,7 +410,7 @@ def test_a_directory_whose_topic_is_unknown_is_set_aside_and_not_written_to() ->
 
 
 @pytest.mark.parametrize("has_records", [True, False])
-def test_a_log_whose_name_a_power_failure_has_emptied_leaves_something_only_if_it_had_records(has_records: bool) -> None:
+def test_log_with_empty_partition_metadata_is_set_aside_only_if_it_has_records(has_records: bool) -> None:
     world = LogWorld()
     if has_records:
         world.append(b"a")
@@ -420,7 +420,7 @@ def test_a_log_whose_name_a_power_failure_has_emptied_leaves_something_only_if_i
     assert len([name for name in world.disk.list_dir("data") if name.endswith("-stray")]) == has_records
 
 
-def test_a_flush_makes_the_name_of_the_topic_stable_too() -> None:
+def test_flush_includes_the_partition_metadata_file() -> None:
     world = LogWorld()
     world.append(b"a")
     assert "data/events-0/partition.metadata" in world.log.plan_flush(1).syncs

@@ -153,7 +153,7 @@ def copied_until_it_is_in_place(world: World) -> None:
 
 
 @pytest.mark.parametrize("part", range(4))
-def test_log_that_moves_loses_nothing_when_the_process_is_killed_in_the_middle(part: int) -> None:
+def test_kill_during_a_move_loses_nothing(part: int) -> None:
     moved = 0
     for seed in range(part * 10, part * 10 + 10):
         world = World(seed)
@@ -183,7 +183,7 @@ def test_log_that_moves_loses_nothing_when_the_process_is_killed_in_the_middle(p
 
 @pytest.mark.slow
 @pytest.mark.parametrize("part", range(4))
-def test_log_that_moves_keeps_what_was_stable_when_the_power_fails_in_the_middle(part: int) -> None:
+def test_power_failure_during_a_move_keeps_durable_records(part: int) -> None:
     moved = 0
     for seed in range(part * 10, part * 10 + 10):
         world = World(1000 + seed)
@@ -213,7 +213,7 @@ def test_log_that_moves_keeps_what_was_stable_when_the_power_fails_in_the_middle
     assert moved > 15
 
 
-def test_copy_follows_a_log_that_is_truncated_and_goes_on_in_another_epoch() -> None:
+def test_copy_follows_a_truncation_and_a_new_epoch() -> None:
     world = World(1)
     for _ in range(40):
         world.append()
@@ -230,7 +230,7 @@ def test_copy_follows_a_log_that_is_truncated_and_goes_on_in_another_epoch() -> 
     assert world.log.epochs.entries == [(0, 0), (1, 30)]
 
 
-def test_log_start_inside_a_batch_moves_along() -> None:
+def test_move_keeps_a_log_start_offset_inside_a_batch() -> None:
     world = World(2)
     world.log.append_as_leader(bytearray(produced(*[b"%d" % number for number in range(10)])), leader_epoch=0, wall_ms=1000)
     world.log.advance_log_start(4)
@@ -240,7 +240,7 @@ def test_log_start_inside_a_batch_moves_along() -> None:
     assert (world.log.log_start_offset, world.log.log_end_offset) == (4, 10)
 
 
-def test_producers_are_known_after_a_move() -> None:
+def test_move_keeps_the_producer_state() -> None:
     world = World(3)
     batch = produced(b"once", producer_id=7, producer_epoch=0, base_sequence=0)
     world.log.append_as_leader(bytearray(batch), leader_epoch=0, wall_ms=1000)

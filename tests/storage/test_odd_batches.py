@@ -76,7 +76,7 @@ names = st.lists(st.sampled_from(sorted(ODD)), min_size=1, max_size=25)
 
 @settings(deadline=None, max_examples=settings.default.max_examples * 6 // 10)
 @given(names=names, more=names, seed=st.integers(0, 9), gap=st.sampled_from([0, 0, 3, 2**31 + 5, 2**33]))
-def test_whatever_is_stored_a_log_answers_restarts_and_is_cut(names: list[str], more: list[str], seed: int, gap: int) -> None:
+def test_reads_restarts_and_truncation_work_with_any_stored_batch(names: list[str], more: list[str], seed: int, gap: int) -> None:
     world = LogWorld(attrs.evolve(SMALL, retention_ms=1_000, producer_id_expiration_ms=1_000))
     copy(world, names)
     copy(world, more[:1], gap=gap)
@@ -102,7 +102,7 @@ def test_whatever_is_stored_a_log_answers_restarts_and_is_cut(names: list[str], 
 
 @settings(deadline=None, max_examples=settings.default.max_examples * 6 // 10)
 @given(names=names, more=names)
-def test_whatever_is_stored_is_compacted_around(names: list[str], more: list[str]) -> None:
+def test_compaction_works_with_any_stored_batch(names: list[str], more: list[str]) -> None:
     world = CompactWorld(SMALL_COMPACTED)
     copy(world, names)
     copy(world, more)
@@ -117,7 +117,7 @@ def test_whatever_is_stored_is_compacted_around(names: list[str], more: list[str
 
 @pytest.mark.parametrize("is_clean", [True, False])
 @pytest.mark.parametrize("what", ["no latest time, NONE", "no latest time, ZSTD", "a latest time of 0, LZ4"])
-def test_records_are_found_by_their_own_times_and_expire_by_them(what: str, is_clean: bool) -> None:
+def test_lookups_and_retention_use_record_timestamps(what: str, is_clean: bool) -> None:
     world = LogWorld(attrs.evolve(SMALL, retention_ms=1_000))
     world.log.configure(world.config)
     copy(world, ["earlier", *[what] * 20])
@@ -132,20 +132,20 @@ def test_records_are_found_by_their_own_times_and_expire_by_them(what: str, is_c
     assert world.log.retention(TIME + 1_001, world.log.log_end_offset) > 0
 
 
-def test_latest_record_is_found_where_a_header_names_a_later_time() -> None:
+def test_max_timestamp_lookup_ignores_an_overstated_header() -> None:
     world = LogWorld()
     copy(world, ["a latest time that no record has, NONE", "good", "a latest time that no record has, GZIP"])
     assert world.log.offset_of_max_timestamp() == (TIME + 1, 3)
 
 
-def test_latest_record_is_found_behind_segments_whose_headers_name_later_times() -> None:
+def test_max_timestamp_lookup_ignores_overstated_headers_in_other_segments() -> None:
     world = LogWorld()
     copy(world, ["a latest time that no record has, NONE"] * 20 + ["good"] + ["a latest time that no record has, NONE"] * 20)
     assert len(world.log.segments) > 3
     assert world.log.offset_of_max_timestamp() == (TIME + 1, 60)
 
 
-def test_damage_on_the_disk_still_takes_the_log_offline() -> None:
+def test_disk_corruption_still_takes_the_log_offline() -> None:
     """Only a batch with a correct checksum can have come from a client."""
     world = LogWorld()
     copy(world, ["a latest time that no record has, GZIP"])
@@ -155,7 +155,7 @@ def test_damage_on_the_disk_still_takes_the_log_offline() -> None:
 
 
 @pytest.mark.parametrize("gap", [3, 2**31 + 5, 2**32 + 5])
-def test_killed_follower_keeps_what_lies_behind_a_gap(gap: int) -> None:
+def test_killed_follower_keeps_records_after_an_offset_gap(gap: int) -> None:
     world = LogWorld()
     copy(world, ["good"] * 3)
     copy(world, ["good"], gap=gap)
@@ -185,7 +185,7 @@ def test_log_that_begins_with_a_gap() -> None:
     assert world.log.log_start_offset > 2**33
 
 
-def test_random_bytes_with_a_right_checksum() -> None:
+def test_random_bytes_with_a_correct_checksum() -> None:
     rng = random.Random(1)
     world = LogWorld()
     for _ in range(300):

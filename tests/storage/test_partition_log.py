@@ -44,11 +44,11 @@ class TestLeaderAppend:
         batch[-1] ^= 1
         refused(LogWorld(), bytes(batch), ErrorCode.CORRUPT_MESSAGE)
 
-    def test_cut_off_batch_is_corrupt(self) -> None:
+    def test_truncated_batch_is_corrupt(self) -> None:
         refused(LogWorld(), produced(b"a")[:-1], ErrorCode.CORRUPT_MESSAGE)
         refused(LogWorld(), produced(b"a")[:20], ErrorCode.CORRUPT_MESSAGE)
 
-    def test_nothing_and_two_batches_are_invalid(self) -> None:
+    def test_zero_or_two_batches_are_invalid(self) -> None:
         refused(LogWorld(), b"", ErrorCode.INVALID_RECORD)
         refused(LogWorld(), produced(b"a") + produced(b"b"), ErrorCode.INVALID_RECORD)
 
@@ -57,7 +57,7 @@ class TestLeaderAppend:
         batch[16] = 1
         refused(LogWorld(), bytes(batch), ErrorCode.INVALID_RECORD)
 
-    def test_too_large_is_refused(self) -> None:
+    def test_oversized_batch_is_rejected(self) -> None:
         world = LogWorld(attrs.evolve(SMALL, max_message_bytes=100))
         refused(world, produced(b"x" * 100), ErrorCode.MESSAGE_TOO_LARGE)
 
@@ -67,7 +67,7 @@ class TestLeaderAppend:
     def test_base_offset_of_a_client_must_be_zero(self) -> None:
         refused(LogWorld(), produced(b"a", base_offset=7), ErrorCode.INVALID_RECORD)
 
-    def test_time_too_far_in_the_future_or_past_is_refused(self) -> None:
+    def test_timestamp_too_far_in_the_future_or_past_is_rejected(self) -> None:
         world = LogWorld(attrs.evolve(SMALL, after_max_ms=10, before_max_ms=20))
         refused(world, produced(b"a", timestamp=1011), ErrorCode.INVALID_TIMESTAMP)
         refused(world, produced(b"a", timestamp=979), ErrorCode.INVALID_TIMESTAMP)
@@ -80,7 +80,7 @@ class TestLeaderAppend:
         validate(data)
         assert [record.timestamp for record in decode_records(data)] == [2000, 2000]
 
-    def test_compacted_topic_demands_keys(self) -> None:
+    def test_compacted_topic_requires_keys(self) -> None:
         world = LogWorld(attrs.evolve(SMALL, cleanup_policy=("compact",)))
         refused(world, build_batch([Record(0, 1000, None, b"a")]), ErrorCode.INVALID_RECORD)
         world.append(b"a")
@@ -105,7 +105,7 @@ class TestLeaderAppend:
 
 
 class TestFollowerAppend:
-    def test_takes_offsets_and_epochs_as_they_are_and_leaves_out_a_partial_batch(self) -> None:
+    def test_keeps_offsets_and_epochs_and_ignores_a_partial_batch(self) -> None:
         world = LogWorld()
         data = replicated(0, 1, b"a", b"b") + replicated(2, 4, b"c")
         result = world.log.append_as_follower(memoryview(data + replicated(3, 4, b"d")[:-3]))
@@ -128,7 +128,7 @@ class TestFollowerAppend:
     @pytest.mark.parametrize(
         "second", [replicated(1, 2, b"overlap"), replicated(2, 1, b"older epoch"), replicated(2, 2, b"crc")[:-1] + b"x"]
     )
-    def test_keeps_what_is_good_before_what_is_not(self, second: bytes) -> None:
+    def test_appends_valid_batches_before_an_invalid_one(self, second: bytes) -> None:
         world = LogWorld()
         with pytest.raises(CorruptRecord):
             world.log.append_as_follower(memoryview(replicated(0, 2, b"a", b"b") + second))
@@ -152,7 +152,7 @@ class TestRead:
         assert world.values(end_offset=2) == [b"a"]
         assert world.values(end_offset=3) == [b"a", b"b", b"c"]
 
-    def test_limit_holds_but_for_one_batch(self) -> None:
+    def test_only_the_first_batch_may_exceed_max_bytes(self) -> None:
         world = LogWorld()
         size = world.append(b"x" * 50).size_bytes
         world.append(b"y" * 50)
@@ -160,7 +160,7 @@ class TestRead:
         assert world.log.read(0, max_bytes=1).size_bytes == size
         assert world.log.read(0, max_bytes=1, at_least_one_batch=False).size_bytes == 0
 
-    def test_outside_of_the_log_is_refused_and_at_the_end_is_empty(self) -> None:
+    def test_read_outside_the_log_fails_and_at_the_end_is_empty(self) -> None:
         world = LogWorld()
         world.append(b"a", b"b")
         world.log.advance_log_start(1)
@@ -207,14 +207,14 @@ class TestTruncation:
         assert world.log.log_end_offset == 1
         assert world.append(b"e").base_offset == 1
 
-    def test_at_or_behind_the_end_does_nothing(self) -> None:
+    def test_at_or_after_the_end_does_nothing(self) -> None:
         world = LogWorld()
         world.append(b"a")
         assert not world.log.truncate_to(1)
         assert not world.log.truncate_to(9)
         assert world.values() == [b"a"]
 
-    def test_fully_starts_anew_at_the_offset(self) -> None:
+    def test_full_truncation_restarts_at_the_offset(self) -> None:
         world = LogWorld()
         for index in range(20):
             world.append(b"%d" % index, producer_id=1, producer_epoch=0, base_sequence=index)
@@ -228,7 +228,7 @@ class TestTruncation:
         assert world.values() == [b"a"]
         assert world.log.log_start_offset == 500
 
-    def test_deletes_no_reader_position_of_what_comes_after(self) -> None:
+    def test_invalidates_cached_read_positions(self) -> None:
         world = LogWorld()
         world.append(b"a")
         world.append(b"b")
@@ -257,7 +257,7 @@ class TestTime:
         world.log.advance_log_start(7)
         assert world.log.offset_for_timestamp(0) == (10_031, 7)
 
-    def test_latest_time_wherever_it_is(self) -> None:
+    def test_finds_the_max_timestamp_in_any_segment(self) -> None:
         world = self.make()
         world.append(b"late", timestamp=99_999, wall_ms=99_999)
         for _ in range(30):
@@ -275,7 +275,7 @@ class TestTime:
 
 
 class TestRetention:
-    def test_by_time_keeps_what_is_young_or_above_the_high_watermark(self) -> None:
+    def test_by_time_keeps_recent_and_uncommitted_records(self) -> None:
         world = LogWorld(attrs.evolve(SMALL, retention_ms=100))
         for index in range(40):
             world.append(b"%d" % index, timestamp=1000 + index)
@@ -288,7 +288,7 @@ class TestRetention:
         assert (world.log.log_start_offset, world.log.log_end_offset) == (40, 40)
         assert world.append(b"next").base_offset == 40
 
-    def test_records_without_a_time_are_as_old_as_those_behind_them(self) -> None:
+    def test_records_without_timestamps_expire_with_later_records(self) -> None:
         """Otherwise they would count as infinitely old, and the next retention check would delete them."""
         world = LogWorld(attrs.evolve(SMALL, retention_ms=100))
         for index in range(20):
@@ -367,7 +367,7 @@ class TestTransactions:
         assert caught.value.code is ErrorCode.TRANSACTION_COORDINATOR_FENCED
 
 
-def test_truncating_at_the_end_forgets_an_epoch_in_which_nothing_was_written() -> None:
+def test_truncating_at_the_end_removes_an_epoch_without_records() -> None:
     """Otherwise the follower would report an epoch that a later leader's log never had (KIP-279)."""
     world = LogWorld()
     world.log.append_as_follower(memoryview(replicated(0, 1, b"a")))

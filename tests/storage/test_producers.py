@@ -63,7 +63,7 @@ def test_t1_new_epoch_must_start_at_zero() -> None:
     assert send(world, 0, epoch=1) == (1, False)
 
 
-def test_t2_stale_epoch_is_refused() -> None:
+def test_t2_stale_epoch_is_rejected() -> None:
     world = LogWorld()
     send(world, 0, epoch=3)
     refused(world, 1, ErrorCode.INVALID_PRODUCER_EPOCH, epoch=2)
@@ -73,7 +73,7 @@ def test_t3_unknown_producer_may_start_anywhere() -> None:
     assert send(LogWorld(), 42) == (0, False)
 
 
-def test_duplicate_is_recognised_after_a_crash_and_after_a_clean_stop() -> None:
+def test_duplicate_is_recognised_after_a_crash_and_after_a_clean_shutdown() -> None:
     world = LogWorld()
     for sequence in range(30):
         send(world, sequence)
@@ -89,7 +89,7 @@ def test_duplicate_is_recognised_after_a_crash_and_after_a_clean_stop() -> None:
     assert send(world, 30) == (30, False)
 
 
-def test_batches_in_flight_are_recognised_after_a_clean_stop_and_more_batches() -> None:
+def test_in_flight_batches_are_recognised_after_a_clean_shutdown_and_more_appends() -> None:
     world = LogWorld()
     for sequence in range(4):
         send(world, sequence)
@@ -115,14 +115,14 @@ def test_batches_of_an_older_epoch_are_not_recalled() -> None:
     assert [batch.base_sequence for batch in entry.batches] == [0, 1]
 
 
-def test_coordinators_batches_are_not_held_to_sequences() -> None:
+def test_coordinator_batches_skip_sequence_checks() -> None:
     world = LogWorld()
     for _ in range(2):
         world.append(b"v", origin=AppendOrigin.COORDINATOR, producer_id=7, producer_epoch=0, base_sequence=5)
     assert world.log.log_end_offset == 2
 
 
-def test_silent_producers_expire_but_not_within_a_transaction() -> None:
+def test_idle_producers_expire_unless_in_a_transaction() -> None:
     world = LogWorld()
     world.append(b"v", producer_id=1, producer_epoch=0, base_sequence=0)
     world.append(b"v", producer_id=2, producer_epoch=0, base_sequence=0, is_transactional=True)
@@ -132,7 +132,7 @@ def test_silent_producers_expire_but_not_within_a_transaction() -> None:
     assert world.log.producers.get(2) is not None
 
 
-def test_snapshot_round_trip_and_damage() -> None:
+def test_snapshot_round_trip_and_corruption() -> None:
     world = LogWorld()
     world.append(b"a", b"b", producer_id=1, producer_epoch=4, base_sequence=10)
     world.append(b"v", producer_id=2, producer_epoch=0, base_sequence=0, is_transactional=True)
@@ -148,7 +148,7 @@ def test_snapshot_round_trip_and_damage() -> None:
             ProducerStates().load(bytes(damaged), 3)
 
 
-def test_a_batch_without_the_flag_inside_a_transaction_is_refused() -> None:
+def test_non_transactional_batch_inside_a_transaction_is_rejected() -> None:
     world = LogWorld()
     world.append(b"v", producer_id=7, producer_epoch=0, base_sequence=0, is_transactional=True)
     refused(world, 1, ErrorCode.INVALID_TXN_STATE)

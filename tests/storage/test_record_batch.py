@@ -38,7 +38,7 @@ READABLE_BY_KAFKA_PYTHON = [Compression.NONE, Compression.GZIP, Compression.ZSTD
 
 
 @given(RECORDS, st.sampled_from(Compression), st.integers(0, 2**50))
-def test_what_is_built_is_what_is_decoded(records: list[Record], compression: Compression, base_offset: int) -> None:
+def test_build_and_decode_round_trip(records: list[Record], compression: Compression, base_offset: int) -> None:
     batch = build_batch(records, base_offset=base_offset, compression=compression)
     header = validate(batch)
     assert (header.record_count, header.compression_id, header.last_offset) == (len(records), compression, base_offset + len(records) - 1)
@@ -51,7 +51,7 @@ def test_what_is_built_is_what_is_decoded(records: list[Record], compression: Co
 
 @given(RECORDS)
 @settings(max_examples=50)
-def test_kafka_python_reads_what_is_built(records: list[Record]) -> None:
+def test_kafka_python_reads_our_batches(records: list[Record]) -> None:
     for compression in READABLE_BY_KAFKA_PYTHON[:2]:
         theirs = MemoryRecords(build_batch(records, base_offset=5, compression=compression)).next_batch()
         assert theirs.validate_crc()
@@ -73,7 +73,7 @@ def test_uncompressed_batch_equals_kafka_pythons_byte_for_byte() -> None:
     assert ours == bytes(theirs)
 
 
-def test_patches_keep_the_checksum_right() -> None:
+def test_patches_keep_the_checksum_valid() -> None:
     batch = bytearray(build_batch([Record(0, 5, None, b"a")]))
     patch_offset_and_epoch(batch, 0, base_offset=2**40, leader_epoch=9)
     patch_log_append_time(memoryview(batch), 0, wall_ms=777)
@@ -108,7 +108,7 @@ def test_random_bytes_are_never_a_batch(data: bytes) -> None:
 
 
 @given(RECORDS, st.data())
-def test_flipped_bits_are_found_or_lie_outside_of_the_checksum(records: list[Record], data: st.DataObject) -> None:
+def test_flipped_bits_are_detected_except_in_the_leader_epoch(records: list[Record], data: st.DataObject) -> None:
     batch = bytearray(build_batch(records))
     position = data.draw(st.integers(12, len(batch) - 1))
     batch[position] ^= 1 << data.draw(st.integers(0, 7))
@@ -120,7 +120,7 @@ def test_flipped_bits_are_found_or_lie_outside_of_the_checksum(records: list[Rec
 
 
 @given(st.binary(min_size=1, max_size=60), st.integers(0, 50))
-def test_damaged_records_with_a_right_checksum_are_corrupt_or_decoded(payload: bytes, count: int) -> None:
+def test_malformed_records_with_a_valid_checksum_decode_or_raise_corrupt_record(payload: bytes, count: int) -> None:
     from crc32c import crc32c
 
     batch = bytearray(build_batch([])) + payload

@@ -95,7 +95,7 @@ def test_times_and_sizes_of_every_length(first_ms: int, size: int) -> None:
 
 @settings(deadline=None)
 @given(st.data())
-def test_records_of_any_layout_and_what_is_left_when_a_byte_changes(data: st.DataObject) -> None:
+def test_random_layouts_and_mutations(data: st.DataObject) -> None:
     """Mixes runs of records with the same layout. Then changes one byte, truncates the data, or passes a wrong count."""
     size = st.sampled_from([None, 0, 1, 63, 64, 130])
     blob = size.map(lambda length: None if length is None else b"x" * length)
@@ -115,7 +115,7 @@ def test_records_of_any_layout_and_what_is_left_when_a_byte_changes(data: st.Dat
 
 
 @pytest.mark.parametrize("count", [20, pytest.param(70, marks=pytest.mark.slow)])
-def test_any_byte_of_a_run_of_equal_records_is_looked_at(count: int) -> None:
+def test_every_byte_in_a_run_of_equal_records_is_checked(count: int) -> None:
     """A corrupt length that no column check covers would be stored."""
     plain = plain_records(uniform(count, size=3, step_ms=1))
     taken = 0
@@ -126,14 +126,14 @@ def test_any_byte_of_a_run_of_equal_records_is_looked_at(count: int) -> None:
 
 
 @pytest.mark.parametrize("delta", [2**61, 2**62, 2**63 - 1, -(2**63), -(2**62)])
-def test_huge_times_are_told(delta: int) -> None:
+def test_huge_timestamp_deltas_are_reported(delta: int) -> None:
     body = bytearray(1)
     for value in (delta, 0, -1, -1, 0):
         write_varint(body, value)
     assert agree(bytes([len(body) << 1]) + body, 1)
 
 
-def test_garbage_is_refused_soon() -> None:
+def test_garbage_is_rejected_quickly() -> None:
     random_bytes = random.Random(1).randbytes
     for size in range(200):
         agree(random_bytes(size), 1 + size // 10)

@@ -62,7 +62,7 @@ def test_recovered_indexes_equal_the_written_ones() -> None:
     assert index_files(world) == written
 
 
-def test_torn_tail_is_cut_and_reported() -> None:
+def test_torn_tail_is_truncated_and_reported() -> None:
     world = filled()
     path = world.log.segments[-1].log_path
     file = world.disk.open(path)
@@ -73,14 +73,14 @@ def test_torn_tail_is_cut_and_reported() -> None:
     assert world.disk.open(path).size_bytes == world.log.segments[-1].size_bytes
 
 
-def test_last_batch_damaged_is_cut() -> None:
+def test_corrupt_last_batch_is_truncated() -> None:
     world = filled()
     world.disk.flip_bit(world.log.segments[-1].log_path, world.log.segments[-1].size_bytes - 1)
     world.restart()
     assert world.values() == expected(39)
 
 
-def test_damage_in_what_was_never_stable_is_cut_also_in_the_middle() -> None:
+def test_corruption_above_the_recovery_point_is_truncated() -> None:
     """A crash can persist pages in any order, and the other replicas can resend the rest."""
     world = filled()
     segment = world.log.segments[-1]
@@ -92,7 +92,7 @@ def test_damage_in_what_was_never_stable_is_cut_also_in_the_middle() -> None:
     assert world.append(b"again", epoch=3).base_offset == segment.base_offset
 
 
-def test_damage_in_what_was_stable_takes_the_log_offline_and_is_never_served_nor_cut() -> None:
+def test_corruption_below_the_recovery_point_takes_the_log_offline() -> None:
     world = filled()
     world.flush()
     segment = world.log.segments[-1]
@@ -108,7 +108,7 @@ def test_damage_in_what_was_stable_takes_the_log_offline_and_is_never_served_nor
         assert caught.value.code is ErrorCode.KAFKA_STORAGE_ERROR
 
 
-def test_damaged_base_offset_of_the_last_batch_is_cut() -> None:
+def test_last_batch_with_a_corrupt_base_offset_is_truncated() -> None:
     """No later batch contradicts it, but a log that is not compacted has no offset gaps."""
     world = LogWorld(LogConfig(segment_bytes=1 << 20))
     for number in range(10):
@@ -121,7 +121,7 @@ def test_damaged_base_offset_of_the_last_batch_is_cut() -> None:
     assert [event.kind for event in world.observed] == ["log-tail-cut"]
 
 
-def test_gaps_that_a_leader_s_compaction_left_outlive_a_crash() -> None:
+def test_gaps_from_the_leaders_compaction_survive_a_crash() -> None:
     world = LogWorld(LogConfig(segment_bytes=1 << 20))
     source = LogWorld(LogConfig(segment_bytes=1 << 20))
     for number in range(10):
@@ -161,7 +161,7 @@ def append_replicated(world: LogWorld, name: bytes, *, epoch: int, counts: Seque
 
 @pytest.mark.parametrize("stable", [False, True])
 @pytest.mark.parametrize("index", [0, 1, 7])
-def test_damaged_base_offset_is_found_though_the_checksum_does_not_cover_it(index: int, stable: bool) -> None:
+def test_corrupt_base_offset_is_detected_without_the_checksum(index: int, stable: bool) -> None:
     """The next batch looks out of order, but recovery must blame this one, even in a log that may have gaps."""
     world = LogWorld(LogConfig(segment_bytes=1 << 20))
     world.log.note_gaps()
@@ -179,7 +179,7 @@ def test_damaged_base_offset_is_found_though_the_checksum_does_not_cover_it(inde
 
 
 @pytest.mark.parametrize("index", [0, 1, 7])
-def test_damaged_epoch_is_found_though_the_checksum_does_not_cover_it(index: int) -> None:
+def test_corrupt_epoch_is_detected_without_the_checksum(index: int) -> None:
     """The corrupt epoch is higher than the next batch's. Recovery must not keep this batch and blame the next one."""
     world = LogWorld(LogConfig(segment_bytes=1 << 20))
     for number in range(10):
@@ -190,7 +190,7 @@ def test_damaged_epoch_is_found_though_the_checksum_does_not_cover_it(index: int
     assert world.values() == expected(index)
 
 
-def test_torn_end_of_an_earlier_segment_drops_what_follows_it() -> None:
+def test_torn_end_of_an_earlier_segment_drops_later_segments() -> None:
     """Pages reach the disk in any order: the end of a segment may be lost though the next one was written."""
     world = filled()
     third = world.log.segments[2]
@@ -202,7 +202,7 @@ def test_torn_end_of_an_earlier_segment_drops_what_follows_it() -> None:
     assert "log-segment-dropped" in [event.kind for event in world.observed]
 
 
-def test_stable_records_that_are_missing_are_damage() -> None:
+def test_missing_durable_records_take_the_log_offline() -> None:
     world = filled()
     world.flush()
     third = world.log.segments[2]
@@ -212,7 +212,7 @@ def test_stable_records_that_are_missing_are_damage() -> None:
     assert world.log.offline_reason is not None
 
 
-def test_segments_behind_one_that_is_missing_are_not_deleted_when_they_were_stable() -> None:
+def test_durable_segments_after_a_missing_one_are_not_deleted() -> None:
     world = filled()
     world.flush()
     lost, last = world.log.segments[2], world.log.segments[-1]
@@ -223,7 +223,7 @@ def test_segments_behind_one_that_is_missing_are_not_deleted_when_they_were_stab
     assert world.disk.exists(last.log_path)
 
 
-def test_segment_that_a_truncation_removed_and_a_crash_brought_back_is_dropped() -> None:
+def test_truncated_segment_restored_by_a_crash_is_dropped() -> None:
     world = filled()
     stale = world.log.segments[3]
     data = world.disk.read_file(stale.log_path)
@@ -236,7 +236,7 @@ def test_segment_that_a_truncation_removed_and_a_crash_brought_back_is_dropped()
     assert world.values()[-1] == b"another history"
 
 
-def test_segment_that_began_after_a_truncation_which_a_crash_undid_is_kept() -> None:
+def test_new_segment_is_kept_when_a_crash_undoes_an_earlier_truncation() -> None:
     world = filled(14)
     old = world.log.segments[-1]
     before = world.disk.read_file(old.log_path)
@@ -262,7 +262,7 @@ def test_scan_starts_at_the_recovery_point() -> None:
     assert world.log.recovery_point == 40
 
 
-def test_clean_restarts_leave_one_producer_snapshot_beside_those_of_segments() -> None:
+def test_clean_restarts_leave_only_one_extra_producer_snapshot() -> None:
     world = filled()
     for _ in range(3):
         world.append(b"more", epoch=3)
@@ -272,7 +272,7 @@ def test_clean_restarts_leave_one_producer_snapshot_beside_those_of_segments() -
     assert snapshots == [*(segment.base_offset for segment in world.log.segments if segment.base_offset), 43]
 
 
-def test_a_log_that_has_not_changed_since_a_clean_stop_needs_none() -> None:
+def test_log_unchanged_since_a_clean_shutdown_needs_no_close() -> None:
     world = filled()
     world.stop_cleanly()
     world.restart()
@@ -283,7 +283,7 @@ def test_a_log_that_has_not_changed_since_a_clean_stop_needs_none() -> None:
 
 
 @pytest.mark.parametrize("left", [b"", b"0\n2\n0 0\n"])
-def test_leader_epochs_that_a_power_failure_has_emptied_are_read_from_the_log(left: bytes) -> None:
+def test_lost_leader_epoch_checkpoint_is_rebuilt_from_the_log(left: bytes) -> None:
     """KIP-101: a follower that does not learn where an epoch ended would keep diverging records."""
     world = filled()
     world.flush()
@@ -294,7 +294,7 @@ def test_leader_epochs_that_a_power_failure_has_emptied_are_read_from_the_log(le
     assert world.log.epochs.entries == before
 
 
-def test_damaged_small_files_cost_a_scan_only() -> None:
+def test_corrupt_checkpoints_and_indexes_only_cost_a_scan() -> None:
     world = filled()
     world.flush()
     before = state(world)
@@ -307,7 +307,7 @@ def test_damaged_small_files_cost_a_scan_only() -> None:
     assert state(world) == before
 
 
-def test_clean_marker_is_withdrawn_for_good_before_the_node_is_ready() -> None:
+def test_clean_shutdown_marker_is_durably_removed_before_ready() -> None:
     """D9: after the startup, any exit other than a clean shutdown counts as unclean, including a power failure."""
     world = filled()
     world.stop_cleanly(broker_epoch=3)
@@ -346,7 +346,7 @@ def test_preallocated_index_tail_of_zeros_is_ignored() -> None:
     assert world.log.offset_for_timestamp(1000) == (1000, 0)
 
 
-def test_flush_after_a_truncation_names_the_file_that_was_cut() -> None:
+def test_flush_after_a_truncation_includes_the_truncated_segment() -> None:
     """Otherwise the later records would count as durable while a power failure could restore the truncated ones."""
     world = filled(14)
     world.flush()
@@ -357,7 +357,7 @@ def test_flush_after_a_truncation_names_the_file_that_was_cut() -> None:
     assert old.log_path in world.log.plan_flush(world.log.log_end_offset).syncs
 
 
-def test_segments_that_were_recovered_know_their_time_when_they_are_loaded_again() -> None:
+def test_recovered_segments_keep_their_max_timestamp_after_another_restart() -> None:
     """Without the final time index entry, a second restart would consider the segments infinitely old, and retention would delete them."""
     config = attrs.evolve(SMALL, index_interval_bytes=100_000, retention_ms=100_000)  # Each index then has only its final entry.
     world = LogWorld(config)
@@ -373,7 +373,7 @@ def test_segments_that_were_recovered_know_their_time_when_they_are_loaded_again
     assert world.log.retention(wall_ms=2000, high_watermark=20) == 0
 
 
-def test_a_segment_without_a_time_index_is_asked_for_its_time() -> None:
+def test_missing_time_index_is_rebuilt_from_the_batches() -> None:
     world = LogWorld(attrs.evolve(SMALL, retention_ms=100_000))
     for index in range(20):
         world.append(b"%d" % index, timestamp=1000)

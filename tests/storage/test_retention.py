@@ -48,7 +48,7 @@ def test_time_of_the_first_batch_is_known_after_a_restart() -> None:
     assert segment_bases(world) == [0, 2]
 
 
-def test_jitter_rolls_segments_earlier_each_by_its_own_time_and_replicas_alike() -> None:
+def test_jitter_varies_by_segment_and_is_equal_on_replicas() -> None:
     config = attrs.evolve(ROLLING, segment_jitter_ms=1_000)
     worlds = [LogWorld(config), LogWorld(config)]
     for world in worlds:
@@ -74,7 +74,7 @@ def test_jitter_rolls_segments_earlier_each_by_its_own_time_and_replicas_alike()
         (LogConfig(retention_ms=1_000), 90 * DAY_MS, 5),
     ],
 )
-def test_oldest_segments_go(config: LogConfig, wall_ms: int, start: int) -> None:
+def test_oldest_segments_are_deleted(config: LogConfig, wall_ms: int, start: int) -> None:
     """The log has five segments of one batch (about 80 bytes) each, with timestamps 1000 to 5000."""
     world = LogWorld(config)
     for timestamp in (1_000, 2_000, 3_000, 4_000, 5_000):
@@ -84,7 +84,7 @@ def test_oldest_segments_go(config: LogConfig, wall_ms: int, start: int) -> None
     assert world.log.log_end_offset == 5
 
 
-def test_nothing_above_the_high_watermark_goes() -> None:
+def test_nothing_above_the_high_watermark_is_deleted() -> None:
     world = LogWorld(attrs.evolve(SMALL, retention_ms=0))
     for _ in range(3):
         world.append(b"a")
@@ -93,7 +93,7 @@ def test_nothing_above_the_high_watermark_goes() -> None:
     assert world.log.log_start_offset == 2
 
 
-def test_segment_that_ends_before_the_log_start_goes_whatever_the_policy_says() -> None:
+def test_segment_below_the_log_start_is_deleted_under_any_policy() -> None:
     world = LogWorld(attrs.evolve(SMALL, cleanup_policy=("compact",)))
     for _ in range(3):
         world.append(b"a")
@@ -103,7 +103,7 @@ def test_segment_that_ends_before_the_log_start_goes_whatever_the_policy_says() 
     assert segment_bases(world) == [2, 3]
 
 
-def test_files_of_a_deleted_segment_go_after_the_delay() -> None:
+def test_segment_files_are_deleted_after_the_delay() -> None:
     world = LogWorld(attrs.evolve(SMALL, retention_ms=1_000, file_delete_delay_ms=100))
     for _ in range(2):
         world.append(b"a")
@@ -153,7 +153,7 @@ def test_producer_of_deleted_records_is_known_after_a_restart() -> None:
 
 
 @pytest.mark.parametrize("seed", [None, *range(20)])
-def test_log_of_which_all_has_expired_keeps_its_end_through_a_crash(seed: int | None) -> None:
+def test_fully_expired_log_keeps_its_end_offset_through_a_crash(seed: int | None) -> None:
     """The log start offset is checkpointed only periodically, so the name of the empty segment must show where the log continues."""
     world = LogWorld(attrs.evolve(SMALL, retention_ms=1_000))
     for number in range(12):
@@ -169,7 +169,7 @@ def test_log_of_which_all_has_expired_keeps_its_end_through_a_crash(seed: int | 
     assert world.append(b"12").base_offset == 12
 
 
-def test_a_look_at_many_logs_is_taken_in_slices() -> None:
+def test_retention_check_of_many_logs_runs_in_steps() -> None:
     world = LogWorld(attrs.evolve(SMALL, retention_ms=1_000))
     keys = [PartitionKey(TopicId(b"a-topic-of-many!"), partition) for partition in range(50)]
     for key in keys:
@@ -187,7 +187,7 @@ def test_a_look_at_many_logs_is_taken_in_slices() -> None:
     assert sum(log.log_start_offset for log in world.manager) == 50
 
 
-def test_batches_in_flight_are_known_again_after_a_clean_stop_also_when_their_records_have_gone_since() -> None:
+def test_in_flight_batches_are_recognised_after_a_clean_shutdown_and_retention() -> None:
     """A snapshot holds only a producer's last batch, so the earlier ones are looked up before their segments are deleted."""
     world = LogWorld(attrs.evolve(SMALL, retention_ms=1_000))
     for sequence in range(4):

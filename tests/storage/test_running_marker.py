@@ -50,13 +50,13 @@ def test_killed_process_has_lost_nothing() -> None:
 
 
 @pytest.mark.parametrize("seed", range(5))
-def test_power_failure_is_no_kill(seed: int) -> None:
+def test_power_failure_is_an_unclean_shutdown(seed: int) -> None:
     world = running()
     world.power_failure(seed)
     assert world.manager.previous_broker_epoch == -1
 
 
-def test_clean_stop_counts_also_after_a_power_failure() -> None:
+def test_clean_shutdown_survives_a_power_failure() -> None:
     world = running()
     world.stop_cleanly(17)
     world.power_failure(1)
@@ -82,7 +82,7 @@ DAMAGES: dict[str, Callable[[LogWorld], None]] = {
 
 
 @pytest.mark.parametrize("damage", DAMAGES)
-def test_damage_is_a_loss_also_for_the_process_after_the_next(damage: str) -> None:
+def test_data_loss_is_remembered_across_two_restarts(damage: str) -> None:
     world = running()
     DAMAGES[damage](world)
     world.restart()
@@ -116,7 +116,7 @@ def epoch_after_restart(disk: SimDisk, disabled_rules: Rules = NO_RULES) -> int:
     return manager.previous_broker_epoch
 
 
-def test_every_log_directory_must_vouch_for_the_same_process() -> None:
+def test_every_log_directory_must_have_the_same_marker() -> None:
     disk = two_directories()
     manager = LogManager(disk=disk, log_dirs=["a", "b"])
     manager.load(0)
@@ -130,14 +130,14 @@ def test_every_log_directory_must_vouch_for_the_same_process() -> None:
     assert epoch_after_restart(disk) == -1
 
 
-def test_unknown_boot_is_another_one(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_unknown_boot_id_never_matches(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(SimDisk, "boot_id", "")
     world = running()
     world.restart()
     assert world.manager.previous_broker_epoch == -1
 
 
-def test_without_the_rule_a_power_failure_is_taken_for_a_kill() -> None:
+def test_without_the_safety_rule_a_power_failure_looks_like_a_kill() -> None:
     disk = two_directories()
     manager = LogManager(disk=disk, log_dirs=["a", "b"])
     manager.load(0)

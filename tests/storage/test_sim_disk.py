@@ -35,7 +35,7 @@ def test_kill_loses_nothing_but_closes_files() -> None:
 
 
 @pytest.mark.parametrize("seed", range(30))
-def test_crash_keeps_a_stable_prefix(seed: int) -> None:
+def test_crash_keeps_the_synced_prefix(seed: int) -> None:
     disk = make_disk()
     file = disk.open("data/t-0/log", create=True)
     file.append([b"stable"])
@@ -49,7 +49,7 @@ def test_crash_keeps_a_stable_prefix(seed: int) -> None:
 
 
 @pytest.mark.parametrize("seed", range(30))
-def test_unstable_truncation_may_be_undone(seed: int) -> None:
+def test_unsynced_truncation_may_be_undone(seed: int) -> None:
     disk = make_disk()
     file = disk.open("data/t-0/log", create=True)
     file.append([b"abcdef"])
@@ -72,7 +72,7 @@ def after_crashes(change: Callable[[SimDisk], None]) -> set[tuple[tuple[str, byt
     return found
 
 
-def test_a_replaced_file_is_stable() -> None:
+def test_a_replaced_file_is_durable() -> None:
     assert after_crashes(lambda disk: disk.replace_file("data/meta", b"new!")) == {(("meta", b"new!"),)}
 
 
@@ -110,7 +110,7 @@ def test_changes_of_different_names_survive_in_any_order() -> None:
     }
 
 
-def test_a_sync_makes_the_names_on_the_way_stable_and_no_others() -> None:
+def test_sync_makes_only_the_directories_on_its_path_durable() -> None:
     lost = set()
     for seed in range(50):
         disk = make_disk()
@@ -138,7 +138,7 @@ def test_same_seed_leaves_the_same_disk() -> None:
     assert run() == run()
 
 
-def test_a_full_disk_takes_what_fits_and_keeps_what_was_to_be_replaced() -> None:
+def test_full_disk_writes_what_fits_and_keeps_the_file_to_be_replaced() -> None:
     disk = SimDisk(capacity_bytes=8)
     disk.replace_file("small", b"old")
     file = disk.open("f", create=True)

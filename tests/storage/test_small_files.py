@@ -77,9 +77,7 @@ class Broker:
         return place, log.log_start_offset, log.log_end_offset, log.epochs.entries, log.producers.encode()
 
 
-def test_nothing_is_renamed_over_a_file_before_it_is_synced_and_nothing_depends_on_what_was_not(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_replacements_are_synced_and_recovery_needs_no_unsynced_file(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     synced = SyncedFiles(monkeypatch)
     broker = Broker(tmp_path)
     for epoch in (1, 2, 3):

@@ -80,7 +80,7 @@ the batch does."""
 
 
 @attrs.define(eq=False, kw_only=True)
-class Parts:
+class Components:
     """Everything that one node is made of. `controller` and `own_vote` exist on controllers, `lifecycle` and `directories` on
     brokers.
     """
@@ -128,7 +128,7 @@ class MetadataLog:
         return last_offset
 
 
-class ImageTopics:
+class ImageTopicLookup:
     """The topics of the current image, as the coordinators ask for them."""
 
     def __init__(self, image: Callable[[], MetadataImage]) -> None:
@@ -177,7 +177,7 @@ class Ports:
     clock: Callable[[], int]
 
 
-def assemble(
+def build_components(
     *,
     config: BrokerConfig,
     disk: Disk,
@@ -186,7 +186,7 @@ def assemble(
     ports: Ports,
     request_timer: Callable[[], int] | None = None,
     clock_ms: Callable[[], int] | None = None,
-) -> Parts:
+) -> Components:
     """Builds the parts; nothing is read from disk and nothing is sent before the node starts."""
     failures = Failures(ports.emit)
     counts = NodeCounts(clock=ports.clock)
@@ -216,8 +216,8 @@ def assemble(
     def session_expired(now_ms: int) -> bool:
         return lifecycle is not None and lifecycle.session.is_expired(now_ms)
 
-    def knows_rights(now_ms: int) -> bool:
-        return not session_lost(now_ms) and (lifecycle is None or lifecycle.is_waited_for)
+    def has_current_acls(now_ms: int) -> bool:
+        return not session_lost(now_ms) and (lifecycle is None or lifecycle.is_awaited_by_controller)
 
     replicas = _replicas(config, logs, topic_configs, rng, slices, failures)
     replicas.session_expired = lambda now_ms: lifecycle is not None and lifecycle.session.is_expired(now_ms)
@@ -227,7 +227,7 @@ def assemble(
     logs.high_watermark_of = replicas.hosted_high_watermark
     logs.retention.on_log_start_moved = replicas.log_start_moved
     group_log = GroupLog(replicas)
-    topics = ImageTopics(lambda: services.image)
+    topics = ImageTopicLookup(lambda: services.image)
     groups = GroupCoordinator(
         log=group_log,
         topics=topics,
@@ -276,18 +276,18 @@ def assemble(
         close_connection=lambda connection, reason: ports.emit(CloseConnection(connection, reason)),
         failures=failures,
         authorizer=authorizer_of(config.security_keys, lambda: services.image.acls),
-        knows_rights=knows_rights,
+        has_current_acls=has_current_acls,
     )
     if config.is_broker:
         lifecycle = BrokerLifecycle(
             _lifecycle_settings(config, meta, incarnation_id, logs),
             channel,
             applied_offset=lambda: services.applied_offset,
-            ready=lambda: services.has_roles,
+            ready=lambda: services.has_assumed_roles,
             lost=lambda: logs.lost,
             session=_session(config, raft, lambda: services.applied_offset),
             timeout=timeout,
-            untold_failures=lambda: directories.untold_failures() if directories is not None else (),
+            unreported_failures=lambda: directories.unreported_failures() if directories is not None else (),
             followed_epoch=lambda: followed_epoch(raft.state),
             traffic=replica_counts,
         )
@@ -301,7 +301,7 @@ def assemble(
         )
     log = MetadataLog(raft, counts.commits)
     controller = _controller(config, meta, log, read_initial_users(disk, config), rng, failures) if config.is_controller else None
-    return Parts(
+    return Components(
         services=services,
         raft=raft,
         logs=logs,
@@ -338,7 +338,7 @@ def assemble(
         controller_host=_controller_host(config, controller, raft, meta, failures, services.authorizer) if controller is not None else None,
         lifecycle=lifecycle,
         directories=directories,
-        own_vote=OwnVote(_own_vote_settings(config, meta), raft, channel, ports.emit) if config.is_controller else None,
+        own_vote=OwnVote(_auto_join_settings(config, meta), raft, channel, ports.emit) if config.is_controller else None,
         logins=_logins(config, services, rng, ports),
         slices=slices,
         stalls=stalls,
@@ -382,7 +382,7 @@ def _session(config: BrokerConfig, raft: RaftDriver, applied_offset: Callable[[]
     )
 
 
-def _own_vote_settings(config: BrokerConfig, meta: MetaProperties) -> OwnVoteSettings:
+def _auto_join_settings(config: BrokerConfig, meta: MetaProperties) -> OwnVoteSettings:
     endpoint = config.controller_endpoint
     return OwnVoteSettings(
         node_id=config.node_id,

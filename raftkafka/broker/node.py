@@ -6,13 +6,13 @@ Two shells drive it (`server`, `simulation`) in the way that `broker.node_port` 
     client frames ──▶ router ──▶ handlers ──▶ replicas | groups | channel ──▶ active controller (here or elsewhere)
 
 Invariants
-- Only `settle` moves outputs from one part to another, so no part is ever entered while it is at work.
+- Only `process_pending` moves outputs from one part to another, so no part is ever entered while it is at work.
 - The replicas see no metadata before this broker has applied its own registration: an outdated leader role is never taken up (KIP-631).
   Clients are not answered before it is unfenced.
 - While the broker's session is lapsed, new client requests wait before they reach the router (`broker.held_requests`).
 - The image is what the metadata log says up to its high watermark; uncommitted work lives in the controller alone.
 - Produce, Fetch and the answers to fetches, nearly all that happens, concern the replicas only, and a message of Raft that brings about
-  nothing but messages concerns Raft only. Whatever else happens says `_touch_others`; only after that are the other parts asked what they
+  nothing but messages concerns Raft only. Whatever else happens says `mark_dirty`; only after that are the other parts asked what they
   have to say, and when they want to be called.
 """
 
@@ -27,7 +27,7 @@ from raftkafka.base.errors import DecodeError, DiskError, PeerError
 from raftkafka.base.ids import NO_NODE, NodeId
 from raftkafka.base.lane import Lane
 from raftkafka.base.observed import Observed, observed
-from raftkafka.broker.components import Parts, Ports, assemble
+from raftkafka.broker.components import Components, Ports, build_components
 from raftkafka.broker.config.broker_config import BrokerConfig
 from raftkafka.broker.coordinators.share_groups import ShareGroups
 from raftkafka.broker.coordinators.transaction_bridge import TransactionFlow
@@ -46,7 +46,7 @@ from raftkafka.broker.replicas.fetch_links import LINK_PREFIX as FETCH_LINK_PREF
 from raftkafka.broker.replicas.replica_bridge import ReplicaFlow
 from raftkafka.broker.requests.early_requests import EarlyRequests
 from raftkafka.broker.requests.held_requests import HeldRequests
-from raftkafka.broker.requests.router import concerns_replicas_only
+from raftkafka.broker.requests.router import is_produce_or_fetch
 from raftkafka.coordinator.timers import Instant
 from raftkafka.metadata.control_messages import (
     AllocateProducerIds,
@@ -93,7 +93,7 @@ class BrokerNode:
         self.wall_offset_ms = 0
         self.config = config
         self._effects: list[NodeEffect] = []
-        self._touched: list[Connection] = []
+        self._to_flush: list[Connection] = []
         self._local: deque[tuple[int, ControlRequest]] = deque()
         self._replies: deque[tuple[NodeId, int, ControlReply]] = deque()
         self._tokens: dict[int, tuple[str, int, int]] = {}
@@ -102,16 +102,16 @@ class BrokerNode:
         self._now_ms = self._started_ms = 0
         self._clock_ms = clock_ms or (lambda: self._now_ms)
         self._muted = MutedConnections(
-            serve=self.frame_received, unmuted=self._touch, refused=self._close, another_deadline=self._touch_others
+            serve=self.frame_received, unmuted=self._schedule_flush, refused=self._close, another_deadline=self.mark_dirty
         )
-        self._parts: Parts = assemble(
+        self._components: Components = build_components(
             config=config,
             disk=disk,
             rng=rng,
             meta=meta,
             ports=Ports(
                 emit=self._effects.append,
-                touch=self._touch,
+                touch=self._schedule_flush,
                 send_control=self._send_request,
                 peer_restarted=self._peer_restarted,
                 peer_unreachable=self._peer_unreachable,
@@ -122,17 +122,17 @@ class BrokerNode:
             request_timer=request_timer,
             clock_ms=clock_ms,
         )
-        self._share = self._parts.services.share = ShareGroups(self._parts)
-        self._transactions = TransactionFlow(self._parts)
-        self._metadata = MetadataFlow(self._parts, self._transactions)
+        self._share = self._components.services.share = ShareGroups(self._components)
+        self._transactions = TransactionFlow(self._components)
+        self._metadata = MetadataFlow(self._components, self._transactions)
         self._early = EarlyRequests()
         self._held = HeldRequests()
-        self._session = self._parts.lifecycle.session if self._parts.lifecycle is not None else None
+        self._session = self._components.lifecycle.session if self._components.lifecycle is not None else None
         self._session_state = SessionState.VALID
         """The state that the other parts have been told."""
-        self._stalls = self._parts.stalls
-        self._replication = ReplicaFlow(self._parts, emit=self._effects.append)
-        self._shutdown = Shutdown(self._parts, self._effects.append)
+        self._stalls = self._components.stalls
+        self._replication = ReplicaFlow(self._components, emit=self._effects.append)
+        self._shutdown = Shutdown(self._components, self._effects.append)
         self._log_lane: Lane[Observed] = Lane()
         self._others_unsettled = True
         self._others_deadline_ms: int | None = None  # None: to be asked for
@@ -140,9 +140,9 @@ class BrokerNode:
         self._deadline_beside_raft_ms: int | None = None
 
     @property
-    def parts(self) -> Parts:
+    def parts(self) -> Components:
         """The parts, for invariant checks and status; nobody outside changes them."""
-        return self._parts
+        return self._components
 
     @property
     def stopped(self) -> bool:
@@ -153,11 +153,11 @@ class BrokerNode:
 
     def start(self, now_ms: int, wall_ms: int) -> None:
         """Begins to take part in the quorum at once; the logs are opened in slices, and the broker is fenced until they are."""
-        self._now_ms = self._started_ms = self._parts.counts.started_ms = now_ms
-        self._touch_others()
+        self._now_ms = self._started_ms = self._components.counts.started_ms = now_ms
+        self.mark_dirty()
         self.wall_offset_ms = wall_ms - now_ms
-        parts = self._parts
-        self._tell_wall_time()
+        parts = self._components
+        self._publish_wall_offset()
         for name in sorted(rule.value for rule in self.config.disabled_rules):
             self._effects.append(observed("rule-broken", rule=name))
         parts.logs.identify()
@@ -171,17 +171,17 @@ class BrokerNode:
 
     def connection_opened(self, conn: Connection) -> None:
         """Before it speaks, it is only counted."""
-        self._parts.counts.open_connections[conn.listener] += 1
-        self._parts.counts.opened_connections[conn.listener] += 1
-        if self._parts.logins is not None:
-            self._parts.logins.opened(conn)
+        self._components.counts.open_connections[conn.listener] += 1
+        self._components.counts.opened_connections[conn.listener] += 1
+        if self._components.logins is not None:
+            self._components.logins.opened(conn)
 
     def frame_received(self, conn: Connection, frame: memoryview, now_ms: int) -> None:
         self._now_ms = now_ms
-        if conn.login is not None and self._is_of_login(conn, conn.login, frame, now_ms):
+        if conn.login is not None and self._handle_authentication(conn, conn.login, frame, now_ms):
             return
         if conn.listener == self.config.controller_listener_name:
-            self._received(self._parts.links.connection_frame(conn, frame), now_ms)
+            self._received(self._components.links.connection_frame(conn, frame), now_ms)
         elif conn.is_held:
             self._held.hold(conn, frame)
         elif conn.muted:
@@ -189,55 +189,55 @@ class BrokerNode:
         elif self._metadata.serving:
             session = self._session
             if session is not None and session.is_lost(now_ms) and not (conn.is_follower or session.is_expired(now_ms)):
-                self._touch_others()
+                self.mark_dirty()
                 self._held.hold(conn, frame)
                 return
-            if not concerns_replicas_only(frame):
-                self._touch_others()
-            self._parts.router.handle(conn, frame, now_ms, now_ms + self.wall_offset_ms)
-        elif self._sends_clients_away(now_ms):
+            if not is_produce_or_fetch(frame):
+                self.mark_dirty()
+            self._components.router.handle(conn, frame, now_ms, now_ms + self.wall_offset_ms)
+        elif self._should_disconnect_clients(now_ms):
             raise PeerError(OPENING_LOGS)
         else:
             self._early.hold(conn, frame)
 
-    def _is_of_login(self, conn: Connection, login: Login, frame: memoryview, now_ms: int) -> bool:
+    def _handle_authentication(self, conn: Connection, login: Login, frame: memoryview, now_ms: int) -> bool:
         """Whether a frame is no request for the node. A broker that does not know its users yet keeps nothing but logins."""
-        logins = self._parts.logins
+        logins = self._components.logins
         assert logins is not None
         if conn.muted or conn.is_held or not (login.of_nodes or self._metadata.serving):
             logins.check(login, frame)
             return False
         if not login.principal or login.exchange is not None:
-            self._touch_others()  # a refusal is answered later
+            self.mark_dirty()  # a refusal is answered later
         try:
             return logins.take(conn, login, frame, now_ms, now_ms + self.wall_offset_ms)
         except (DecodeError, PeerError):
             raise
         except Exception as error:
-            self._parts.services.failures.refusal(error, part="login", peer=conn.peer)
+            self._components.services.failures.refusal(error, part="login", peer=conn.peer)
             raise PeerError("its login failed for a reason of this node's own") from None
 
     def connection_closed(self, conn: Connection, now_ms: int) -> None:
         self._now_ms = now_ms
-        self._touch_others()
-        self._parts.counts.open_connections[conn.listener] -= 1
+        self.mark_dirty()
+        self._components.counts.open_connections[conn.listener] -= 1
         conn.closed = True
         self._muted.closed(conn)
         self._share.connection_closed(conn, now_ms)
-        node_id = self._parts.links.connection_closed(conn)
+        node_id = self._components.links.connection_closed(conn)
         if node_id is not None:
             self._connection_lost(node_id, now_ms)
-            if not self._parts.links.dials(node_id):
+            if not self._components.links.dials(node_id):
                 self._probe(node_id)
 
     def link_opened(self, link_id: LinkId, now_ms: int) -> None:
         self._now_ms = now_ms
-        self._touch_others()
-        if self._parts.links.owns(link_id):
-            self._parts.links.link_opened(link_id, now_ms)
-            self._parts.channel.connection_opened()
-        elif self._parts.peers.owns(link_id):
-            self._parts.peers.link_opened(link_id)
+        self.mark_dirty()
+        if self._components.links.owns(link_id):
+            self._components.links.link_opened(link_id, now_ms)
+            self._components.channel.connection_opened()
+        elif self._components.peers.owns(link_id):
+            self._components.peers.link_opened(link_id)
         else:
             self._replication.link_opened(link_id, now_ms)
 
@@ -246,57 +246,57 @@ class BrokerNode:
         if link_id.startswith(FETCH_LINK_PREFIX):
             self._replication.link_frame(link_id, frame, now_ms)
             return
-        if self._parts.links.owns(link_id):
-            self._received(self._parts.links.link_frame(link_id, frame), now_ms)
+        if self._components.links.owns(link_id):
+            self._received(self._components.links.link_frame(link_id, frame), now_ms)
         else:
-            self._touch_others()
-            self._parts.peers.link_frame(link_id, frame)
+            self.mark_dirty()
+            self._components.peers.link_frame(link_id, frame)
 
     def link_closed(self, link_id: LinkId, *, refused: bool, now_ms: int) -> None:
         self._now_ms = now_ms
-        self._touch_others()
-        if self._parts.peers.owns(link_id):
-            self._parts.peers.link_closed(link_id)
+        self.mark_dirty()
+        if self._components.peers.owns(link_id):
+            self._components.peers.link_closed(link_id)
             return
-        if not self._parts.links.owns(link_id):
+        if not self._components.links.owns(link_id):
             self._replication.link_closed(link_id, now_ms)
             return
-        node_id = self._parts.links.link_closed(link_id, refused=refused, now_ms=now_ms)
+        node_id = self._components.links.link_closed(link_id, refused=refused, now_ms=now_ms)
         if node_id is not None:
             self._connection_lost(node_id, now_ms)
 
     def persisted(self, token: int, now_ms: int) -> None:
         self._now_ms = now_ms
-        self._touch_others()
+        self.mark_dirty()
         owner, own_token, since_ms = self._tokens.pop(token)
         if owner == "raft":
-            self._parts.raft.persisted(own_token, now_ms)
+            self._components.raft.persisted(own_token, now_ms)
         else:
-            self._parts.counts.flushes[rounded(now_ms - since_ms)] += 1
+            self._components.counts.flushes[rounded(now_ms - since_ms)] += 1
             self._log_lane.persisted(own_token)
-            self._parts.logs.persisted(own_token)
+            self._components.logs.persisted(own_token)
 
     def persist_failed(self, token: int, error: DiskError, now_ms: int) -> None:
         """Logs that cannot be made stable go offline; a node that cannot keep its vote, its metadata log, or any log stops (`failure`)."""
-        self._touch_others()
+        self.mark_dirty()
         owner, own_token, _ = self._tokens.pop(token)
         if owner == "logs":
             self._log_lane.persisted(own_token)
-            self._parts.logs.persist_failed(own_token, error)
+            self._components.logs.persist_failed(own_token, error)
         else:
             self._effects.append(Halt(f"the metadata log cannot be written: {error}"))
 
     def tick(self, now_ms: int) -> None:
         self._now_ms = now_ms
-        parts, wall_ms = self._parts, now_ms + self.wall_offset_ms
+        parts, wall_ms = self._components, now_ms + self.wall_offset_ms
         if now_ms > self._stalls.watch_ms:
             self._stalled(now_ms)
         self._stalls.ticked()
-        self._tell_wall_time()
+        self._publish_wall_offset()
         if now_ms < self._next_deadline_of_others_ms():
             parts.replicas.tick(now_ms, wall_ms)
             return
-        self._touch_others()
+        self.mark_dirty()
         parts.raft.set_slack(parts.timeout.extra_ms(now_ms) // 2)
         parts.raft.tick(now_ms)
         parts.links.tick(now_ms)
@@ -312,7 +312,7 @@ class BrokerNode:
             parts.lifecycle.tick(now_ms)
         if parts.directories is not None:
             parts.directories.tick(now_ms)
-        self._follow_session(now_ms)
+        self._apply_session_state(now_ms)
         parts.logs.tick(now_ms, wall_ms)
         parts.replicas.tick(now_ms, wall_ms)
         parts.groups.tick(now_ms=now_ms, wall_ms=wall_ms)
@@ -327,8 +327,8 @@ class BrokerNode:
 
     def _stalled(self, now_ms: int) -> None:
         """The node was called late. Every part that measures the silence of other nodes leaves that time out."""
-        parts = self._parts
-        self._touch_others()
+        parts = self._components
+        self.mark_dirty()
         parts.timeout.observe(self._stalls.overdue_ms(now_ms), now_ms)
         duration_ms = self._stalls.notice(now_ms)
         parts.raft.stalled(duration_ms, now_ms)
@@ -337,12 +337,12 @@ class BrokerNode:
         if parts.lifecycle is not None:
             parts.lifecycle.stalled(duration_ms)
 
-    def _follow_session(self, now_ms: int) -> bool:
+    def _apply_session_state(self, now_ms: int) -> bool:
         """Serves the held requests when a lapse is over, and tells the parts of a new session state. Returns whether anything moved.
 
         The coordinators' timers run last, so that a member whose heartbeat was held is not removed first.
         """
-        parts, session = self._parts, self._session
+        parts, session = self._components, self._session
         if session is None or parts.lifecycle is None:
             return False
         parts.lifecycle.check_session(now_ms)
@@ -353,31 +353,34 @@ class BrokerNode:
         wall_ms = now_ms + self.wall_offset_ms
         parts.replicas.check_session(now_ms)
         for connection, frames in self._held.release() if releases else ():
-            self._touch(connection)
+            self._schedule_flush(connection)
             self._serve_frames(connection, frames, now_ms)
         parts.groups.tick(now_ms=now_ms, wall_ms=wall_ms)
         parts.transactions.tick(now_ms=now_ms, wall_ms=wall_ms)
         self._share.tick(now_ms, wall_ms)
         return True
 
-    def _tell_wall_time(self) -> None:
-        for log in (self._parts.group_log, self._parts.transaction_log, self._share.log):
+    def _publish_wall_offset(self) -> None:
+        for log in (self._components.group_log, self._components.transaction_log, self._share.log):
             log.wall_offset_ms = self.wall_offset_ms
 
     def next_deadline_ms(self) -> int:
-        others_ms, replicas_ms = self._others_deadline_ms or self._next_deadline_of_others_ms(), self._parts.replicas.next_deadline_ms()
+        others_ms, replicas_ms = (
+            self._others_deadline_ms or self._next_deadline_of_others_ms(),
+            self._components.replicas.next_deadline_ms(),
+        )
         deadline_ms = others_ms if others_ms < replicas_ms else replicas_ms
         self._stalls.expect(deadline_ms, self._now_ms)
         return deadline_ms
 
     def _next_deadline_of_others_ms(self) -> int:
         if self._others_deadline_ms is None:
-            self._others_deadline_ms = min(self._parts.raft.next_deadline_ms(), self._next_deadline_beside_raft_ms())
+            self._others_deadline_ms = min(self._components.raft.next_deadline_ms(), self._next_deadline_beside_raft_ms())
         return self._others_deadline_ms
 
     def _next_deadline_beside_raft_ms(self) -> int:
         if self._deadline_beside_raft_ms is None:
-            parts = self._parts
+            parts = self._components
             self._deadline_beside_raft_ms = min(
                 parts.slices.next_deadline_ms(),
                 parts.links.next_deadline_ms(),
@@ -401,10 +404,10 @@ class BrokerNode:
         return self._deadline_beside_raft_ms
 
     def begin_shutdown(self, now_ms: int) -> None:
-        self._touch_others()
+        self.mark_dirty()
         self._shutdown.begin(now_ms)
 
-    def settle(self, now_ms: int) -> list[NodeEffect]:
+    def process_pending(self, now_ms: int) -> list[NodeEffect]:
         """Moves outputs between the parts until nothing moves any more, and returns what the shell must do."""
         self._now_ms = now_ms
         if now_ms > self._stalls.watch_ms:
@@ -415,19 +418,19 @@ class BrokerNode:
             self._settle_and_advance_shutdown(now_ms)
         effects = self._effects[:]
         self._effects.clear()
-        if self._parts.logs.failure is not None:
-            return [*(effect for effect in effects if isinstance(effect, Observed)), Halt(self._parts.logs.failure)]
-        if self._touched:
-            self._parts.services.requests.leave(self._touched, now_ms)
-            for connection in self._touched:
+        if self._components.logs.failure is not None:
+            return [*(effect for effect in effects if isinstance(effect, Observed)), Halt(self._components.logs.failure)]
+        if self._to_flush:
+            self._components.services.requests.leave(self._to_flush, now_ms)
+            for connection in self._to_flush:
                 connection.touched = False
                 effects.append(Flush(connection))
-            self._touched.clear()
+            self._to_flush.clear()
         return effects
 
     # What happens in a settle
 
-    def _touch_others(self) -> None:
+    def mark_dirty(self) -> None:
         """Something happens that may concern other parts than the replicas."""
         self._others_unsettled = True
         self._others_deadline_ms = self._deadline_beside_raft_ms = None
@@ -436,25 +439,25 @@ class BrokerNode:
         step: Step | None = None
         while self._shutdown.step is not step:
             step = self._shutdown.step
-            self._touch_others()
+            self.mark_dirty()
             self._settle_parts(now_ms)
             self._shutdown.advance(now_ms)
 
     def _settle_parts(self, now_ms: int) -> None:
-        wall_ms, order = now_ms + self.wall_offset_ms, self._parts.router.order
-        moved = self._replication.settle(now_ms, wall_ms)
-        if moved or self._parts.logs.has_news or order.can_go_on(self._touched) or self._transactions.has_questions:
-            self._touch_others()
+        wall_ms, order = now_ms + self.wall_offset_ms, self._components.router.order
+        moved = self._replication.process_pending(now_ms, wall_ms)
+        if moved or self._components.logs.has_news or order.can_go_on(self._to_flush) or self._transactions.has_questions:
+            self.mark_dirty()
         if self._raft_unsettled and not self._others_unsettled and self._settle_raft(now_ms):
-            self._touch_others()
+            self.mark_dirty()
         while self._others_unsettled:
             moved = self._settle_others(now_ms)
-            moved = self._replication.settle(now_ms, wall_ms) or moved
-            self._others_unsettled = moved or order.can_go_on(self._touched) or self._transactions.has_questions
+            moved = self._replication.process_pending(now_ms, wall_ms) or moved
+            self._others_unsettled = moved or order.can_go_on(self._to_flush) or self._transactions.has_questions
 
     def _settle_others(self, now_ms: int) -> bool:
         """One round of the other parts; whether anything moved."""
-        parts = self._parts
+        parts = self._components
         moved = False
         if self._local:
             correlation_id, request = self._local.popleft()
@@ -466,32 +469,32 @@ class BrokerNode:
             moved = True
         if self._settle_raft(now_ms):
             moved = True
-        if self._metadata.settle(now_ms):
+        if self._metadata.process_pending(now_ms):
             self._announce_applied(now_ms)
             moved = True
         # The replicas pass new leaderships on to the coordinators in their own settle, which must come before any held request is served.
-        if not moved and self._follow_session(now_ms):
+        if not moved and self._apply_session_state(now_ms):
             moved = True
-        if parts.router.order.can_go_on(self._touched):
+        if parts.router.order.can_go_on(self._to_flush):
             parts.router.order.go_on(now_ms, now_ms + self.wall_offset_ms)
             moved = True
         if self._early and self._metadata.serving:
             self._serve_early(now_ms)
             moved = True
-        elif self._early and self._sends_clients_away(now_ms):
+        elif self._early and self._should_disconnect_clients(now_ms):
             for connection, _ in self._early.take():
                 self._close(connection, OPENING_LOGS)
         instant = Instant(now_ms, now_ms + self.wall_offset_ms)
-        if self._transactions.settle(instant):
+        if self._transactions.process_pending(instant):
             moved = True
-        if self._share.settle(instant):
+        if self._share.process_pending(instant):
             moved = True
         for log_output in parts.logs.drain():
             self._log_lane.push(log_output)
         for log_output in self._log_lane.take():
             self._emit_mapped("logs", log_output)
         if parts.directories is not None:
-            parts.directories.settle(now_ms)
+            parts.directories.process_pending(now_ms)
         self._effects.extend(parts.groups.drain())
         self._effects.extend(parts.transactions.drain())
         if parts.controller is not None:
@@ -505,12 +508,12 @@ class BrokerNode:
             self._effects.append(Halt(parts.lifecycle.failure))
         return moved or bool(self._local)
 
-    def _sends_clients_away(self, now_ms: int) -> bool:
+    def _should_disconnect_clients(self, now_ms: int) -> bool:
         """Whether the logs take so long that whoever waits here had better ask another broker, if there is one: with each closed connection
         a client waits longer before it comes back."""
-        if self._parts.logs.ready or now_ms < self._started_ms + EARLY_WAIT_MS:
+        if self._components.logs.ready or now_ms < self._started_ms + EARLY_WAIT_MS:
             return False
-        return any(broker.node_id != self.config.node_id for broker in self._parts.services.alive_brokers())
+        return any(broker.node_id != self.config.node_id for broker in self._components.services.alive_brokers())
 
     def _serve_early(self, now_ms: int) -> None:
         for connection, frame in self._early.take():
@@ -526,7 +529,7 @@ class BrokerNode:
 
     def _settle_raft(self, now_ms: int) -> bool:
         """Carries out what Raft has to say; whether that is more than messages, which leave the node and concern no other part."""
-        parts = self._parts
+        parts = self._components
         self._raft_unsettled = moved = False
         for output in parts.raft.drain():
             if isinstance(output, raft_effects.SendMessage):
@@ -545,24 +548,24 @@ class BrokerNode:
             case raft_effects.LeaderChanged():
                 leader = output.leader if output.leader is not None else NO_NODE
                 self._effects.append(observed("metadata-leader", epoch=output.epoch, leader=leader))
-                self._parts.channel.controller_changed(leader)
-                self._parts.links.leader_changed(output.leader, now_ms)
+                self._components.channel.controller_changed(leader)
+                self._components.links.leader_changed(output.leader, now_ms)
                 self._quorum_changed(now_ms)
             case raft_effects.VotersChanged():
-                self._parts.links.voters_changed(_addresses_of(output.voters))
+                self._components.links.voters_changed(_addresses_of(output.voters))
                 self._quorum_changed(now_ms)
                 self._effects.append(observed("voters", voters=",".join(map(str, sorted(output.voters)))))
             case _:
                 self._take_metadata(output, now_ms)
 
     def _quorum_changed(self, now_ms: int) -> None:
-        if self._parts.own_vote is not None:
-            self._parts.own_vote.news(now_ms)
+        if self._components.own_vote is not None:
+            self._components.own_vote.news(now_ms)
 
     def _take_metadata(self, output: MetadataEffect, now_ms: int) -> None:
         self._metadata.take(output, now_ms)
-        if isinstance(output, raft_effects.LeadershipLost) and self._parts.controller_host is not None:
-            self._parts.controller_host.voter_changes.lost_leadership()
+        if isinstance(output, raft_effects.LeadershipLost) and self._components.controller_host is not None:
+            self._components.controller_host.voter_changes.lost_leadership()
 
     def _emit_mapped(self, owner: str, output: Persist | Observed) -> None:
         if isinstance(output, Persist):
@@ -575,7 +578,7 @@ class BrokerNode:
 
     def _announce_applied(self, now_ms: int) -> None:
         """Tells the controller how far this broker is: it answers CreateTopics only when all live brokers know the topic."""
-        parts = self._parts
+        parts = self._components
         if parts.lifecycle is None or parts.lifecycle.broker_epoch < 0:
             return
         parts.lifecycle.metadata_applied(now_ms)
@@ -590,29 +593,29 @@ class BrokerNode:
             parts.links.send(controller, message)
 
     def _metadata_applied(self, message: MetadataApplied, now_ms: int) -> None:
-        if self._parts.controller is not None:
-            self._parts.controller.metadata_applied(message.node_id, message.broker_epoch, message.applied_offset, now_ms)
+        if self._components.controller is not None:
+            self._components.controller.metadata_applied(message.node_id, message.broker_epoch, message.applied_offset, now_ms)
 
     # Messages between nodes
 
     def _received(self, received: Received | None, now_ms: int) -> None:
         if received is not None and isinstance(received.message, RaftFrame):
             self._raft_unsettled, self._others_deadline_ms = True, None
-            self._parts.raft.receive(received.source, received.message.message, now_ms)
+            self._components.raft.receive(received.source, received.message.message, now_ms)
             return
-        self._touch_others()
+        self.mark_dirty()
         if received is None:
             return
         message = received.message
         if isinstance(message, REQUESTS):
             self._serve(received.source, received.correlation_id, message, now_ms)
         elif isinstance(message, REPLIES):
-            self._parts.channel.reply(received.correlation_id, message, now_ms)
+            self._components.channel.reply(received.correlation_id, message, now_ms)
         elif isinstance(message, MetadataApplied):
             self._metadata_applied(message, now_ms)
 
     def _serve(self, source: NodeId, correlation_id: int, request: ControlRequest, now_ms: int) -> None:
-        host = self._parts.controller_host
+        host = self._components.controller_host
         if host is None:
             raise PeerError(f"node {source} takes this node for a controller")
         begun_ms = self._clock_ms()
@@ -622,24 +625,24 @@ class BrokerNode:
             now_ms,
             wall_offset_ms=self.wall_offset_ms,
         )
-        self._parts.counts.waits_for_controller[rounded(begun_ms - now_ms)] += 1
-        self._parts.counts.decisions[rounded(self._clock_ms() - begun_ms)] += 1
+        self._components.counts.waits_for_controller[rounded(begun_ms - now_ms)] += 1
+        self._components.counts.decisions[rounded(self._clock_ms() - begun_ms)] += 1
 
     def _deliver_reply(self, to: NodeId, correlation_id: int, reply: ControlReply, now_ms: int) -> None:
         if to == self.config.node_id:
-            self._parts.channel.reply(correlation_id, reply, now_ms)
+            self._components.channel.reply(correlation_id, reply, now_ms)
         else:
-            self._parts.links.send(to, reply, correlation_id)
+            self._components.links.send(to, reply, correlation_id)
 
     def _send_request(self, to: NodeId, correlation_id: int, request: ControlRequest) -> bool:
         if to == self.config.node_id:
             self._local.append((correlation_id, request))
             return True
         message: ControlMessage = request
-        return self._parts.links.send(to, message, correlation_id)
+        return self._components.links.send(to, message, correlation_id)
 
     def _connection_lost(self, node_id: NodeId, now_ms: int) -> None:
-        parts = self._parts
+        parts = self._components
         parts.services.suspects.suspect(node_id, now_ms)
         parts.channel.connection_lost(node_id, now_ms)
         if parts.controller is not None:
@@ -649,21 +652,21 @@ class BrokerNode:
 
     def _may_be_fenced_early(self, disconnected: NodeId) -> bool:
         """Whether a controller may take this node for crashed: the active one, or the one that the disconnected voters can elect."""
-        controller, state = self._parts.channel.controller, self._parts.raft.state
+        controller, state = self._components.channel.controller, self._components.raft.state
         if controller not in (self.config.node_id, NO_NODE):
             return disconnected == controller
-        unconnected = [voter for voter in state.other_voters if not self._parts.links.is_connected(voter)]
+        unconnected = [voter for voter in state.other_voters if not self._components.links.is_connected(voter)]
         return disconnected in unconnected and (controller == NO_NODE or len(unconnected) >= state.majority)
 
     def _peer_restarted(self, node_id: NodeId, incarnation_id: bytes) -> None:
         """Another process has introduced itself as that node, so the one with this incarnation id has ended."""
-        self._parts.raft.peer_lost(node_id, self._now_ms)
-        if self._parts.controller is not None:
-            self._parts.controller.broker_lost(node_id, incarnation_id, self._now_ms)
+        self._components.raft.peer_lost(node_id, self._now_ms)
+        if self._components.controller is not None:
+            self._components.controller.broker_lost(node_id, incarnation_id, self._now_ms)
 
     def _peer_unreachable(self, node_id: NodeId) -> None:
         """That node has probably crashed, so failover begins without waiting for timeouts. A wrong guess costs an election."""
-        parts = self._parts
+        parts = self._components
         parts.raft.peer_lost(node_id, self._now_ms)
         parts.replicas.unreachable.refused(node_id, self._now_ms)
         broker = parts.services.image.brokers.get(node_id)
@@ -671,22 +674,22 @@ class BrokerNode:
             parts.controller.broker_unreachable(node_id, broker.incarnation_id, self._now_ms)
 
     def _peer_connected(self, node_id: NodeId) -> None:
-        parts = self._parts
+        parts = self._components
         parts.services.suspects.cleared(node_id)
         parts.replicas.unreachable.forget(node_id)
         if parts.controller is not None:
             parts.controller.broker_connected(node_id)
 
     def _probe(self, node_id: NodeId) -> None:
-        broker = self._parts.services.image.brokers.get(node_id)
+        broker = self._components.services.image.brokers.get(node_id)
         if broker is not None and not broker.fenced and broker.endpoints:
             endpoint = broker.endpoints[0]
-            self._parts.links.probe(node_id, endpoint.host, endpoint.port)
+            self._components.links.probe(node_id, endpoint.host, endpoint.port)
 
-    def _touch(self, connection: Connection) -> None:
+    def _schedule_flush(self, connection: Connection) -> None:
         if not connection.touched:
             connection.touched = True
-            self._touched.append(connection)
+            self._to_flush.append(connection)
 
     def _close(self, connection: Connection, reason: str) -> None:
         self._effects.append(CloseConnection(connection, reason))

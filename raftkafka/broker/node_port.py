@@ -1,7 +1,7 @@
 """What a shell asks of the node that it runs: events in, effects out. `broker.node.BrokerNode` is one; tests use smaller ones.
 
 The contract of both shells
-- Every call is made from one thread, none from within another; after a group of events the shell calls `settle` once and carries out
+- Every call is made from one thread, none from within another; after a group of events the shell calls `process_pending` once and carries out
   what it returns, in order, before the next event.
 - `connection_closed` comes exactly once for each `connection_opened`, whoever closed it, and no frame of that connection comes after it.
 - An `OpenLink` is answered by `link_opened` or `link_closed`; `link_closed` comes at most once for it, and never after the node has asked
@@ -55,6 +55,6 @@ class NodePort(Protocol):
 
     def next_deadline_ms(self) -> int: ...
 
-    def settle(self, now_ms: int) -> Sequence[NodeEffect]: ...
+    def process_pending(self, now_ms: int) -> Sequence[NodeEffect]: ...
 
     def begin_shutdown(self, now_ms: int) -> None: ...

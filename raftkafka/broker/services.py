@@ -67,13 +67,13 @@ class Services:
     log_levels: LogLevels = attrs.field(factory=LogLevels)
     applied_offset: int = -1
     """Up to where (inclusive) the metadata is applied and all replicas are what it says; `image` may be ahead of them."""
-    has_roles: bool = False
+    has_assumed_roles: bool = False
     """Whether the logs are open, and every replica has been what the metadata says: until then this broker wants to be fenced."""
     close_connection: Callable[[Connection, str], None]
     failures: Failures
     authorizer: Authorizer | None = None
     """Who may do what; None where everybody may do everything."""
-    knows_rights: Callable[[int], bool]
+    has_current_acls: Callable[[int], bool]
     """Whether a right that was taken away is known here, at this time in ms, when the controller says that it is gone."""
     check_tls: Callable[[Mapping[str, str], Collection[str]], None] | None = None
     """Raises `TlsError` when a listener could not have TLS with other dynamic settings of this broker, of which some were named; None where
@@ -82,7 +82,7 @@ class Services:
     share: ShareGroups = attrs.field(init=False)
     """Set by the node as soon as it has its parts."""
 
-    def count_refusals(self, api_key: int, results: Sequence[PartitionResult]) -> None:
+    def count_partition_errors(self, api_key: int, results: Sequence[PartitionResult]) -> None:
         """An answer to Produce or Fetch has these errors."""
         self.requests.refused(api_key, results)
         by_name, by_id = self.image.topics.by_name, self.image.topics.by_id
@@ -95,7 +95,7 @@ class Services:
         self.failures.refusal(error, **request, peer=connection.peer)
         self.close_connection(connection, "a request failed that had to be answered")
 
-    def sends_away(self, connection: Connection) -> bool:
+    def disconnect_if_isolated(self, connection: Connection) -> bool:
         """Disconnects a client whom only a broker that hears the controller can serve, if this one does not; whether it did.
 
         librdkafka asks the same broker again and again as long as it has no connection to another one. Nobody goes who is owed more here.
@@ -105,7 +105,7 @@ class Services:
         self.close_connection(connection, "this broker is cut off from the controller, and others are not")
         return True
 
-    def hold_back(self, connection: Connection, client_id: str | None, now_ms: int) -> int:
+    def apply_request_quota(self, connection: Connection, client_id: str | None, now_ms: int) -> int:
         """Mutes a client's connection for what its earlier requests took of `request_percentage`; returns for how long, in ms."""
         throttle_ms = self.quotas.request_wait_ms(client_id, now_ms)
         if throttle_ms:

@@ -282,8 +282,8 @@ class Filmed:
     def next_deadline_ms(self) -> int:
         return self.node.next_deadline_ms()
 
-    def settle(self, now_ms: int) -> Sequence[NodeEffect]:
-        effects = self.node.settle(now_ms)
+    def process_pending(self, now_ms: int) -> Sequence[NodeEffect]:
+        effects = self.node.process_pending(now_ms)
         self._film(lambda camera: _show(effects, camera))
         return effects
 

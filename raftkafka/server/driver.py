@@ -70,7 +70,7 @@ class Usage:
 
 
 class NodeDriver:
-    """Holds the node; everything that happens to it goes through here or is followed by `settle`."""
+    """Holds the node; everything that happens to it goes through here or is followed by `process_pending`."""
 
     def __init__(self, *, node: NodePort, disk: Disk, clock: NodeClock, nursery: trio.Nursery, observe: Callable[[Observed], None]) -> None:
         self.node = node
@@ -94,22 +94,22 @@ class NodeDriver:
         now_ms = self.now_ms()
         self.node.wall_offset_ms = self.clock.wall_offset_ms()
         self.node.start(now_ms, now_ms + self.node.wall_offset_ms)
-        self.settle(now_ms)
+        self.process_pending(now_ms)
 
     def begin_shutdown(self) -> None:
         """Asks the node to hand over and stop; `stopped` is set when it has."""
         now_ms = self.now_ms()
         self.node.begin_shutdown(now_ms)
         self.stopping.set()
-        self.settle(now_ms)
+        self.process_pending(now_ms)
 
-    def settle(self, now_ms: int) -> None:
+    def process_pending(self, now_ms: int) -> None:
         """Carries out what the node wants done by now, and moves the timer when its next deadline is nearer than before."""
         if self.failed:
             return
         node = self.node
         try:
-            for effect in node.settle(now_ms):
+            for effect in node.process_pending(now_ms):
                 if type(effect) is Flush:
                     connection = effect.connection
                     stream = connection.handle
@@ -162,7 +162,7 @@ class NodeDriver:
         except BaseException:
             self.failed = True
             raise
-        self.settle(now_ms)
+        self.process_pending(now_ms)
 
     def _carry_out(self, effect: NodeEffect) -> None:
         match effect:

@@ -65,7 +65,7 @@ class Link:
         return True
 
     def turn_ended(self, now_ms: int) -> None:
-        self._driver.settle(now_ms)
+        self._driver.process_pending(now_ms)
 
     def must_pause(self) -> bool:
         return False

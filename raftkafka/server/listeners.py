@@ -115,7 +115,7 @@ class InboundConnection:
 
     def turn_ended(self, now_ms: int) -> None:
         self._counted = self._unsent_now = 0
-        self._driver.settle(now_ms)
+        self._driver.process_pending(now_ms)
         if self.connection.is_follower:
             self.stream.lane = None  # the acknowledgements of all producers come on it
 

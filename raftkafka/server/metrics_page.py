@@ -8,7 +8,7 @@ from urllib.parse import parse_qs
 
 import trio
 
-from raftkafka.broker.components import Parts
+from raftkafka.broker.components import Components
 from raftkafka.broker.metrics.page import metrics_page
 from raftkafka.broker.metrics.text import Bits, chosen, family, gauge
 from raftkafka.operating_system import disk_io_bytes, open_file_limit, process_usage
@@ -21,7 +21,7 @@ PIECE_CHARACTERS = 32 * 1024
 STARTED_SECONDS = time.time()
 
 
-def metrics_route(parts: Parts) -> Route:
+def metrics_route(parts: Components) -> Route:
     """Answers with the page, and lets others have their turn between its bits. Only the metrics named by `name[]` are there, if any is."""
 
     async def answer(exchange: Exchange) -> None:

@@ -133,8 +133,8 @@ class Obedient:
         late_ms = sum(order.late_ms for order in orders)
         self._held.append(_Held(connection=conn, gate=gate, answer=answer, late_ms=late_ms, lost=lost, instead=instead))
 
-    def settle(self, now_ms: int) -> Sequence[NodeEffect]:
-        effects = self.node.settle(now_ms)
+    def process_pending(self, now_ms: int) -> Sequence[NodeEffect]:
+        effects = self.node.process_pending(now_ms)
         if not self._held and not self._effects:
             return effects
         own, self._effects = self._effects, []

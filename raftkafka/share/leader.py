@@ -83,10 +83,10 @@ class ShareLeader:
 
     @property
     def has_work(self) -> bool:
-        """Whether `settle` has something to do."""
+        """Whether `process_pending` has something to do."""
         return bool(self._ready)
 
-    def settle(self, instant: Instant) -> None:
+    def process_pending(self, instant: Instant) -> None:
         """Looks again for records for those who may get some now."""
         while self._ready:
             fetch = next(iter(self._ready))

@@ -282,7 +282,7 @@ class SimProcess:
         node.wall_offset_ms = machine.clock.wall_offset_ms
         try:
             event(now_ms)
-            effects = node.settle(now_ms)
+            effects = node.process_pending(now_ms)
         except KilledMidStep as interrupted:
             self._surroundings.trace.line(machine.name, f"is interrupted before it changes {interrupted}")
             machine.kill()

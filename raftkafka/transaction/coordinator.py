@@ -141,7 +141,7 @@ class TransactionCoordinator:
         """When `tick` has something to do at the earliest."""
         return min(self._runtime.next_deadline_ms(), self._markers.next_deadline_ms())
 
-    def settle(self, now_ms: int, wall_ms: int) -> list[MarkerBatch]:
+    def process_pending(self, now_ms: int, wall_ms: int) -> list[MarkerBatch]:
         """Ends the transactions that have all their markers; returns the markers to be sent, each to be given back with `answered`."""
         # Markers of a committed decision are safe to send during a lapse, but the record that completes the transaction has to wait.
         for ending in () if self._runtime.is_cut_off else self._markers.finished():

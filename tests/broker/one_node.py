@@ -147,7 +147,7 @@ class OneNode:
         connection.out.clear()
 
     def _settle(self) -> None:
-        effects = list(self.node.settle(self.now_ms))
+        effects = list(self.node.process_pending(self.now_ms))
         while effects:
             effect = effects.pop(0)
             match effect:
@@ -156,7 +156,7 @@ class OneNode:
                 case Persist():
                     self.disk.persist(effect)
                     self.node.persisted(effect.token, self.now_ms)
-                    effects.extend(self.node.settle(self.now_ms))
+                    effects.extend(self.node.process_pending(self.now_ms))
                 case CloseConnection():
                     self._take_sent(effect.connection)  # what is owed for the requests before
                     self.closed.append((effect.connection, effect.reason))

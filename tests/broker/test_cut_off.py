@@ -31,7 +31,7 @@ def lose_session(node: OneNode) -> None:
     lifecycle = node.node.parts.lifecycle
     assert lifecycle is not None
     lifecycle.session.is_lost = lambda now_ms: True  # type: ignore[method-assign]
-    lifecycle.hurry(node.now_ms)
+    lifecycle.heartbeat_now(node.now_ms)
     node.run(1_100)
     assert lifecycle.session.is_expired(node.now_ms)
 

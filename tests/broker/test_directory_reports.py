@@ -82,13 +82,13 @@ class Told:
 def test_assignment_is_told_again_until_it_is_taken() -> None:
     told = Told()
     told.logs.create(KEY, "events", LogConfig(), 0, is_new=False)
-    told.reports.settle(0)
+    told.reports.process_pending(0)
     assert told.last() == (A, True)
-    told.reports.settle(1)
+    told.reports.process_pending(1)
     assert len(told.sent) == 1  # it is on its way
     told.answer(ErrorCode.STALE_BROKER_EPOCH)
     assert told.reports.next_deadline_ms() == 51
-    told.reports.settle(51)
+    told.reports.process_pending(51)
     assert (len(told.sent), told.last()) == (2, (A, True))
 
 
@@ -96,11 +96,11 @@ def test_log_that_was_made_anew_is_told_of_once_though_it_moves_before_that_is_s
     """It had caught up meanwhile, and the second report took its eligibility away again (found by a seed of the profile log-dirs)."""
     told = Told()
     told.logs.create(KEY, "events", LogConfig(), 0, is_new=False)
-    told.reports.settle(0)
+    told.reports.process_pending(0)
     assert told.last() == (A, True)
     told.logs.placement.put(KEY, told.logs.placement.directories[1])
     told.answer()
-    told.reports.settle(100)
+    told.reports.process_pending(100)
     assert told.last() == (B, False)
 
 

@@ -21,7 +21,7 @@ def produce(node: OneNode) -> list[NodeEffect]:
     request = ProduceRequest(acks=-1, timeout_ms=1_000, topic_data=[TopicProduceData(name="orders", partition_data=[data])])
     frame = bytearray(encode_request(0, 9, 1, "test", request)[4:])
     node.node.frame_received(node.connect(), memoryview(frame), node.now_ms)
-    return node.node.settle(node.now_ms)
+    return node.node.process_pending(node.now_ms)
 
 
 def says_anything(effects: list[NodeEffect]) -> bool:
@@ -49,10 +49,10 @@ def test_a_node_whose_only_log_directory_cannot_be_synced_ends() -> None:
     while not any(isinstance(effect, Persist) for effect in effects):
         node.now_ms += 1
         node.node.tick(node.now_ms)
-        effects = node.node.settle(node.now_ms)
+        effects = node.node.process_pending(node.now_ms)
     (persist,) = [effect for effect in effects if isinstance(effect, Persist)]
     node.node.persist_failed(persist.token, DiskError("data/orders-0", "input/output error"), node.now_ms)
-    assert len(halts(node.node.settle(node.now_ms))) == 1
+    assert len(halts(node.node.process_pending(node.now_ms))) == 1
 
 
 def test_a_node_with_another_log_directory_goes_on() -> None:
@@ -70,7 +70,7 @@ def test_damaged_bytes_of_one_log_do_not_end_the_node() -> None:
     node.create_topic("orders")
     (log,) = [log for log in node.node.parts.logs if log.topic == "orders"]
     log.failed(CorruptRecord("a batch is damaged"))
-    assert halts(node.node.settle(node.now_ms)) == []
+    assert halts(node.node.process_pending(node.now_ms)) == []
 
 
 def test_a_clean_stop_goes_on_when_a_disk_fails_and_leaves_no_marker() -> None:

@@ -180,6 +180,6 @@ def test_broker_does_not_ask_to_be_fenced_because_the_controller_was_silent() ->
 
 def test_broker_that_has_asked_to_shut_down_may_miss_a_confirmed_acl_change() -> None:
     life = Life()
-    assert life.lifecycle.is_waited_for
+    assert life.lifecycle.is_awaited_by_controller
     life.stop_at(100)
-    assert not life.lifecycle.is_waited_for
+    assert not life.lifecycle.is_awaited_by_controller

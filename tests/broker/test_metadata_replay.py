@@ -79,7 +79,7 @@ def test_replicas_take_up_their_roles_in_bits() -> None:
         replicas = [node.node.parts.replicas.partition(log.key) for log in node.node.parts.logs]
         hosted.append(sum(replica is not None for replica in replicas))
         led.append(sum(replica is not None and replica.leader is not None for replica in replicas))
-        assert hosted[-1] == 600 or not node.node.parts.services.has_roles
+        assert hosted[-1] == 600 or not node.node.parts.services.has_assumed_roles
     assert len(set(hosted)) > 5
     assert len(set(led)) > 5
     assert node.node.parts.slices.longest_bit_us <= BIT_US
@@ -99,15 +99,15 @@ def test_snapshot_may_interrupt_the_replay_and_the_writing_of_a_snapshot_at_any_
         node = OneNode(is_up=False, **{"metadata.log.max.record.bytes.between.snapshots": "1"}).node
         flow, tasks = node._metadata, node.parts.slices
         flow.take(Committed(tuple(entries[:6])), 0)
-        flow.settle(0)
+        flow.process_pending(0)
         for _ in range(steps):
             tasks.run(0)
-            flow.settle(0)
+            flow.process_pending(0)
         was_running = bool(tasks)
         saved.clear()
         flow.take(SnapshotLoaded(7, 1, to_snapshot(snapshot)), 0)
         flow.take(Committed(tuple(entries[7:])), 0)
-        while flow.settle(0) or tasks:
+        while flow.process_pending(0) or tasks:
             tasks.run(0)
         assert node.parts.services.image == expected
         assert saved == [8]

@@ -34,8 +34,8 @@ def stopped_cleanly_in(epoch: int) -> SimDisk:
     return disk
 
 
-def settle(node: BrokerNode, disk: SimDisk) -> None:
-    effects: list[NodeEffect] = node.settle(START_MS)
+def process_pending(node: BrokerNode, disk: SimDisk) -> None:
+    effects: list[NodeEffect] = node.process_pending(START_MS)
     while effects or node.next_deadline_ms() <= START_MS:
         for effect in effects:
             if isinstance(effect, Persist):
@@ -43,17 +43,17 @@ def settle(node: BrokerNode, disk: SimDisk) -> None:
                 node.persisted(effect.token, START_MS)
         if node.next_deadline_ms() <= START_MS:
             node.tick(START_MS)
-        effects = node.settle(START_MS)
+        effects = node.process_pending(START_MS)
 
 
 def test_a_process_that_never_registered_leaves_the_marker_as_it_found_it() -> None:
     """Else a broker that is stopped again before its controllers are up would lose its place as an eligible leader (KIP-966)."""
     disk = stopped_cleanly_in(epoch=7)
     node = node_on(disk)
-    settle(node, disk)
+    process_pending(node, disk)
     assert disk.read_file(MARKER) == b""
     node.begin_shutdown(START_MS)
-    settle(node, disk)
+    process_pending(node, disk)
     assert node.stopped
     assert decode_clean_shutdown(disk.read_file(MARKER)) == 7
 
@@ -62,7 +62,7 @@ def test_a_node_that_cannot_withdraw_the_marker_of_the_last_stop_does_not_serve(
     disk = stopped_cleanly_in(epoch=7)
     node = node_on(disk)
     node.tick(START_MS)
-    for effect in node.settle(START_MS):
+    for effect in node.process_pending(START_MS):
         if isinstance(effect, Persist) and any(write.path == MARKER for write in effect.writes):
             node.persist_failed(effect.token, DiskError(MARKER, "I/O error"), START_MS)
-    assert any(isinstance(effect, Halt) for effect in node.settle(START_MS))
+    assert any(isinstance(effect, Halt) for effect in node.process_pending(START_MS))

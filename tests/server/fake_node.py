@@ -124,7 +124,7 @@ class FakeNode:
     def next_deadline_ms(self) -> int:
         return self.deadline_ms
 
-    def settle(self, now_ms: int) -> Sequence[NodeEffect]:
+    def process_pending(self, now_ms: int) -> Sequence[NodeEffect]:
         effects, self.effects = self.effects, []
         for conn in self._touched:
             conn.touched = False

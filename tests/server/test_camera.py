@@ -37,7 +37,7 @@ def test_a_question_and_its_answer_are_told() -> None:
     client = connection()
     node.connection_opened(client)
     node.frame_received(client, request(1), one.now_ms)
-    node.settle(one.now_ms)
+    node.process_pending(one.now_ms)
     told = [(row[1], row[2], row[4], row[5], row[7]) for row in camera.take()["messages"] if row[7] == "Metadata"]
     assert told == [("a client", "n1", "client", False, "Metadata"), ("n1", "a client", "client", True, "Metadata")]
     assert client.out, "the answer is there for the shell"
@@ -48,7 +48,7 @@ def test_who_looks_on_is_not_told_of() -> None:
     camera = Camera(one.node, without={"a client"})
     node.cameras.append(camera)
     node.frame_received(connection(), request(1), one.now_ms)
-    node.settle(one.now_ms)
+    node.process_pending(one.now_ms)
     assert [row for row in camera.take()["messages"] if row[7] == "Metadata"] == []
 
 
@@ -75,7 +75,7 @@ def test_the_answer_to_another_node_is_told_where_it_is_made_and_its_request_whe
     other.node_id = NodeId(2)
     node.connection_opened(other)
     node.frame_received(other, request(1), one.now_ms)
-    node.settle(one.now_ms)
+    node.process_pending(one.now_ms)
     take = camera.take()
     assert [row[1] for row in take["arrived"]] == ["n2"]
     assert [(row[1], row[2], row[5], row[7]) for row in take["messages"] if row[7] == "Metadata"] == [("n1", "n2", True, "Metadata")]
@@ -117,7 +117,7 @@ def test_a_camera_that_fails_is_taken_away_and_the_node_goes_on() -> None:
     camera._reader = None  # type: ignore[assignment]
     client = connection()
     node.frame_received(client, request(1), one.now_ms)
-    node.settle(one.now_ms)
+    node.process_pending(one.now_ms)
     assert client.out
     assert node.cameras == []
     assert isinstance(camera.failure, AttributeError)

@@ -63,7 +63,7 @@ class World:
     def pass_time(self, milliseconds: int) -> None:
         self.now_ms += milliseconds
         self.leader.tick(self.instant)
-        self.leader.settle(self.instant)
+        self.leader.process_pending(self.instant)
 
     def coordinator_answers(self) -> None:
         while self.questions:
@@ -71,7 +71,7 @@ class World:
 
     def coordinator_answers_once(self) -> None:
         self.questions.popleft()(self.instant)
-        self.leader.settle(self.instant)
+        self.leader.process_pending(self.instant)
 
     def fetch(self, *said: AcknowledgementBatch, **fields: int) -> None:
         partition = FetchPartition(partition_index=0, acknowledgement_batches=list(said))

@@ -131,7 +131,7 @@ class FakeBroker:
     def begin_shutdown(self, now_ms: int) -> None:
         self.stopped = True
 
-    def settle(self, now_ms: int) -> Sequence[NodeEffect]:
+    def process_pending(self, now_ms: int) -> Sequence[NodeEffect]:
         effects, self.effects = self.effects, []
         return effects
 

@@ -89,7 +89,7 @@ class PingNode:
     def next_deadline_ms(self) -> int:
         return self.deadline_ms
 
-    def settle(self, now_ms: int) -> Sequence[NodeEffect]:
+    def process_pending(self, now_ms: int) -> Sequence[NodeEffect]:
         effects, self.effects = self.effects, []
         return effects
 

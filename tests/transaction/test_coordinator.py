@@ -19,10 +19,10 @@ def test_markers_go_out_when_the_decision_is_committed_and_not_before() -> None:
     world.add(producer, ORDERS, CLICKS)
     world.log.commits_at_once = False
     answers = world.end(producer)
-    assert (answers, world.settle()) == ([], [])
+    assert (answers, world.process_pending()) == ([], [])
     world.commit()
     assert answers == [(ErrorCode.NONE, Producer(producer.producer_id, 1))]
-    assert {batch.node_id for batch in world.settle()} == {1, 2}
+    assert {batch.node_id for batch in world.process_pending()} == {1, 2}
     world.write_markers()
     assert world.transaction.status is TransactionStatus.COMPLETE_COMMIT
 
@@ -38,8 +38,8 @@ def test_a_successor_finishes_what_was_decided_and_forgets_what_was_not() -> Non
     world.end(producer)
     world.commit()
     world.fail_over()
-    assert [marker.transaction_result for batch in world.settle() for marker in batch.request().markers] == [True]
-    assert world.settle()[0].request().markers[0].coordinator_epoch == 3
+    assert [marker.transaction_result for batch in world.process_pending() for marker in batch.request().markers] == [True]
+    assert world.process_pending()[0].request().markers[0].coordinator_epoch == 3
 
 
 def test_a_transaction_whose_markers_are_in_before_its_coordinator_has_begun_is_finished(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -50,7 +50,7 @@ def test_a_transaction_whose_markers_are_in_before_its_coordinator_has_begun_is_
     world.add(producer, ORDERS)
     world.end(producer)
     world.fail_over(answers_at_once=True)
-    world.settle()
+    world.process_pending()
     assert world.transaction.status is TransactionStatus.COMPLETE_COMMIT
 
 
@@ -109,7 +109,7 @@ def test_a_marker_follows_the_leader_and_is_sent_until_it_is_in() -> None:
     world.end(producer)
     world.leaders[ORDERS] = NodeId(3)
     world.coordinator.leaders_changed()
-    assert {batch.node_id for batch in world.settle()} == {1, 2, 3}
+    assert {batch.node_id for batch in world.process_pending()} == {1, 2, 3}
     world.write_markers(ErrorCode.NOT_ENOUGH_REPLICAS)
     assert world.transaction.status is TransactionStatus.PREPARE_COMMIT
     world.leaders[CLICKS] = NO_NODE
@@ -118,7 +118,7 @@ def test_a_marker_follows_the_leader_and_is_sent_until_it_is_in() -> None:
     assert world.transaction.status is TransactionStatus.PREPARE_COMMIT, "one partition has no leader"
     del world.leaders[CLICKS]
     world.coordinator.leaders_changed()
-    world.settle()
+    world.process_pending()
     assert world.transaction.status is TransactionStatus.COMPLETE_COMMIT, "and now it is deleted"
 
 
@@ -130,7 +130,7 @@ def test_a_partition_is_added_when_the_coordinator_knows_where_its_marker_goes()
     world.leaders[new] = NodeId(3)
     assert world.add(producer, ORDERS, new) == [ErrorCode.NONE]
     world.end(producer)
-    assert {batch.node_id for batch in world.settle()} == {1, 3}
+    assert {batch.node_id for batch in world.process_pending()} == {1, 3}
 
 
 def test_a_transaction_that_takes_too_long_is_aborted() -> None:
@@ -163,7 +163,7 @@ def test_describe_shows_the_partitions_that_still_lack_their_marker() -> None:
     producer = world.init()
     world.add(producer, ORDERS, CLICKS)
     world.end(producer)
-    batch = next(each for each in world.settle() if each.node_id == 1)
+    batch = next(each for each in world.process_pending() if each.node_id == 1)
     world.sent = [batch]
     world.write_markers()
     answers: list[DescribeTransactionsResponse] = []

@@ -53,7 +53,7 @@ def test_markers_written_during_a_lapse_complete_the_transaction_afterwards() ->
     world.write_markers()
     assert world.transaction.status is TransactionStatus.PREPARE_COMMIT
     lapse(world, 100)
-    assert world.settle() == []
+    assert world.process_pending() == []
     assert world.transaction.status is TransactionStatus.COMPLETE_COMMIT
 
 
@@ -66,4 +66,4 @@ def test_markers_use_the_new_epoch_when_leadership_moved_away_and_back() -> None
     world.write_markers(ErrorCode.TRANSACTION_COORDINATOR_FENCED)
     world.coordinator.elected(0, 3, *world.time)
     world.advance(100)
-    assert [marker.coordinator_epoch for batch in world.settle() for marker in batch.request().markers] == [3]
+    assert [marker.coordinator_epoch for batch in world.process_pending() for marker in batch.request().markers] == [3]

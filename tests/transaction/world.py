@@ -88,17 +88,17 @@ class World:
             self.coordinator.tick(*self.time)
             while self.slices:
                 self.slices.run(self.now_ms)
-            self.settle()
+            self.process_pending()
         self.now_ms = end_ms
 
-    def settle(self) -> list[MarkerBatch]:
+    def process_pending(self) -> list[MarkerBatch]:
         """The markers that are on their way."""
-        self.sent += self.coordinator.settle(*self.time)
+        self.sent += self.coordinator.process_pending(*self.time)
         return self.sent
 
     def write_markers(self, code: ErrorCode = ErrorCode.NONE) -> None:
         """The brokers answer all that was sent."""
-        for batch in self.settle():
+        for batch in self.process_pending():
             request = batch.request()
             markers = [
                 WritableTxnMarkerResult(
@@ -118,7 +118,7 @@ class World:
             ]
             self.coordinator.answered(batch, WriteTxnMarkersResponse(markers=markers))
         self.sent = []
-        self.settle()
+        self.process_pending()
 
     @property
     def transaction(self) -> Transaction:

@@ -83,7 +83,7 @@ def right_to_share(services: Services, context: RequestContext) -> Callable[[Top
 
 def sends_reader_away(services: Services, context: RequestContext) -> bool:
     """Disconnects who asks for records while this broker cannot be sure of his rights; whether it did."""
-    if services.authorizer is None or services.knows_rights(context.now_ms):
+    if services.authorizer is None or services.has_current_acls(context.now_ms):
         return False
     services.close_connection(context.connection, "this broker may not know yet which rights were taken away: others do")
     return True

@@ -9,7 +9,7 @@ Sources: KIP-226.
 
 from __future__ import annotations
 
-from raftkafka.broker.components import Parts, cleaner_settings
+from raftkafka.broker.components import Components, cleaner_settings
 from raftkafka.broker.config.broker_config import BrokerConfig
 from raftkafka.metadata.configs import CLUSTER_DEFAULT, ResourceType
 from raftkafka.metadata.image import MetadataDelta, MetadataImage
@@ -21,21 +21,21 @@ MOVE_RATE = "replica.alter.log.dirs.io.max.bytes.per.second"
 class DynamicSettings:
     """Brings the settings of the image into effect, over those that the process was started with."""
 
-    def __init__(self, parts: Parts) -> None:
-        self._parts = parts
+    def __init__(self, parts: Components) -> None:
+        self._components = parts
         self._started_with: BrokerConfig = parts.services.config
         self._verify_transactions()
 
     def apply(self, image: MetadataImage, delta: MetadataDelta) -> None:
         """Takes over what changed."""
-        services = self._parts.services
+        services = self._components.services
         if any(resource_type == ResourceType.BROKER for resource_type, _ in delta.changed_configs):
             own = image.configs.get(ResourceType.BROKER, str(services.node_id))
             overrides = {**image.configs.get(ResourceType.BROKER, CLUSTER_DEFAULT), **own}
             services.config = self._started_with.dynamic(overrides)
-            self._parts.logs.cleaner.configure(cleaner_settings(services.config))
-            self._parts.logs.placement.cordon(services.config.cordoned_log_dirs)
-            self._parts.logs.moves.limit(int(overrides.get(MOVE_RATE, LONG_MAX)))
+            self._components.logs.cleaner.configure(cleaner_settings(services.config))
+            self._components.logs.placement.cordon(services.config.cordoned_log_dirs)
+            self._components.logs.moves.limit(int(overrides.get(MOVE_RATE, LONG_MAX)))
             services.connections.configure(services.config, image.quotas)
             self._verify_transactions()
         if delta.quotas_changed:
@@ -44,5 +44,5 @@ class DynamicSettings:
             services.connections.configure(services.config, image.quotas)
 
     def _verify_transactions(self) -> None:
-        verifies = self._parts.services.config.transaction_partition_verification_enable
-        self._parts.replicas.transactional.verifies = self._parts.groups.verifies = verifies
+        verifies = self._components.services.config.transaction_partition_verification_enable
+        self._components.replicas.transactional.verifies = self._components.groups.verifies = verifies

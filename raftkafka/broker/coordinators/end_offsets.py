@@ -7,7 +7,7 @@ from collections.abc import Callable, Mapping, Sequence
 
 from raftkafka.base.errors import ApiError, ErrorCode
 from raftkafka.base.ids import NO_NODE, NodeId, PartitionKey
-from raftkafka.broker.components import Parts
+from raftkafka.broker.components import Components
 from raftkafka.protocol.messages.list_offsets import ListOffsetsPartition, ListOffsetsRequest, ListOffsetsResponse, ListOffsetsTopic
 from raftkafka.replication.offset_queries import LATEST
 
@@ -15,7 +15,7 @@ LIST_OFFSETS_KEY = 2
 
 
 def ask_end_offsets(
-    parts: Parts, keys: Sequence[PartitionKey], done: Callable[[Mapping[PartitionKey, int]], None], *, deadline_ms: int
+    parts: Components, keys: Sequence[PartitionKey], done: Callable[[Mapping[PartitionKey, int]], None], *, deadline_ms: int
 ) -> None:
     """`done` gets the ends that are known by then; a partition whose leader cannot say it is left out."""
     services = parts.services

@@ -26,7 +26,7 @@ import attrs
 from raftkafka.base.ids import NO_NODE, NodeId, PartitionKey, TopicPartition
 from raftkafka.base.observed import observed
 from raftkafka.base.slices import Work
-from raftkafka.broker.components import Parts
+from raftkafka.broker.components import Components
 from raftkafka.broker.coordinators.marker_writes import write_markers
 from raftkafka.coordinator.timers import Instant
 from raftkafka.protocol.messages.find_transaction_owners import FindTransactionOwnersRequest, FindTransactionOwnersResponse
@@ -89,8 +89,8 @@ class _Check:
 class HangingTransactions:
     """Watches the open transactions of the partitions that this node leads."""
 
-    def __init__(self, parts: Parts, defer: Defer) -> None:
-        self._parts = parts
+    def __init__(self, parts: Components, defer: Defer) -> None:
+        self._components = parts
         self._defer = defer
         self._max_timeout_ms = parts.services.config.transaction_max_timeout_ms
         self._interval_ms = min(LONGEST_INTERVAL_MS, max(100, self._max_timeout_ms // 4))
@@ -104,7 +104,7 @@ class HangingTransactions:
             return
         is_first, self._next_scan_ms = self._next_scan_ms == 0, now_ms + self._interval_ms
         if not is_first:
-            self._parts.slices.begin(self._scan(now_ms))
+            self._components.slices.begin(self._scan(now_ms))
 
     def next_deadline_ms(self) -> int:
         return self._next_scan_ms
@@ -112,7 +112,7 @@ class HangingTransactions:
     def _scan(self, now_ms: int) -> Work:
         """Tracks the open transactions, and starts a check if some are late."""
         found: dict[_Open, _Tracked] = {}
-        for key, partition in list(self._parts.replicas.hosted.items()):
+        for key, partition in list(self._components.replicas.hosted.items()):
             if partition.leader is not None:
                 for producer_id, first_offset in partition.log.producers.open_transactions():
                     each = _Open(key, producer_id, first_offset)
@@ -141,7 +141,7 @@ class HangingTransactions:
 
     def _coordinators(self) -> dict[NodeId, list[int]]:
         """The partitions of `__transaction_state` by their leaders."""
-        topic = self._parts.services.image.topics.by_name.get(TRANSACTIONS_TOPIC)
+        topic = self._components.services.image.topics.by_name.get(TRANSACTIONS_TOPIC)
         coordinators: dict[NodeId, list[int]] = {}
         for index, partition in topic.partitions.items() if topic is not None else ():
             coordinators.setdefault(partition.leader, []).append(index)
@@ -151,10 +151,10 @@ class HangingTransactions:
         def done(response: FindTransactionOwnersResponse | None) -> None:
             self._defer(partial(self._answered, check, node_id, response))
 
-        if node_id == self._parts.services.node_id:
-            self._parts.transactions.find_owners(request, done, instant)
+        if node_id == self._components.services.node_id:
+            self._components.transactions.find_owners(request, done, instant)
         else:
-            self._parts.peers.ask(node_id, FIND_OWNERS_KEY, request, done, deadline_ms=instant.now_ms + TIMEOUT_MS)
+            self._components.peers.ask(node_id, FIND_OWNERS_KEY, request, done, deadline_ms=instant.now_ms + TIMEOUT_MS)
 
     def _answered(self, check: _Check, node_id: NodeId, response: FindTransactionOwnersResponse | None, instant: Instant) -> None:
         check.unanswered -= 1
@@ -183,7 +183,7 @@ class HangingTransactions:
 
     def _position(self, each: _Open) -> _Position | None:
         """None if the transaction has ended or this node no longer leads the partition."""
-        partition = self._parts.replicas.partition(each.key)
+        partition = self._components.replicas.partition(each.key)
         if partition is None or partition.leader is None:
             return None
         entry = partition.log.producers.get(each.producer_id)
@@ -196,7 +196,7 @@ class HangingTransactions:
         if reason != tracked.reported:
             tracked.reported = reason
             where = str(tracked.place)
-            self._parts.emit(
+            self._components.emit(
                 observed("late-transaction", partition=where, producer=each.producer_id, offset=each.first_offset, reason=reason)
             )
 
@@ -207,9 +207,9 @@ class HangingTransactions:
             coordinator_epoch=position.coordinator_epoch,
             topics=[WritableTxnMarkerTopic(name=place.topic, partition_indexes=[place.partition])],
         )
-        write_markers(self._parts.services, WriteTxnMarkersRequest(markers=[marker]), _ignore, instant=instant)
+        write_markers(self._components.services, WriteTxnMarkersRequest(markers=[marker]), _ignore, instant=instant)
         if self._position(each) is None:
-            self._parts.emit(
+            self._components.emit(
                 observed("hanging-transaction-aborted", partition=str(place), producer=each.producer_id, offset=each.first_offset)
             )
 

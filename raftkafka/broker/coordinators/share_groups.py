@@ -3,7 +3,7 @@
     coordinator of a group ──initialize, delete, summarize──▶ share coordinators
     leader of a partition  ──read, write───────────────────▶
 
-What concerns this node itself takes no detour over a socket, and waits for the next `settle` all the same: no part is entered at its work.
+What concerns this node itself takes no detour over a socket, and waits for the next `process_pending` all the same: no part is entered at its work.
 All of it is made when somebody first needs it.
 """
 
@@ -26,7 +26,7 @@ from raftkafka.coordinator.share_states import SHARE_STATE_TOPIC, Answered, Ques
 from raftkafka.coordinator.timers import Instant
 
 if TYPE_CHECKING:
-    from raftkafka.broker.components import Parts
+    from raftkafka.broker.components import Components
     from raftkafka.broker.network.connection import Connection
     from raftkafka.share.coordinator import ShareCoordinator
     from raftkafka.share.leader import ShareLeader
@@ -38,8 +38,8 @@ TIMEOUT_MS = 5_000
 class ShareGroups:
     """The two machines of share groups, and the questions under way between them."""
 
-    def __init__(self, parts: Parts) -> None:
-        self._parts = parts
+    def __init__(self, parts: Components) -> None:
+        self._components = parts
         self.log = GroupLog(parts.replicas)
         """`__share_group_state`, as far as this broker leads it."""
         self._leader: ShareLeader | None = None
@@ -55,9 +55,9 @@ class ShareGroups:
             from raftkafka.broker.coordinators.share_log_reader import ReplicasAsSharedLog
             from raftkafka.share.leader import ShareLeader
 
-            services = self._parts.services
+            services = self._components.services
             self._leader = ShareLeader(
-                log=ReplicasAsSharedLog(self._parts.replicas),
+                log=ReplicasAsSharedLog(self._components.replicas),
                 ask=self.ask,
                 settings=SettingsInEffect(share_settings, lambda: services.config, lambda: services.image),
                 session_limit=lambda: services.config.group_share_max_share_sessions,
@@ -75,11 +75,11 @@ class ShareGroups:
         if self._coordinator is None:
             from raftkafka.share.coordinator import ShareCoordinator
 
-            services = self._parts.services
+            services = self._components.services
             self._coordinator = ShareCoordinator(
                 log=self.log,
                 partition_count=self._partition_count,
-                slices=self._parts.slices,
+                slices=self._components.slices,
                 commit_timeout_ms=services.config.share_coordinator_write_timeout_ms,
                 session_lost=self._session_lost,
                 session_expired=self._session_expired,
@@ -95,33 +95,33 @@ class ShareGroups:
 
     def _session_lost(self, now_ms: int) -> bool:
         """Whether the controller may take this broker for dead."""
-        return self._parts.lifecycle is not None and self._parts.lifecycle.session.is_lost(now_ms)
+        return self._components.lifecycle is not None and self._components.lifecycle.session.is_lost(now_ms)
 
     def _session_expired(self, now_ms: int) -> bool:
         """Whether the session has lapsed for longer than requests wait for it."""
-        return self._parts.lifecycle is not None and self._parts.lifecycle.session.is_expired(now_ms)
+        return self._components.lifecycle is not None and self._components.lifecycle.session.is_expired(now_ms)
 
     def _partition_count(self) -> int:
-        topic = self._parts.services.image.topics.by_name.get(SHARE_STATE_TOPIC)
+        topic = self._components.services.image.topics.by_name.get(SHARE_STATE_TOPIC)
         return 0 if topic is None else len(topic.partitions)
 
     # --- the node's side
 
     @property
     def has_work(self) -> bool:
-        """Whether something waits for `settle`."""
+        """Whether something waits for `process_pending`."""
         return bool(self._local) or (self._leader is not None and self._leader.has_work)
 
-    def settle(self, instant: Instant) -> bool:
+    def process_pending(self, instant: Instant) -> bool:
         """Does what concerns this node; whether anything has moved."""
         moved = self.has_work
         while self._local:
-            self._parts.services.failures.call(self._local.popleft(), instant, part="share-groups")
+            self._components.services.failures.call(self._local.popleft(), instant, part="share-groups")
         if self._leader is not None:
-            self._leader.settle(instant)
+            self._leader.process_pending(instant)
         if self._coordinator is not None:
             for event in self._coordinator.drain():
-                self._parts.emit(event)
+                self._components.emit(event)
         return moved
 
     def tick(self, now_ms: int, wall_ms: int) -> None:
@@ -170,7 +170,7 @@ class ShareGroups:
         if not self._partition_count():
             self._create_topic(api, group_id, questions, answered, instant)
             return
-        topic = self._parts.services.image.topics.by_name[SHARE_STATE_TOPIC]
+        topic = self._components.services.image.topics.by_name[SHARE_STATE_TOPIC]
         by_leader: dict[NodeId, list[PartitionKey]] = {}
         for key in questions:
             number = partition_for(str(ShareKey(group_id, key)), len(topic.partitions))
@@ -196,7 +196,7 @@ class ShareGroups:
             answer = _not_available(f"{SHARE_STATE_TOPIC} is being created" if refusal is None else refusal.message)
             self._local.append(partial(answered, dict.fromkeys(questions, answer)))
 
-        create_topics(self._parts.services, [SHARE_STATE_TOPIC], created, now_ms=instant.now_ms)
+        create_topics(self._components.services, [SHARE_STATE_TOPIC], created, now_ms=instant.now_ms)
 
     def _ask_node(
         self,
@@ -209,7 +209,7 @@ class ShareGroups:
     ) -> None:
         if leader == NO_NODE:
             done(dict.fromkeys(questions, _not_available("the share coordinator's partition has no leader now")), instant)
-        elif leader == self._parts.services.node_id:
+        elif leader == self._components.services.node_id:
 
             def told(answers: Mapping[PartitionKey, StateAnswer], _: Instant) -> None:
                 self._local.append(partial(done, answers))
@@ -222,13 +222,13 @@ class ShareGroups:
                 lost = dict.fromkeys(questions, _not_available("the share coordinator did not answer"))
                 self._local.append(partial(done, lost if response is None else {**lost, **answers_in(response)}))
 
-            self._parts.peers.ask(leader, api, request_of(api, group_id, questions), answered, deadline_ms=instant.now_ms + TIMEOUT_MS)
+            self._components.peers.ask(leader, api, request_of(api, group_id, questions), answered, deadline_ms=instant.now_ms + TIMEOUT_MS)
 
     # --- asking where logs end
 
     def ask_end_offsets(self, keys: Sequence[PartitionKey], done: Callable[[Mapping[PartitionKey, int]], None]) -> None:
         """See `group.group_table.AskEndOffsets`."""
-        self._local.append(lambda instant: ask_end_offsets(self._parts, keys, done, deadline_ms=instant.now_ms + TIMEOUT_MS))
+        self._local.append(lambda instant: ask_end_offsets(self._components, keys, done, deadline_ms=instant.now_ms + TIMEOUT_MS))
 
 
 def _not_available(reason: str) -> StateAnswer:

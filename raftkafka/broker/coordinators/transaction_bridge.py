@@ -3,7 +3,7 @@
     coordinator ──WriteTxnMarkers──▶ leaders of partitions, coordinators of groups
                 ◀──AddPartitionsToTxn──
 
-What concerns this node itself takes no detour over a socket, and waits for the next `settle` all the same: no part is entered at its work.
+What concerns this node itself takes no detour over a socket, and waits for the next `process_pending` all the same: no part is entered at its work.
 """
 
 from __future__ import annotations
@@ -14,7 +14,7 @@ from functools import partial
 
 from raftkafka.base.errors import ErrorCode
 from raftkafka.base.ids import NO_NODE, TopicPartition
-from raftkafka.broker.components import Parts
+from raftkafka.broker.components import Components
 from raftkafka.broker.coordinators.hanging_transactions import HangingTransactions
 from raftkafka.broker.coordinators.marker_writes import write_markers
 from raftkafka.coordinator.partitions import partition_for
@@ -40,8 +40,8 @@ TIMEOUT_MS = 5_000
 class TransactionFlow:
     """Carries out what the transaction coordinator and those who ask it want."""
 
-    def __init__(self, parts: Parts) -> None:
-        self._parts = parts
+    def __init__(self, parts: Components) -> None:
+        self._components = parts
         self._local: deque[Callable[[Instant], None]] = deque()
         self._instant = Instant(0, 0)
         parts.replicas.transactional.ask = parts.groups.ask = self._ask
@@ -49,15 +49,15 @@ class TransactionFlow:
 
     @property
     def has_questions(self) -> bool:
-        """Whether something waits for `settle` that this node itself has asked for."""
+        """Whether something waits for `process_pending` that this node itself has asked for."""
         return bool(self._local)
 
-    def settle(self, instant: Instant) -> bool:
+    def process_pending(self, instant: Instant) -> bool:
         """Sends what is to be sent, and does what concerns this node; whether anything has moved."""
         self._instant = instant
-        parts = self._parts
-        moved = parts.peers.settle()
-        for batch in parts.transactions.settle(instant.now_ms, instant.wall_ms):
+        parts = self._components
+        moved = parts.peers.process_pending()
+        for batch in parts.transactions.process_pending(instant.now_ms, instant.wall_ms):
             self._send(batch, instant)
             moved = True
         while self._local:
@@ -67,7 +67,7 @@ class TransactionFlow:
 
     def metadata_changed(self, delta: MetadataDelta) -> None:
         """Partitions have other leaders, brokers may have gone."""
-        parts = self._parts
+        parts = self._components
         for node_id in delta.changed_brokers:
             broker = parts.services.image.brokers.get(node_id)
             if broker is None or broker.fenced:
@@ -78,16 +78,16 @@ class TransactionFlow:
     # Markers
 
     def _send(self, batch: MarkerBatch, instant: Instant) -> None:
-        answered = partial(self._parts.transactions.answered, batch)
+        answered = partial(self._components.transactions.answered, batch)
         request = batch.request()
-        if batch.node_id == self._parts.services.node_id:
+        if batch.node_id == self._components.services.node_id:
 
             def written(response: WriteTxnMarkersResponse) -> None:
                 self._local.append(lambda _: answered(response))  # a follower's fetch brings this about, which wakes no coordinator
 
-            self._local.append(lambda now: write_markers(self._parts.services, request, written, instant=now))
+            self._local.append(lambda now: write_markers(self._components.services, request, written, instant=now))
         else:
-            self._parts.peers.ask(batch.node_id, WRITE_MARKERS_KEY, request, answered, deadline_ms=instant.now_ms + TIMEOUT_MS)
+            self._components.peers.ask(batch.node_id, WRITE_MARKERS_KEY, request, answered, deadline_ms=instant.now_ms + TIMEOUT_MS)
 
     # Questions
 
@@ -96,7 +96,7 @@ class TransactionFlow:
         self._local.append(lambda instant: self._ask_now(question, answered, instant))
 
     def _ask_now(self, question: TransactionQuestion, answered: Answered, instant: Instant) -> None:
-        services = self._parts.services
+        services = self._components.services
         topic = services.image.topics.by_name.get(TRANSACTIONS_TOPIC)
         leader = NO_NODE
         if topic is not None:
@@ -111,11 +111,11 @@ class TransactionFlow:
             def done(response: AddPartitionsToTxnResponse | None) -> None:
                 answered(_codes(question, response), self._instant)
 
-            self._parts.peers.ask(leader, ADD_PARTITIONS_KEY, request, done, deadline_ms=instant.now_ms + TIMEOUT_MS)
+            self._components.peers.ask(leader, ADD_PARTITIONS_KEY, request, done, deadline_ms=instant.now_ms + TIMEOUT_MS)
 
     def _ask_here(self, question: TransactionQuestion, answered: Answered, instant: Instant) -> None:
         """This node is the coordinator."""
-        transactions = self._parts.transactions
+        transactions = self._components.transactions
         producer = Producer(question.producer_id, question.producer_epoch)
 
         def told(codes: Mapping[TopicPartition, ErrorCode]) -> None:

@@ -54,7 +54,7 @@ def handle_frame(services: Services, context: RequestContext, frame: memoryview,
         raise DecodeError(f"a fetch of {len(frame)} bytes is more than a client may ask for at a time")
     elif quotas.limits_fetch or quotas.limits_requests:
         request.max_bytes = min(request.max_bytes, quotas.fetch_bytes(context.client_id))
-        waits_ms = services.hold_back(connection, context.client_id, context.now_ms)
+        waits_ms = services.apply_request_quota(connection, context.client_id, context.now_ms)
 
     kind = FOLLOWERS_FETCH if request.replica_id >= 0 else API_KEY
 
@@ -70,7 +70,7 @@ def handle_frame(services: Services, context: RequestContext, frame: memoryview,
             if reply.error_code:
                 services.requests.refused(kind, [reply])
             if failed:
-                services.count_refusals(kind, failed)
+                services.count_partition_errors(kind, failed)
                 if version >= FIRST_VERSION_WITH_ENDPOINTS:
                     endpoints = node_endpoints(services, failed, context.listener)
             if throttle_ms:

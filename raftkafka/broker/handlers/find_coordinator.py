@@ -34,7 +34,7 @@ def handle(services: Services, request: FindCoordinatorRequest, context: Request
 
     def answer(refusal: ApiError | None) -> None:
         coordinators = [_coordinator(services, topic, key, context.listener, refusal) for key in _keys(request, context.api_version)]
-        if not (any(each.error_code for each in coordinators) and services.sends_away(context.connection)):
+        if not (any(each.error_code for each in coordinators) and services.disconnect_if_isolated(context.connection)):
             respond(_response(coordinators, context.api_version))
 
     if topic in services.image.topics.by_name:

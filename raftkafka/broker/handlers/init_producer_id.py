@@ -38,7 +38,7 @@ def handle(services: Services, request: InitProducerIdRequest, context: RequestC
     def allocated(result: int | ApiError) -> None:
         if isinstance(result, int):
             respond(InitProducerIdResponse(producer_id=result, producer_epoch=0))
-        elif not services.sends_away(context.connection):
+        elif not services.disconnect_if_isolated(context.connection):
             respond(refuse(request, result, context.api_version))
 
     services.producer_ids.allocate(respond.later(allocated), context.now_ms)

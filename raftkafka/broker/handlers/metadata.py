@@ -49,7 +49,7 @@ def handle(services: Services, request: MetadataRequest, context: RequestContext
     missing = _topics_to_create(services, request, context)
 
     def answer() -> None:
-        if not (_should_ask_others(services, request) and services.sends_away(context.connection)):
+        if not (_should_ask_others(services, request) and services.disconnect_if_isolated(context.connection)):
             respond(_describe(services, request, context, {}))
 
     if not missing:
@@ -60,7 +60,7 @@ def handle(services: Services, request: MetadataRequest, context: RequestContext
         return
 
     def created(errors: dict[str, ApiError]) -> None:
-        if not (errors and services.sends_away(context.connection)):
+        if not (errors and services.disconnect_if_isolated(context.connection)):
             respond(_describe(services, request, context, errors))
 
     create_topics(services, missing, respond.later(created), now_ms=context.now_ms)

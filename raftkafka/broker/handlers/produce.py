@@ -79,7 +79,7 @@ def handle_frame(services: Services, context: RequestContext, frame: memoryview,
         def done_silently(results: list[ProducePartitionResult]) -> None:
             failed = [result for result in (*refused, *results) if result.error_code]
             if failed:
-                services.count_refusals(API_KEY, failed)
+                services.count_partition_errors(API_KEY, failed)
                 services.close_connection(connection, "a produce request with acks=0 was refused")
 
         _produce(services, request, entries, context, done_silently)
@@ -94,7 +94,7 @@ def handle_frame(services: Services, context: RequestContext, frame: memoryview,
             endpoints: Sequence[NodeEndpoint] = ()
             failed = [result for result in answered if result.error_code]
             if failed:
-                services.count_refusals(API_KEY, failed)
+                services.count_partition_errors(API_KEY, failed)
                 if context.api_version >= FIRST_VERSION_WITH_ENDPOINTS:
                     endpoints = node_endpoints(services, failed, context.listener)
             if throttle_ms:

@@ -54,7 +54,7 @@ class DirectoryReports:
         self._give_up_ms = FAR_FUTURE_MS
         self._now_ms = 0
 
-    def untold_failures(self) -> tuple[DirectoryId, ...]:
+    def unreported_failures(self) -> tuple[DirectoryId, ...]:
         """The directories that have failed and that the metadata still takes for working ones."""
         broker = self._registration()
         if broker is None or not self._placement.several:
@@ -70,7 +70,7 @@ class DirectoryReports:
             if partition is not None and self._node_id in partition.replicas and (several or partition.directories):
                 self._doubtful[key] = None
 
-    def settle(self, now_ms: int) -> None:
+    def process_pending(self, now_ms: int) -> None:
         """Tells what there is to tell."""
         self._now_ms = now_ms
         if self._placement.news:
@@ -141,8 +141,8 @@ class DirectoryReports:
         failed_count = sum(each.offline_reason is not None for each in self._placement.directories)
         if failed_count != self._failed_count:
             self._failed_count = failed_count
-            if self.untold_failures():
-                self._lifecycle.hurry(now_ms)
+            if self.unreported_failures():
+                self._lifecycle.heartbeat_now(now_ms)
                 self._give_up_ms = min(self._give_up_ms, now_ms + self._failure_timeout_ms)
-        if self._give_up_ms != FAR_FUTURE_MS and not self.untold_failures():
+        if self._give_up_ms != FAR_FUTURE_MS and not self.unreported_failures():
             self._give_up_ms = FAR_FUTURE_MS

@@ -103,13 +103,13 @@ class BrokerLifecycle:
         session: ControllerSession,
         timeout: AdaptiveTimeout,
         lost: Callable[[], bool] = lambda: False,
-        untold_failures: Callable[[], tuple[DirectoryId, ...]] = tuple,
+        unreported_failures: Callable[[], tuple[DirectoryId, ...]] = tuple,
         followed_epoch: Callable[[], int] = lambda: -1,
         traffic: Traffic | None = None,
     ) -> None:
         self.state = BrokerState.STARTING
         self.broker_epoch = -1
-        self.fenced = self._is_told_fenced = True
+        self.fenced = self._last_reply_said_fenced = True
         self.outputs: list[Observed] = []
         self.failure: str | None = None
         """Why the process must end: no controller took its registration in time."""
@@ -117,23 +117,23 @@ class BrokerLifecycle:
         self._timeout = timeout
         self._sent_ms = 0
         """When the request under way was sent."""
-        self._wanted_ms = 0
+        self._requested_timeout_ms = 0
         """The session timeout that it asked for."""
         self._registration_deadline_ms = FAR_FUTURE_MS
-        self._settings_at_start = settings
+        self._read_settings = settings
         self._ready = ready
         self._lost = lost
         self._followed_epoch = followed_epoch
-        self._vouches = False
+        self._claimed_clean_shutdown = False
         """Whether the controller may believe that this broker still has all that the process before it had."""
         self._channel = channel
         self._applied_offset = applied_offset
-        self._untold_failures = untold_failures
+        self._unreported_failures = unreported_failures
         self._traffic: Traffic = traffic or TrafficMeter()
         self._registering = False
         self._heartbeat_in_flight = False
         self._renewals_in_flight = 0
-        self._useless_replies_ms: tuple[int, int] | None = None
+        self._non_renewing_replies_ms: tuple[int, int] | None = None
         """When the first and the last response arrived that did not end the current lapse."""
         self._next_renewal_ms = FAR_FUTURE_MS
         self._next_action_ms = FAR_FUTURE_MS
@@ -145,13 +145,13 @@ class BrokerLifecycle:
         return self.state in (BrokerState.PENDING_CONTROLLED_SHUTDOWN, BrokerState.STOPPED)
 
     @property
-    def takes_back(self) -> bool:
+    def must_retract_clean_shutdown(self) -> bool:
         """Whether the controller may believe that nothing is lost, though the logs say otherwise: it hears that next."""
-        return self._vouches and self._lost()
+        return self._claimed_clean_shutdown and self._lost()
 
     def start(self, now_ms: int) -> None:
         """Begins to register; the settings are taken now, since the disk tells some of them."""
-        self._settings = self._settings_at_start()
+        self._settings = self._read_settings()
         self._next_action_ms = now_ms
         self._registration_deadline_ms = now_ms + self._settings.registration_timeout_ms
 
@@ -161,7 +161,7 @@ class BrokerLifecycle:
         if self.broker_epoch >= 0 and (self.fenced or self.shutting_down) and not self._heartbeat_in_flight:
             self._next_action_ms = min(self._next_action_ms, now_ms)
 
-    def hurry(self, now_ms: int) -> None:
+    def heartbeat_now(self, now_ms: int) -> None:
         """There is something that the controller should hear of at once: a log directory has failed."""
         if self.broker_epoch >= 0 and not self._heartbeat_in_flight:
             self._next_action_ms = min(self._next_action_ms, now_ms)
@@ -169,15 +169,15 @@ class BrokerLifecycle:
     def revoke_session(self, now_ms: int) -> None:
         """A controller may be about to fence this broker without waiting for its session to time out."""
         self.session.revoke(now_ms)
-        self.hurry(now_ms)
+        self.heartbeat_now(now_ms)
 
     def stalled(self, duration_ms: int) -> None:
         """This process did not run for `duration_ms`. The controller is not blamed for that time."""
         self.session.stalled(duration_ms)
         self._registration_deadline_ms += duration_ms
-        if self._useless_replies_ms is not None:
-            first_ms, last_ms = self._useless_replies_ms
-            self._useless_replies_ms = (first_ms + duration_ms, last_ms)
+        if self._non_renewing_replies_ms is not None:
+            first_ms, last_ms = self._non_renewing_replies_ms
+            self._non_renewing_replies_ms = (first_ms + duration_ms, last_ms)
 
     def begin_shutdown(self, now_ms: int) -> None:
         """Asks the controller to move leaders away; `state` becomes STOPPED when the process may end."""
@@ -211,25 +211,25 @@ class BrokerLifecycle:
         self._next_action_ms = FAR_FUTURE_MS
         if self.broker_epoch < 0 and now_ms >= self._registration_deadline_ms:
             self.failure = f"no controller took the registration within {self._settings.registration_timeout_ms} ms"
-        elif self.broker_epoch < 0 or self.takes_back:
+        elif self.broker_epoch < 0 or self.must_retract_clean_shutdown:
             self._register(now_ms)
         elif not self._heartbeat_in_flight:
             self._heartbeat(now_ms)
 
     @property
-    def is_waited_for(self) -> bool:
+    def is_awaited_by_controller(self) -> bool:
         """Whether the controller waits for this broker before it confirms a change, as far as is known here.
 
         The controller stops waiting as soon as it reads a request to shut down, which is before this broker gets the response.
         """
-        return not self._is_told_fenced and not self.session.has_unheard_fencing and not self.shutting_down
+        return not self._last_reply_said_fenced and not self.session.has_unheard_fencing and not self.shutting_down
 
     def _wants_fence(self, timeout_ms: int) -> bool:
         """Whether the logs are not open yet, or the controller's responses keep coming without renewing the session. The controller then
         takes this broker for alive although it serves no client. A broker that gets no responses at all stops sending heartbeats by itself,
         because it soon knows no controller.
         """
-        first_ms, last_ms = self._useless_replies_ms or (0, 0)
+        first_ms, last_ms = self._non_renewing_replies_ms or (0, 0)
         return not self._ready() or last_ms - first_ms >= LATE_SESSIONS * timeout_ms
 
     def check_session(self, now_ms: int) -> None:
@@ -241,7 +241,7 @@ class BrokerLifecycle:
         if state is before:
             return
         if state is SessionState.VALID:
-            self._useless_replies_ms = None
+            self._non_renewing_replies_ms = None
         self._channel.session_changed(is_lost=state is SessionState.EXPIRED)
         self.outputs.append(observed(_SESSION_EVENTS[state], broker_epoch=self.broker_epoch))
 
@@ -252,7 +252,7 @@ class BrokerLifecycle:
         self._sent_ms = now_ms
         settings = self._settings
         nothing_lost = settings.previous_broker_epoch >= 0 and not self._lost()
-        self._vouches = self._vouches or nothing_lost
+        self._claimed_clean_shutdown = self._claimed_clean_shutdown or nothing_lost
         request = RegisterBroker(
             node_id=settings.node_id,
             cluster_id=settings.cluster_id,
@@ -275,7 +275,7 @@ class BrokerLifecycle:
             self._next_action_ms = self._now_ms + REGISTRATION_RETRY_MS
             return
         self.broker_epoch = reply.broker_epoch
-        self._vouches = nothing_lost
+        self._claimed_clean_shutdown = nothing_lost
         self.state = BrokerState.RECOVERY
         self.session.registered(self._sent_ms)
         self.outputs.append(observed("registered", broker_epoch=reply.broker_epoch))
@@ -286,7 +286,7 @@ class BrokerLifecycle:
         self._sent_ms = now_ms
         self._next_renewal_ms = now_ms + self._settings.heartbeat_interval_ms
         counted = self._traffic.take(now_ms)
-        timeout_ms = self._wanted_ms = self._timeout.timeout_ms(now_ms)
+        timeout_ms = self._requested_timeout_ms = self._timeout.timeout_ms(now_ms)
         request = BrokerHeartbeat(
             node_id=self._settings.node_id,
             broker_epoch=self.broker_epoch,
@@ -294,13 +294,13 @@ class BrokerLifecycle:
             want_fence=self._wants_fence(timeout_ms),
             followed_epoch=self._followed_epoch(),
             want_shutdown=self.state is BrokerState.PENDING_CONTROLLED_SHUTDOWN,
-            offline_directories=self._untold_failures(),
+            offline_directories=self._unreported_failures(),
             interval_ms=counted.interval_ms,
             traffic=counted.traffic,
             rest=counted.rest,
             wanted_timeout_ms=timeout_ms if timeout_ms > self._timeout.minimum_ms else 0,
         )
-        self._channel.request(request, self._heartbeat_answered, deadline_ms=now_ms + timeout_ms, is_timed=not request.want_shutdown)
+        self._channel.request(request, self._on_heartbeat_reply, deadline_ms=now_ms + timeout_ms, is_timed=not request.want_shutdown)
 
     def _renew(self, now_ms: int) -> None:
         """Another heartbeat while one is under way, which only renews the session: on a slow network that would end before each answer."""
@@ -325,22 +325,22 @@ class BrokerLifecycle:
         def renewed(reply: ControlReply | None) -> None:
             self._renewals_in_flight -= 1
             if isinstance(reply, BrokerHeartbeatReply) and reply.error == ErrorCode.NONE and self.state is not BrokerState.STOPPED:
-                self._renewed(reply, sent_ms=now_ms, wanted_ms=timeout_ms)
+                self._renewed(reply, sent_ms=now_ms, requested_ms=timeout_ms)
 
         self._channel.request(request, renewed, deadline_ms=now_ms + timeout_ms, is_timed=True)
 
-    def _renewed(self, reply: BrokerHeartbeatReply, *, sent_ms: int, wanted_ms: int) -> None:
+    def _renewed(self, reply: BrokerHeartbeatReply, *, sent_ms: int, requested_ms: int) -> None:
         """The lease is no longer than this broker asked for: the next controller may be configured with a shorter timeout than this one."""
-        self._is_told_fenced = reply.is_fenced
+        self._last_reply_said_fenced = reply.is_fenced
         # A quorum that is slow to confirm the controller uses up the lease just as a slow response does.
         self._timeout.observe(reply.quorum_silence_ms - _QUORUM_HEARTBEAT_MS, self._now_ms)
-        timeout_ms = min(reply.session_timeout_ms or self._timeout.minimum_ms, wanted_ms)
+        timeout_ms = min(reply.session_timeout_ms or self._timeout.minimum_ms, requested_ms)
         self.session.answered(sent_ms - reply.quorum_silence_ms, timeout_ms=timeout_ms, fencing_offset=reply.fencing_offset)
         if self.session.is_lost(self._now_ms):
-            first_ms, _ = self._useless_replies_ms or (self._now_ms, 0)
-            self._useless_replies_ms = (first_ms, self._now_ms)
+            first_ms, _ = self._non_renewing_replies_ms or (self._now_ms, 0)
+            self._non_renewing_replies_ms = (first_ms, self._now_ms)
 
-    def _heartbeat_answered(self, reply: ControlReply | None) -> None:
+    def _on_heartbeat_reply(self, reply: ControlReply | None) -> None:
         self._heartbeat_in_flight = False
         self._next_renewal_ms = FAR_FUTURE_MS
         if self.state is BrokerState.STOPPED:
@@ -357,11 +357,11 @@ class BrokerLifecycle:
         if reply.error != ErrorCode.NONE:
             self.outputs.append(observed("heartbeat-refused", error=reply.error.name))
             return
-        self._renewed(reply, sent_ms=self._sent_ms, wanted_ms=self._wanted_ms)
+        self._renewed(reply, sent_ms=self._sent_ms, requested_ms=self._requested_timeout_ms)
         self._traffic.acknowledged()
-        if self._untold_failures():
+        if self._unreported_failures():
             self._next_action_ms = self._now_ms + REGISTRATION_RETRY_MS
-        self._take_fenced(reply.is_fenced)
+        self._update_fenced(reply.is_fenced)
         if self.session.state is SessionState.LAPSED and self.session.is_lost(self._now_ms):
             self._next_action_ms = min(self._next_action_ms, self._now_ms + LAPSED_HEARTBEAT_MS)
         if self.state is BrokerState.PENDING_CONTROLLED_SHUTDOWN:
@@ -370,13 +370,13 @@ class BrokerLifecycle:
             else:
                 self._next_action_ms = self._now_ms + SHUTDOWN_HEARTBEAT_MS
 
-    def _take_fenced(self, fenced: bool) -> None:
+    def _update_fenced(self, fenced: bool) -> None:
         if fenced != self.fenced:
             self.fenced = fenced
             self.outputs.append(observed("fenced" if fenced else "unfenced", broker_epoch=self.broker_epoch))
         if not fenced and self.state is BrokerState.RECOVERY:
             self.state = BrokerState.RUNNING
-            self._vouches = False  # what is lost from now on is lost by this process
+            self._claimed_clean_shutdown = False  # what is lost from now on is lost by this process
         if fenced and not self.shutting_down and self._ready():
             self._next_action_ms = min(self._next_action_ms, self._now_ms + REGISTRATION_RETRY_MS)
 

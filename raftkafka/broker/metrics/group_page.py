@@ -6,7 +6,7 @@ from collections import Counter
 from collections.abc import Iterator, Mapping
 
 from raftkafka.base.ids import PartitionKey
-from raftkafka.broker.components import Parts
+from raftkafka.broker.components import Components
 from raftkafka.broker.metrics.text import Bits, Sample, gauge, gauges
 from raftkafka.group.classic_group import ClassicGroupState
 
@@ -24,7 +24,7 @@ OF_SHARES = ("Empty", "Stable", "Dead")
 """The states of groups of the newer kinds. None stays Dead here."""
 
 
-def group_page(parts: Parts, now_ms: int) -> Bits:
+def group_page(parts: Components, now_ms: int) -> Bits:
     """Groups by state, their offsets, and how much happens to them."""
     total, offsets, states = 0, 0, Counter[str]()
     consumers, shares = Counter[str](), Counter[str]()

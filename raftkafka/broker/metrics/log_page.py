@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-from raftkafka.broker.components import Parts
+from raftkafka.broker.components import Components
 from raftkafka.broker.metrics.text import Bits, gauge, histogram
 
 
-def log_page(parts: Parts, now_ms: int) -> Bits:
+def log_page(parts: Components, now_ms: int) -> Bits:
     """What the logs have to do with their disks."""
     failed = sum(directory.offline_reason is not None for directory in parts.logs.placement.directories)
     yield from gauge("log_logmanager_offlinelogdirectorycount", "Log directories that have failed.", failed)
@@ -17,7 +17,7 @@ def log_page(parts: Parts, now_ms: int) -> Bits:
     yield from _cleaner(parts)
 
 
-def _cleaner(parts: Parts) -> Bits:
+def _cleaner(parts: Components) -> Bits:
     """What the last round has done; 0 before the first one, as in Apache Kafka."""
     last = parts.counts.events.last_cleaning
     done = last.fields if last is not None else {"bytes_before": 1, "bytes_after": 0, "took_ms": 0, "memory_percent": 0}

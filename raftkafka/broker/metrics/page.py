@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Collection
 
-from raftkafka.broker.components import Parts
+from raftkafka.broker.components import Components
 from raftkafka.broker.membership.lifecycle import BrokerState
 from raftkafka.broker.metrics.group_page import group_page
 from raftkafka.broker.metrics.log_page import log_page
@@ -33,7 +33,7 @@ BROKER_STATES = {
 TIMES = f"kafka_{REQUEST_METRICS}_"
 
 
-def metrics_page(parts: Parts, wanted: Collection[str] = ()) -> Bits:
+def metrics_page(parts: Components, wanted: Collection[str] = ()) -> Bits:
     """The page in bits; some are empty, where the node has only looked at something. Who wants nothing but times of requests, as a console
     does every other second, costs the node no more than these."""
     now_ms = parts.services.clock()
@@ -64,7 +64,7 @@ def _never_here() -> Bits:
         yield from counter(f"server_brokertopicmetrics_{api}messageconversions", "Always 0: records have one format.", [("", 0)])
 
 
-def _broker(parts: Parts, now_ms: int) -> Bits:
+def _broker(parts: Components, now_ms: int) -> Bits:
     assert parts.lifecycle is not None
     yield from gauge("server_kafkaserver_brokerstate", "3 is running.", BROKER_STATES[parts.lifecycle.state])
     prefix, age_ms = "server_broker_metadata_metrics_last_applied_record", age_of_metadata_ms(parts, now_ms)

@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from itertools import islice
 
-from raftkafka.broker.components import Parts
+from raftkafka.broker.components import Components
 from raftkafka.broker.metrics.recently import Grown, Key
 from raftkafka.broker.metrics.text import Bits, counter, family, gauge, histogram
 from raftkafka.raft.roles import Follower, Leader
@@ -23,7 +23,7 @@ RAFT_PREFIXES = ("server_raft_metrics", "server_raftmetrics")
 """The name that the JMX exporter's examples give, and the one of Strimzi's dashboard."""
 
 
-def quorum_page(parts: Parts, now_ms: int) -> Bits:
+def quorum_page(parts: Components, now_ms: int) -> Bits:
     """What each node knows of the quorum."""
     for prefix in RAFT_PREFIXES:
         yield from _raft(parts, now_ms, prefix)
@@ -41,7 +41,7 @@ def quorum_page(parts: Parts, now_ms: int) -> Bits:
     yield from gauge("server_snapshotemitter_latestsnapshotgeneratedagems", text, now_ms - since_ms)
 
 
-def _raft(parts: Parts, now_ms: int, prefix: str) -> Bits:
+def _raft(parts: Components, now_ms: int, prefix: str) -> Bits:
     state = parts.raft.state
     name, label = ("current_state_info", "state") if prefix == RAFT_PREFIXES[0] else ("current_state", "current_state")
     yield from family(f"kafka_{prefix}_{name}", "gauge", "The node's role in the quorum.", [(f'{{{label}="{role_name(state)}"}}', 1)])
@@ -72,7 +72,7 @@ def _raft(parts: Parts, now_ms: int, prefix: str) -> Bits:
     )
 
 
-def _growth(parts: Parts, name: str, counts: Mapping[Key, int], now_ms: int) -> Grown[Key]:
+def _growth(parts: Components, name: str, counts: Mapping[Key, int], now_ms: int) -> Grown[Key]:
     return parts.counts.recently.growth(name, counts, started_ms=parts.counts.started_ms, now_ms=now_ms)
 
 
@@ -80,7 +80,7 @@ def _id(node_id: int | None) -> int:
     return -1 if node_id is None else node_id
 
 
-def age_of_metadata_ms(parts: Parts, now_ms: int) -> int:
+def age_of_metadata_ms(parts: Components, now_ms: int) -> int:
     """How long ago this node last heard the active controller; 0 on that one."""
     role, counts = parts.raft.state.role, parts.counts
     if isinstance(role, Leader):
@@ -91,7 +91,7 @@ def age_of_metadata_ms(parts: Parts, now_ms: int) -> int:
     return now_ms - (counts.started_ms if lost_ms is None else lost_ms)
 
 
-def controller_page(parts: Parts, now_ms: int) -> Bits:
+def controller_page(parts: Components, now_ms: int) -> Bits:
     """What a controller knows of the cluster, and what it has done itself."""
     assert parts.controller is not None
     image, prefix, events = parts.services.image, "controller_kafkacontroller", parts.counts.events

@@ -7,7 +7,7 @@ from itertools import islice
 from typing import NamedTuple
 
 from raftkafka.base.errors import Flaw
-from raftkafka.broker.components import Parts
+from raftkafka.broker.components import Components
 from raftkafka.broker.metrics.text import Bits, Sample, counter, gauge, gauges
 from raftkafka.replication.partition import Partition
 
@@ -76,7 +76,7 @@ FLAWS = (
 )
 
 
-def replica_page(parts: Parts, now_ms: int) -> Bits:
+def replica_page(parts: Components, now_ms: int) -> Bits:
     """All replicas, each looked at once."""
     rows: list[ReplicaRow] = []
     hosted = iter(list(parts.replicas.hosted.values()))
@@ -98,11 +98,11 @@ def replica_page(parts: Parts, now_ms: int) -> Bits:
     yield from _traffic(parts)
 
 
-def _max_transaction_ms(parts: Parts) -> int:
+def _max_transaction_ms(parts: Components) -> int:
     return int(parts.services.config.static.get("transaction.max.timeout.ms", MAX_TRANSACTION_MS))
 
 
-def _row(parts: Parts, partition: Partition, late_before_ms: int) -> ReplicaRow:
+def _row(parts: Components, partition: Partition, late_before_ms: int) -> ReplicaRow:
     log, leader = partition.log, partition.leader
     registration = parts.services.image.partition(partition.key) if leader is not None else None
     in_sync = len(leader.isr) if leader is not None else 0
@@ -131,7 +131,7 @@ def _row(parts: Parts, partition: Partition, late_before_ms: int) -> ReplicaRow:
     )
 
 
-def _fetchers(parts: Parts, rows: list[ReplicaRow], now_ms: int) -> Bits:
+def _fetchers(parts: Components, rows: list[ReplicaRow], now_ms: int) -> Bits:
     """The labels are those of Apache Kafka's fetcher threads; here is one fetcher for each leader, in the node's one thread."""
     fetchers, prefix, label = parts.replicas.fetchers(), "server_replicafetchermanager", '{clientId="Replica"}'
     followed = [row for row in rows if not row.leads and row.leader_id >= 0]
@@ -152,7 +152,7 @@ def _lags(followed: list[ReplicaRow]) -> Iterator[Sample]:
         yield f'{{clientId="ReplicaFetcherThread-0-{row.leader_id}",{row.labels[1:]}', row.lag
 
 
-def _traffic(parts: Parts) -> Bits:
+def _traffic(parts: Components) -> Bits:
     of_all, topics = parts.replica_counts.traffic()
     counts = [("", of_all), *((f'{{topic="{name}"}}', of_topic) for name, of_topic in topics.items())]
     prefix = "server_brokertopicmetrics"

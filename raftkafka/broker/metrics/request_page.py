@@ -9,7 +9,7 @@ from collections import Counter, defaultdict
 from collections.abc import Callable, Collection, Iterator, Mapping
 
 from raftkafka.base.errors import ErrorCode
-from raftkafka.broker.components import Parts
+from raftkafka.broker.components import Components
 from raftkafka.broker.metrics.request_counts import FOLLOWERS_FETCH, Counted
 from raftkafka.broker.metrics.text import Bits, Sample, counter, gauge, gauges, histogram
 from raftkafka.protocol.registry import APIS
@@ -21,7 +21,7 @@ Values = dict[int, Counter[int]]
 """How often each value was there, by API key."""
 
 
-def request_page(parts: Parts) -> Bits:
+def request_page(parts: Components) -> Bits:
     """What waits, and who is connected."""
     yield from _waiting(parts)
     yield from _connections(parts)
@@ -34,7 +34,7 @@ def names_of(api_key: int) -> tuple[str, ...]:
     return ("Fetch", "FetchConsumer") if api_key == FETCH_KEY else (APIS[api_key].name,)
 
 
-def _received(parts: Parts) -> Iterator[Sample]:
+def _received(parts: Components) -> Iterator[Sample]:
     counts: Counter[tuple[int, int]] = Counter()
     for (api_key, version, _), count in _split(parts).items():
         counts[api_key, version] += count
@@ -47,7 +47,7 @@ def _received(parts: Parts) -> Iterator[Sample]:
     yield from sorted(samples.items())
 
 
-def _split(parts: Parts) -> Counter[Counted]:
+def _split(parts: Components) -> Counter[Counted]:
     """All requests that have come, those of followers under a key of their own."""
     requests = parts.services.requests
     counts = Counter(requests.received)
@@ -57,7 +57,7 @@ def _split(parts: Parts) -> Counter[Counted]:
     return counts
 
 
-def _errors(parts: Parts) -> Iterator[Sample]:
+def _errors(parts: Components) -> Iterator[Sample]:
     requests = parts.services.requests
     samples: Counter[str] = Counter()
     for (api_key, _, _), count in requests.answered.items():
@@ -72,7 +72,7 @@ def _errors(parts: Parts) -> Iterator[Sample]:
     return ((labels, max(0, count)) for labels, count in sorted(samples.items()))
 
 
-def request_times_page(parts: Parts, now_ms: int, wanted: Collection[str] = ()) -> Bits:
+def request_times_page(parts: Components, now_ms: int, wanted: Collection[str] = ()) -> Bits:
     """What clients and followers ask this broker, and how long it takes. Of `wanted` metrics, only what they need is worked out."""
 
     def is_wanted(name: str) -> bool:
@@ -148,7 +148,7 @@ def _histogram(name: str, text: str, recent: Values, ever: Mapping[int, int]) ->
     return histogram(f"{PREFIX}_{name}", text, by_name, totals)
 
 
-def _waiting(parts: Parts) -> Bits:
+def _waiting(parts: Components) -> Bits:
     waiting = parts.replicas.waiting_requests()
     prefix = "server_delayedoperationpurgatory"
     labels = {name: f'{{delayedOperation="{name}"}}' for name in waiting}
@@ -164,7 +164,7 @@ def _waiting(parts: Parts) -> Bits:
     yield from counter(f"{prefix}_incrementalfetchsessionevictions", "Sessions that gave way to others.", [("", sessions.evicted_count)])
 
 
-def _connections(parts: Parts) -> Bits:
+def _connections(parts: Components) -> Bits:
     counts, prefix = parts.counts, "server_socket_server_metrics"
     labels = {listener: f'{{listener="{listener}",networkProcessor="0"}}' for listener in counts.opened_connections}
     is_open = [(labels[listener], counts.open_connections[listener]) for listener in labels]

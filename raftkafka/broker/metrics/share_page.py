@@ -6,7 +6,7 @@ from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Mapping
 
 from raftkafka.base.ids import TopicId
-from raftkafka.broker.components import Parts
+from raftkafka.broker.components import Components
 from raftkafka.broker.metrics.group_page import load_times
 from raftkafka.broker.metrics.replica_counts import EXPECTED_OF_FETCH
 from raftkafka.broker.metrics.text import Bits, Sample, counter, escaped, gauge, gauges, histogram
@@ -18,7 +18,7 @@ SAID = ((1, "Accept"), (2, "Release"), (3, "Reject"), (4, "Renew"))
 """What members say of a record, as Kafka's metrics name it."""
 
 
-def share_page(parts: Parts, now_ms: int) -> Bits:
+def share_page(parts: Components, now_ms: int) -> Bits:
     """As far as this broker has members, or coordinates states; zeros where nobody has needed that yet."""
     leader, coordinator = parts.services.share.in_use
     counts = ShareCounts() if leader is None else leader.counts
@@ -69,7 +69,7 @@ def _by_topic(counts: Mapping[tuple[TopicId, int], int], topics: Mapping[TopicId
     return [("", sum(counts.values())), *((f'{{topic="{name}"}}', count) for name, count in by_name.items())]
 
 
-def _labels(led: Iterable[LedPartition], parts: Parts) -> Iterator[str]:
+def _labels(led: Iterable[LedPartition], parts: Components) -> Iterator[str]:
     for each in led:
         key = each.key.partition
         partition = parts.replicas.partition(key)
@@ -77,7 +77,7 @@ def _labels(led: Iterable[LedPartition], parts: Parts) -> Iterator[str]:
         yield f'{{group="{escaped(each.key.group_id)}",topic="{topic}",partition="{key.partition}"}}'
 
 
-def _coordinator(parts: Parts, times_ms: Mapping[int, int], now_ms: int) -> Bits:
+def _coordinator(parts: Components, times_ms: Mapping[int, int], now_ms: int) -> Bits:
     """What was written of share-partitions that this broker coordinates."""
     prefix = "server_share_coordinator_metrics"
     recently = parts.counts.recently.growth("share states", times_ms, started_ms=parts.counts.started_ms, now_ms=now_ms)

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from raftkafka.broker.components import Parts
+from raftkafka.broker.components import Components
 from raftkafka.broker.metrics.text import Bits, gauge
 
 NS_PER_MS = 1_000_000
@@ -17,7 +17,7 @@ OF_BROKERS = (
 """The rules of the JMX exporter's examples and of Strimzi differ in how they write the first one."""
 
 
-def thread_page(parts: Parts, now_ms: int) -> Bits:
+def thread_page(parts: Components, now_ms: int) -> Bits:
     """Nothing where no time is measured (in virtual time)."""
     timer = parts.services.request_timer
     if timer is None:

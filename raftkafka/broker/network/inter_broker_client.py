@@ -135,7 +135,7 @@ class PeerRequests:
             self._emit(CloseLink(_link_id(node_id)))
             self._lose(link)
 
-    def settle(self) -> bool:
+    def process_pending(self) -> bool:
         """Tells those whose request is lost; whether there were any."""
         if not self._lost:
             return False

@@ -21,7 +21,7 @@ from raftkafka.base.ids import NodeId, PartitionKey
 from raftkafka.base.observed import observed
 from raftkafka.base.rules import Rule
 from raftkafka.base.slices import Work
-from raftkafka.broker.components import Parts
+from raftkafka.broker.components import Components
 from raftkafka.broker.config.dynamic import DynamicSettings
 from raftkafka.broker.coordinators.transaction_bridge import TransactionFlow
 from raftkafka.broker.quorum.metadata_replay import load_snapshot, replay_entries, write_snapshot
@@ -42,13 +42,13 @@ MetadataEffect = effects.Committed | effects.SnapshotLoaded | effects.Leadership
 
 
 class MetadataFlow:
-    """Gathers what the Raft node reports (`take`) and applies it (`settle`)."""
+    """Gathers what the Raft node reports (`take`) and applies it (`process_pending`)."""
 
-    def __init__(self, parts: Parts, transactions: TransactionFlow) -> None:
+    def __init__(self, parts: Components, transactions: TransactionFlow) -> None:
         self._transactions = transactions
         self.serving = False
         """Whether clients may be answered: since the image has first held this broker's own registration, unfenced."""
-        self._parts = parts
+        self._components = parts
         self._settings = DynamicSettings(parts)
         self._entries: list[Entry] = []
         self._snapshot: bytes | None = None
@@ -72,25 +72,25 @@ class MetadataFlow:
         match effect:
             case effects.Committed():
                 self._entries.extend(effect.entries)
-                self._parts.counts.commits.committed(effect.entries[-1].offset, now_ms, leads=self._gained is not None)
+                self._components.counts.commits.committed(effect.entries[-1].offset, now_ms, leads=self._gained is not None)
             case effects.SnapshotLoaded():
                 self._entries.clear()
                 self._snapshot = effect.data
                 self._replayed = None
                 for work in (self._replaying, self._writing):
                     if work is not None:
-                        self._parts.slices.cancel(work)
+                        self._components.slices.cancel(work)
                 self._replaying = self._writing = None
             case effects.LeadershipGained():
                 self._gained = effect
             case effects.LeadershipLost():
                 self._gained = None
                 self._active = False
-                self._parts.counts.commits.deposed()
-                if self._parts.controller is not None:
-                    self._parts.controller.lost_leadership(now_ms)
+                self._components.counts.commits.deposed()
+                if self._components.controller is not None:
+                    self._components.controller.lost_leadership(now_ms)
 
-    def settle(self, now_ms: int) -> bool:
+    def process_pending(self, now_ms: int) -> bool:
         """Applies what was gathered; whether the image changed or the controller became active."""
         moved = False
         if self._replaying is None and self._replayed is None and (self._snapshot is not None or self._entries):
@@ -104,23 +104,25 @@ class MetadataFlow:
         gained = self._gained
         if gained is not None and not self._active and self._may_control(gained.start_offset):
             self._active = True
-            assert self._parts.controller is not None
-            self._parts.controller.gained_leadership(gained.epoch, self._parts.services.image, now_ms, self._predecessor(gained, now_ms))
+            assert self._components.controller is not None
+            self._components.controller.gained_leadership(
+                gained.epoch, self._components.services.image, now_ms, self._predecessor(gained, now_ms)
+            )
             if gained.predecessor is not None and gained.predecessor_is_unreachable:
-                self._parts.controller.predecessor_unreachable(gained.predecessor.node_id, now_ms)
+                self._components.controller.predecessor_unreachable(gained.predecessor.node_id, now_ms)
             moved = True
-        if not self._publishing and self._holds_own_registration() and self._parts.logs.ready:
+        if not self._publishing and self._holds_own_registration() and self._components.logs.ready:
             self._publishing = True
-            image = self._parts.services.image
+            image = self._components.services.image
             self._publish_to_broker(image, everything_but_partitions(image), now_ms)
             self._bring(key for key, _ in image.topics.partitions())
             moved = True
         if self._publishing and not self.serving:
-            broker = self._parts.services.image.brokers.get(self._parts.services.config.node_id)
+            broker = self._components.services.image.brokers.get(self._components.services.config.node_id)
             self.serving = broker is not None and not broker.fenced
-        services = self._parts.services
-        if self._publishing and not services.has_roles and self._has_applied_all:
-            services.has_roles = True
+        services = self._components.services
+        if self._publishing and not services.has_assumed_roles and self._has_applied_all:
+            services.has_assumed_roles = True
             moved = True
         if services.applied_offset != services.image.offset and self._has_applied_all:
             services.applied_offset = services.image.offset
@@ -134,7 +136,7 @@ class MetadataFlow:
         if gained.predecessor is None:
             return None
         node_id, heard_ms = gained.predecessor
-        return node_id, min(now_ms, heard_ms + self._parts.stalls.total_ms(heard_ms))
+        return node_id, min(now_ms, heard_ms + self._components.stalls.total_ms(heard_ms))
 
     def _replay(self) -> None:
         """Makes an image of what was gathered: now when that is short, or else in slices, while more is gathered."""
@@ -152,53 +154,53 @@ class MetadataFlow:
             for _ in work:
                 pass
         else:
-            self._replaying = self._parts.slices.add(work)
+            self._replaying = self._components.slices.add(work)
 
     def _replay_snapshot(self, data: bytes) -> Work:
         image = yield from load_snapshot(data)
         self._replayed, self._replaying = (image, None), None
 
     def _replay_entries(self, entries: Sequence[Entry]) -> Work:
-        image, delta = yield from replay_entries(self._parts.services.image, entries)
+        image, delta = yield from replay_entries(self._components.services.image, entries)
         self._replayed, self._replaying = (image, delta), None
 
     def _publish(self, image: MetadataImage, delta: MetadataDelta | None, now_ms: int) -> None:
         """`delta` is None when a snapshot replaced the image: then everything may have changed."""
-        before = self._parts.services.image
-        self._parts.services.image = image
-        self._parts.services.suspects.image_changed(image)
-        if self._active and self._parts.controller is not None:
-            self._parts.controller.committed(image, image.offset, now_ms)
+        before = self._components.services.image
+        self._components.services.image = image
+        self._components.services.suspects.image_changed(image)
+        if self._active and self._components.controller is not None:
+            self._components.controller.committed(image, image.offset, now_ms)
         if self._publishing:
             delta = delta or replaced(before, image)
-            self._parts.replica_counts.metadata_changes(before, image, delta)
+            self._components.replica_counts.metadata_changes(before, image, delta)
             if len(delta.changed_partitions) > AT_ONCE:
-                hosted = [key for key in delta.changed_partitions if self._parts.replicas.partition(key) is not None]
-                others = {key: None for key in delta.changed_partitions if self._parts.replicas.partition(key) is None}
+                hosted = [key for key in delta.changed_partitions if self._components.replicas.partition(key) is not None]
+                others = {key: None for key in delta.changed_partitions if self._components.replicas.partition(key) is None}
                 delta = attrs.evolve(delta, changed_partitions=others)
                 self._bring(hosted)
             self._publish_to_broker(image, delta, now_ms)
 
     @property
     def _has_applied_all(self) -> bool:
-        return not self._bringing and self._parts.replicas.has_applied_all
+        return not self._bringing and self._components.replicas.has_applied_all
 
     def _bring(self, keys: Iterable[PartitionKey]) -> None:
         """Gives these replicas the roles that they have in the newest image, in slices."""
 
         def work() -> Work:
             for some in batched(keys, BROUGHT_AT_ONCE):
-                image, now_ms = self._parts.services.image, self._parts.slices.now_ms
-                self._parts.replicas.apply_metadata(image, attrs.evolve(NOTHING, changed_partitions=dict.fromkeys(some)), now_ms)
+                image, now_ms = self._components.services.image, self._components.slices.now_ms
+                self._components.replicas.apply_metadata(image, attrs.evolve(NOTHING, changed_partitions=dict.fromkeys(some)), now_ms)
                 self._look_at_directories(dict.fromkeys(some))
                 yield US_PER_ROLE * len(some)
             del self._bringing[added]
 
-        added = self._parts.slices.add(work())
+        added = self._components.slices.add(work())
         self._bringing[added] = None
 
     def _publish_to_broker(self, image: MetadataImage, delta: MetadataDelta, now_ms: int) -> None:
-        parts = self._parts
+        parts = self._components
         for log, name in (
             (parts.group_log, OFFSETS_TOPIC),
             (parts.transaction_log, TRANSACTIONS_TOPIC),
@@ -218,20 +220,20 @@ class MetadataFlow:
             parts.services.share.topics_deleted(removed.values())
 
     def _look_at_directories(self, keys: Mapping[PartitionKey, None]) -> None:
-        if self._parts.directories is not None and keys:
-            self._parts.directories.metadata_changed(keys)
+        if self._components.directories is not None and keys:
+            self._components.directories.metadata_changed(keys)
 
     def _may_control(self, start_offset: int) -> bool:
-        services = self._parts.services
+        services = self._components.services
         return services.image.offset >= start_offset or Rule.CATCH_UP_BEFORE_CONTROLLING in services.config.disabled_rules
 
     def _holds_own_registration(self) -> bool:
-        lifecycle = self._parts.lifecycle
-        return lifecycle is not None and 0 <= lifecycle.broker_epoch <= self._parts.services.image.offset
+        lifecycle = self._components.lifecycle
+        return lifecycle is not None and 0 <= lifecycle.broker_epoch <= self._components.services.image.offset
 
     def _maybe_snapshot(self, now_ms: int) -> None:
         """By size, or by age as soon as there is something new: a log in which nothing happens needs no other snapshot."""
-        config = self._parts.services.config
+        config = self._components.services.config
         if self._snapshot_ms is None:
             self._snapshot_ms = now_ms
         interval_ms = config.metadata_log_max_snapshot_interval_ms
@@ -240,16 +242,16 @@ class MetadataFlow:
             self._bytes_since_snapshot < config.metadata_log_max_record_bytes_between_snapshots and not is_old
         ):
             return
-        image = self._parts.services.image
+        image = self._components.services.image
         self._bytes_since_snapshot = 0
         self._snapshot_ms = now_ms
-        self._writing = self._parts.slices.add(self._write_snapshot(image))
+        self._writing = self._components.slices.add(self._write_snapshot(image))
 
     def _write_snapshot(self, image: MetadataImage) -> Work:
         data = yield from write_snapshot(image)
         self._writing = None
-        self._parts.raft.save_snapshot(image.offset + 1, image.epoch, data, self._parts.slices.now_ms)
-        self._parts.emit(observed("metadata-snapshot", end_offset=image.offset + 1))
+        self._components.raft.save_snapshot(image.offset + 1, image.epoch, data, self._components.slices.now_ms)
+        self._components.emit(observed("metadata-snapshot", end_offset=image.offset + 1))
 
 
 NOTHING = MetadataDelta(

@@ -6,7 +6,7 @@ from collections.abc import Callable
 from typing import Protocol, assert_never
 
 from raftkafka.base.observed import Observed
-from raftkafka.broker.components import Parts
+from raftkafka.broker.components import Components
 from raftkafka.broker.effects import LinkId, NodeEffect
 from raftkafka.broker.quorum.control_frames import ControlReply
 from raftkafka.broker.replicas.fetch_links import FetchLinks, leader_of
@@ -32,29 +32,29 @@ class Coordinator(Protocol):
 class ReplicaFlow:
     """Carries out what the replica manager asks for, and brings it what came back."""
 
-    def __init__(self, parts: Parts, *, emit: Callable[[NodeEffect], None]) -> None:
-        self._parts = parts
+    def __init__(self, parts: Components, *, emit: Callable[[NodeEffect], None]) -> None:
+        self._components = parts
         self._emit = emit
         self._links = FetchLinks(node_id=parts.services.node_id, emit=emit)
         self._now_ms = 0
 
     def link_opened(self, link_id: LinkId, now_ms: int) -> None:
-        self._parts.replicas.leader_link_opened(leader_of(link_id), now_ms)
+        self._components.replicas.leader_link_opened(leader_of(link_id), now_ms)
 
     def link_frame(self, link_id: LinkId, frame: memoryview, now_ms: int) -> None:
         leader_id = leader_of(link_id)
         response = self._links.frame(leader_id, frame)
-        self._parts.replicas.fetch_response(leader_id, response, now_ms)
+        self._components.replicas.fetch_response(leader_id, response, now_ms)
 
     def link_closed(self, link_id: LinkId, now_ms: int) -> None:
         leader_id = leader_of(link_id)
         self._links.closed(leader_id)
-        self._parts.replicas.fetch_failed(leader_id, now_ms)
+        self._components.replicas.fetch_failed(leader_id, now_ms)
 
-    def settle(self, now_ms: int, wall_ms: int) -> bool:
+    def process_pending(self, now_ms: int, wall_ms: int) -> bool:
         """Completes what became complete and carries out the outputs; whether other parts of the node may have heard of it."""
         self._now_ms = now_ms
-        replicas = self._parts.replicas
+        replicas = self._components.replicas
         replicas.process_pending(now_ms)
         told_others = False
         for output in replicas.drain():
@@ -70,16 +70,16 @@ class ReplicaFlow:
             case values.SendFetch():
                 raise AssertionError("carried out by settle")
             case values.HighWatermarkAdvanced():
-                topic = self._parts.services.image.topics.by_id.get(output.key.topic_id)
+                topic = self._components.services.image.topics.by_id.get(output.key.topic_id)
                 coordinator = self._coordinator_of(topic.name) if topic is not None else None
                 if coordinator is None:
-                    self._parts.services.share.high_watermark_advanced(output.key)
+                    self._components.services.share.high_watermark_advanced(output.key)
                 else:
                     coordinator.high_watermark_advanced(
                         output.key.partition, high_watermark=output.high_watermark, now_ms=now_ms, wall_ms=wall_ms
                     )
             case values.SendAlterPartition():
-                self._parts.channel.request(output.request, self._altered, deadline_ms=now_ms + ALTER_PARTITION_TIMEOUT_MS)
+                self._components.channel.request(output.request, self._altered, deadline_ms=now_ms + ALTER_PARTITION_TIMEOUT_MS)
             case values.OpenLeaderLink():
                 self._open(output, now_ms)
             case values.CloseLeaderLink():
@@ -87,14 +87,14 @@ class ReplicaFlow:
             case values.LeadershipGained():
                 elected = self._coordinator_of(output.topic)
                 if elected is not None:
-                    self._parts.replicas.watch_high_watermark(output.key)
+                    self._components.replicas.watch_high_watermark(output.key)
                     elected.elected(output.key.partition, leader_epoch=output.leader_epoch, now_ms=now_ms, wall_ms=wall_ms)
             case values.LeadershipLost():
                 resigned = self._coordinator_of(output.topic)
                 if resigned is not None:
                     resigned.resigned(output.key.partition, now_ms=now_ms, wall_ms=wall_ms)
                 else:
-                    self._parts.services.share.leadership_lost(output.key, now_ms, wall_ms)
+                    self._components.services.share.leadership_lost(output.key, now_ms, wall_ms)
             case Observed():
                 self._emit(output)
             case _:
@@ -103,20 +103,20 @@ class ReplicaFlow:
     def _coordinator_of(self, topic: str) -> Coordinator | None:
         """The coordinator whose state the partitions of a topic hold."""
         if topic == OFFSETS_TOPIC:
-            return self._parts.groups
+            return self._components.groups
         if topic == SHARE_STATE_TOPIC:
-            return self._parts.services.share.coordinator
-        return self._parts.transactions if topic == TRANSACTIONS_TOPIC else None
+            return self._components.services.share.coordinator
+        return self._components.transactions if topic == TRANSACTIONS_TOPIC else None
 
     def _open(self, output: values.OpenLeaderLink, now_ms: int) -> None:
-        services = self._parts.services
+        services = self._components.services
         broker = services.image.brokers.get(output.leader_id)
         address = broker.endpoint(services.config.inter_broker_listener_name) if broker is not None else None
         if address is None:
-            self._parts.replicas.fetch_failed(output.leader_id, now_ms)
+            self._components.replicas.fetch_failed(output.leader_id, now_ms)
         else:
             self._links.open(output.leader_id, address.host, address.port)
 
     def _altered(self, reply: ControlReply | None) -> None:
         answer = reply if isinstance(reply, AlterPartitionReply) else None
-        self._parts.replicas.alter_partition_reply(answer, self._now_ms)
+        self._components.replicas.alter_partition_reply(answer, self._now_ms)

@@ -36,7 +36,7 @@ from raftkafka.security.authorizer import may_act_for_cluster
 
 PRODUCE_KEY = 0
 FETCH_KEY = 1
-SERVED_VERSIONS = frozenset(
+SUPPORTED_VERSIONS = frozenset(
     (key, version) for key in (*SERVED, *OWN) for version in range(APIS[key].min_version, APIS[key].max_version + 1)
 )
 
@@ -56,7 +56,7 @@ def _check_size(api_key: int, size_bytes: int) -> None:
         raise DecodeError(f"a request of {size_bytes} bytes is more than {APIS[api_key].name} may have; ask for less at a time")
 
 
-def concerns_replicas_only(frame: memoryview) -> bool:
+def is_produce_or_fetch(frame: memoryview) -> bool:
     """Whether a request is for the replicas (Produce, Fetch), and for no other part of the node."""
     return len(frame) > 1 and not frame[0] and frame[1] <= FETCH_KEY
 
@@ -75,8 +75,8 @@ class Router:
         try:
             header, offset = read_request_header(frame)
             key, version, correlation_id, client_id = header
-            if (key, version) not in SERVED_VERSIONS:
-                self._answer_unsupported(connection, header, now_ms)
+            if (key, version) not in SUPPORTED_VERSIONS:
+                self._respond_unsupported(connection, header, now_ms)
                 return
             size_bytes = len(frame)
             self._services.requests.received[key, version, size_bytes & ROUNDED[size_bytes.bit_length()]] += 1
@@ -99,13 +99,13 @@ class Router:
         elif key == FETCH_KEY:
             handle_fetch(self._services, context, frame, offset, self._touch)
         else:
-            self._handle_declared(header, frame, offset, context)
+            self._handle_generic(header, frame, offset, context)
 
     def _dispatch_timed(self, header: RequestHeader, frame: memoryview, offset: int, context: RequestContext) -> None:
         """Holds the client back for what its requests took so far of `request_percentage`, and counts what this one takes."""
         services, connection = self._services, context.connection
         if header.api_key != FETCH_KEY and not connection.is_follower:
-            throttle_ms = services.hold_back(connection, header.client_id, context.now_ms)
+            throttle_ms = services.apply_request_quota(connection, header.client_id, context.now_ms)
             context = context._replace(throttle_ms=throttle_ms)
         timer = services.request_timer
         if timer is None:
@@ -118,14 +118,14 @@ class Router:
             if not connection.is_follower:
                 services.quotas.took(header.client_id, (timer() - begun_ns) // 1_000, context.now_ms)
 
-    def _handle_declared(self, header: RequestHeader, frame: memoryview, offset: int, context: RequestContext) -> None:
+    def _handle_generic(self, header: RequestHeader, frame: memoryview, offset: int, context: RequestContext) -> None:
         if len(frame) > MAX_REQUEST_BYTES:
             _check_size(header.api_key, len(frame))
         if header.client_id is not None and header.client_id.startswith(PEER_CLIENT_PREFIX):
             self._note_peer_link(context.connection, header.client_id)
-        is_behind_others = must_wait(context.connection)
-        is_in_crowd = self._crowds.has_to_wait(header.api_key, context.now_ms)
-        if is_behind_others or is_in_crowd:
+        waits_for_earlier = must_wait(context.connection)
+        is_throttled = self._crowds.has_to_wait(header.api_key, context.now_ms)
+        if waits_for_earlier or is_throttled:
             frame = memoryview(bytes(frame))  # the request may hold parts of it
         request = read_request_body(header, frame, offset)
         chosen = handler(header.api_key)
@@ -145,7 +145,7 @@ class Router:
         )
 
         def begin(now_ms: int, wall_ms: int) -> None:
-            if is_behind_others or is_in_crowd:
+            if waits_for_earlier or is_throttled:
                 services.requests.queued[header.api_key, rounded(now_ms - context.now_ms)] += 1
             try:
                 now = context._replace(now_ms=now_ms, wall_ms=wall_ms)
@@ -158,9 +158,9 @@ class Router:
             except Exception as error:
                 respond.failed(error)
 
-        if is_behind_others:
+        if waits_for_earlier:
             self.order.wait(respond.slot, begin)
-        elif is_in_crowd:
+        elif is_throttled:
             wall_offset_ms = context.wall_ms - context.now_ms
             self._crowds.wait(header.api_key, context.connection, lambda now_ms: begin(now_ms, now_ms + wall_offset_ms))
         else:
@@ -171,7 +171,7 @@ class Router:
         if may_act_for_cluster(self._services.authorizer, connection.principal, connection.client_host):
             self._services.peer_links.seen(connection, client_id)
 
-    def _answer_unsupported(self, connection: Connection, header: RequestHeader, now_ms: int) -> None:
+    def _respond_unsupported(self, connection: Connection, header: RequestHeader, now_ms: int) -> None:
         key = header.api_key
         if key not in SERVED and key not in OWN:
             raise DecodeError(f"API key {key} is not served here")

@@ -11,7 +11,7 @@ from collections.abc import Iterable, Iterator, Mapping
 from typing import Any
 
 from raftkafka.base.ids import PartitionKey
-from raftkafka.broker.components import Parts
+from raftkafka.broker.components import Components
 from raftkafka.broker.coordinators.coordinator_log import GroupLog
 from raftkafka.coordinator.records import LogEntry, LogRecord, decode_batches
 from raftkafka.group.state import GroupState
@@ -28,15 +28,15 @@ State = GroupState | TransactionStates | ShareStates
 class LoadChecker:
     """Checks the coordinators of one process."""
 
-    def __init__(self, parts: Parts, disk: SimDisk) -> None:
-        self._parts = parts
+    def __init__(self, parts: Components, disk: SimDisk) -> None:
+        self._components = parts
         self._disk = disk
         self._load_count = 0
         self._checked: dict[PartitionKey, State] = {}
 
     def look(self) -> None:
         """Checks the shards that have become active since the last call; raises `Violation`."""
-        parts = self._parts
+        parts = self._components
         _, shares = parts.services.share.in_use
         load_count = sum(parts.groups.load_times_ms.values()) + sum(parts.transactions.load_times_ms.values())
         load_count += 0 if shares is None else sum(shares.load_times_ms.values())
@@ -54,7 +54,7 @@ class LoadChecker:
                 self._check(partition, share_shard.state)
 
     def _led(self, log: GroupLog) -> list[Partition]:
-        hosted = self._parts.replicas.hosted
+        hosted = self._components.replicas.hosted
         return [partition for key, partition in hosted.items() if key.topic_id == log.topic_id and partition.leader is not None]
 
     def _check(self, partition: Partition, state: State) -> None:
@@ -67,7 +67,7 @@ class LoadChecker:
             return
         entries, _ = decode_batches(mirror.bytes_between(0, mirror.end_offset))
         replayed = _replay(type(state)(), entries)
-        coordinators.loaded_state_matches_log(str(partition), self._parts.services.node_id, _contents(state), _contents(replayed))
+        coordinators.loaded_state_matches_log(str(partition), self._components.services.node_id, _contents(state), _contents(replayed))
 
 
 def _replay(state: State, entries: Iterable[LogEntry]) -> State:

@@ -190,7 +190,7 @@ class ProcessMemory:
     owes: dict[PartitionKey, None] = attrs.field(factory=dict)
     """The partitions in which a process that may have lost something has not caught up yet."""
     began_damaged: bool = attrs.field(init=False)
-    takes_back: Callable[[], bool] = lambda: False
+    must_retract_clean_shutdown: Callable[[], bool] = lambda: False
     """Whether it has found a loss of which the controller will only hear now."""
 
     def __attrs_post_init__(self) -> None:
@@ -264,7 +264,12 @@ class ClusterMemory:
         """Whether the metadata knows the broker as the process that runs: what it said of an earlier one may not be true any more, also
         where that one's registration is committed only now, and what this one said before it looked at its logs."""
         process, broker = self.processes.get(node_id), self.image.brokers.get(node_id)
-        return process is not None and broker is not None and broker.incarnation_id == process.incarnation_id and not process.takes_back()
+        return (
+            process is not None
+            and broker is not None
+            and broker.incarnation_id == process.incarnation_id
+            and not process.must_retract_clean_shutdown()
+        )
 
     def partition(self, key: PartitionKey) -> PartitionMemory:
         memory = self.partitions.get(key)

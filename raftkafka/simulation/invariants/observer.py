@@ -117,7 +117,7 @@ class Invariants:
             node_id,
             incarnation_id=parts.links.incarnation_id,
             owes=self._owed(machine, process, node_id),
-            takes_back=lambda: parts.lifecycle is not None and parts.lifecycle.takes_back,
+            must_retract_clean_shutdown=lambda: parts.lifecycle is not None and parts.lifecycle.must_retract_clean_shutdown,
         )
         return _Seen(
             process=process,

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 
 from raftkafka.base.ids import NodeId
-from raftkafka.broker.components import Parts
+from raftkafka.broker.components import Components
 from raftkafka.raft.driver import RaftDriver
 from raftkafka.raft.log import RaftLog
 from raftkafka.raft.messages import Entry, EntryKind
@@ -23,10 +23,10 @@ PAUSE_MS = 400
 class RaftEye:
     """Of one process. `memory` is shared by all."""
 
-    def __init__(self, memory: RaftMemory, driver: RaftDriver, parts: Parts) -> None:
+    def __init__(self, memory: RaftMemory, driver: RaftDriver, parts: Components) -> None:
         self._memory = memory
         self._driver = driver
-        self._parts = parts
+        self._components = parts
         self._state = driver.state
         self._store = driver.store
         self._view: RaftView | None = None
@@ -76,7 +76,7 @@ class RaftEye:
             self._leads(role, view, now_ms)
         elif type(role) is Candidate:
             self._asks(role, view)
-        image_offset = self._parts.services.image.offset
+        image_offset = self._components.services.image.offset
         if image_offset != self._image_offset:
             self._image_offset = image_offset
             raft.applied_is_committed(view, image_offset + 1)
@@ -198,9 +198,9 @@ class RaftEye:
             timeout_ms = self._check_quorum_ms + AWAKE_MS
             heard_ms = [replica.contact_ms for replica in role.replicas.values() if replica.is_voter]
             raft.check_quorum(view, heard_ms, now_ms, timeout_ms)
-        controller = self._parts.controller
+        controller = self._components.controller
         if controller is not None and controller.active:
-            raft.controller_has_caught_up(view, self._parts.services.image.offset)
+            raft.controller_has_caught_up(view, self._components.services.image.offset)
 
     def _note_transfer(self, role: Leader, epoch: int) -> None:
         if role.transfer is not None and role.transfer.told:

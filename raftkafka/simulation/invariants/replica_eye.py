@@ -7,7 +7,7 @@ from collections.abc import Iterable
 import attrs
 
 from raftkafka.base.ids import NodeId
-from raftkafka.broker.components import Parts
+from raftkafka.broker.components import Components
 from raftkafka.coordinator.share_states import SHARE_STATE_TOPIC
 from raftkafka.group.coordinator import OFFSETS_TOPIC
 from raftkafka.replication.partition import Partition
@@ -46,7 +46,7 @@ class ReplicaEye:
         self,
         memory: ClusterMemory,
         process: ProcessMemory,
-        parts: Parts,
+        parts: Components,
         disk: SimDisk,
         *,
         group_eye: GroupEye,

@@ -17,14 +17,14 @@ pytestmark = pytest.mark.slow
 @pytest.mark.parametrize("profile", ["transactions", "groups+mixed", "disks+mixed", "log-dirs+mixed", "swarm+mixed"])
 @pytest.mark.parametrize("seed", [8, 25])
 def test_asking_every_part_after_a_settle_brings_nothing_new(monkeypatch: pytest.MonkeyPatch, profile: str, seed: int) -> None:
-    settle = BrokerNode.settle
+    process_pending = BrokerNode.process_pending
 
     def settle_twice(node, now_ms):
-        effects = settle(node, now_ms)
+        effects = process_pending(node, now_ms)
         if node.parts.logs.failure is None and not node.stopped:
             deadline_ms = node.next_deadline_ms()
-            node._touch_others()
-            assert settle(node, now_ms) == []
+            node.mark_dirty()
+            assert process_pending(node, now_ms) == []
             if node.parts.logs.moves.next_deadline_ms() >= deadline_ms:  # a copy that has caught up need not wake for each append
                 assert max(now_ms, node.next_deadline_ms()) >= deadline_ms
         return effects
@@ -35,7 +35,7 @@ def test_asking_every_part_after_a_settle_brings_nothing_new(monkeypatch: pytest
 
 def test_answers_of_share_coordinators_come_with_the_time_of_their_arrival(monkeypatch: pytest.MonkeyPatch) -> None:
     """Time-outs and the broker's session are judged by it."""
-    ask, settle, times, ages = ShareGroups.ask, BrokerNode.settle, [], []
+    ask, process_pending, times, ages = ShareGroups.ask, BrokerNode.process_pending, [], []
 
     def timed_ask(share, api, group_id, questions, answered):
         def told(answers, instant):
@@ -45,6 +45,6 @@ def test_answers_of_share_coordinators_come_with_the_time_of_their_arrival(monke
         ask(share, api, group_id, questions, told)
 
     monkeypatch.setattr(ShareGroups, "ask", timed_ask)
-    monkeypatch.setattr(BrokerNode, "settle", lambda node, now_ms: times.append(now_ms) or settle(node, now_ms))
+    monkeypatch.setattr(BrokerNode, "settle", lambda node, now_ms: times.append(now_ms) or process_pending(node, now_ms))
     run_seed(6, profile=load_profile("groups+mixed"))
     assert set(ages) == {0}

@@ -71,7 +71,7 @@ def test_an_invoice_has_its_tax() -> None:
 
 
 def test_a_lost_answer_makes_no_second_invoice(kafka, topics, application, order: Orders, invoiced: Invoices) -> None:
-    with kafka.cluster.lose_answer("Produce", client="invoices") as lost:
+    with kafka.cluster.drop_response("Produce", client="invoices") as lost:
         order(range(10))
         assert invoiced(10) == list(range(10))
         assert lost.count == 1

@@ -19,21 +19,24 @@ from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
     from raftkafka.cluster.layout import ClusterError
-    from raftkafka.testing.answers import Purpose
-    from raftkafka.testing.awaitable import AsyncCluster
-    from raftkafka.testing.cluster import Cluster
+    from raftkafka.testing.cluster import AsyncCluster, Cluster
+    from raftkafka.testing.injected_fault import InjectedFault
+    from raftkafka.testing.injected_fault import InjectedFault as Purpose
 
-__all__ = ["AsyncCluster", "Cluster", "ClusterError", "Purpose"]
+__all__ = ["AsyncCluster", "Cluster", "ClusterError", "InjectedFault", "Purpose"]
 
 _MODULES = {
-    "AsyncCluster": "raftkafka.testing.awaitable",
+    "AsyncCluster": "raftkafka.testing.cluster",
     "Cluster": "raftkafka.testing.cluster",
     "ClusterError": "raftkafka.cluster.layout",
-    "Purpose": "raftkafka.testing.answers",
+    "InjectedFault": "raftkafka.testing.injected_fault",
 }
+_ALIASES = {"Purpose": "InjectedFault"}
+"""Names from release 0.2.0 that still work."""
 
 
 def __getattr__(name: str) -> object:
+    name = _ALIASES.get(name, name)
     if name not in _MODULES:
         raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
     return getattr(importlib.import_module(_MODULES[name]), name)

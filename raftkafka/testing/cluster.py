@@ -10,21 +10,23 @@ Invariants
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping, Sequence
+import functools
+from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
 from pathlib import Path
 from types import TracebackType
-from typing import TYPE_CHECKING, Any
+from typing import Any, Concatenate, ParamSpec, TypeVar
 
 from raftkafka.cluster.layout import ClusterError
 from raftkafka.operating_system import WINDOWS_MESSAGE, is_windows
-from raftkafka.testing.answers import Purpose
 from raftkafka.testing.client_settings import ClientSettings
+from raftkafka.testing.injected_fault import InjectedFault
 from raftkafka.testing.supervisor_client import SupervisorClient
+from raftkafka.testing.worker_thread import in_thread
 
-if TYPE_CHECKING:
-    from raftkafka.testing.awaitable import AsyncCluster
+P = ParamSpec("P")
+T = TypeVar("T")
 
-WELL_TIMEOUT_S = 30.0
+HEALTHY_TIMEOUT_S = 30.0
 _ATTEMPTS = 3
 """Another process may take a free port before the broker binds it."""
 
@@ -32,7 +34,7 @@ _ATTEMPTS = 3
 class Cluster:
     """Use it as `with Cluster() as cluster`, or with `async with`. Every node is a broker and a controller.
 
-    `settings` are added to each node's `server.properties`. `secure` turns on TLS, SASL and ACLs. `record` keeps a trace for `write_film`.
+    `settings` are added to each node's `server.properties`. `secure` turns on TLS, SASL and ACLs. `record` keeps a trace for `write_trace`.
     """
 
     def __init__(self, *, nodes: int = 3, settings: Mapping[str, str] | None = None, secure: bool = False, record: bool = False) -> None:
@@ -77,8 +79,6 @@ class Cluster:
         self.close()
 
     async def __aenter__(self) -> AsyncCluster:
-        from raftkafka.testing.awaitable import AsyncCluster, in_thread
-
         try:
             await in_thread(self.open)
         except BaseException:
@@ -160,7 +160,7 @@ class Cluster:
         """Waits until there is an active controller, and returns its node id."""
         return int(self._call("controller"))
 
-    def wait_until_well(self, *, timeout_s: float = WELL_TIMEOUT_S) -> None:
+    def wait_until_healthy(self, *, timeout_s: float = HEALTHY_TIMEOUT_S) -> None:
         """Waits until every node serves, and every partition has a leader and all its replicas in sync."""
         self._call("wait_until_healthy", timeout_s=timeout_s)
 
@@ -203,9 +203,12 @@ class Cluster:
         """Resumes paused nodes with SIGCONT."""
         self._call("resume", node_ids=node_ids)
 
-    def cut(self, *node_ids: int, to: Sequence[int] = (), one_way: bool = False) -> None:
-        """Isolates these nodes from those in `to`, or from all others. Clients still reach them. `one_way` drops only what they send."""
-        self._shape_network(node_ids, to, one_way=one_way, delay_ms=0)
+    def isolate(self, *node_ids: int, peers: Sequence[int] = (), one_way: bool = False) -> None:
+        """Creates a network partition between these nodes and `peers`, or all other nodes. Clients still reach every node.
+
+        With `one_way`, only the outbound traffic of these nodes is dropped.
+        """
+        self._shape_network(node_ids, peers, one_way=one_way, delay_ms=0)
 
     def delay(self, *node_ids: int, ms: int, to: Sequence[int] = (), one_way: bool = False) -> None:
         """Delays the traffic between these nodes and those in `to`, or all others."""
@@ -215,7 +218,7 @@ class Cluster:
         """Removes all network partitions and delays."""
         self._call("heal")
 
-    def lead(self, node_id: int, topic: str, partition: int = 0) -> None:
+    def elect_leader(self, node_id: int, topic: str, partition: int = 0) -> None:
         """Makes a node the leader of a partition by a preferred leader election. The node must be in the ISR."""
         self._call("lead", node_id=node_id, topic=topic, partition=partition)
 
@@ -225,32 +228,55 @@ class Cluster:
 
     # --- error injection
 
-    def refuse(
-        self, api: str, error: str, *, client: str | None = None, times: int | None = None, skip: int = 0, carried_out: bool = False
-    ) -> Purpose:
+    def inject_error(
+        self, api: str, error: str, *, client: str | None = None, times: int | None = None, skip: int = 0, execute: bool = False
+    ) -> InjectedFault:
         """Rejects the next `times` requests of an API from the client with this `client.id`, after letting `skip` requests pass.
 
-        Example: `refuse("Produce", "NOT_LEADER_OR_FOLLOWER", client="billing", times=3)`. Without `times`, the fault lasts until it is
-        withdrawn. With `carried_out`, the broker executes the request and then responds with the error.
+        Example: `inject_error("Produce", "NOT_LEADER_OR_FOLLOWER", client="billing", times=3)`. Without `times`, the fault lasts
+        until it is removed. With `execute`, the broker executes the request and then responds with the error.
         """
-        return self._inject(api, client, times, skip, error=error, carried_out=carried_out)
+        return self._inject(api, client, times, skip, error=error, carried_out=execute)
 
-    def answer_late(self, api: str, *, ms: int, client: str | None = None, times: int | None = None, skip: int = 0) -> Purpose:
+    def delay_responses(self, api: str, *, ms: int, client: str | None = None, times: int | None = None, skip: int = 0) -> InjectedFault:
         """Delays the responses to these requests."""
         return self._inject(api, client, times, skip, late_ms=ms)
 
-    def lose_answer(
-        self, api: str, *, client: str | None = None, times: int | None = 1, skip: int = 0, carried_out: bool = True
-    ) -> Purpose:
-        """Closes the connection instead of responding: after the request was executed, or before it with `carried_out=False`."""
-        return self._inject(api, client, times, skip, lost=True, carried_out=carried_out)
+    def drop_response(
+        self, api: str, *, client: str | None = None, times: int | None = 1, skip: int = 0, execute: bool = True
+    ) -> InjectedFault:
+        """Closes the connection instead of responding: after the request was executed, or before it with `execute=False`."""
+        return self._inject(api, client, times, skip, lost=True, carried_out=execute)
 
     # --- recording
 
-    def write_film(self, path: Path | str, *, title: str = "test", since_s: float = 0.0) -> Path:
+    def write_trace(self, path: Path | str, *, title: str = "test", since_s: float = 0.0) -> Path:
         """Writes the recorded messages, replica states and faults as a web page. `since_s` is a Unix time by the real clock."""
-        self._call("write_film", path=str(Path(path).absolute()), title=title, since_s=since_s)
+        self._call("write_trace", path=str(Path(path).absolute()), title=title, since_s=since_s)
         return Path(path)
+
+    # --- aliases from release 0.2.0
+
+    wait_until_well = wait_until_healthy
+    lead = elect_leader
+    answer_late = delay_responses
+    write_film = write_trace
+
+    def cut(self, *node_ids: int, to: Sequence[int] = (), one_way: bool = False) -> None:
+        """An alias of `isolate`."""
+        self.isolate(*node_ids, peers=to, one_way=one_way)
+
+    def refuse(
+        self, api: str, error: str, *, client: str | None = None, times: int | None = None, skip: int = 0, carried_out: bool = False
+    ) -> InjectedFault:
+        """An alias of `inject_error`."""
+        return self.inject_error(api, error, client=client, times=times, skip=skip, execute=carried_out)
+
+    def lose_answer(
+        self, api: str, *, client: str | None = None, times: int | None = 1, skip: int = 0, carried_out: bool = True
+    ) -> InjectedFault:
+        """An alias of `drop_response`."""
+        return self.drop_response(api, client=client, times=times, skip=skip, execute=carried_out)
 
     # --- internals
 
@@ -273,15 +299,73 @@ class Cluster:
     def _shape_network(self, node_ids: Sequence[int], to: Iterable[int], *, one_way: bool, delay_ms: int) -> None:
         self._call("shape_network", node_ids=node_ids, to=list(to), one_way=one_way, delay_ms=delay_ms)
 
-    def _inject(self, api: str, client: str | None, times: int | None, skip: int, **effect: object) -> Purpose:
+    def _inject(self, api: str, client: str | None, times: int | None, skip: int, **effect: object) -> InjectedFault:
         supervisor = self._require_open()
         injected = supervisor.call("inject", api=api, client_id=client, times=times, skip=skip, **effect)
 
-        def withdraw() -> None:
+        def remove() -> None:
             if self._supervisor is supervisor:
                 supervisor.call("withdraw", number=injected["number"])
 
-        return Purpose(tally=Path(injected["tally"]), skip=skip, times=times, withdraw=withdraw)
+        return InjectedFault(counter_file=Path(injected["tally"]), skip=skip, times=times, remove=remove)
+
+
+def _awaited(method: Callable[Concatenate[Cluster, P], T]) -> Callable[Concatenate[AsyncCluster, P], Awaitable[T]]:
+    async def call(self: AsyncCluster, /, *args: P.args, **kwargs: P.kwargs) -> T:
+        return await in_thread(functools.partial(method, self.plain, *args, **kwargs))
+
+    functools.update_wrapper(call, method)
+    return call
+
+
+class AsyncCluster:
+    """The result of `async with Cluster()`. Each method runs in a worker thread. `plain` is the underlying blocking `Cluster`."""
+
+    def __init__(self, plain: Cluster) -> None:
+        self.plain = plain
+        self.bootstrap = plain.bootstrap
+        self.bootstrap_servers = plain.bootstrap_servers
+        self.node_ids = plain.node_ids
+        self.confluent_config = plain.confluent_config
+        self.kafka_python_config = plain.kafka_python_config
+        self.aiokafka_config = plain.aiokafka_config
+        self.properties_file = plain.properties_file
+        self.log_path = plain.log_path
+
+    create_topic = _awaited(Cluster.create_topic)
+    delete_topic = _awaited(Cluster.delete_topic)
+    leader_of = _awaited(Cluster.leader_of)
+    isr_of = _awaited(Cluster.isr_of)
+    controller = _awaited(Cluster.controller)
+    wait_until_healthy = _awaited(Cluster.wait_until_healthy)
+
+    kill = _awaited(Cluster.kill)
+    stop = _awaited(Cluster.stop)
+    start = _awaited(Cluster.start)
+    restart = _awaited(Cluster.restart)
+    pause = _awaited(Cluster.pause)
+    resume = _awaited(Cluster.resume)
+    isolate = _awaited(Cluster.isolate)
+    delay = _awaited(Cluster.delay)
+    heal = _awaited(Cluster.heal)
+    elect_leader = _awaited(Cluster.elect_leader)
+    restore = _awaited(Cluster.restore)
+
+    inject_error = _awaited(Cluster.inject_error)
+    delay_responses = _awaited(Cluster.delay_responses)
+    drop_response = _awaited(Cluster.drop_response)
+
+    log_of = _awaited(Cluster.log_of)
+    write_trace = _awaited(Cluster.write_trace)
+
+    # Aliases from release 0.2.0.
+    wait_until_well = _awaited(Cluster.wait_until_well)
+    cut = _awaited(Cluster.cut)
+    lead = _awaited(Cluster.lead)
+    refuse = _awaited(Cluster.refuse)
+    answer_late = _awaited(Cluster.answer_late)
+    lose_answer = _awaited(Cluster.lose_answer)
+    write_film = _awaited(Cluster.write_film)
 
 
 def _as_text(settings: Mapping[str, object] | None) -> dict[str, str]:

@@ -187,7 +187,7 @@ class ManagedCluster:
         """The real time, which the test process may be unable to read."""
         return time.time()
 
-    def write_film(self, *, path: str, title: str, since_s: float) -> None:
+    def write_trace(self, *, path: str, title: str, since_s: float) -> None:
         if self._recording is None:
             raise ClusterError("nothing was recorded: write Cluster(record=True).")
         time.sleep(self._recording.behind_s)

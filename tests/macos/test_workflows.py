@@ -230,14 +230,14 @@ def test_orders(kafka):
         producer.flush(60)
         assert errors == [None]
 
-    with cluster.refuse("Fetch", "NOT_LEADER_OR_FOLLOWER") as refused:
+    with cluster.inject_error("Fetch", "NOT_LEADER_OR_FOLLOWER") as refused:
         produce()
         assert refused.count == 0, "the fetches of followers must not be taken for those of clients"
     leader = cluster.leader_of(topic)
     cluster.kill(leader)
     produce()
     cluster.start(leader)
-    cluster.wait_until_well()
+    cluster.wait_until_healthy()
 """
 
 

@@ -81,7 +81,7 @@ def test_a_cut_holds_when_the_verb_returns(kafka: Kafka) -> None:
     producer.produce(topic, value="before")
     assert producer.flush(10) == 0
     leader = cluster.leader_of(topic)
-    cluster.cut(leader)
+    cluster.isolate(leader)
     began = time.monotonic()
     producer.produce(topic, value="after")
     assert producer.flush(20) == 0
@@ -92,7 +92,7 @@ def test_a_cut_holds_when_the_verb_returns(kafka: Kafka) -> None:
 def test_new_producers_begin_while_a_leader_is_cut_off(kafka: Kafka) -> None:
     """Their ids come from the controller. Whoever asks the broker that is cut off is sent to another one, also if it knows no other yet."""
     topic = kafka.topic()
-    kafka.cluster.cut(kafka.cluster.leader_of(topic))
+    kafka.cluster.isolate(kafka.cluster.leader_of(topic))
     settings = {"bootstrap.servers": kafka.bootstrap, "enable.idempotence": True, "linger.ms": 0, "log_level": 0}
     producers = [Producer(settings) for _ in range(10)]
     for producer in producers:
@@ -103,14 +103,14 @@ def test_new_producers_begin_while_a_leader_is_cut_off(kafka: Kafka) -> None:
 def test_what_was_done_is_undone_before_the_next_test(kafka: Kafka) -> None:
     """The test before has left a leader cut off."""
     assert not list(kafka.cluster.log_path(1).parents[1].glob("node*/data/faults.json"))
-    kafka.cluster.wait_until_well(timeout_s=1)
+    kafka.cluster.wait_until_healthy(timeout_s=1)
 
 
 def test_a_leader_is_chosen_and_clients_find_it(kafka: Kafka) -> None:
     topic = kafka.topic()
     producer = Producer({"bootstrap.servers": kafka.bootstrap, "linger.ms": 0, "log_level": 0})
     for node_id in (1, 2, 3):
-        kafka.cluster.lead(node_id, topic)
+        kafka.cluster.elect_leader(node_id, topic)
         assert kafka.cluster.leader_of(topic) == node_id
         producer.produce(topic, value=str(node_id))
         assert producer.flush(10) == 0
@@ -132,9 +132,9 @@ def test_wrong_wishes_say_what_there_is(kafka: Kafka) -> None:
     with pytest.raises(ClusterError, match="there is no partition nothing-0"):
         kafka.cluster.leader_of("nothing")
     with pytest.raises(ClusterError, match="such as NOT_LEADER_OR_FOLLOWER"):
-        kafka.cluster.refuse("Produce", "NO_SUCH_ERROR")
+        kafka.cluster.inject_error("Produce", "NO_SUCH_ERROR")
     with pytest.raises(ClusterError, match="there is no API 'Prodcue'"):
-        kafka.cluster.lose_answer("Prodcue")
+        kafka.cluster.drop_response("Prodcue")
     with pytest.raises(ClusterError, match="write `with Cluster"):
         Cluster().kill(1)
 
@@ -173,7 +173,7 @@ def test_the_verbs_are_awaited_in_asyncio() -> None:
 
 def wait_for_ever(cluster: Cluster) -> None:
     while True:
-        cluster.wait_until_well(timeout_s=600)
+        cluster.wait_until_healthy(timeout_s=600)
 
 
 def test_the_next_cluster_cleans_up_after_a_supervisor_that_was_killed() -> None:

@@ -31,7 +31,7 @@ def test_the_example_lives_through_commits_that_are_refused_while_its_group_move
     run = importlib.import_module("invoices").run
     orders, invoices, stop = kafka.topic("orders"), kafka.topic("invoices"), threading.Event()
     application = threading.Thread(target=run, args=(kafka.bootstrap, orders, invoices), kwargs={"group": kafka.group(), "stop": stop})
-    with kafka.cluster.refuse("OffsetCommit", "COORDINATOR_LOAD_IN_PROGRESS", times=4) as refused:
+    with kafka.cluster.inject_error("OffsetCommit", "COORDINATOR_LOAD_IN_PROGRESS", times=4) as refused:
         application.start()
         send(kafka.bootstrap, orders, json.dumps({"id": 1, "lines": []}))
         while application.is_alive() and refused.count < 4:

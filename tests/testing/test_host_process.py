@@ -104,7 +104,7 @@ def test_a_waiting_call_does_not_block_calls_from_other_threads(kafka: Kafka) ->
     kafka.cluster.stop(3)
     waiting = threading.Event()
     with ThreadPoolExecutor() as pool:
-        healthy = pool.submit(lambda: (waiting.set(), kafka.cluster.wait_until_well(timeout_s=TIMEOUT_S)))
+        healthy = pool.submit(lambda: (waiting.set(), kafka.cluster.wait_until_healthy(timeout_s=TIMEOUT_S)))
         waiting.wait()
         kafka.cluster.start(3)
         healthy.result()
@@ -133,7 +133,7 @@ def test_a_cluster_and_its_timeouts_work_with_patched_clocks() -> None:
         for patch in patches:
             with patch:
                 try:
-                    cluster.wait_until_well(timeout_s=0.05)
+                    cluster.wait_until_healthy(timeout_s=0.05)
                 except ClusterError as error:
                     assert "timed out after 0.05 s" in str(error)
                 else:

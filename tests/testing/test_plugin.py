@@ -20,7 +20,7 @@ def test_orders(kafka):
     assert not "this fails"
 
 def test_next(kafka_cluster):
-    kafka_cluster.wait_until_well(timeout_s=1)
+    kafka_cluster.wait_until_healthy(timeout_s=1)
 
 def test_without():
     pass

@@ -63,14 +63,14 @@ def test_only_the_admin_may_manage_acls(secure_kafka: Kafka) -> None:
 
 def use_every_method(cluster: Cluster, client: dict[str, str], film: Path) -> None:
     topic = cluster.create_topic("every-method", replication_factor=3)
-    cluster.lead(2, topic)
+    cluster.elect_leader(2, topic)
     assert cluster.isr_of(topic) == [1, 2, 3] and cluster.controller() in (1, 2, 3)
-    with cluster.refuse("Produce", "INVALID_RECORD", client="application"):
+    with cluster.inject_error("Produce", "INVALID_RECORD", client="application"):
         assert produce(client, topic) == KafkaError.INVALID_RECORD
-    with cluster.lose_answer("Produce", client="application") as lost, cluster.answer_late("Produce", ms=1) as late:
+    with cluster.drop_response("Produce", client="application") as lost, cluster.delay_responses("Produce", ms=1) as late:
         assert produce(client, topic) is None
         assert lost.count == 1 and late.count >= 1
-    cluster.cut(2)
+    cluster.isolate(2)
     eventually(lambda: cluster.leader_of(topic) != 2, timeout_s=60)
     cluster.heal()
     cluster.delay(1, ms=1)
@@ -80,7 +80,7 @@ def use_every_method(cluster: Cluster, client: dict[str, str], film: Path) -> No
     cluster.kill(1)
     cluster.restore()
     assert produce(client, topic) is None
-    assert "every-method-0" in cluster.write_film(film).read_text(encoding="utf-8")
+    assert "every-method-0" in cluster.write_trace(film).read_text(encoding="utf-8")
     cluster.delete_topic(topic)
 
 

@@ -17,7 +17,7 @@ pytestmark = pytest.mark.cluster
 
 def test_the_next_three_are_refused_whichever_broker_they_come_to(kafka: Kafka) -> None:
     topic = kafka.topic()
-    with kafka.cluster.refuse("Produce", "NOT_LEADER_OR_FOLLOWER", client="billing", times=3) as refused:
+    with kafka.cluster.inject_error("Produce", "NOT_LEADER_OR_FOLLOWER", client="billing", times=3) as refused:
         assert send(kafka.bootstrap, topic, "a", client="other") == [0]
         assert refused.count == 0
         assert send(kafka.bootstrap, topic, "b", client="billing", **{"retry.backoff.ms": 10}) == [1]
@@ -28,7 +28,7 @@ def test_the_next_three_are_refused_whichever_broker_they_come_to(kafka: Kafka) 
 def test_injected_errors_do_not_reach_followers(kafka: Kafka) -> None:
     topic = kafka.topic()
     follower = min(set(kafka.cluster.node_ids) - {kafka.cluster.leader_of(topic)})
-    with kafka.cluster.refuse("Fetch", "NOT_LEADER_OR_FOLLOWER", client=f"broker-{follower}-fetcher") as refused:
+    with kafka.cluster.inject_error("Fetch", "NOT_LEADER_OR_FOLLOWER", client=f"broker-{follower}-fetcher") as refused:
         assert send(kafka.bootstrap, topic, "a", "b", acks="all") == [0, 1]
         assert refused.count == 0
 
@@ -36,10 +36,10 @@ def test_injected_errors_do_not_reach_followers(kafka: Kafka) -> None:
 def test_an_answer_is_lost_after_the_request_was_carried_out(kafka: Kafka) -> None:
     """What every author of a producer has to think of: without idempotence the record is there twice."""
     topic = kafka.topic()
-    with kafka.cluster.lose_answer("Produce", client="careless") as lost:
+    with kafka.cluster.drop_response("Produce", client="careless") as lost:
         send(kafka.bootstrap, topic, "a", client="careless", **{"enable.idempotence": False, "retry.backoff.ms": 10})
         assert lost.count == 1
-    with kafka.cluster.lose_answer("Produce", client="careful"):
+    with kafka.cluster.drop_response("Produce", client="careful"):
         send(kafka.bootstrap, topic, "b", client="careful", **{"enable.idempotence": True, "retry.backoff.ms": 10})
     send(kafka.bootstrap, topic, "end")
     assert read(kafka.bootstrap, topic, kafka.group(), 4) == ["a", "a", "b", "end"]
@@ -47,7 +47,7 @@ def test_an_answer_is_lost_after_the_request_was_carried_out(kafka: Kafka) -> No
 
 def test_a_request_is_lost_before_it_was_carried_out(kafka: Kafka) -> None:
     topic = kafka.topic()
-    with kafka.cluster.lose_answer("Produce", carried_out=False) as lost:
+    with kafka.cluster.drop_response("Produce", execute=False) as lost:
         send(kafka.bootstrap, topic, "a", **{"enable.idempotence": False, "retry.backoff.ms": 10})
         assert lost.count == 1
     send(kafka.bootstrap, topic, "end")
@@ -56,7 +56,7 @@ def test_a_request_is_lost_before_it_was_carried_out(kafka: Kafka) -> None:
 
 def test_an_error_may_come_though_the_record_is_there(kafka: Kafka) -> None:
     topic = kafka.topic()
-    with kafka.cluster.refuse("Produce", "REQUEST_TIMED_OUT", times=1, carried_out=True):
+    with kafka.cluster.inject_error("Produce", "REQUEST_TIMED_OUT", times=1, execute=True):
         send(kafka.bootstrap, topic, "a", **{"enable.idempotence": False, "retry.backoff.ms": 10})
     assert read(kafka.bootstrap, topic, kafka.group(), 2) == ["a", "a"]
 
@@ -64,12 +64,12 @@ def test_an_error_may_come_though_the_record_is_there(kafka: Kafka) -> None:
 def test_answers_are_late_and_keep_their_order(kafka: Kafka) -> None:
     topic = kafka.topic()
     send(kafka.bootstrap, topic, "a")
-    with kafka.cluster.answer_late("Produce", ms=200) as late:
+    with kafka.cluster.delay_responses("Produce", ms=200) as late:
         began = time.monotonic()
         assert send(kafka.bootstrap, topic, "b", "c") == [1, 2]
         assert time.monotonic() - began > 0.4
         assert late.count == 2
-    with kafka.cluster.answer_late("Produce", ms=200, skip=1):
+    with kafka.cluster.delay_responses("Produce", ms=200, skip=1):
         began = time.monotonic()
         send(kafka.bootstrap, topic, "d")
         assert time.monotonic() - began < 0.2
@@ -81,12 +81,12 @@ def test_a_fetch_session_is_refused_partition_by_partition(kafka: Kafka) -> None
     send(kafka.bootstrap, topic, "a")
     consumer = KafkaConsumer(topic, bootstrap_servers=kafka.bootstrap, auto_offset_reset="earliest", consumer_timeout_ms=10_000)
     assert next(consumer).value == b"a"
-    with kafka.cluster.refuse("Fetch", "NOT_LEADER_OR_FOLLOWER", times=2) as refused:
+    with kafka.cluster.inject_error("Fetch", "NOT_LEADER_OR_FOLLOWER", times=2) as refused:
         send(kafka.bootstrap, topic, "b")
         assert next(consumer).value == b"b"
         assert refused.count == 2
     consumer.close()
-    with kafka.cluster.refuse("Fetch", "NOT_LEADER_OR_FOLLOWER", times=2) as refused:
+    with kafka.cluster.inject_error("Fetch", "NOT_LEADER_OR_FOLLOWER", times=2) as refused:
         assert read(kafka.bootstrap, topic, kafka.group(), 2) == ["a", "b"]
         assert refused.count == 2
 
@@ -94,7 +94,7 @@ def test_a_fetch_session_is_refused_partition_by_partition(kafka: Kafka) -> None
 def test_any_api_can_be_refused(kafka: Kafka) -> None:
     topic, group = kafka.topic(), kafka.group()
     send(kafka.bootstrap, topic, "a")
-    with kafka.cluster.refuse("FindCoordinator", "COORDINATOR_NOT_AVAILABLE", times=2) as refused:
+    with kafka.cluster.inject_error("FindCoordinator", "COORDINATOR_NOT_AVAILABLE", times=2) as refused:
         assert read(kafka.bootstrap, topic, group, 1) == ["a"]
         assert refused.count == 2
 

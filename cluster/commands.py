@@ -268,7 +268,7 @@ def _wait_ready(layout: ClusterLayout, nodes: Sequence[NodeLayout]) -> None:
     """
     import trio
 
-    from raftkafka.cluster.health import wait_until_ready
+    from raftkafka.cluster.snapshot import wait_until_ready
 
     running = [node for node in layout.nodes if process_state(node) is ProcessState.RUNNING]
     voters = [node for node in running if node.is_controller]
@@ -293,8 +293,8 @@ def _wait_ready(layout: ClusterLayout, nodes: Sequence[NodeLayout]) -> None:
 def _show_welcome(layout: ClusterLayout, *, ready_s: float | None, console: str | None) -> None:
     import trio
 
-    from raftkafka.cluster.health import all_views
     from raftkafka.cluster.screen import welcome
+    from raftkafka.cluster.snapshot import all_views
     from raftkafka.cluster.status import nodes_now
 
     answering = [node for node in layout.nodes if process_state(node) is ProcessState.RUNNING]

@@ -75,7 +75,7 @@ class ForkServer:
 
 def load_what_asks() -> None:
     """Loads what a node is asked with, for use while the server loads a node's program."""
-    importlib.import_module("raftkafka.cluster.health")
+    importlib.import_module("raftkafka.cluster.snapshot")
 
 
 def start_together(nodes: Sequence[NodeLayout]) -> None:

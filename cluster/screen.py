@@ -6,12 +6,12 @@ from collections.abc import Iterator, Mapping
 from pathlib import Path
 
 from raftkafka.cluster.advertising import advertised_address
-from raftkafka.cluster.health import NodeView, best_view
 from raftkafka.cluster.hints import advise
 from raftkafka.cluster.layout import ClusterLayout, NodeLayout, NodeState
 from raftkafka.cluster.node_files import http_address, settings_of
 from raftkafka.cluster.processes import ProcessState
 from raftkafka.cluster.securing import how_to_connect, is_secured
+from raftkafka.cluster.snapshot import NodeView, best_view
 from raftkafka.cluster.table import table
 
 

@@ -12,11 +12,11 @@ from collections.abc import Callable, Iterator, Mapping
 import attrs
 import trio
 
-from raftkafka.cluster.health import NodeView, all_views, best_view
 from raftkafka.cluster.hints import advise
 from raftkafka.cluster.layout import ClusterLayout, existing_layout
 from raftkafka.cluster.processes import ProcessState, pid_of, process_state
 from raftkafka.cluster.screen import failures_report, nodes_table, quorum_line
+from raftkafka.cluster.snapshot import NodeView, all_views, best_view
 from raftkafka.cluster.topics_screen import partitions_report, waiting_report
 
 

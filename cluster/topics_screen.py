@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Collection, Mapping, Sequence
 
-from raftkafka.cluster.health import PartitionView
 from raftkafka.cluster.hints import advise
 from raftkafka.cluster.layout import ClusterLayout
+from raftkafka.cluster.snapshot import PartitionView
 from raftkafka.cluster.table import table
 
 MAX_LINES = 40

@@ -15,11 +15,12 @@ from confluent_kafka.admin import AdminClient
 from confluent_kafka.cimpl import NewTopic
 
 from raftkafka.base.whole_files import write_whole
+from raftkafka.cluster import systems
 from raftkafka.cluster.balance_demo.load import SkewedLoad, zipf
 from raftkafka.cluster.balance_demo.picture import picture
 from raftkafka.cluster.balance_demo.reasons import Reasons
 from raftkafka.cluster.balance_demo.scales import SAMPLE_S, Sample, Scales, balanced_after_s, peak_to_mean
-from raftkafka.cluster.bench import measures, systems
+from raftkafka.cluster.bench import measures
 
 TOPIC = "orders"
 PARTITIONS = 24

@@ -23,7 +23,7 @@ from raftkafka.cluster.balance_demo.run import one_leads_all
 from raftkafka.cluster.balance_demo.scales import Scales, balanced_after_s, peak_to_mean
 from raftkafka.cluster.bench.leaders import elect_preferred, leaders_of, prefer, replica_order
 from raftkafka.cluster.bench.measures import READY_TIMEOUT_S, active_controller, admin, delete_topic, in_sync, new_topic, ready
-from raftkafka.cluster.bench.systems import Node, System, wait_until
+from raftkafka.cluster.systems import Node, System, wait_until
 
 SETTLE_S = 1.0
 AWAY_S = 5.0

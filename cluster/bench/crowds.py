@@ -19,7 +19,7 @@ import attrs
 from confluent_kafka import Consumer, ShareConsumer, TopicPartition
 
 from raftkafka.cluster.bench.measures import latency_ms, new_topic
-from raftkafka.cluster.bench.systems import System
+from raftkafka.cluster.systems import System
 
 PROCESSES = 10
 RATE, SECONDS = 200, 30.0

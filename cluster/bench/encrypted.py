@@ -13,9 +13,9 @@ from pathlib import Path
 
 import attrs
 
-from raftkafka.cluster.bench.systems import System
 from raftkafka.cluster.certificates import ON_THIS_MACHINE, Authority
 from raftkafka.cluster.ports import unused_ports
+from raftkafka.cluster.systems import System
 from raftkafka.protocol.framing import encode_request
 from raftkafka.protocol.messages.api_versions import ApiVersionsRequest
 

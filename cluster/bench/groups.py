@@ -18,7 +18,7 @@ import attrs
 from confluent_kafka import Consumer, Producer
 
 from raftkafka.cluster.bench.measures import new_topic
-from raftkafka.cluster.bench.systems import System
+from raftkafka.cluster.systems import System
 
 PARTITIONS = 6
 SESSION_MS = 6_000

@@ -22,7 +22,7 @@ from confluent_kafka.cimpl import NewTopic
 
 from raftkafka.base.program import program
 from raftkafka.cluster.apache_kafka import run_tool
-from raftkafka.cluster.bench.systems import Node, System, wait_until
+from raftkafka.cluster.systems import Node, System, wait_until
 
 READY_TIMEOUT_S = 120
 BATCH = 10_000

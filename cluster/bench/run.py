@@ -24,10 +24,11 @@ import psutil
 from confluent_kafka import KafkaException
 
 from raftkafka.base.whole_files import write_whole
+from raftkafka.cluster import systems
 from raftkafka.cluster.apache_kafka import KAFKA_VERSION, KafkaUnavailable, kafka_home
-from raftkafka.cluster.bench import balance, crowds, groups, measures, systems, transactions
+from raftkafka.cluster.bench import balance, crowds, groups, measures, transactions
 from raftkafka.cluster.bench.encrypted import connections_a_second, encrypted
-from raftkafka.cluster.bench.systems import System
+from raftkafka.cluster.systems import System
 from raftkafka.operating_system import cpu_model, raise_open_file_limit
 
 PARTITIONS = 6

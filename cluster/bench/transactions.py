@@ -18,7 +18,7 @@ from confluent_kafka import Consumer, Producer, TopicPartition
 
 from raftkafka.cluster.apache_kafka import source_command
 from raftkafka.cluster.bench.measures import new_topic
-from raftkafka.cluster.bench.systems import System
+from raftkafka.cluster.systems import System
 
 PARTITIONS = 3
 RECORDS = 10

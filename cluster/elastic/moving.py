@@ -14,9 +14,9 @@ import trio
 from raftkafka.base.errors import ErrorCode
 from raftkafka.base.ids import TopicPartition
 from raftkafka.client.cluster import ClusterClient
+from raftkafka.cluster.elastic.describe import ClusterView, Partition, describe_cluster, describe_log_dirs, raise_on_error
 from raftkafka.cluster.elastic.progress import Tell, bytes_text
 from raftkafka.cluster.elastic.throttle import Copying, Throttle
-from raftkafka.cluster.elastic.view import ClusterView, Partition, look, look_at_disks, require
 from raftkafka.cluster.hints import advise
 from raftkafka.cluster.layout import ClusterError
 from raftkafka.protocol.messages.alter_partition_reassignments import (
@@ -59,7 +59,7 @@ async def carry_out(client: ClusterClient, throttle: Throttle, targets: Sequence
             if each.arriving
         ]
         if copies:
-            await throttle.hold(copies, bytes_per_second, alive=(await look(client)).live)
+            await throttle.hold(copies, bytes_per_second, alive=(await describe_cluster(client)).live)
         await _begin(client, [each for each in batch if each.replicas != each.partition.target])
         await _wait(client, batch, meter, cluster=throttle.cluster)
         await elect_preferred(client, [each.partition.id for each in batch])
@@ -91,23 +91,23 @@ async def _begin(client: ClusterClient, batch: Sequence[Target]) -> None:
         return
     request = AlterPartitionReassignmentsRequest(allow_replication_factor_change=False, topics=list(topics.values()))
     response = await client.ask_controller(request)
-    require(response.error_code, response.error_message)
+    raise_on_error(response.error_code, response.error_message)
     for topic in response.responses:
         for answer in topic.partitions:
             if answer.error_code != ErrorCode.UNKNOWN_TOPIC_OR_PARTITION:  # It was deleted meanwhile.
-                require(answer.error_code, f"{topic.name}-{answer.partition_index}: {answer.error_message}")
+                raise_on_error(answer.error_code, f"{topic.name}-{answer.partition_index}: {answer.error_message}")
 
 
 async def _wait(client: ClusterClient, batch: Sequence[Target], meter: _Meter, *, cluster: str) -> None:
     """Until all of the batch is in place."""
     sizes_at = quiet_since = trio.current_time()
     while True:
-        view = await look(client)
+        view = await describe_cluster(client)
         now = trio.current_time()
         left = [each for each in batch if not _is_done(view, each)]
         if now >= sizes_at or not left:
             arriving = sorted({node_id for each in batch for node_id in each.arriving if node_id in view.live})
-            sizes = (await look_at_disks(client, arriving)).sizes
+            sizes = (await describe_log_dirs(client, arriving)).sizes
             sizes_at = now + _SIZES_EVERY_S
         else:
             sizes = {}

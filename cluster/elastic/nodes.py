@@ -8,7 +8,7 @@ import time
 import trio
 
 from raftkafka.client.cluster import ClusterClient
-from raftkafka.cluster.elastic.view import ClusterView, look
+from raftkafka.cluster.elastic.describe import ClusterView, describe_cluster
 from raftkafka.cluster.hints import advise
 from raftkafka.cluster.layout import ClusterError, ClusterLayout, NodeLayout
 from raftkafka.cluster.node_files import write_node_files
@@ -41,7 +41,7 @@ def start(layout: ClusterLayout, node: NodeLayout) -> None:
 async def wait_until_unfenced(client: ClusterClient, node: NodeLayout) -> None:
     """Until the cluster counts the node's broker among its live ones; `ClusterError` with the end of its log when it ended instead."""
     deadline = time.monotonic() + START_TIMEOUT_S
-    while node.node_id not in (await look(client)).live:
+    while node.node_id not in (await describe_cluster(client)).live:
         if pid_of(node) is None:
             raise ended_while_starting(node)
         if time.monotonic() >= deadline:
@@ -52,7 +52,7 @@ async def wait_until_unfenced(client: ClusterClient, node: NodeLayout) -> None:
 async def wait_until_fenced(client: ClusterClient, node: NodeLayout) -> None:
     """Until the cluster counts on the broker of a process that is gone, or frozen, no more."""
     deadline = time.monotonic() + FENCE_TIMEOUT_S
-    while node.node_id in (await look(client)).live:
+    while node.node_id in (await describe_cluster(client)).live:
         if time.monotonic() >= deadline:
             raise ClusterError(f"node {node.node_id} is down, but the cluster still counts on it after {FENCE_TIMEOUT_S:.0f} s.")
         await trio.sleep(_POLL_S)
@@ -75,7 +75,7 @@ async def wait_until_whole(client: ClusterClient) -> ClusterView:
     """Until every replica of every partition is in sync."""
     deadline = time.monotonic() + WHOLE_TIMEOUT_S
     while True:
-        view = await look(client)
+        view = await describe_cluster(client)
         behind = [partition for partition in view.partitions if not partition.is_whole]
         if not behind:
             return view

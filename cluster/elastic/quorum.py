@@ -8,7 +8,7 @@ import trio
 
 from raftkafka.base.errors import ErrorCode
 from raftkafka.client.cluster import ClusterClient
-from raftkafka.cluster.elastic.view import ClusterView, look, require
+from raftkafka.cluster.elastic.describe import ClusterView, describe_cluster, raise_on_error
 from raftkafka.cluster.hints import advise
 from raftkafka.cluster.layout import ClusterError, NodeLayout
 from raftkafka.protocol.messages.add_raft_voter import AddRaftVoterRequest, Listener
@@ -23,7 +23,7 @@ _POLL_S = 0.1
 async def let_vote(client: ClusterClient, node: NodeLayout) -> None:
     """Makes a controller that observes a voter; it may have asked for that itself."""
     controller = read_controller_file(read_properties(str(node.properties_path)))
-    view = await look(client)
+    view = await describe_cluster(client)
     known = view.voter(node.node_id)
     if known is not None and known.directory_id == controller.directory_id:
         return
@@ -38,18 +38,18 @@ async def let_vote(client: ClusterClient, node: NodeLayout) -> None:
     )
     response = await client.ask_controller(request, timeout_s=VOTE_TIMEOUT_S)
     if response.error_code != ErrorCode.DUPLICATE_VOTER:
-        require(response.error_code, response.error_message)
+        raise_on_error(response.error_code, response.error_message)
 
 
 async def take_vote(client: ClusterClient, node_id: int) -> bool:
     """Takes a controller out of the voters; whether it was one. When it leads, another is elected."""
-    known = (await look(client)).voter(node_id)
+    known = (await describe_cluster(client)).voter(node_id)
     if known is None:
         return False
     await _remove(client, node_id, known.directory_id)
     with trio.move_on_after(VOTE_TIMEOUT_S):
         while True:
-            view = await look(client)
+            view = await describe_cluster(client)
             if view.voter(node_id) is None and view.quorum_leader not in (-1, node_id):
                 return True
             await trio.sleep(_POLL_S)
@@ -58,10 +58,10 @@ async def take_vote(client: ClusterClient, node_id: int) -> bool:
 
 async def wait_until_voter(client: ClusterClient, node: NodeLayout, *, timeout_s: float = VOTE_TIMEOUT_S) -> None:
     """Until a controller votes, and has all that was committed when this began."""
-    committed = (await look(client)).quorum_high_watermark
+    committed = (await describe_cluster(client)).quorum_high_watermark
     with trio.move_on_after(timeout_s):
         while True:
-            voter = (await look(client)).voter(node.node_id)
+            voter = (await describe_cluster(client)).voter(node.node_id)
             if voter is not None and voter.log_end_offset >= committed:
                 return
             await trio.sleep(_POLL_S)
@@ -90,4 +90,4 @@ async def _remove(client: ClusterClient, node_id: int, directory_id: bytes) -> N
     request = RemoveRaftVoterRequest(cluster_id=None, voter_id=node_id, voter_directory_id=directory_id)
     response = await client.ask_controller(request, timeout_s=VOTE_TIMEOUT_S)
     if response.error_code != ErrorCode.VOTER_NOT_FOUND:
-        require(response.error_code, response.error_message)
+        raise_on_error(response.error_code, response.error_message)

@@ -16,9 +16,9 @@ from pathlib import Path
 
 from raftkafka.base.whole_files import write_whole
 from raftkafka.cluster.elastic import nodes
+from raftkafka.cluster.elastic.describe import client_of, describe_cluster
 from raftkafka.cluster.elastic.progress import progress
 from raftkafka.cluster.elastic.quorum import wait_until_voter
-from raftkafka.cluster.elastic.view import client_of, look
 from raftkafka.cluster.layout import FORMAT_VERSION, ROLL_FILE, ClusterLayout, NodeLayout, read_state
 from raftkafka.cluster.processes import ProcessState, pid_of, process_state
 
@@ -31,7 +31,7 @@ async def roll(layout: ClusterLayout) -> None:
     done = Restarted(layout)
     began = time.monotonic()
     async with client_of(layout) as client:
-        await look(client)
+        await describe_cluster(client)
         if done.node_ids:
             print(f"going on: node {', '.join(map(str, done.node_ids))} was restarted before")
     for node in layout.nodes:

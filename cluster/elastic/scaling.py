@@ -18,12 +18,12 @@ from raftkafka.base.ids import NodeId
 from raftkafka.client.cluster import ClusterClient
 from raftkafka.cluster.deletion import delete_node
 from raftkafka.cluster.elastic import nodes
+from raftkafka.cluster.elastic.describe import ClusterView, client_of, describe_cluster, raise_on_error
 from raftkafka.cluster.elastic.moving import Target, carry_out
 from raftkafka.cluster.elastic.progress import progress
 from raftkafka.cluster.elastic.quorum import let_vote, require_quorum_without, take_vote
 from raftkafka.cluster.elastic.shares import shares_table
 from raftkafka.cluster.elastic.throttle import Throttle
-from raftkafka.cluster.elastic.view import ClusterView, client_of, look, require
 from raftkafka.cluster.further_ports import with_further_ports
 from raftkafka.cluster.hints import advise
 from raftkafka.cluster.layout import (
@@ -58,7 +58,7 @@ async def scale_out(layout: ClusterLayout, *, roles: Sequence[str], bytes_per_se
     leaving = [node.node_id for node in layout.in_state(NodeState.LEAVING)]
     joining = layout.in_state(NodeState.JOINING)
     async with client_of(layout) as client:
-        await look(client)  # A cluster that does not answer cannot grow.
+        await describe_cluster(client)  # A cluster that does not answer cannot grow.
         if joining:
             node = joining[0]
             print(f"node {node.node_id} is on its way in: going on with it")
@@ -73,12 +73,12 @@ async def scale_out(layout: ClusterLayout, *, roles: Sequence[str], bytes_per_se
         if node.is_controller:
             await let_vote(client, node)
             print(f"node {node.node_id} votes on the metadata", flush=True)
-        before = await look(client, with_sizes=True)
+        before = await describe_cluster(client, with_sizes=True)
         plan = fair_share(before.placed_brokers(leaving=leaving), before.placed_partitions())
         await _move(layout, client, before, plan, what=f"sharing with node {node.node_id}", bytes_per_second=bytes_per_second)
         layout = layout.with_node(attrs.evolve(node, state=NodeState.MEMBER))
         save_layout(layout)
-        print(shares_table(before, await look(client, with_sizes=True)))
+        print(shares_table(before, await describe_cluster(client, with_sizes=True)))
         print(f"node {node.node_id} is part of cluster {layout.name}: {plan.verdict}")
 
 
@@ -103,7 +103,7 @@ async def scale_in(layout: ClusterLayout, *, node_id: int, bytes_per_second: int
     async with client_of(_others(layout, node)) as client:
         if process_state(node) is not ProcessState.RUNNING:
             await nodes.wait_until_fenced(client, node)
-        view = await look(client, with_sizes=True)
+        view = await describe_cluster(client, with_sizes=True)
         if node.state is not NodeState.LEAVING:
             _require_removable(view, layout, node)
             node = attrs.evolve(node, state=NodeState.LEAVING)
@@ -112,17 +112,17 @@ async def scale_in(layout: ClusterLayout, *, node_id: int, bytes_per_second: int
         before = view
         await _cordon(client, view, node_id)
         await _drain(layout, client, node, bytes_per_second=bytes_per_second)
-        view = await look(client)
+        view = await describe_cluster(client)
         require_quorum_without(view, node, view.live)
         if await take_vote(client, node_id):
-            print(f"node {node_id} votes no more; node {(await look(client)).quorum_leader} leads the quorum", flush=True)
+            print(f"node {node_id} votes no more; node {(await describe_cluster(client)).quorum_leader} leads the quorum", flush=True)
         await nodes.stop(node)
         # What was created while it stopped may have been placed on it, if cordoning came too late for that.
         await _drain(layout, client, node, bytes_per_second=bytes_per_second)
         await _unregister(client, layout, node_id)
         layout = layout.without_node(node_id)
         save_layout(layout)
-        print(shares_table(before, await look(client, with_sizes=True)))
+        print(shares_table(before, await describe_cluster(client, with_sizes=True)))
     if keep_data:
         print(f"node {node_id} is gone from cluster {layout.name}; its files stay in {node.directory}")
     else:
@@ -166,7 +166,7 @@ async def _drain(layout: ClusterLayout, client: ClusterClient, node: NodeLayout,
     """Moves everything off a broker, and looks again until nothing is left."""
     node_id = node.node_id
     for _ in range(_DRAIN_ROUNDS):
-        view = await look(client, with_sizes=True)
+        view = await describe_cluster(client, with_sizes=True)
         if not view.on(node_id):
             return
         plan = _plan_drain(view, node)
@@ -183,10 +183,10 @@ async def _cordon(client: ClusterClient, view: ClusterView, node_id: int) -> Non
 async def _unregister(client: ClusterClient, layout: ClusterLayout, node_id: int) -> None:
     response = await client.ask_controller(UnregisterBrokerRequest(broker_id=node_id))
     if response.error_code != ErrorCode.BROKER_ID_NOT_REGISTERED:
-        require(response.error_code, response.error_message)
+        raise_on_error(response.error_code, response.error_message)
     Throttle(layout, client).forget(node_id)
     while True:
-        if node_id not in [broker.node_id for broker in (await look(client)).brokers]:
+        if node_id not in [broker.node_id for broker in (await describe_cluster(client)).brokers]:
             return
         await trio.sleep(_POLL_S)  # The broker that is asked hears of it a moment later.
 
@@ -195,7 +195,7 @@ async def _configure_broker(client: ClusterClient, node_id: int, config: Alterab
     resource = AlterConfigsResource(resource_type=_BROKER_RESOURCE, resource_name=str(node_id), configs=[config])
     response = await client.ask(IncrementalAlterConfigsRequest(resources=[resource]), node_id)
     for result in response.responses:
-        require(result.error_code, result.error_message)
+        raise_on_error(result.error_code, result.error_message)
 
 
 # --- both
@@ -215,4 +215,4 @@ async def _move(
     if targets:
         with progress(what) as tell:
             await carry_out(client, throttle, targets, tell, bytes_per_second=bytes_per_second)
-    await throttle.lift((await look(client)).live)
+    await throttle.lift((await describe_cluster(client)).live)

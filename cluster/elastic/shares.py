@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
+from raftkafka.cluster.elastic.describe import ClusterView
 from raftkafka.cluster.elastic.progress import bytes_text
-from raftkafka.cluster.elastic.view import ClusterView
 from raftkafka.cluster.table import table
 
 

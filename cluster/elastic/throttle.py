@@ -20,7 +20,7 @@ from raftkafka.base.errors import ErrorCode
 from raftkafka.base.ids import TopicPartition
 from raftkafka.base.whole_files import write_whole
 from raftkafka.client.cluster import ClusterClient
-from raftkafka.cluster.elastic.view import require
+from raftkafka.cluster.elastic.describe import raise_on_error
 from raftkafka.cluster.layout import FORMAT_VERSION, THROTTLES_FILE, ClusterError, ClusterLayout, read_state
 from raftkafka.protocol.messages.describe_configs import DescribeConfigsRequest, DescribeConfigsResource
 from raftkafka.protocol.messages.incremental_alter_configs import AlterableConfig, AlterConfigsResource, IncrementalAlterConfigsRequest
@@ -165,11 +165,11 @@ class Throttle:
         response = await self._client.ask_controller(IncrementalAlterConfigsRequest(resources=resources))
         for result in response.responses:
             if result.error_code != ErrorCode.UNKNOWN_TOPIC_OR_PARTITION:  # It was deleted meanwhile.
-                require(result.error_code, result.error_message)
+                raise_on_error(result.error_code, result.error_message)
 
     async def _change_broker(self, node_id: int, changes: Sequence[tuple[str, int, str | None]]) -> None:
         configs = [AlterableConfig(name=name, config_operation=operation, value=value) for name, operation, value in changes]
         resource = AlterConfigsResource(resource_type=_BROKER, resource_name=str(node_id), configs=configs)
         response = await self._client.ask(IncrementalAlterConfigsRequest(resources=[resource]), node_id)
         for result in response.responses:
-            require(result.error_code, result.error_message)
+            raise_on_error(result.error_code, result.error_message)

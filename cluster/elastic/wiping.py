@@ -9,8 +9,8 @@ import signal
 
 from raftkafka.cluster.deletion import delete_data, require_own_data
 from raftkafka.cluster.elastic import nodes
+from raftkafka.cluster.elastic.describe import ClusterView, client_of, describe_cluster
 from raftkafka.cluster.elastic.quorum import require_quorum_without
-from raftkafka.cluster.elastic.view import ClusterView, client_of, look
 from raftkafka.cluster.hints import advise
 from raftkafka.cluster.layout import ClusterError, ClusterLayout, NodeLayout
 
@@ -24,7 +24,7 @@ async def wipe(layout: ClusterLayout, *, node_id: int, kill: bool, force: bool) 
         if not others.nodes:
             raise ClusterError(f"node {node_id} is the only one: its data is all there is. FORCE=1 deletes it all the same.")
         async with client_of(others) as client:
-            _require_copies(await look(client), node)
+            _require_copies(await describe_cluster(client), node)
     await nodes.stop(node, number=signal.SIGKILL if kill else signal.SIGTERM)
     delete_data(node)
     how = "was killed" if kill else "was stopped"

@@ -17,12 +17,12 @@ from importlib import metadata
 import attrs
 
 from jepsen_like.chaos.systems import Cluster, OwnFaults
-from raftkafka.cluster.bench.systems import Node
 from raftkafka.cluster.hints import advise
 from raftkafka.cluster.layout import ClusterError, ClusterLayout, NodeLayout, existing_layout
 from raftkafka.cluster.node_files import write_node_files
 from raftkafka.cluster.processes import pid_of, send_signal, start_process
 from raftkafka.cluster.securing import administrators_file
+from raftkafka.cluster.systems import Node
 from raftkafka.tools.properties_file import librdkafka_settings, read_properties
 
 _POLL_S = 0.01

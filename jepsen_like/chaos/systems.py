@@ -21,12 +21,12 @@ import trio
 from jepsen_like.chaos.proxy import Pair, Proxies
 from raftkafka.base.rules import BROKEN_RULES_KEY
 from raftkafka.base.whole_files import write_whole
+from raftkafka.cluster import systems
 from raftkafka.cluster.apache_kafka import KAFKA_VERSION, KafkaUnavailable, kafka_home
-from raftkafka.cluster.bench import systems
-from raftkafka.cluster.bench.systems import Node
-from raftkafka.cluster.health import NodeView, all_views, best_view
 from raftkafka.cluster.layout import NodeLayout
 from raftkafka.cluster.ports import unused_ports
+from raftkafka.cluster.snapshot import NodeView, all_views, best_view
+from raftkafka.cluster.systems import Node
 
 STOP_TIMEOUT_S = 60.0
 _KAFKA_HEAP = ("-Xms256m", "-Xmx512m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-Xshare:auto", "-Djava.net.preferIPv4Stack=true")

@@ -15,7 +15,7 @@ from starlette.responses import Response, StreamingResponse
 from starlette.routing import Route
 
 from raftkafka.client.cluster import ClusterClient
-from raftkafka.cluster.health import PartitionView
+from raftkafka.cluster.snapshot import PartitionView
 from raftkafka.console.answers import answering, body_of
 from raftkafka.console.audience import Audience
 from raftkafka.console.board import Board

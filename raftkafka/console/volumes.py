@@ -20,7 +20,7 @@ from raftkafka.base.errors import PeerError
 from raftkafka.base.ids import TopicPartition
 from raftkafka.client.cluster import ClusterClient, PartitionsUnavailable
 from raftkafka.client.connection import RequestFailed
-from raftkafka.cluster.health import PartitionView
+from raftkafka.cluster.snapshot import PartitionView
 from raftkafka.console.board import Board
 from raftkafka.console.target import Target
 from raftkafka.protocol.messages.describe_log_dirs import DescribeLogDirsRequest

@@ -16,9 +16,9 @@ import trio
 
 from raftkafka.base.errors import PeerError
 from raftkafka.client.connection import BrokerConnection, RequestFailed, connect
-from raftkafka.cluster.health import NodeView, PartitionView, QuorumView, best_view, quorum_over, view_over
 from raftkafka.cluster.layout import HOST, ClusterError, NodeLayout, read_state
 from raftkafka.cluster.processes import ProcessState, process_state
+from raftkafka.cluster.snapshot import NodeView, PartitionView, QuorumView, best_view, quorum_over, view_over
 from raftkafka.console.target import CLIENT_ID, Target
 
 INTERVAL_S = 0.25

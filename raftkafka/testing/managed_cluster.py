@@ -27,7 +27,7 @@ from raftkafka.testing.nodes import Nodes
 from raftkafka.testing.scratch import sweep
 
 if TYPE_CHECKING:  # These are imported while the brokers start.
-    from raftkafka.cluster.health import NodeView, PartitionView
+    from raftkafka.cluster.snapshot import NodeView, PartitionView
     from raftkafka.testing.recording import Recording
 
 T = TypeVar("T")
@@ -201,7 +201,7 @@ class ManagedCluster:
         return self._nodes
 
     def _view(self) -> NodeView | None:
-        from raftkafka.cluster.health import all_views, best_view
+        from raftkafka.cluster.snapshot import all_views, best_view
 
         return best_view(_run(all_views, self._open_nodes.running()))
 
@@ -214,7 +214,7 @@ class ManagedCluster:
 
     def _wait_until_ready(self) -> None:
         """Waits until the running nodes see each other unfenced. If one of them exits, the error shows the end of its log."""
-        from raftkafka.cluster.health import wait_until_ready
+        from raftkafka.cluster.snapshot import wait_until_ready
 
         layout, nodes = self._open_nodes.layout, self._open_nodes.running()
         if not layout.formed:

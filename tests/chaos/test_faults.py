@@ -12,7 +12,7 @@ from jepsen_like.chaos.faults import DEFAULT_FAULTS, FAULTS, UnknownFault, fault
 from jepsen_like.chaos.nemesis import plan_faults
 from jepsen_like.chaos.run import BadWish, Wishes, run_chaos
 from jepsen_like.chaos.systems import Cluster
-from raftkafka.cluster.bench.systems import Node, System
+from raftkafka.cluster.systems import Node, System
 
 Pair = tuple[int, int]
 

@@ -17,7 +17,7 @@ import pytest
 from jepsen_like.chaos import run
 from jepsen_like.chaos.proxy import Proxies, node_behind
 from jepsen_like.chaos.systems import Cluster
-from raftkafka.cluster.bench.systems import System
+from raftkafka.cluster.systems import System
 
 SHORT_S = 0.15
 

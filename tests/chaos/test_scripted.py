@@ -13,7 +13,7 @@ from jepsen_like.chaos.recording import Recording
 from jepsen_like.chaos.scripted import DOES, NotOnProcesses, Scripted, Step, steps_of
 from jepsen_like.chaos.systems import Cluster
 from jepsen_like.history import read_history
-from raftkafka.cluster.bench.systems import Node, System
+from raftkafka.cluster.systems import Node, System
 from raftkafka.simulation.faults import FaultKind
 from tests.chaos.test_faults import FakeNetwork
 

@@ -13,7 +13,7 @@ from raftkafka.base.errors import PeerError
 from raftkafka.client.cluster import ClusterClient, open_cluster
 from raftkafka.client.connection import RequestFailed
 from raftkafka.client.security import ClientSecurity
-from raftkafka.cluster.bench import systems
+from raftkafka.cluster import systems
 from raftkafka.metadata.acls import AclResource, Permission
 from raftkafka.protocol.messages.create_acls import AclCreation, CreateAclsRequest
 from raftkafka.protocol.messages.delete_acls import DeleteAclsFilter, DeleteAclsRequest

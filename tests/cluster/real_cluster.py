@@ -24,12 +24,12 @@ from raftkafka.client.connection import connect
 from raftkafka.cluster import commands
 from raftkafka.cluster.elastic import commands as elastic
 from raftkafka.cluster.fork_server import start_together
-from raftkafka.cluster.health import NodeView, PartitionView, all_views, best_view, wait_until_ready
 from raftkafka.cluster.layout import ClusterLayout, NodeLayout, controller_port_of, existing_layout, new_layout, save_layout
 from raftkafka.cluster.node_files import write_node_files
 from raftkafka.cluster.ports import is_free
 from raftkafka.cluster.processes import ProcessState, process_state, send_signal, start_process, wait_until_gone
 from raftkafka.cluster.securing import secure, security_of
+from raftkafka.cluster.snapshot import NodeView, PartitionView, all_views, best_view, wait_until_ready
 from raftkafka.protocol.messages.describe_cluster import DescribeClusterRequest
 
 READY_TIMEOUT_S = 30.0

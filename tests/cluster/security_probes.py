@@ -28,9 +28,9 @@ from raftkafka.base.ids import DirectoryId, NodeId
 from raftkafka.base.program import program
 from raftkafka.broker.config.environment import variable_of
 from raftkafka.client.connection import api_of
-from raftkafka.cluster.bench.systems import wait_until
 from raftkafka.cluster.certificates import Authority
 from raftkafka.cluster.environment import isolated_environment
+from raftkafka.cluster.systems import wait_until
 from raftkafka.protocol.framing import (
     encode_request,
     encode_response,

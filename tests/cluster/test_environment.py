@@ -11,7 +11,7 @@ import psutil
 import pytest
 
 from raftkafka.base.program import program
-from raftkafka.cluster.bench import systems
+from raftkafka.cluster import systems
 from raftkafka.cluster.layout import load_layout
 from raftkafka.cluster.processes import pid_of
 from raftkafka.testing.nodes import room_for

@@ -22,7 +22,7 @@ from cryptography.hazmat.primitives.asymmetric import ec
 from kafka import KafkaProducer
 from kafka.net.sasl.oauth import AbstractTokenProvider as KafkaPythonTokens
 
-from raftkafka.cluster.bench import systems
+from raftkafka.cluster import systems
 from raftkafka.cluster.certificates import Authority
 from raftkafka.cluster.ports import free_range
 from tests.cluster import closed_system

@@ -13,7 +13,7 @@ import pytest
 from confluent_kafka import Consumer, KafkaException, Producer, TopicPartition
 from confluent_kafka.admin import AdminClient, ConfigResource, NewTopic
 
-from raftkafka.cluster.bench import systems
+from raftkafka.cluster import systems
 from raftkafka.testing import Cluster
 from tests.java.apache_kafka import java_command, kafka_home, requires_java
 

@@ -11,7 +11,7 @@ import pytest
 from raftkafka.broker.handlers import SERVED
 from raftkafka.client.cluster import ClusterClient
 from raftkafka.client.connection import api_of
-from raftkafka.cluster.bench.systems import System
+from raftkafka.cluster.systems import System
 from raftkafka.metadata.acls import CLUSTER_NAME, AclResource, Operation
 from raftkafka.protocol import messages
 from raftkafka.protocol.registry import APIS

@@ -22,8 +22,8 @@ import pytest
 from raftkafka.broker.config.loader import ConfigError, config_from_properties
 from raftkafka.broker.config.properties import PropertyEntry
 from raftkafka.broker.config.property_checks import refusal_of_key
-from raftkafka.cluster.bench.systems import wait_until
 from raftkafka.cluster.ports import unused_ports
+from raftkafka.cluster.systems import wait_until
 from raftkafka.metadata.acls import AclResource, Operation, Permission
 from raftkafka.metadata.config_defs import BROKER_DEFS
 from raftkafka.protocol.messages.alter_user_scram_credentials import AlterUserScramCredentialsRequest, ScramCredentialUpsertion

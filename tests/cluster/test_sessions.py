@@ -17,7 +17,7 @@ from cryptography.hazmat.primitives.asymmetric import ec
 from kafka import KafkaProducer
 
 from raftkafka.client.cluster import ClusterClient
-from raftkafka.cluster.bench import systems
+from raftkafka.cluster import systems
 from raftkafka.metadata.acls import AclResource, Operation
 from raftkafka.protocol.messages.create_topics import CreatableTopic, CreateTopicsRequest
 from tests.cluster import closed_system

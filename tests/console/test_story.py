@@ -8,8 +8,8 @@ from typing import Any
 import attrs
 import pytest
 
-from raftkafka.cluster.health import PartitionView, QuorumView
 from raftkafka.cluster.processes import ProcessState
+from raftkafka.cluster.snapshot import PartitionView, QuorumView
 from raftkafka.console.answers import Refused
 from raftkafka.console.story import SETTLED_MS, Story
 from raftkafka.console.watcher import NodePicture, Picture

@@ -15,7 +15,7 @@ import click
 import jepsen_like.checker
 import raftkafka.testing
 from raftkafka.cli.commands import commands
-from raftkafka.cluster.health import NodeView, PartitionView, QuorumView
+from raftkafka.cluster.snapshot import NodeView, PartitionView, QuorumView
 from raftkafka.protocol.messages import balance_cluster
 from raftkafka.protocol.schema import field_specs
 from raftkafka.testing import Cluster, plugin

@@ -25,7 +25,6 @@ from raftkafka.cluster import commands, processes
 from raftkafka.cluster.advertising import advertised_address, checked_host, listening_host
 from raftkafka.cluster.elastic import commands as elastic
 from raftkafka.cluster.further_ports import with_further_ports
-from raftkafka.cluster.health import NodeView, QuorumView, best_view
 from raftkafka.cluster.hints import advise
 from raftkafka.cluster.layout import (
     ClusterError,
@@ -44,6 +43,7 @@ from raftkafka.cluster.ports import free_range, require_free
 from raftkafka.cluster.processes import ProcessState, process_state, start_process
 from raftkafka.cluster.registry import remember
 from raftkafka.cluster.screen import nodes_table
+from raftkafka.cluster.snapshot import NodeView, QuorumView, best_view
 from raftkafka.cluster.table import table
 from raftkafka.operating_system import ephemeral_ports
 from raftkafka.raft.store import RaftStore
@@ -520,7 +520,7 @@ def test_node_that_opens_its_logs_is_waited_for_as_long_as_it_goes_on(running: C
                 log.write(f"info [node 1] opening-logs opened={asked} of=9 now=orders-0\n")
         return False
 
-    monkeypatch.setattr("raftkafka.cluster.health.wait_until_ready", is_ready)
+    monkeypatch.setattr("raftkafka.cluster.snapshot.wait_until_ready", is_ready)
     with pytest.raises(commands.ClusterError, match="not ready"):
         commands._wait_ready(running, running.nodes)
     assert asked > 5

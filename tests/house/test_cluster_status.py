@@ -14,8 +14,8 @@ import attrs
 import pytest
 
 from raftkafka.base.program import program
-from raftkafka.cluster.health import PartitionView
 from raftkafka.cluster.layout import ClusterLayout, new_layout, save_layout
+from raftkafka.cluster.snapshot import PartitionView
 from raftkafka.cluster.topics_screen import MAX_LINES, partitions_report, waiting_report
 
 

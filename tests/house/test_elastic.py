@@ -12,6 +12,7 @@ import pytest
 
 from raftkafka.base.ids import PartitionKey, TopicId, TopicPartition
 from raftkafka.client.cluster import ClusterClient
+from raftkafka.cluster.elastic.describe import Broker, ClusterView, Partition, Voter
 from raftkafka.cluster.elastic.moving import BATCH_BYTES, BATCH_PARTITIONS, Target, batches
 from raftkafka.cluster.elastic.progress import bytes_text, progress
 from raftkafka.cluster.elastic.quorum import require_quorum_without
@@ -19,7 +20,6 @@ from raftkafka.cluster.elastic.rolling import FORGET_AFTER_S, Restarted
 from raftkafka.cluster.elastic.scaling import next_node
 from raftkafka.cluster.elastic.shares import shares_table
 from raftkafka.cluster.elastic.throttle import Throttle
-from raftkafka.cluster.elastic.view import Broker, ClusterView, Partition, Voter
 from raftkafka.cluster.layout import ClusterError, ClusterLayout, NodeLayout, new_layout
 from raftkafka.cluster.ports import free_range
 

@@ -13,7 +13,7 @@ from pathlib import Path
 import pytest
 from confluent_kafka.admin import AclBinding, AclOperation, AclPermissionType, AdminClient, ResourcePatternType, ResourceType
 
-from raftkafka.cluster.bench.systems import System
+from raftkafka.cluster.systems import System
 from tests.cluster.real_cluster import eventually
 from tests.java.apache_kafka import requires_java
 from tests.java.apache_kafka import run_tool as run_as_process

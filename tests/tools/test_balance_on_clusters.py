@@ -14,7 +14,7 @@ from typing import Any
 import pytest
 from confluent_kafka import Producer
 
-from raftkafka.cluster.bench import systems
+from raftkafka.cluster import systems
 from tests.cluster.real_cluster import RealCluster, eventually
 from tests.java.apache_kafka import requires_java
 

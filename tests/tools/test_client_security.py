@@ -25,7 +25,7 @@ from cryptography.hazmat.primitives.serialization import pkcs12
 
 from raftkafka.client.oauth_tokens import TokenError, TokenSource
 from raftkafka.client.security import ClientSecurity, SecurityError
-from raftkafka.cluster.bench import systems
+from raftkafka.cluster import systems
 from raftkafka.cluster.certificates import ON_THIS_MACHINE, Authority
 from raftkafka.cluster.ports import free_range
 from raftkafka.security.jaas import module_of

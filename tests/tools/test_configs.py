@@ -14,7 +14,7 @@ from typing import Any
 import attrs
 import pytest
 
-from raftkafka.cluster.bench.systems import System
+from raftkafka.cluster.systems import System
 from raftkafka.tools.configs.key_list import settable_keys
 from raftkafka.tools.configs.settings_text import parse_pairs
 from raftkafka.tools.errors import ToolError

@@ -15,8 +15,8 @@ import pytest
 from confluent_kafka import OFFSET_BEGINNING, Consumer, Producer, TopicPartition
 from confluent_kafka.admin import AdminClient, NewTopic
 
+from raftkafka.cluster import systems
 from raftkafka.cluster.apache_kafka import ToolResult
-from raftkafka.cluster.bench import systems
 from raftkafka.tools.run import run_tool
 from tests.cluster.real_cluster import RealCluster, eventually
 from tests.java.apache_kafka import requires_java

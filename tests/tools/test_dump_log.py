@@ -9,7 +9,7 @@ import pytest
 from confluent_kafka import Consumer, Producer
 
 from raftkafka.base.ids import DirectoryId, NodeId, TopicId
-from raftkafka.cluster.bench import systems
+from raftkafka.cluster import systems
 from raftkafka.group.records import CommittedOffset, GroupMetadata, MemberMetadata, group_record, offset_record
 from raftkafka.metadata.image import MetadataImage, to_snapshot
 from raftkafka.metadata.records import PartitionRecord, TopicRecord, encode_batch

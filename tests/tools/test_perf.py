@@ -7,7 +7,7 @@ from collections.abc import Callable, Iterator
 
 import pytest
 
-from raftkafka.cluster.bench import systems
+from raftkafka.cluster import systems
 from tests.cluster.real_cluster import RealCluster
 from tests.java.apache_kafka import requires_java
 from tests.java.tool_server import run_tool as run_apaches

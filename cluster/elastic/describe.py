@@ -133,12 +133,12 @@ async def client_of(layout: ClusterLayout) -> AsyncIterator[ClusterClient]:
         raise ClusterError(f"{error} `{advise(layout.name, 'cluster-status')}` shows the nodes.") from None
 
 
-async def look(client: ClusterClient, *, with_sizes: bool = False) -> ClusterView:
+async def describe_cluster(client: ClusterClient, *, with_sizes: bool = False) -> ClusterView:
     """The cluster as it is now."""
     described: DescribeClusterResponse = await client.ask(DescribeClusterRequest(include_fenced_brokers=True))
-    require(described.error_code, described.error_message)
+    raise_on_error(described.error_code, described.error_message)
     live = sorted(each.broker_id for each in described.brokers if not each.is_fenced)
-    disks = await look_at_disks(client, live) if with_sizes else Disks()
+    disks = await describe_log_dirs(client, live) if with_sizes else Disks()
     brokers = tuple(
         Broker(node_id=each.broker_id, rack=each.rack, is_fenced=each.is_fenced, is_cordoned=each.broker_id in disks.cordoned)
         for each in sorted(described.brokers, key=lambda each: each.broker_id)
@@ -161,7 +161,7 @@ class Disks:
     cordoned: tuple[int, ...] = ()
 
 
-async def look_at_disks(client: ClusterClient, brokers: Sequence[int]) -> Disks:
+async def describe_log_dirs(client: ClusterClient, brokers: Sequence[int]) -> Disks:
     """What is on the disks of these brokers; one that does not answer (it is about to be fenced) is left out."""
     sizes: dict[tuple[TopicPartition, int], int] = {}
     cordoned = []
@@ -170,7 +170,7 @@ async def look_at_disks(client: ClusterClient, brokers: Sequence[int]) -> Disks:
             response: DescribeLogDirsResponse = await client.ask(DescribeLogDirsRequest(topics=None), node_id, _DISKS_TIMEOUT_S)
         except RequestFailed:
             continue
-        require(response.error_code)
+        raise_on_error(response.error_code)
         if response.results and all(result.is_cordoned for result in response.results):
             cordoned.append(node_id)
         for result in response.results:
@@ -181,7 +181,7 @@ async def look_at_disks(client: ClusterClient, brokers: Sequence[int]) -> Disks:
     return Disks(sizes=sizes, cordoned=tuple(cordoned))
 
 
-def require(code: int, message: str | None = None) -> None:
+def raise_on_error(code: int, message: str | None = None) -> None:
     """`ClusterError` with what the cluster says, when that is an error."""
     if code != ErrorCode.NONE:
         raise ClusterError(f"the cluster refuses it: {ErrorCode(code).name}{f' ({message})' if message else ''}")
@@ -190,9 +190,9 @@ def require(code: int, message: str | None = None) -> None:
 async def _quorum(client: ClusterClient) -> tuple[tuple[Voter, ...], int, int]:
     topic = RequestTopicData(topic_name=_METADATA_TOPIC, partitions=[RequestPartitionData(partition_index=0)])
     response = await client.ask_controller(DescribeQuorumRequest(topics=[topic]))
-    require(response.error_code, response.error_message)
+    raise_on_error(response.error_code, response.error_message)
     quorum = response.topics[0].partitions[0]
-    require(quorum.error_code, quorum.error_message)
+    raise_on_error(quorum.error_code, quorum.error_message)
     voters = tuple(
         Voter(node_id=each.replica_id, directory_id=each.replica_directory_id, log_end_offset=each.log_end_offset)
         for each in quorum.current_voters
@@ -202,7 +202,7 @@ async def _quorum(client: ClusterClient) -> tuple[tuple[Voter, ...], int, int]:
 
 async def _partitions(client: ClusterClient, sizes: Mapping[tuple[TopicPartition, int], int]) -> tuple[Partition, ...]:
     moving = await client.ask_controller(ListPartitionReassignmentsRequest(topics=None))
-    require(moving.error_code, moving.error_message)
+    raise_on_error(moving.error_code, moving.error_message)
     moves = {TopicPartition(topic.name, each.partition_index): each for topic in moving.topics for each in topic.partitions}
     found = []
     for topic in (await client.metadata()).topics:

@@ -1,7 +1,9 @@
-"""What each rule of `base.rules` says, what it prevents, and where it comes from: the text of `raftkafka rules` and of docs/rules.md.
+"""The description of each safety rule in `base.rules`: what it requires, what it prevents, and its source.
 
-Sources: "the paper" is Ongaro and Ousterhout, "In Search of an Understandable Consensus Algorithm" (2014); "the thesis" is Ongaro's (2014);
-KIP-n is a Kafka Improvement Proposal; ids such as D3 or Q12 are those of the invariants that the simulator checks.
+`raftkafka rules` prints these texts, and docs/rules.md is generated from them.
+
+In the sources, "the paper" is Ongaro and Ousterhout, "In Search of an Understandable Consensus Algorithm" (2014), and "the thesis" is
+Ongaro's dissertation (2014). KIP-n is a Kafka Improvement Proposal. Ids such as D3 or Q12 refer to docs/invariants.md.
 """
 
 from __future__ import annotations
@@ -15,7 +17,7 @@ from raftkafka.base.rules import Rule
 
 
 class Area(enum.Enum):
-    """Which part of a node a rule belongs to."""
+    """The component of a node that implements a safety rule."""
 
     RAFT = "raft"
     CONTROLLER = "controller"
@@ -28,7 +30,7 @@ class Area(enum.Enum):
 
 @attrs.frozen
 class RuleText:
-    """`sentence`: the rule. `hazard`: what a node does without it, and what comes of that. `source`: who found it."""
+    """Describes a safety rule: `sentence` states it, `hazard` says what goes wrong without it, and `source` cites its origin."""
 
     area: Area
     sentence: str
@@ -446,4 +448,4 @@ RULE_TEXTS: Mapping[Rule, RuleText] = {
         "KIP-98, KIP-447 (T9)",
     ),
 }
-"""For every rule, in the order of `Rule`."""
+"""The description of every safety rule, in the order of `Rule`."""

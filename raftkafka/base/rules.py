@@ -1,12 +1,12 @@
-"""The rules that a node can be told to break, by name, to see what each of them prevents. Never in production.
+"""Safety rules that can be disabled by name, to demonstrate what each one prevents. Never disable one in production.
 
-A rule is a line of a protocol that looks as if it could be left out. Switched off, a node behaves as a plausible, naive implementation
-would: it goes on working, and sooner or later loses, doubles or shows something that it should not. `raftkafka.base.rule_texts` says for
-each what it says, what it prevents and where it comes from; the simulator finds a counter-example for each.
+A safety rule is a step of a protocol that looks optional but is not. With the rule disabled, a node behaves like a plausible but naive
+implementation: it keeps working, and eventually loses data, duplicates it, or exposes data that it should hide. `raftkafka.base.rule_texts`
+describes each rule, and the simulator has a stored counter-example for each.
 
 Invariants
-- With no rule disabled nothing here has any effect: every part asks once, when it is made, and keeps the answer.
-- The value of a rule is the name by which people switch it off; it is unique, in kebab-case, and never reused for another rule.
+- This module has no effect while no rule is disabled. Each component checks its rules once, when it is constructed.
+- A rule's enum value is the name that users type. It is unique, in kebab-case, and never reused for another rule.
 """
 
 from __future__ import annotations
@@ -16,11 +16,11 @@ import enum
 from collections.abc import Iterable
 
 BROKEN_RULES_KEY = "raftkafka.broken.rules"
-"""The key of server.properties that names the rules to break, separated by commas."""
+"""The server.properties key that lists the safety rules to disable, separated by commas."""
 
 
 class Rule(enum.Enum):
-    """What can be switched off. The texts are in `rule_texts`."""
+    """A safety rule that can be disabled. `rule_texts` has the descriptions."""
 
     # Raft: the metadata quorum.
     PERSIST_VOTE = "persist-the-vote-before-answering"
@@ -93,7 +93,7 @@ class Rule(enum.Enum):
     FENCE_STALE_EPOCHS = "fence-stale-member-epochs"
     LOST_MEMBERS_JOIN_ANEW = "lost-members-join-anew"
 
-    # Rights.
+    # Authorization.
     ASK_AT_EVERY_FETCH = "ask-for-the-right-at-every-fetch"
 
     # Transactions.
@@ -108,15 +108,15 @@ class Rule(enum.Enum):
 Rules = frozenset[Rule]
 
 NO_RULES: Rules = frozenset()
-"""Nothing is broken."""
+"""The empty set of disabled rules, which is the normal configuration."""
 
 
 class UnknownRule(ValueError):
-    """Nobody knows a rule of this name; the message names the nearest one."""
+    """No safety rule has the given name. The message suggests the closest match."""
 
 
 def rule_named(name: str) -> Rule:
-    """The rule of that name; `UnknownRule` when there is none."""
+    """Returns the safety rule with this name, or raises `UnknownRule`."""
     wanted = name.strip().lower()
     by_name = {rule.value: rule for rule in Rule}
     rule = by_name.get(wanted)
@@ -128,10 +128,10 @@ def rule_named(name: str) -> Rule:
 
 
 def rules_named(names: str) -> Rules:
-    """The rules of a list separated by commas; `UnknownRule` for the first that is none."""
+    """Parses a comma-separated list of rule names. Raises `UnknownRule` for the first unknown name."""
     return frozenset(rule_named(name) for name in names.split(",") if name.strip())
 
 
 def names_of(rules: Iterable[Rule]) -> str:
-    """The names in the order of the alphabet, separated by commas: what `rules_named` reads."""
+    """Returns the rule names in alphabetical order, separated by commas. `rules_named` parses this format."""
     return ",".join(sorted(rule.value for rule in rules))

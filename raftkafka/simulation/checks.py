@@ -1,4 +1,7 @@
-"""What must hold at the end of a run and what the history's checker does not see: it knows values, not batches and producers."""
+"""Batch-level checks on the logs at the end of a run.
+
+The history checker cannot do these checks, because it sees only values, and not batches or producers.
+"""
 
 from __future__ import annotations
 
@@ -8,11 +11,11 @@ from raftkafka.simulation.workload.known_cluster import Slot, key_of
 from raftkafka.simulation.workload.recording import SentBatch
 
 Log = Sequence[tuple[int, int]]
-"""A partition as it was read at the end: (offset, value)."""
+"""The (offset, value) pairs of a partition, as read at the end of the run."""
 
 
 def violations_of(sent: Sequence[SentBatch], logs: Mapping[Slot, Log]) -> list[str]:
-    """Everything that is wrong with partitions that were read whole."""
+    """Returns all batch-level violations in partitions that were read from start to end."""
     batch_of = {value: batch for batch in sent for value in batch.values}
     found: list[str] = []
     for slot, log in logs.items():
@@ -23,7 +26,7 @@ def violations_of(sent: Sequence[SentBatch], logs: Mapping[Slot, Log]) -> list[s
 
 
 def _unsent(slot: Slot, log: Log, batch_of: Mapping[int, SentBatch]) -> list[str]:
-    """Nothing is in a partition that nobody sent there."""
+    """Reports records that no producer sent to this partition."""
     return [
         f"{key_of(slot)}: offset {offset} holds {value}, which nobody sent there"
         for offset, value in log
@@ -32,7 +35,7 @@ def _unsent(slot: Slot, log: Log, batch_of: Mapping[int, SentBatch]) -> list[str
 
 
 def _torn(slot: Slot, log: Log, batch_of: Mapping[int, SentBatch]) -> list[str]:
-    """A batch is in a log as a whole, its records one after the other; but for the first, of which some may have been deleted."""
+    """Reports batches whose records are incomplete or not contiguous. The first batch may have lost a prefix to record deletion."""
     found: list[str] = []
     due: Sequence[int] = ()
     for offset, value in log:
@@ -53,7 +56,7 @@ def _torn(slot: Slot, log: Log, batch_of: Mapping[int, SentBatch]) -> list[str]:
 
 
 def _out_of_order(slot: Slot, log: Log, batch_of: Mapping[int, SentBatch]) -> list[str]:
-    """Batches of one incarnation of an idempotent producer are in the order in which it first sent them."""
+    """Reports batches of one idempotent producer instance that are not in the order in which it first sent them."""
     found: list[str] = []
     last: dict[int, int] = {}
     for offset, value in log:

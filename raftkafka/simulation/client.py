@@ -1,10 +1,10 @@
-"""A Kafka client in a world: connections, requests with deadlines, and what it knows of the cluster.
+"""A simulated Kafka client that manages connections and sends requests with timeouts.
 
-It speaks the bytes of the protocol, as any client does, and behaves as Kafka's clients do: one connection to a broker, several requests
-in flight on it, and a connection that is given up with all its requests when one of them waits too long.
+It uses the real wire protocol and behaves like Kafka's clients: it keeps one connection per broker with several requests in flight, and
+closes the connection, failing all its requests, when one request times out.
 
-Invariant: a request ends in its response, or in `RequestLost`, after which nobody can say whether the broker acted on it, unless it
-certainly was not sent (`RequestLost.sent` is false).
+Invariant: every request ends with a response or with `RequestLost`. After `RequestLost` it is unknown whether the broker processed the
+request, unless `RequestLost.sent` is false.
 """
 
 from __future__ import annotations
@@ -85,17 +85,17 @@ VERSIONS: Mapping[int, int] = {
     UPDATE_FEATURES_KEY: 2,
     REMOVE_RAFT_VOTER_KEY: 0,
 }
-"""The version spoken of each API; a client may have others for some."""
+"""The default version of each API. A client may override some of them."""
 
 GUEST = "guest"
-"""The machine of a client that is somebody; all others are nobody in particular."""
+"""The machine name of the only client with an authenticated principal. All other clients are anonymous."""
 
 REQUEST_TIMEOUT_MS = 3_000
 RETRY_MS = 50
 
 
 class RequestLost(Exception):
-    """No answer: the connection failed or the deadline passed. `sent` is false when the request certainly never left the client."""
+    """The connection failed or the request timed out. `sent` is false if the request certainly never left the client."""
 
     def __init__(self, text: str, *, sent: bool) -> None:
         super().__init__(text)
@@ -116,7 +116,7 @@ class _Pending:
 
 
 class _Connection:
-    """One connection of a client, being opened or open."""
+    """A client connection that is either connecting or established."""
 
     def __init__(self) -> None:
         self.side: Side | None = None
@@ -125,7 +125,7 @@ class _Connection:
 
 
 class SimClient:
-    """A client process on a machine of its own."""
+    """A client process on its own simulated machine."""
 
     def __init__(self, *, name: str, heap: EventHeap, network: Network, bootstrap: Sequence[Address], rng: random.Random) -> None:
         self.name = name
@@ -139,7 +139,7 @@ class SimClient:
         self._next_correlation_id = 1
         network.add_machine(name, self)
 
-    # A machine that nobody connects to
+    # The `Acceptor` protocol: a client accepts no connections
 
     def powered(self) -> bool:
         return True
@@ -150,7 +150,7 @@ class SimClient:
     # Requests
 
     def request(self, address: Address, api_key: int, message: object, *, timeout_ms: int = REQUEST_TIMEOUT_MS) -> Promise[Any]:
-        """Sends a request to one broker, after all that were sent to it before; the promise of its response, or of `RequestLost`."""
+        """Sends a request to one broker, after all earlier ones. Returns a promise that yields the response or raises `RequestLost`."""
         connection = self._connections.get(address) or self._open(address)
         correlation_id = self._next_correlation_id
         self._next_correlation_id += 1
@@ -169,28 +169,28 @@ class SimClient:
         return promise
 
     async def ask(self, address: Address, api_key: int, message: object, *, timeout_ms: int = REQUEST_TIMEOUT_MS) -> Any:
-        """The response to one request to one broker; raises `RequestLost`."""
+        """Sends a request to one broker and returns the response, or raises `RequestLost`."""
         return await self.request(address, api_key, message, timeout_ms=timeout_ms)
 
     async def ask_any(self, api_key: int, message: object) -> Any:
-        """The response of some broker."""
+        """Sends a request to a random bootstrap broker and returns the response."""
         return await self.request(self.rng.choice(self.bootstrap), api_key, message)
 
     async def retry_pause(self) -> None:
         await self.heap.sleep(RETRY_MS // 2 + self.rng.randrange(RETRY_MS))
 
     def side_to(self, address: Address) -> Side | None:
-        """This client's end of its connection to a broker; none when there is none."""
+        """Returns this client's end of its connection to a broker, or None if it is not connected."""
         connection = self._connections.get(address)
         return None if connection is None else connection.side
 
     def crash(self) -> None:
-        """The process ends: its connections close, and its requests are lost."""
+        """Simulates a client crash, which closes all connections and fails all pending requests."""
         for address, connection in list(self._connections.items()):
             self._close(address, connection, "the client crashed")
 
     def stop_reading(self) -> None:
-        """Answers wait on their connections, until `read_on` or the requests' time is over."""
+        """Stops reading from all connections. Responses stay buffered until `read_on` is called or the requests time out."""
         for side in self._address_of_side:
             self._network.stop_reading(side)
 
@@ -225,7 +225,7 @@ class SimClient:
         connection = self._connections[address]
         for frame in frames_of(data):
             if self._connections.get(address) is not connection:
-                return  # what came of the answer before this one closed the connection
+                return  # handling the previous response closed the connection
             pending = connection.pending.pop(int.from_bytes(frame[:4], "big"))
             view = memoryview(frame)
             _, offset = read_response_header(view, pending.api_key, pending.version)
@@ -243,7 +243,7 @@ class SimClient:
         self._lose(address, self._connections[address], "closed")
 
     def _give_up(self, address: Address, connection: _Connection) -> None:
-        """A request has waited too long: Kafka's clients drop the whole connection then."""
+        """Closes the whole connection after a request timeout, as Kafka's clients do."""
         self._close(address, connection, "timed out")
 
     def _close(self, address: Address, connection: _Connection, why: str) -> None:

@@ -1,7 +1,7 @@
-"""The nodes of a simulated cluster: real `BrokerNode`s, configured as `make cluster` configures them, on simulated machines.
+"""Creates the nodes of a simulated cluster: real `BrokerNode`s, configured as `make cluster` would configure them.
 
-The first nodes are there from the beginning. Others, and those whose disk was replaced by an empty one, come to a cluster that runs: they
-know only where it may be found (`controller.quorum.bootstrap.servers`), observe its metadata, and have a directory id of their own.
+The initial nodes form the first quorum. Nodes that are added later, and nodes whose disk was replaced, join a running cluster. They know
+only `controller.quorum.bootstrap.servers`, start as observers, and get a new directory id.
 """
 
 from __future__ import annotations
@@ -29,11 +29,11 @@ LONG_TIMEOUTS = {
     "controller.quorum.election.timeout.ms": "600",
     "controller.quorum.fetch.timeout.ms": "1800",
 }
-"""Most profiles use these instead of the defaults: their faults overlap often, and fewer heartbeats make a run cheaper."""
+"""Most profiles use these instead of the defaults, because their faults often overlap and fewer heartbeats make a run faster."""
 
 
 class SimCluster:
-    """Makes nodes: combined brokers and controllers of one cluster. `overrides` are properties that all of them get."""
+    """Creates the combined broker and controller nodes of one cluster. `overrides` are properties that apply to every node."""
 
     def __init__(
         self,
@@ -57,7 +57,7 @@ class SimCluster:
         self._directory_ids = {node_id: DirectoryId(random_id(self.rng)) for node_id in self._founders}
 
     def change(self, key: str, value: str) -> None:
-        """Processes that start from now on have another property."""
+        """Sets a property for all processes that start from now on."""
         self._overrides = {**self._overrides, key: value}
         self.configs = {
             node_id: self._config(node_id, is_founder="controller.quorum.voters" in config.static)
@@ -65,7 +65,7 @@ class SimCluster:
         }
 
     def make_node(self, node_id: int, disk: Disk, rng: random.Random) -> BrokerNode:
-        """A node on its disk, which is formatted the first time."""
+        """Creates a node on the given disk, and formats the disk if it is new."""
         erasures = disk.erasures if isinstance(disk, SimDisk) else 0
         config = self.configs[node_id]
         if erasures and node_id in self._founders:
@@ -84,7 +84,7 @@ class SimCluster:
         return BrokerNode(config=config, disk=disk, rng=rng, meta=meta)
 
     def _write_initial_voters(self, node_id: int, disk: Disk, *, erasures: int) -> None:
-        """As kafka-storage format does: the first nodes with --initial-controllers, all others with --no-initial-controllers."""
+        """Acts like kafka-storage format: --initial-controllers for the initial nodes, --no-initial-controllers for all others."""
         founding = erasures == 0 and node_id in self._founders
         voters = {
             NodeId(founder): Voter(
@@ -96,13 +96,13 @@ class SimCluster:
         disk.replace_file(f"{METADATA_DIR}/{INITIAL_VOTERS_FILE}", encode_initial_voters(voters))
 
     def _directory_id(self, node_id: int, *, erasures: int) -> DirectoryId:
-        """The same when a format that was not stable is repeated; another on another disk."""
+        """Returns a directory id that stays the same if a crash forces the format to be repeated, and changes if the disk is replaced."""
         if erasures == 0 and node_id in self._founders:
             return self._directory_ids[node_id]
         return DirectoryId(random_id(random.Random(f"{self._seed}/disk/{node_id}/{erasures}")))
 
     def _format(self, node_id: int, path: str, disk: Disk) -> None:
-        """Gives a directory its identity, unless it has one or has failed. One that was replaced becomes another one."""
+        """Writes meta.properties to a log directory, unless it is already formatted or has failed. A replaced directory gets a new id."""
         try:
             if read_meta_properties(disk, path) is not None:
                 return
@@ -132,9 +132,9 @@ class SimCluster:
                 "offsets.topic.num.partitions": "2",
                 "transaction.state.log.num.partitions": "2",
                 "group.initial.rebalance.delay.ms": "0",
-                "leader.rebalance.strategy": "preferred",  # profiles about balance choose "load"
+                "leader.rebalance.strategy": "preferred",  # the load balancing profiles set "load"
                 **self._timeouts,
-                "log.cleaner.enable": "false",  # a profile turns it on: elsewhere logs are compared batch by batch
+                "log.cleaner.enable": "false",  # only compaction profiles enable it; the others compare logs batch by batch
                 **self._overrides,
             }
         )

@@ -1,9 +1,9 @@
-"""Compressed forms that are the same everywhere, so that the same seed gives the same run on every machine, and in a browser.
+"""Deterministic compressors, so that a seed produces the same run on every machine and in a browser.
 
-What a library makes of some bytes depends on its version, and the bytes are part of a run. These are frames that every reader of the codec
-takes, with the records as they are: each format has a block for what cannot be made smaller. Brokers read them with the real libraries.
+The output of a compression library depends on its version, and those bytes affect the run. These functions write valid frames that hold the
+data uncompressed, using the block type that each format has for incompressible data. Brokers decode them with the real libraries.
 
-Sources: RFC 1951 (3.2.4) and RFC 1952 for gzip; RFC 8878 (3.1.1) for zstd; the descriptions of the LZ4 frame format and of snappy's.
+Sources: RFC 1951 (3.2.4) and RFC 1952 for gzip; RFC 8878 (3.1.1) for zstd; the LZ4 frame format and snappy format descriptions.
 """
 
 from __future__ import annotations
@@ -18,14 +18,14 @@ from raftkafka.storage.compression import COMPRESSORS, LZ4_BLOCK_BYTES, LZ4_HEAD
 GZIP_HEADER = b"\x1f\x8b\x08" + bytes(6) + b"\xff"
 GZIP_BLOCK_BYTES = 0xFFFF
 ZSTD_HEADER = b"\x28\xb5\x2f\xfd\xa0"
-"""One segment, whose size follows in four bytes."""
+"""The header of a single-segment frame. A four-byte content size follows it."""
 ZSTD_BLOCK_BYTES = 128 * 1024
 SNAPPY_LITERAL_OF_4_BYTES = 63 << 2
 
 
 @contextmanager
 def same_everywhere() -> Iterator[None]:
-    """Within it everybody compresses like this."""
+    """Replaces the real compressors with the deterministic ones for the duration of the context."""
     before = dict(COMPRESSORS)
     COMPRESSORS.update({codec: _without_level(frame) for codec, frame in FRAMES.items()})
     try:
@@ -63,7 +63,7 @@ def zstd_frame(data: bytes) -> bytes:
 
 
 def snappy_block(data: bytes) -> bytes:
-    """One block without a frame, as librdkafka writes it."""
+    """Returns one unframed snappy block, as librdkafka writes it."""
     length, size = bytearray(), len(data)
     while size > 0x7F:
         length.append(size & 0x7F | 0x80)
@@ -86,6 +86,6 @@ FRAMES: dict[Compression, Callable[[bytes], bytes]] = {
 
 
 def _blocks(data: bytes, size: int) -> Iterator[tuple[bytes, bool]]:
-    """The data in pieces, and whether each is the last; one empty piece of no data."""
+    """Splits the data into blocks and yields (block, is_last). Empty data yields one empty block."""
     for start in range(0, max(1, len(data)), size):
         yield data[start : start + size], start + size >= len(data)

@@ -1,21 +1,20 @@
-"""A file system in memory that forgets, at a power failure, what was not made stable.
+"""An in-memory file system that loses data which was not fsynced when the power fails.
 
-Model of a power failure (`crash`), after what POSIX leaves open and file systems make use of:
-- Of a file, what was stable at the last `Persist` that named it survives. Of the bytes appended since, a prefix of random length survives
-  (a torn write), or none at all, whatever happened to its name: a file that was renamed over another one without being synced may be empty,
-  as on XFS. Sometimes the end of that prefix reads as zeros, as a block does that was allocated but never written. A truncation below the
-  stable size may or may not have reached the disk.
-- Each creation, renaming and deletion since a `Persist` of something in that directory reached the disk or did not, in any order: only
-  of those that are about one name the earlier ones come first, and of the creations in one directory. A renaming is whole, or did not
-  happen.
+The power failure model (`crash`) follows what POSIX allows and real file systems do:
+- A file keeps the contents that it had at the last `Persist` that named it. Of the bytes appended since then, a prefix of random length
+  survives (a torn write), possibly none. This is independent of renames: as on XFS, a file that was renamed over another one without an
+  fsync may be empty. The end of the prefix sometimes reads as zeros, like a block that was allocated but never written. A truncation below
+  the durable size may or may not have reached the disk.
+- Each creation, rename and deletion since the last `Persist` in that directory may or may not have reached the disk. Only changes to the
+  same name, and creations in the same directory, keep their order. A rename is atomic.
 
-On a full disk what still fits is written, and then there is an error: the rest of a file that was appended to is torn.
+When the disk is full, an append writes the bytes that still fit and then fails, which leaves a torn write.
 
-A process kill (`kill`) loses nothing, but closes all open files, as a power failure does.
+A process kill (`kill`) loses no data. Like a power failure, it closes all open files.
 
 Invariants
-- Nothing here depends on anything but the calls made and the `random.Random` given to `crash`.
-- What a `Persist` named is, after any crash, exactly what it was when the `Persist` was carried out, or with later writes partly applied.
+- The behaviour depends only on the sequence of calls and on the `random.Random` passed to `crash`.
+- After any crash, a file named by a `Persist` has the contents that it had at that time, possibly with later writes partly applied.
 """
 
 from __future__ import annotations
@@ -30,14 +29,14 @@ from raftkafka.base.disk import Buffer, DiskFile, Persist
 from raftkafka.base.errors import DiskError
 
 PENDING_LIMIT = 10_000
-"""Directory changes that may be pending at once; older ones become stable by themselves, as the kernel writes them out in time."""
+"""The maximum number of pending directory changes. Older ones become durable, as they would through kernel writeback."""
 
 FSYNCS_PER_REPLACE = 2
 """Replacing a file atomically takes one fsync of the new file and one of its directory."""
 
 
 class DiskFull(DiskError):
-    """There is less room than was asked for; what there was is taken."""
+    """A write did not fit on the disk. It used up the remaining `room_bytes`."""
 
     def __init__(self, path: str, room_bytes: int) -> None:
         super().__init__(path, "no space left on the disk")
@@ -49,7 +48,7 @@ class KilledMidStep(BaseException):
 
 
 class _Content:
-    """The bytes of a file: `data` as read now; the stable version is `data[:stable_size] + cut_stable_tail`."""
+    """The contents of a file. Reads see `data`; the durable version is `data[:stable_size] + cut_stable_tail`."""
 
     __slots__ = ("cut_stable_tail", "data", "stable_size")
 
@@ -69,7 +68,7 @@ class _Content:
         self.cut_stable_tail = b""
 
     def lose_unstable(self, rng: random.Random) -> None:
-        """Becomes what a disk might hold after a power failure."""
+        """Replaces the contents with a random state that a power failure could leave."""
         if self.cut_stable_tail and rng.random() < 0.5:
             self.data[self.stable_size :] = self.cut_stable_tail
         else:
@@ -83,7 +82,7 @@ class _Content:
 
 
 class _Directory:
-    """Names, as read now. `pending`: the changes of them that are not stable, oldest first."""
+    """A directory. `children` holds the entries that reads see, and `pending` holds the changes that are not yet durable, oldest first."""
 
     __slots__ = ("children", "pending")
 
@@ -92,7 +91,7 @@ class _Directory:
         self.pending: dict[_Change, None] = {}
 
     def contents(self) -> Iterator[_Content]:
-        """All files below, in an order that depends on names only."""
+        """Yields all files below this directory, sorted by name."""
         for name in sorted(self.children):
             child = self.children[name]
             if isinstance(child, _Content):
@@ -103,7 +102,7 @@ class _Directory:
 
 @attrs.frozen(eq=False)
 class _Entry:
-    """One name before and after a change; `None`: there is nothing of that name."""
+    """A directory entry before and after a change. `None` means that the entry does not exist."""
 
     directory: _Directory
     name: str
@@ -119,7 +118,7 @@ class _Entry:
 
 @attrs.frozen(eq=False)
 class _Change:
-    """A change of names that reaches the disk as a whole."""
+    """A change to directory entries that reaches the disk atomically."""
 
     number: int
     entries: tuple[_Entry, ...]
@@ -129,12 +128,12 @@ class _Change:
         return len(self.entries) == 1 and self.entries[0].before is None
 
     def concerns(self, entry: _Entry) -> bool:
-        """Whether it has changed that name, too."""
+        """Returns whether this change affects the same name as `entry`."""
         return any(own.directory is entry.directory and own.name == entry.name for own in self.entries)
 
 
 class _OpenFile:
-    """`DiskFile` over a `_Content`; dead once its disk was killed or crashed."""
+    """A `DiskFile` backed by a `_Content`. It becomes invalid when the process is killed or the power fails."""
 
     __slots__ = ("_content", "_disk", "_generation", "_path")
 
@@ -188,19 +187,19 @@ class _OpenFile:
 
 
 class SimDisk:
-    """`Disk` in memory. `capacity_bytes` limits what may be appended in total (a full disk); `None` for no limit."""
+    """An in-memory `Disk`. `capacity_bytes` is the number of bytes that can still be written, or `None` for no limit."""
 
     def __init__(self, *, capacity_bytes: int | None = None) -> None:
         self.capacity_bytes = capacity_bytes
         self.failing: tuple[str, ...] = ()
-        """Directories where nothing can be read or written any more, as on a device that has died."""
+        """Directories in which every read and write fails, as on a failed device."""
         self.generation = 0
         self.erasures = 0
-        """How often it was replaced by an empty one."""
+        """The number of times that the disk was replaced by an empty one."""
         self.moved_bytes = 0
-        """All that was read and written through the port."""
+        """The total number of bytes read and written through the `Disk` interface."""
         self.blocking_fsyncs = 0
-        """The fsyncs that a node waited for itself, outside of a `Persist`."""
+        """The number of fsyncs that the node performed synchronously, outside a `Persist`."""
         self.changes_before_kill: int | None = None
         """How many more renames, deletions and truncations succeed before the process is killed; None for no limit."""
         self._crashes = 0
@@ -253,7 +252,7 @@ class SimDisk:
         return bytes(node.data)
 
     def peek(self, path: str) -> bytearray:
-        """The very bytes of a file, not to be changed or held: for who looks on from outside. Nothing when there is no such file."""
+        """Returns a file's underlying buffer, for invariant checkers. It is empty if the file is missing. Do not modify or keep it."""
         node = self._find(path)
         return node.data if isinstance(node, _Content) else bytearray()
 
@@ -293,12 +292,12 @@ class SimDisk:
             self._change(_Entry(parent, name, node, None))
 
     def space(self, path: str) -> tuple[int, int]:
-        """There is no end to it unless it is said so."""
+        """Returns (total bytes, usable bytes). A value of -1 means that there is no limit."""
         self.refuse_failing(path)
         return -1, -1 if self.capacity_bytes is None else self.capacity_bytes
 
     def persist(self, persist: Persist) -> None:
-        """Carries out a `Persist` at once, with the names of all directories on the way to what it names."""
+        """Performs a `Persist` immediately. This also syncs every directory on the path to each file."""
         for path in (*(write.path for write in persist.writes), *persist.syncs):
             self.refuse_failing(path)
         for write in persist.writes:
@@ -312,12 +311,12 @@ class SimDisk:
             self._sync_directories(path)
 
     def kill(self) -> None:
-        """The process that had this disk is gone: nothing is lost, all open files are closed."""
+        """Simulates the exit of the process that uses this disk. All open files are closed, and no data is lost."""
         self.generation += 1
         self.changes_before_kill = None
 
     def crash(self, rng: random.Random) -> None:
-        """Power failure: loses a random part of what was not stable; what is left is stable."""
+        """Simulates a power failure. A random part of the unsynced data is lost, and the rest becomes durable."""
         self.kill()
         self._crashes += 1
         self._lose_changes(rng)
@@ -325,19 +324,19 @@ class SimDisk:
             content.lose_unstable(rng)
 
     def erase(self) -> None:
-        """An empty disk takes its place, for good."""
+        """Replaces the disk with an empty one."""
         self.kill()
         self.erasures += 1
         self._root = _Directory()
         self._pending.clear()
 
     def unstable_range(self, path: str) -> tuple[int, int]:
-        """From where on, and up to where, the bytes of a file were never made stable."""
+        """Returns the start and end position of the bytes of a file that have never been synced."""
         node = self._find(path)
         return (node.stable_size, len(node.data)) if isinstance(node, _Content) else (0, 0)
 
     def flip_bit(self, path: str, position: int, bit: int = 0) -> None:
-        """Latent damage: one bit of a file changes behind everybody's back."""
+        """Flips one bit of a file to simulate silent corruption."""
         node = self._find(path)
         if not isinstance(node, _Content):
             raise DiskError(path, "no such file")
@@ -359,7 +358,7 @@ class SimDisk:
         return any(path == directory or path.startswith(f"{directory}/") for directory in self.failing)
 
     def take_space(self, path: str, size_bytes: int) -> None:
-        """Accounts for bytes about to be written; raises `DiskError` when the disk is full, or has failed."""
+        """Reserves space for a write. Raises `DiskError` if the disk is full or the directory has failed."""
         self.refuse_failing(path)
         if self.capacity_bytes is not None:
             if size_bytes > self.capacity_bytes:
@@ -389,7 +388,7 @@ class SimDisk:
         self._change(_Entry(parent, name, replaced, node))
 
     def _change(self, *entries: _Entry) -> None:
-        """Does it, and remembers it until it is stable."""
+        """Applies a directory change and keeps it pending until it is durable."""
         self._change_count += 1
         change = _Change(self._change_count, entries)
         for entry in entries:
@@ -400,7 +399,7 @@ class SimDisk:
             self._settle(next(iter(self._pending)))
 
     def _settle(self, change: _Change) -> None:
-        """The change is stable, and what was done before it with the same names."""
+        """Makes a change durable, together with all earlier changes to the same names."""
         del self._pending[change]
         for entry in change.entries:
             entry.directory.pending.pop(change, None)
@@ -419,7 +418,7 @@ class SimDisk:
             node = node.children.get(part)
 
     def _lose_changes(self, rng: random.Random) -> None:
-        """Undoes some of what is not stable: all, nothing, the latest, or any."""
+        """Reverts pending directory changes: all, none, the most recent ones, or a random subset."""
         share = rng.choice((0.0, 1.0, 0.5, rng.random()))
         first = rng.randint(0, len(self._pending)) if rng.random() < 0.5 else 0
         lost: list[_Change] = []

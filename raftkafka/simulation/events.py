@@ -1,10 +1,10 @@
-"""Virtual time: one heap of events, and tasks that wait in it.
+"""The simulator's event loop: a heap of events in virtual time, and tasks that wait for them.
 
 Invariants
-- Events run in order of their time, and events of one time in the order in which they were scheduled.
-- Nothing runs but through the heap, so one thread of events is the whole history of a world.
-- A task that has not come to its end when the heap is abandoned is closed from outside. Python's collector would begin with any of the
-  coroutines that wait for each other in it, and complain.
+- Events run in time order. Events with the same time run in the order in which they were scheduled.
+- All simulation code runs from the heap, so the sequence of events is the complete history of a run.
+- `abandon` closes unfinished tasks explicitly. Otherwise the garbage collector would finalize their nested coroutines in arbitrary order
+  and print warnings.
 """
 
 from __future__ import annotations
@@ -21,7 +21,7 @@ US_PER_SECOND = 1_000_000
 
 
 class Event:
-    """Something that will happen, unless cancelled."""
+    """A scheduled action that can be cancelled."""
 
     __slots__ = ("action", "at_us", "cancelled")
 
@@ -35,7 +35,7 @@ class Event:
 
 
 class EventHeap:
-    """The clock of a world (microseconds from its beginning) and what is to come."""
+    """The virtual clock, in microseconds since the start of the simulation, and the queue of scheduled events."""
 
     def __init__(self) -> None:
         self.now_us = 0
@@ -45,14 +45,14 @@ class EventHeap:
         self._tasks: dict[Task, None] = {}
 
     def at(self, at_us: int, action: Callable[[], None]) -> Event:
-        """Schedules an action; never before now."""
+        """Schedules an action. A time in the past is treated as the current time."""
         event = Event(at_us if at_us > self.now_us else self.now_us, action)
         self._scheduled += 1
         heappush(self._heap, (event.at_us, self._scheduled, event))
         return event
 
     def surely_at(self, at_us: int, action: Callable[[], None]) -> None:
-        """Schedules an action that nobody will cancel, which most are: cheaper than `at`."""
+        """Schedules an action that cannot be cancelled. This is cheaper than `at`, and sufficient for most events."""
         self._scheduled += 1
         heappush(self._heap, (at_us, self._scheduled, action))
 
@@ -63,7 +63,7 @@ class EventHeap:
         return self.at(self.now_us + delay_us, action)
 
     def step(self) -> bool:
-        """Lets the next event happen; false when there is none."""
+        """Runs the next event. Returns false if there is none."""
         heap = self._heap
         while heap:
             at_us, _, happens = heappop(heap)
@@ -78,7 +78,7 @@ class EventHeap:
         return False
 
     def abandon(self) -> None:
-        """The run is over: what was to come does not, and tasks that were to begin or to go on are closed."""
+        """Ends the run by discarding all scheduled events and closing all unfinished tasks."""
         self._heap.clear()
         for task in list(self._tasks):
             task.close()
@@ -88,20 +88,20 @@ class EventHeap:
         self.abandon()
 
     async def sleep(self, delay_ms: int) -> None:
-        """For tasks: waits in virtual time."""
+        """Suspends the calling task for a period of virtual time."""
         promise: Promise[None] = Promise()
         self.surely_after(delay_ms * US_PER_MS, partial(promise.resolve, None))
         await promise
 
     def spawn(self, coroutine: Coroutine[Promise[Any], None, None]) -> Task:
-        """Runs a coroutine that awaits promises only. It begins in an event of its own."""
+        """Starts a task in a new event. The coroutine may await only promises."""
         task = Task(coroutine, self._tasks)
         self.surely_after(0, task.go_on)
         return task
 
 
 class Promise(Generic[T]):
-    """A value that one task waits for. Settled once; later settling is ignored (an answer after its time-out)."""
+    """A future result that one task awaits. Only the first completion counts, so a response that arrives after a timeout is ignored."""
 
     __slots__ = ("_error", "_settled", "_then", "_value")
 
@@ -121,17 +121,17 @@ class Promise(Generic[T]):
             self._settle()
 
     def fail(self, error: Exception) -> None:
-        """The task that waits gets this exception."""
+        """Completes the promise with an exception, which is raised in the waiting task."""
         if not self._settled:
             self._error = error
             self._settle()
 
     def then(self, action: Callable[[], None]) -> None:
-        """What to do when it is settled; of an unsettled promise only."""
+        """Sets the callback to run on completion. The promise must not be complete yet."""
         self._then = action
 
     def result(self) -> T:
-        """The value of a settled promise; raises the error that it failed with."""
+        """Returns the value of a completed promise, or raises its exception."""
         if self._error is not None:
             raise self._error
         return self._value  # type: ignore[return-value]
@@ -148,7 +148,7 @@ class Promise(Generic[T]):
 
 
 class Task:
-    """A coroutine that the heap runs. It is one of `running` until it comes to its end."""
+    """A coroutine driven by the event heap. It stays in `running` until it finishes."""
 
     __slots__ = ("_coroutine", "_running")
 
@@ -162,7 +162,7 @@ class Task:
         return self not in self._running
 
     def go_on(self) -> None:
-        """Runs until it waits or ends."""
+        """Runs the coroutine until it awaits a promise or finishes."""
         try:
             promise = self._coroutine.send(None)
         except StopIteration:
@@ -171,5 +171,5 @@ class Task:
             promise.then(self.go_on)
 
     def close(self) -> None:
-        """It goes on no more."""
+        """Closes the coroutine without finishing it."""
         self._coroutine.close()

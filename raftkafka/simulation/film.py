@@ -1,6 +1,6 @@
-"""A simulated run as a film: a watcher that keeps everything, and the page of it.
+"""Records a simulated run for the trace viewer, and builds the viewer's HTML page.
 
-Invariant: the film of a seed is the same, to the byte, whoever makes it.
+Invariant: the recording of a seed is byte-for-byte identical on every machine.
 """
 
 from __future__ import annotations
@@ -35,11 +35,11 @@ MACHINE_STATES = {
     "stopped cleanly": "down",
     "process ends": "down",
 }
-"""What a line about a machine says of it, by its first words."""
+"""Maps the prefix of a trace line to the state that the machine enters."""
 
 
 class Film:
-    """Watches a world from its beginning to its end."""
+    """A `Watcher` that records a whole run for the trace viewer."""
 
     def __init__(self, world: World) -> None:
         self._world = world
@@ -81,16 +81,16 @@ class Film:
             self._narrator.changed(change)
 
     def more(self) -> dict[str, Any]:
-        """What has come since this was asked last, for a page that shows the run while it is computed."""
+        """Returns the data recorded since the previous call, for a page that displays a run in progress."""
         return {**self._reel.more(), "end_us": self._world.now_us}
 
     def content(self, result: Result, broken_rules: Sequence[Rule] = ()) -> dict[str, Any]:
-        """What the page is given."""
+        """Returns the complete data for the viewer page."""
         recorded = self._reel.content(end_us=self._world.now_us, faults=self.faults(result.plan, result.profile.drawn(result.seed)))
         return {**recorded, **judgement(recorded, result, broken_rules)}
 
     def faults(self, plan: FaultPlan, profile: Profile) -> list[list[Any]]:
-        """When they begin and end in this world, whom they happen to, and what they are."""
+        """Returns a row for each fault: start time, end time, affected machines, kind and text."""
         begin_us = self._world.start_us
         heal_us = begin_us + profile.duration_ms * US_PER_MS
         return [
@@ -106,7 +106,7 @@ class Film:
 
 
 def judgement(recorded: dict[str, Any], result: Result, broken_rules: Sequence[Rule]) -> dict[str, Any]:
-    """What came of a run that was recorded."""
+    """Returns the outcome of a recorded run for the viewer: verdict, violations, summary and disabled rules."""
     first = result.violations[0] if result.violations else None
     return {
         "seed": result.seed,
@@ -130,19 +130,19 @@ def judgement(recorded: dict[str, Any], result: Result, broken_rules: Sequence[R
 
 
 def statement_of(invariant: str) -> str:
-    """What must hold, by the name that a violation gives; empty for what has none: the checker says all in its complaint."""
+    """Returns the statement of the invariant with this title. It is empty for other checks, whose messages are self-explanatory."""
     known = INVARIANTS.get(invariant.partition(" ")[0])
     return known.statement if known is not None and known.title == invariant else ""
 
 
 def words_of(rule: Rule) -> dict[str, str]:
-    """What a rule says; the page has it in its other language."""
+    """Returns the English description of a safety rule. The viewer translates it."""
     text = RULE_TEXTS[rule]
     return {"name": rule.value, "sentence": text.sentence, "hazard": text.hazard}
 
 
 def title_of(seed: int, profile: str, broken_rules: Sequence[str]) -> str:
-    """What a run is called."""
+    """Returns the display title of a run."""
     shown = [f"seed {seed}"]
     if profile != DEFAULT:
         shown.append(f"profile {profile}")
@@ -152,7 +152,7 @@ def title_of(seed: int, profile: str, broken_rules: Sequence[str]) -> str:
 
 
 def page_of(film: Film, result: Result, *, broken_rules: Sequence[str] = (), command: str = "") -> str:
-    """The page of a run that was filmed; `command` is what repeats the run."""
+    """Returns the viewer's HTML page for a recorded run. `command` is the command line that reproduces the run."""
     title = title_of(result.seed, result.profile.name, broken_rules)
     content = {**film.content(result, [rule_named(name) for name in broken_rules]), "title": title, "command": command}
     return page(f"raftkafka, seed {result.seed}", content)

@@ -1,14 +1,13 @@
-"""After the faults the cluster must go on: first a core of it, with the rest dead for good, then all of it.
+"""Liveness checks: after the faults end, the cluster must make progress, first with a majority of its nodes and then with all.
 
-Safety alone is easy: a cluster that does nothing breaks no promise. So a random majority of the nodes is healed, everything else is left
-dead, and within a bound of virtual time the core must elect, refill its ISRs, acknowledge, and settle its groups. Then the rest is healed
-too, and everything must be complete. Source: TigerBeetle's simulator, whose runs end with a "core" in the same way.
+Safety checks are not enough, because a cluster that does nothing passes them. A random majority of the nodes, the "core", is healed while
+the others stay down. Within a time limit the core must elect a controller, restore its ISRs, acknowledge writes and stabilize its groups.
+Then the other nodes are healed, and the cluster must recover completely. TigerBeetle's simulator ends its runs in the same way.
 
-A core can be asked for no more than the rules promise: it has a majority of the voters, and of each partition an ISR or ELR member and as
-many replicas as an acknowledgement needs. Whether that is so can be told only when the core has a controller that knows the processes of
-all its nodes: the metadata that was committed last may be known to no running node before, and who restarts uncleanly (as the end of a full
-disk makes a node do) leaves the ISRs and ELRs when it registers (KIP-966). A core that turns out not to be enough is widened to the whole
-cluster.
+Progress is required only where the protocol guarantees it. The core needs a majority of the voters and, for each partition, an ISR or ELR
+member and min.insync.replicas replicas. This can be determined only after the core has a controller and all its nodes have registered.
+Until then no running node may know the latest committed metadata, and a node that restarted uncleanly leaves the ISRs and ELRs only when it
+registers (KIP-966). If the core turns out to be insufficient, the whole cluster is healed instead.
 """
 
 from __future__ import annotations
@@ -43,7 +42,9 @@ INVARIANT = "progress"
 
 @attrs.frozen(kw_only=True)
 class Liveness:
-    """The healing of one world. `clients_stuck` says what the clients wait for that was begun since a moment."""
+    """Heals a cluster and checks its progress. `clients_stuck` lists the client operations that have made no progress since
+    a given time.
+    """
 
     world: World
     profile: Profile
@@ -53,11 +54,11 @@ class Liveness:
 
     @property
     def nodes(self) -> tuple[str, ...]:
-        """Those in service: machines may come and go while what was begun is finished."""
+        """The machines in service. This may change while a scaling operation finishes."""
         return self.world.members
 
     def heal_core(self) -> None:
-        """In some runs: heals a core, and raises `Violation` when it does not get on."""
+        """Heals only a core, in a `core_share` fraction of the runs. Raises `Violation` if the core makes no progress."""
         if self.rng.random() >= self.profile.core_share or len(self.nodes) < 3:
             return
         core = self._draw_core()
@@ -83,7 +84,7 @@ class Liveness:
         self._demand(lambda: self._stuck(core, since_us), core)
 
     def heal_all(self) -> None:
-        """Heals everything, and raises `Violation` when not everything gets well."""
+        """Heals all nodes. Raises `Violation` if the cluster does not fully recover."""
         self.nemesis.end_all()
         self.world.heal()
         since_us = self.world.heap.now_us
@@ -104,7 +105,9 @@ class Liveness:
         return len(live) >= needed and any(node in partition.isr or node in partition.elr for node in live)
 
     def _kill(self, rest: list[str]) -> None:
-        """Near a failure that lost something, a node that is killed could have been needed: it stands still instead."""
+        """Kills or pauses the nodes outside the core. Soon after a fault that lost data it only pauses them, since their data may be
+        needed.
+        """
         now_ms = (self.world.heap.now_us - self.world.start_us) // US_PER_MS
         reach_ms = self.profile.faults.power_off_distance_ms
         is_near_loss = any(fault.kind in LOSSY_ENDS and fault.end_ms + reach_ms > now_ms for fault in self.nemesis.plan.faults)
@@ -124,7 +127,7 @@ class Liveness:
         return controller.pending
 
     def _demand(self, stuck: Callable[[], list[str]], core: tuple[str, ...]) -> None:
-        """Lets time pass until nothing is stuck, in the core or, when it is empty, in all nodes."""
+        """Runs the simulation until `stuck` returns nothing, or raises `Violation` on timeout. An empty `core` means all nodes."""
         until_us = self.world.heap.now_us + self.profile.liveness_ms * US_PER_MS
         while found := stuck():
             if self.world.heap.now_us >= until_us:
@@ -134,7 +137,7 @@ class Liveness:
             self.world.run_for(LOOK_EVERY_MS)
 
     def _unknown(self, core: tuple[str, ...]) -> list[str]:
-        """What keeps a controller from knowing what the core has."""
+        """Returns the reasons why the core does not yet have a controller with which all its nodes have registered."""
         if controller_of(self.world) not in core:
             return ["the core has no active controller"]
         brokers = self._image_of_controller().brokers
@@ -146,7 +149,7 @@ class Liveness:
         return found
 
     def _stuck(self, nodes: tuple[str, ...], since_us: int) -> list[str]:
-        """What is not yet as it must become when these nodes, and no others, run undisturbed."""
+        """Returns the recovery conditions that are still unmet, given that exactly these nodes are running without faults."""
         controller = controller_of(self.world)
         if controller not in nodes:
             return ["there is no active controller"]
@@ -173,7 +176,7 @@ class Liveness:
         return [*found, *self.clients_stuck(since_us)]
 
     def _unmoved(self, image: MetadataImage) -> list[str]:
-        """Reassignments that have not finished, and replicas that were removed and are still there."""
+        """Returns the unfinished reassignments, and the removed replicas that brokers still host."""
         found = [
             f"{name} is still being reassigned: {_told(partition)}" for name, partition in partitions_of(image) if is_reassigning(partition)
         ]
@@ -186,7 +189,7 @@ class Liveness:
 
 
 LAG = 100
-"""How many metadata records a node may be behind: there are always some on their way."""
+"""The number of metadata records by which a node may lag, since some are always in flight."""
 
 
 def _told(partition: PartitionRegistration) -> str:

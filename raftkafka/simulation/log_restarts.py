@@ -1,8 +1,8 @@
-"""The one way in which a batch of an idempotent producer may be stored twice, in Apache Kafka too.
+"""Recognizes the one case in which a batch of an idempotent producer may be duplicated, in Apache Kafka too.
 
-A follower that has fallen behind the leader's log start offset discards its log and starts again there. It never sees the deleted
-batches, so it knows nothing of their producers. If it becomes the leader while a producer is still retrying such a batch, it appends the
-batch again. The Fetch protocol carries no producer state that could prevent this.
+A follower that has fallen behind the leader's log start offset discards its log and starts again there. It never sees the deleted batches,
+so it has no state for their producers. If it becomes the leader while a producer is still retrying such a batch, it appends the batch
+again. The Fetch protocol carries no producer state that could prevent this.
 """
 
 from __future__ import annotations
@@ -25,7 +25,7 @@ class LogRestarts:
             self._restarts.append((str(event.fields["partition"]), int(str(event.fields["log_start_offset"]))))
 
     def explain(self, anomaly: Anomaly) -> bool:
-        """Whether the anomaly is a duplicate with a restart of its log between every two copies."""
+        """Returns whether the anomaly is a duplicate with a log restart between each pair of occurrences."""
         if anomaly.kind != "duplicate":
             return False
         starts = [offset for key, offset in self._restarts if key == anomaly.key]

@@ -1,11 +1,11 @@
-"""A machine of a world: a disk, two clocks, power, and at most one process that runs a node.
+"""A simulated machine, which has a disk, two clocks, a power supply and at most one node process.
 
-`SimProcess` does for a node in virtual time what `server.driver` does for it in real time, with the same contract (`broker.node_port`).
+`SimProcess` drives a node in virtual time as `server.driver` does in real time, through the same interface (`broker.node_port`).
 
 Invariants
-- A node never sees an event of a process that has ended: each process drops what comes after its end.
-- What happens to a process that stands still, or that is busy (`simulation.work`), happens to its node later, in the same order.
-- The bytes given with a frame are overwritten after the call, as the real shell reuses its buffer.
+- A process drops all events that arrive after it has exited.
+- Events for a process that is paused or busy (`simulation.work`) are delivered later, in the same order.
+- A frame's buffer is overwritten after the call that delivers it, because the real server reuses its buffer.
 """
 
 from __future__ import annotations
@@ -41,7 +41,7 @@ SCRIBBLE = b"\xa5"
 
 @attrs.define(kw_only=True)
 class DiskBehaviour:
-    """How a machine's disk behaves; faults change it. `fail_persist` may return the error of a `Persist`."""
+    """The latency and failures of a disk, which faults modify. `fail_persist` may return an error to fail a `Persist`."""
 
     min_sync_us: int = 200
     mean_extra_sync_us: int = 1_500
@@ -50,18 +50,18 @@ class DiskBehaviour:
 
 @attrs.frozen(kw_only=True)
 class Surroundings:
-    """What all machines of a world share. `broken` is told what no correct node does."""
+    """The objects that all machines of a world share. `broken` reports behaviour that a correct node never shows."""
 
     heap: EventHeap
     network: Network
     trace: Trace
     broken: Callable[[str], None]
     changed: Callable[[Machine], None] = lambda machine: None
-    """A node has settled, a process has ended, or a disk has lost something: what was seen of the machine may be out of date."""
+    """Called when a node has processed an event, a process has exited or a disk has lost data, so that checkers can run."""
 
 
 class Machine:
-    """One machine and the node that it runs. `make_node` is called anew for each process; `listeners` are its ports by listener name."""
+    """One simulated machine. `make_node` is called for each new process, and `listeners` maps ports to listener names."""
 
     def __init__(
         self,
@@ -83,22 +83,22 @@ class Machine:
         self._surroundings = surroundings
         self._make_node = make_node
         self.ended_cleanly = True
-        """Whether the last process stopped as it was told to, or was ended when it had only its end before it: its marker was stable."""
+        """Whether the last process shut down cleanly, or was killed after its clean shutdown marker became durable."""
         self.loss_count = 0
-        """How often the disk has lost what was not stable, or all."""
+        """The number of times that the disk has lost data."""
         self.slowness = 1
-        """How many times longer than estimated everything takes that a node computes here."""
+        """The factor by which this machine multiplies the estimated CPU time of its node."""
         self.fsync_us = 0
         """How long every single fsync takes, in addition to the time that `disk_behaviour` gives a whole `Persist`."""
         self.may_fail = False
-        """Whether the disk was damaged on purpose, so that a process may end by itself."""
+        """Whether a disk fault is active, so that the process may exit without that being a violation."""
         self.in_service = True
-        """Whether the machine belongs to the cluster: one that does not is never started."""
+        """Whether the machine belongs to the cluster. A machine that is out of service is never started."""
         self._powered = True
         self._start_again = False
         surroundings.network.add_machine(name, self)
 
-    # What the network asks
+    # The `Acceptor` protocol, called by the network
 
     def powered(self) -> bool:
         return self._powered
@@ -109,10 +109,13 @@ class Machine:
         self.process.accepted(side, self.listeners[port])
         return True
 
-    # What happens to a machine
+    # Lifecycle and faults
 
     def start(self) -> None:
-        """Power on, if need be, and a new process; when one is about to stop, after that; nothing when one runs, or out of service."""
+        """Powers on the machine and starts a process. If the current process is shutting down, the new one starts after it exits.
+
+        Does nothing if a process is running or the machine is out of service.
+        """
         if not self.in_service:
             return
         self._powered = True
@@ -127,13 +130,13 @@ class Machine:
         process.start()
 
     def kill(self) -> None:
-        """SIGKILL: what was written stays written."""
+        """Kills the process, like SIGKILL. No written data is lost."""
         if self.process is not None:
             self._trace("is killed")
             self._end_process()
 
     def power_off(self) -> None:
-        """The power fails: unsynced bytes may be lost, and connections fall silent."""
+        """Simulates a power failure. Unsynced data may be lost, and peers are not notified that their connections are dead."""
         if self._powered:
             self._trace("loses power")
             self._surroundings.network.power_lost(self.name)
@@ -144,12 +147,12 @@ class Machine:
             self._surroundings.changed(self)
 
     def lost_something(self) -> None:
-        """Somebody took something from the disk while no process ran."""
+        """Records that a fault removed data from the disk while no process was running."""
         self.loss_count += 1
         self._surroundings.changed(self)
 
     def pause(self) -> None:
-        """SIGSTOP: the machine answers connection attempts, the process does nothing."""
+        """Pauses the process, like SIGSTOP. The machine still accepts TCP connections."""
         if self.process is not None:
             self._trace("is paused")
             self.process.pause()
@@ -165,25 +168,25 @@ class Machine:
             self.process.stall(duration_us)
 
     def erase(self) -> None:
-        """No process runs, and the disk is replaced by an empty one: what starts there next has another directory id."""
+        """Replaces the disk with an empty one, so the next process gets a new directory id. No process may be running."""
         assert self.process is None, f"{self.name} runs"
         self._trace("has an empty disk")
         self.disk.erase()
         self.lost_something()
 
     def heal_disk(self) -> None:
-        """The disk is quick and works again."""
+        """Restores normal disk latency and ends fsync failures."""
         self.disk_behaviour = DiskBehaviour()
 
     def stop(self) -> None:
-        """SIGTERM: the node hands over and its process ends by itself."""
+        """Starts a graceful shutdown, like SIGTERM. The node hands over its leaderships and then exits."""
         if self.process is not None:
             self._trace("is told to stop")
             self.process.stopping = True
             self.process.tell(self.process.node.begin_shutdown)
 
     def process_stopped(self) -> None:
-        """The node has stopped cleanly."""
+        """Handles the end of a graceful shutdown."""
         self._trace("stopped cleanly")
         self.ended_cleanly = True
         self._end_process()
@@ -192,7 +195,7 @@ class Machine:
             self._surroundings.heap.after(0, self.start)
 
     def process_failed(self, reason: str) -> None:
-        """The node could not go on. Unless something was done to its disk, it should have been able to."""
+        """Handles a fatal error in the node. This is a violation unless a disk fault is active."""
         self._trace(f"process ends: {reason}")
         self._end_process()
         if not self.may_fail:
@@ -211,7 +214,7 @@ class Machine:
 
 
 class SimProcess:
-    """A running node. It is the receiver of all its connections, inbound and outbound."""
+    """A process that runs a node. It is the `Receiver` of all its inbound and outbound connections."""
 
     def __init__(self, machine: Machine, surroundings: Surroundings, node: NodePort) -> None:
         self.node = node
@@ -220,7 +223,7 @@ class SimProcess:
         self.stopping = False
         self.is_unclean_restart = False
         self.now_ms = 0
-        """What its clock said when something last happened to the node."""
+        """The time on the machine's clock when the node last handled an event."""
         self._machine = machine
         self._surroundings = surroundings
         self._missed: deque[Callable[[int], None]] = deque()
@@ -243,25 +246,25 @@ class SimProcess:
         self.paused = True
 
     def resume(self) -> None:
-        """What was missed happens now, in order."""
+        """Resumes the process, and delivers the queued events in order."""
         self.paused = False
-        self._missed.append(lambda now_ms: None)  # whatever was to be done meanwhile
+        self._missed.append(lambda now_ms: None)  # an empty event lets the node process pending work
         self._catch_up()
 
     @property
     def is_running(self) -> bool:
-        """Whether the process would handle an event now."""
+        """Whether the process can handle an event now."""
         return not (self.paused or self._busy or self.ended)
 
     def stall(self, duration_us: int) -> None:
-        """The process handles no event for this long."""
+        """Stops the process from handling events for this long."""
         heap = self._surroundings.heap
         self._busy = True
         self._busy_until_us = max(self._busy_until_us, heap.now_us + duration_us)
         heap.surely_after(duration_us, self._rested)
 
     def _rested(self) -> None:
-        """What kept the process busy is done."""
+        """Ends a stall, unless a later stall has extended it."""
         if self._surroundings.heap.now_us >= self._busy_until_us:
             self._busy = False
             self._catch_up()
@@ -271,7 +274,7 @@ class SimProcess:
             self.tell(self._missed.popleft())
 
     def tell(self, event: Callable[[int], None]) -> None:
-        """One event of the node, and all that follows from it."""
+        """Delivers one event to the node, and executes the resulting effects."""
         if self.ended:
             return
         if self.paused or self._busy:
@@ -316,7 +319,7 @@ class SimProcess:
     # Connections
 
     def accepted(self, side: Side, listener: str) -> None:
-        """A connection came in."""
+        """Handles a new inbound connection."""
         connection = Connection(listener=listener, peer=f"{side.peer_machine}:{side.number}", handle=side)
         if side.peer_machine == GUEST:
             connection.principal = f"User:{GUEST}"
@@ -377,7 +380,7 @@ class SimProcess:
                 self._begin_persist(effect)
             case Observed():
                 self._surroundings.trace.observed(self._machine.name, effect)
-                if effect.kind == UNFORESEEN:  # contained, and a fault all the same
+                if effect.kind == UNFORESEEN:  # the node contained the exception, but it is still a bug
                     self._surroundings.broken(f"{self._machine.name}: {effect.fields['error']}\n{effect.fields['traceback']}")
             case OpenLink():
                 self._open_link(effect)
@@ -427,7 +430,7 @@ class SimProcess:
             self._surroundings.network.close(side)
 
     def _begin_persist(self, persist: Persist) -> None:
-        """The sync takes a while; whether the bytes are stable at its beginning or at its end is up to chance."""
+        """Starts an asynchronous fsync. The data becomes durable either at its start or at its end, chosen at random."""
         machine = self._machine
         behaviour = machine.disk_behaviour
         at_once = machine.rng.random() < 0.5
@@ -454,7 +457,7 @@ class SimProcess:
             self._machine.disk.persist(persist)
         except DiskError as failure:
             return failure
-        if any(write.path.endswith(CLEAN_SHUTDOWN_FILE) and write.data for write in persist.writes):  # without data it is withdrawn
+        if any(write.path.endswith(CLEAN_SHUTDOWN_FILE) and write.data for write in persist.writes):  # an empty write clears the marker
             self._machine.ended_cleanly = True
         return None
 
@@ -476,7 +479,7 @@ class SimProcess:
         now_ms = self._machine.clock.now_ms()
         if self.ended or self.paused or self._busy or self.node.next_deadline_ms() <= now_ms:
             self.tell(self._tick_if_due)
-        else:  # it was put off since the timer was set
+        else:  # the deadline was postponed after the timer was set
             self._set_timer(now_ms)
 
     def _tick_if_due(self, now_ms: int) -> None:

@@ -1,14 +1,17 @@
-"""The network of a world: TCP connections that carry frames between machines, with delay, loss of connection, cuts and slow paths.
+"""The simulated network: TCP connections between machines, with latency, connection resets and network partitions.
 
-What it keeps of TCP: per connection and direction, bytes arrive once and in order or the connection breaks; a process that dies closes
-its connections, a machine that loses power falls silent; a cut holds bytes back, and when it ends they arrive after all, or the connection
-is reset; after a clog they always arrive. Who does not read (`stop_reading`) leaves what comes in the buffers of the other side, which
-reads no more from it when they are full.
+It models these properties of TCP:
+- In each direction of a connection, bytes arrive exactly once and in order, or the connection breaks.
+- When a process exits, its connections are closed. When a machine loses power, its peers are not notified.
+- A network partition (`cut`) holds bytes back. When it heals, they are delivered or the connection is reset. After a clog they are always
+  delivered.
+- If a client stops reading (`stop_reading`), data builds up in the server's buffers. When these are full, the server stops reading from
+  that client.
 
 Invariants
-- All randomness comes from the network's own `random.Random`; iteration is over dicts and lists, never over sets.
-- A path between two machines is open when as many cuts and clogs have ended as have begun.
-- A `Side` hears of its end at most once (`closed`), and of nothing after it.
+- All randomness comes from the network's own `random.Random`. The code iterates over dicts and lists, never over sets.
+- A path between two machines is open when every partition and clog on it has ended.
+- A `Side` gets at most one `closed` call, and no data after it.
 """
 
 from __future__ import annotations
@@ -28,29 +31,31 @@ from raftkafka.simulation.trace import Trace
 
 @attrs.frozen(kw_only=True)
 class NetworkSettings:
-    """Delays in microseconds, one way."""
+    """Network parameters. Delays are one-way and in microseconds, unless the name says otherwise."""
 
     min_delay_us: int = 40
     mean_extra_delay_us: int = 80
     tail_share: float = 0.0
-    """How many messages take much longer than the others: Pareto-distributed from `tail_us` on, up to `LONGEST_TAIL` times as long
-    and never longer than `LONGEST_DELAY_US`."""
+    """The fraction of messages with an extra, Pareto-distributed delay.
+
+    That delay is at least `tail_us`, and is limited to `LONGEST_TAIL` times that value and to `LONGEST_DELAY_US`.
+    """
     tail_us: int = 20_000
     node_round_trip_ms: int = 0
     """Added to the round trip between any two nodes, for the whole run. Clients are not affected."""
     connect_timeout_ms: int = 2_000
     reset_after_cut_share: float = 0.5
-    """How many of the connections that bytes were held back on are reset when a cut ends."""
+    """The probability that a connection with undelivered bytes is reset when a network partition heals."""
 
 
 BUFFER_BYTES = 1 << 20
-"""So much may wait for a reader before the other side reads nothing more from it."""
+"""The number of unread bytes at which the sender stops reading from the connection."""
 LONGEST_TAIL = 50
 LONGEST_DELAY_US = 5_000_000
-"""A packet is late by no more: what TCP sends again arrives sooner, or its connection is given up."""
+"""The maximum delay of a packet. In practice, TCP retransmits sooner or abandons the connection."""
 FAULT_TAIL_SHARE = 0.02
 TAIL_SHAPE = 1.1
-"""Of the Pareto distribution: near 1, so that a few are very long."""
+"""The shape of the Pareto distribution. A value near 1 gives a few very long delays."""
 
 
 class Route(NamedTuple):
@@ -62,21 +67,21 @@ class Route(NamedTuple):
 
 
 class Receiver(Protocol):
-    """Who owns a side of a connection."""
+    """The owner of one end of a connection."""
 
     def received(self, side: Side, data: bytes) -> None:
-        """Whole frames, with their lengths, as one send gave them."""
+        """Receives the data of one send, which consists of complete, length-prefixed frames."""
 
     def closed(self, side: Side) -> None: ...
 
 
 class Acceptor(Protocol):
-    """A machine, as connections arrive there."""
+    """A machine, seen as the target of incoming connections."""
 
     def powered(self) -> bool: ...
 
     def accept(self, side: Side, port: int) -> bool:
-        """Takes a new connection; false refuses it (nobody listens)."""
+        """Accepts a new connection. Returns false to refuse it if no process is listening."""
 
 
 @attrs.define(eq=False)
@@ -87,7 +92,7 @@ class Side:
     peer_machine: str
     number: int
     arrival: str
-    """What the trace says when something sent from here arrives at the other end."""
+    """The trace text for data that was sent from this end and has arrived at the other."""
     receiver: Receiver | None = None
     open: bool = True
     route: Route | None = None
@@ -103,7 +108,7 @@ class Side:
 
 
 class Network:
-    """All machines and connections. Machines are named (`n1`, `c1`) and have one address, their name."""
+    """All machines and their connections. A machine's name, such as `n1` or `c1`, is also its address."""
 
     def __init__(self, heap: EventHeap, trace: Trace, rng: random.Random, settings: NetworkSettings) -> None:
         self.settings = settings
@@ -114,7 +119,7 @@ class Network:
         self._sides: dict[Side, None] = {}
         self._cuts: dict[tuple[str, str], int] = {}
         self._silent: dict[Side, None] = {}
-        """Whose owners do not read."""
+        """The connection ends whose owners have stopped reading."""
         self._tail = (settings.tail_share, settings.tail_us)
         self._extra_delay_us: dict[tuple[str, str], int] = {}
         self._link_delay_us: dict[tuple[str, str], int] = {}
@@ -127,60 +132,63 @@ class Network:
     # Connections
 
     def connect(self, machine: str, host: str, port: int, *, opened: Callable[[Side], None], failed: Callable[[bool], None]) -> Event:
-        """Connects; answers with one of the two (`failed` says whether it was refused). Cancelling the event forgets the attempt only
-        until the first packet arrives; later the caller closes the side it gets."""
+        """Opens a connection, and later calls either `opened` or `failed`. The argument of `failed` is true if it was refused.
+
+        Cancelling the returned event aborts the attempt only until the first packet arrives. After that, the caller must close the
+        connection.
+        """
         return self._heap.after(self._delay_us(machine, host), lambda: self._arrive(machine, host, port, opened, failed))
 
     def send(self, side: Side, data: bytes) -> None:
-        """Sends frames; nothing happens when the side is closed."""
+        """Sends frames. Does nothing if this end is closed."""
         if side.open:
             self._put(side, data)
 
     def close(self, side: Side) -> None:
-        """Closes this side; the other one hears of it after all that was sent before."""
+        """Closes this end. The peer is notified after it has received all earlier data."""
         if side in self._silent:
             self._forget(side)
-            self.reset(side)  # what it has not read is lost, and the other side is told so
+            self.reset(side)  # closing with unread data resets the connection
         elif side.open:
             self._forget(side)
             self._put(side, None)
 
     def stop_reading(self, side: Side) -> None:
-        """What arrives at this side waits from now on."""
+        """Buffers all data that arrives at this end from now on."""
         if side.open:
             self._silent[side] = None
 
     def read_on(self, side: Side) -> None:
-        """What has waited is read now, and then what the other side did not read meanwhile."""
+        """Resumes reading. The buffered data is delivered first, and then the peer receives the data that it had stopped reading."""
         if side in self._silent:
             del self._silent[side]
             self._heap.after(0, lambda: self._deliver_held(side.peer))
             self._heap.after(self._delay_us(side.machine, side.peer_machine), lambda: self._deliver_held(side))
 
     def reset(self, side: Side) -> None:
-        """Breaks a connection: what is under way is lost, both sides hear of it."""
+        """Resets a connection. Data in flight is lost, and both ends are notified."""
         for end in (side, side.peer):
             end._held.clear()
             self._heap.after(self._delay_us(end.peer_machine, end.machine), lambda end=end: self._end(end))  # type: ignore[misc]
 
     def process_ended(self, machine: str) -> None:
-        """The kernel closes the connections of a process that is gone."""
+        """Closes the connections of a process that has exited, as the kernel does."""
         for side in self._sides_of(machine):
             self.close(side)
 
     def power_lost(self, machine: str) -> None:
-        """The machine's connections vanish without a word."""
+        """Discards a machine's connections without notifying the peers."""
         for side in self._sides_of(machine):
             self._forget(side)
 
     # Faults
 
     def cut(self, source: str, target: str) -> None:
-        """Packets from source to target are lost, or held back, from now on. Cuts are counted."""
+        """Blocks traffic from source to target. Each call needs a matching call to `heal`."""
         self._cuts[source, target] = self._cuts.get((source, target), 0) + 1
 
     def heal(self, source: str, target: str, *, may_reset: bool = True) -> None:
-        """Ends a cut. After the last one, connections that bytes were held back on go on, or turn out to be broken."""
+        """Undoes one `cut`. After the last one, each connection with undelivered bytes either resumes or is reset."""
         count = self._cuts.get((source, target), 0)
         if count > 1:
             self._cuts[source, target] = count - 1
@@ -206,12 +214,12 @@ class Network:
         self.lengthen_tail(0)
 
     def lengthen_tail(self, tail_us: int) -> None:
-        """A few of all messages take this long or much longer; 0: as the settings say."""
+        """Delays a small fraction of all messages by at least `tail_us`. A value of 0 restores the configured behaviour."""
         settings = self.settings
         self._tail = (max(settings.tail_share, FAULT_TAIL_SHARE), tail_us) if tail_us else (settings.tail_share, settings.tail_us)
 
     def slow(self, source: str, target: str, extra_delay_us: int) -> None:
-        """Adds delay from source to target; 0 ends it."""
+        """Sets an extra delay from source to target. A value of 0 removes it."""
         self._extra_delay_us[source, target] = extra_delay_us
 
     def add_round_trip(self, machines: Collection[str], round_trip_us: int) -> None:
@@ -220,13 +228,13 @@ class Network:
             self._link_delay_us[path] = self._link_delay_us.get(path, 0) + int(round_trip_us / 2)
 
     def refuse(self, route: Route) -> None:
-        """Resets the connections of a route and refuses new ones, although the process listens. Refusals are counted."""
+        """Resets the connections of a route and refuses new ones, although the process listens. Each call needs a matching `admit`."""
         self._refusals[route] = self._refusals.get(route, 0) + 1
         for side in [side for side in self._sides if side.route == route]:
             self.reset(side)
 
     def admit(self, route: Route) -> None:
-        """Ends one refusal."""
+        """Undoes one `refuse`."""
         count = self._refusals.pop(route, 0)
         if count > 1:
             self._refusals[route] = count - 1
@@ -236,7 +244,7 @@ class Network:
         for side in self._sides_between(machine, peer_machine):
             self.reset(side)
 
-    # How it works
+    # Implementation
 
     def _arrive(self, machine: str, host: str, port: int, opened: Callable[[Side], None], failed: Callable[[bool], None]) -> None:
         acceptor = self._acceptors.get(host)
@@ -247,7 +255,7 @@ class Network:
         near.route = Route(machine, host, port)
         if near.route not in self._refusals and acceptor.accept(far, port):
             self._sides[near] = self._sides[far] = None
-            # The answer comes first: what the far side sends at once is not to arrive before the near side is open.
+            # The handshake completes first, so that data sent immediately by the server cannot arrive before the client's end is open.
             near_open_us = self._heap.now_us + self._delay_us(host, machine)
             far._arrives_us = near_open_us
             self._heap.at(near_open_us, lambda: opened(near))
@@ -263,7 +271,7 @@ class Network:
         return near, far
 
     def _put(self, side: Side, data: bytes | None) -> None:
-        """Puts data, or the end (None), on its way to the other side."""
+        """Schedules the delivery of data to the peer. None closes the connection."""
         heap = self._heap
         arrives_us = heap.now_us + self._delay_us(side.machine, side.peer_machine)
         if arrives_us < side._arrives_us:
@@ -280,7 +288,7 @@ class Network:
             self._hand_over(side, data)
 
     def _waits(self, side: Side) -> bool:
-        """Whether the other side does not read, or takes nothing more as long as this one reads so little."""
+        """Returns whether the peer is not reading, either by choice or because this end has left too much data unread."""
         peer = side.peer
         return peer in self._silent or (side in self._silent and sum(len(data or b"") for data in peer._held) > BUFFER_BYTES)
 
@@ -302,7 +310,7 @@ class Network:
             if peer.receiver is not None:
                 peer.receiver.received(peer, data)
         elif side.open and self._acceptors[peer.machine].powered():
-            # The machine is back and knows nothing of this connection.
+            # The peer's machine is up but does not know this connection, so it responds with a reset.
             self._heap.after(self._delay_us(peer.machine, side.machine), lambda: self._end(side))
 
     def _end(self, side: Side) -> None:

@@ -1,9 +1,10 @@
-"""What must hold of a group's committed offsets, judged by the history: each partition's is a register that is written and read.
+"""Checks a history for stale reads of committed offsets. Each partition's committed offset is treated as a register.
 
-A read may not tell what was overwritten before it began: the value of a commit W is stale when another commit began after the end of W and
-was complete before the read. A commit that was read is complete, even if its client has not been told.
+A read must not return a value that was overwritten before the read started. The value of commit W is stale if another commit started after
+W completed, and itself completed before the read. A commit counts as complete once it has been read, even if its client received no
+response.
 
-Hazard: the group reads again what it has worked on, or skips what it has not (rules C2 and T11).
+Hazard: the group reprocesses or skips records (invariants C2 and T11).
 """
 
 from __future__ import annotations
@@ -20,7 +21,7 @@ NEVER = 1 << 62
 
 @attrs.define(eq=False, kw_only=True)
 class _Write:
-    """`end` is when it was known to be complete; `NEVER` when it was not, `certain` when it was read or answered."""
+    """An offset commit. `end` is the time when it was acknowledged or first read, or `NEVER` if neither happened."""
 
     offset: int
     begin: int
@@ -35,7 +36,7 @@ class _Read:
 
 
 def stale_offsets(history: History) -> list[str]:
-    """Each read of a committed offset that is older than it may be."""
+    """Returns a message for each read that returned a stale committed offset."""
     writes, reads = _by_partition(history.operations)
     return [problem for key in sorted(reads) for problem in _stale(key, writes.get(key, []), reads[key])]
 
@@ -53,7 +54,7 @@ def _stale(key: str, writes: list[_Write], reads: list[_Read]) -> Iterator[str]:
 
 
 def _by_partition(operations: Iterable[Op]) -> tuple[dict[str, list[_Write]], dict[str, list[_Read]]]:
-    """Commits that may have happened, and reads that were answered. Times are the indexes of the operations, which are in order."""
+    """Returns the commits that may have taken effect and the successful reads, by partition. Operation indexes serve as times."""
     writes: dict[str, list[_Write]] = defaultdict(list)
     reads: dict[str, list[_Read]] = defaultdict(list)
     begun: dict[int | str, Op] = {}

@@ -1,7 +1,7 @@
-"""What a cluster has when a run begins, as if it had worked for a long time: committed offsets, partitions, long logs.
+"""Preloads a cluster with data, as if it had been running for a long time: committed offsets, many partitions and long logs.
 
-The topics are created as any others. Then all nodes are killed, the same batches are written straight to the logs of all replicas, and the
-nodes start again, which is when large state is dangerous. The batches are made once and shared by all runs of a process.
+The topics are created normally. Then all nodes are killed, identical batches are written directly to the logs of all replicas, and the
+nodes are restarted, because large state causes the most trouble at startup. The batches are cached for all runs in a process.
 """
 
 from __future__ import annotations
@@ -26,7 +26,7 @@ from raftkafka.transaction.records import transaction_record
 from raftkafka.transaction.values import Transaction
 
 ARCHIVE = "archive"
-"""A topic that nobody reads or writes."""
+"""A topic that no client reads or writes."""
 OFFSETS_TOPIC = "__consumer_offsets"
 FIRST_SEGMENT = f"{0:020d}.log"
 BYTES_PER_KB = 1024
@@ -39,16 +39,16 @@ UNUSED_TOPIC_ID = TopicId(b"an-unused-topic.")
 
 @attrs.frozen(kw_only=True)
 class PastSettings:
-    """Sizes are those of one partition's log."""
+    """The amount of data to preload. Sizes are per partition."""
 
     archive_partitions: int = 0
     archive_kb: int = 0
     offsets_kb: int = 0
-    """Of offsets that groups have committed which are gone since."""
+    """The size of the offset commits from groups that are no longer active."""
     transactional_ids: int = 0
-    """How many idle transactional ids there are."""
+    """The number of idle transactional ids."""
     share_partitions: int = 0
-    """How many share-partitions of unused share groups have a state."""
+    """The number of share-partitions that have state from unused share groups."""
 
     @property
     def is_empty(self) -> bool:
@@ -56,7 +56,7 @@ class PastSettings:
 
 
 def write_past(world: World, settings: PastSettings) -> None:
-    """Kills all nodes, writes to their logs, and starts them again. The topics exist, and nothing was written to them."""
+    """Kills all nodes, writes to their logs, and restarts them. The topics must exist and be empty."""
     for machine in world.machines.values():
         machine.kill()
     for machine in world.machines.values():
@@ -81,7 +81,7 @@ def write_past(world: World, settings: PastSettings) -> None:
 
 @functools.cache
 def committed_offsets(size_kb: int) -> bytes:
-    """The log of a partition of `__consumer_offsets`."""
+    """Returns the log of a partition of `__consumer_offsets`."""
     commit = CommittedOffset(offset=1, commit_timestamp_ms=EPOCH_MS)
     log, end_offset = bytearray(), 0
     while len(log) < size_kb * BYTES_PER_KB:
@@ -118,7 +118,7 @@ def _log_of(records: Iterable[CoordinatorRecord]) -> bytes:
 
 @functools.cache
 def old_records(size_kb: int) -> bytes:
-    """The log of a partition of `ARCHIVE`."""
+    """Returns the log of a partition of `ARCHIVE`."""
     batch = build_batch([Record(0, EPOCH_MS, b"key", b"." * 50)] * RECORDS_PER_BATCH)
     count = 1 + size_kb * BYTES_PER_KB // len(batch)
     return b"".join(_numbered(batch, number * RECORDS_PER_BATCH) for number in range(count))

@@ -1,9 +1,9 @@
-"""What a run is made of, apart from its seed, and how it is read from `configs/simulation/NAME.toml`.
+"""Simulation profiles, which define everything about a run except its seed. They are loaded from `configs/simulation/NAME.toml`.
 
-Swarm: `choices` names settings and what each may be; every seed takes one of each (`drawn`). Chance for one of them depends on the seed
-and on its name alone, so that adding one, or taking one away, changes no other.
+For swarm testing, `choices` lists settings and their possible values, and each seed picks one value per setting (`drawn`). Each pick
+depends only on the seed and the setting's name, so adding or removing a choice does not affect the others.
 
-A file of a later format would say `format = 2`.
+A file in a future format would declare `format = 2`.
 """
 
 from __future__ import annotations
@@ -28,59 +28,59 @@ from raftkafka.simulation.past import PastSettings
 from raftkafka.simulation.workload.settings import WorkloadSettings
 
 DEFAULT = "default"
-"""The profile of a run for which none is named."""
+"""The profile that is used if none is specified."""
 DIRECTORY = CONFIGS / "simulation"
 SUFFIX = ".toml"
 ALL_KINDS = "all"
 PROPERTIES = "properties"
 FORMAT = 1
 MIXED = "+mixed"
-"""Behind the name of a profile: with clients of every kind."""
+"""A suffix for profile names that adds clients of every kind."""
 MIXED_DURATION_MS = 5_000
 
 
 class ProfileError(ValueError):
-    """There is no such profile, or its file says what nobody understands."""
+    """The profile does not exist, or its file is invalid."""
 
 
 @attrs.frozen(kw_only=True)
 class Profile:
-    """A kind of run. `properties` are given to every node; after all has healed, what waits must be done within `liveness_ms`."""
+    """The parameters of a run. `properties` apply to every node, and the cluster must recover within `liveness_ms` after the faults end."""
 
     name: str = DEFAULT
     description: str = ""
     node_count: int = 3
     spare_count: int = 0
-    """How many machines more there are that may be added to the cluster."""
+    """The number of spare machines that may be added to the cluster."""
     slowness: int = 1
-    """How many times longer than estimated all takes that nodes compute: with it, small state does what large state does elsewhere."""
+    """A multiplier for the estimated CPU time of nodes. It makes small state as slow to process as large state."""
     fsync_ms: int = 0
     """How long every fsync takes on every machine, from the first start to the end of the run."""
     default_timeouts: bool = False
     """Whether the nodes use the product's default timeouts for sessions and elections instead of `cluster.LONG_TIMEOUTS`."""
     checks_timing: bool = False
-    """Whether F1 to F5 apply. They assume that only the plan's faults disturb the nodes: no heavy tails, no scaling, no core."""
+    """Whether F1 to F5 apply. They assume that only the plan's faults disturb the nodes, so avoid heavy tails, scaling and `core_share`."""
     dynamic_quorum: bool = False
-    """Whether the first voters are known by their log directories, as after a format with --initial-controllers, and not by properties."""
+    """Whether the initial voters are formatted with --initial-controllers (KIP-853) instead of being listed in controller.quorum.voters."""
     duration_ms: int = 20_000
     network: NetworkSettings = attrs.field(factory=NetworkSettings)
     faults: FaultSettings = attrs.field(factory=FaultSettings)
     past: PastSettings = attrs.field(factory=PastSettings)
-    """What there is before the clients begin."""
+    """The data to preload before the clients start."""
     workload: WorkloadSettings = attrs.field(factory=WorkloadSettings)
     properties: Mapping[str, str] = attrs.field(factory=dict)
     choices: Mapping[str, tuple[Any, ...]] = attrs.field(factory=dict)
-    """Settings by path (`workload.partitions`, `properties.replica.lag.time.max.ms`), and the values of which a seed takes one."""
+    """Maps setting paths, such as `workload.partitions` or `properties.replica.lag.time.max.ms`, to the values that a seed picks from."""
     liveness_ms: int = 60_000
     core_share: float = 0.0
-    """In how many runs only a core of the nodes is healed at first, and the rest is left dead while the core must make progress."""
+    """The fraction of runs in which only a majority of the nodes is healed at first, and must make progress alone."""
     rest_ms: int = 0
-    """For so long nothing moves because of load in the end, when the load is steady and all is well; 0: that is not waited for."""
+    """The time without load-based moves that is required at the end of a run. A value of 0 disables this check (B5)."""
     must_fail: bool = False
-    """A control: its runs break guarantees on purpose, and checks that find nothing in some of them are no good."""
+    """Marks a negative control, which breaks guarantees deliberately. If none of its runs fails, the checks are too weak."""
 
     def drawn(self, seed: int) -> Profile:
-        """With one of each of the choices."""
+        """Returns the profile with one value picked for each of its `choices`."""
         profile: Profile = self
         for path, values in self.choices.items():
             profile = _with(profile, path, random.Random(f"{seed}/choice/{path}").choice(values))
@@ -88,12 +88,12 @@ class Profile:
 
 
 def profile_names() -> list[str]:
-    """The profiles that there are, the default first."""
+    """Returns the names of the built-in profiles, starting with the default."""
     return sorted((path.stem for path in DIRECTORY.glob(f"*{SUFFIX}")), key=lambda name: (name != DEFAULT, name))
 
 
 def load_profile(name_or_path: str) -> Profile:
-    """A profile by its name, or from a file; raises `ProfileError`."""
+    """Loads a profile by name or from a file path. Raises `ProfileError`."""
     if name_or_path.endswith(MIXED):
         return _mixed(load_profile(name_or_path.removesuffix(MIXED)))
     path = Path(name_or_path) if name_or_path.endswith(SUFFIX) else DIRECTORY / f"{name_or_path}{SUFFIX}"
@@ -112,10 +112,10 @@ def load_profile(name_or_path: str) -> Profile:
 
 
 def _mixed(profile: Profile) -> Profile:
-    """The same faults, with transactions, a group of both protocols and a share group among the clients.
+    """Returns the profile with transactional producers, a consumer group that uses both protocols, and a share group added.
 
-    They rest on logs that keep what is committed, so the run gets the minimum of replicas and the distance between power failures that
-    this needs. It is short, since so many clients make each second dear.
+    These clients rely on committed records never being lost, so min.insync.replicas and the time between power failures are raised as
+    needed. The run is shortened because the extra clients make it slow.
     """
     transactions, *groups = (load_profile(name) for name in ("transactions", "consumer-groups", "share-groups"))
     workload = profile.workload
@@ -143,7 +143,7 @@ def _mixed(profile: Profile) -> Profile:
 
 
 def profile_from(name: str, values: Mapping[str, Any]) -> Profile:
-    """A profile from the tables of a file; every key must be known and of the right type."""
+    """Builds a profile from parsed TOML. Every key must be known and have the right type."""
     try:
         require_known_format("it", values.get("format", FORMAT), newest=FORMAT)
     except (NewerFormat, ValueError) as error:
@@ -159,7 +159,7 @@ def profile_from(name: str, values: Mapping[str, Any]) -> Profile:
 
 
 def _with(part: Any, path: str, value: Any) -> Any:
-    """The part with another value at a path; raises `ProfileError` when it has no such setting or the value is of another type."""
+    """Returns a copy of `part` with the value at `path` replaced. Raises `ProfileError` for an unknown path or a wrong type."""
     name, _, rest = path.partition(".")
     if name == PROPERTIES and rest:
         return attrs.evolve(part, properties={**part.properties, rest: _typed(value, str, path)})

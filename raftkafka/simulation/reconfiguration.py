@@ -1,7 +1,7 @@
-"""Another setting for a cluster that runs, in the way in which an operator gives it one.
+"""Applies a config change to a running cluster in the way that an operator would.
 
-A topic's setting is altered by a client, and another replication factor is a reassignment. One of server.properties needs new processes:
-the nodes are stopped and started, one after the other. Another `acks` needs other producers: the old ones finish what they have begun.
+An admin client alters topic configs, and changes the replication factor through a reassignment. A server.properties change causes a rolling
+restart. A change of `acks` starts new producers, while the old ones finish their pending requests.
 """
 
 from __future__ import annotations
@@ -23,11 +23,11 @@ from raftkafka.simulation.world import World
 
 TIMEOUT_MS = 3_000
 STEP_MS = 1_500
-"""From the restart of one node to that of the next one."""
+"""The delay between two nodes in a rolling restart."""
 
 
 class Reconfiguration:
-    """Gives a world other settings."""
+    """Applies config changes to a simulated cluster."""
 
     def __init__(self, world: World, cluster: SimCluster, clients: Clients) -> None:
         self._world = world
@@ -47,7 +47,7 @@ class Reconfiguration:
                 self._world.heap.after(index * STEP_MS * US_PER_MS, lambda name=name: self._restart(name))  # type: ignore[misc]
 
     async def _replicate(self, factor: int) -> None:
-        """Each partition gets so many replicas, those first that it has."""
+        """Reassigns each partition to `factor` replicas, preferring its current ones."""
         client, members = self._world.add_client(), [int(name[1:]) for name in self._world.members]
         while True:
             topics: dict[str, list[ReassignablePartition]] = {}
@@ -71,7 +71,7 @@ class Reconfiguration:
             await client.retry_pause()
 
     def _restart(self, name: str) -> None:
-        """Whoever does not run has the setting when it starts."""
+        """Restarts a running node. A node that is down picks up the change at its next start."""
         machine = self._world.machines[name]
         if machine.process is not None and not machine.process.stopping:
             machine.stop()

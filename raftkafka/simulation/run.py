@@ -1,6 +1,6 @@
-"""One seed, one history: a cluster starts, clients write and read while faults happen, all heals, and the verdict is given.
+"""Runs the simulation for one seed: it starts a cluster, runs clients while injecting faults, heals the cluster and checks the outcome.
 
-start ── cluster stands ── faults and workload ── heal ── everything acknowledged is read ── checks
+start ── create topics ── faults and workload ── heal ── read back all acknowledged records ── final checks
 """
 
 from __future__ import annotations
@@ -41,12 +41,12 @@ from raftkafka.simulation.world import MakeNode, Violation, World, WorldSettings
 LOST_WRITE = "lost-write"
 START_TIMEOUT_MS = 60_000
 MOVES_TO_REST = 3
-"""How often each partition may move until balance rests."""
+"""The average number of moves per partition within which load balancing must converge."""
 
 
 @attrs.frozen(kw_only=True)
 class Result:
-    """What came of a seed. `violations` empty: all is well. `plan` is what was done to the cluster."""
+    """The outcome of one run. It passed if `violations` is empty. `plan` lists the injected faults."""
 
     seed: int
     profile: Profile
@@ -57,7 +57,7 @@ class Result:
     virtual_ms: int
     acknowledged: int
     allowed_losses: int = 0
-    """Acknowledged records that are lost, as `acks=1` allows."""
+    """The number of acknowledged records that were lost, which `acks=1` permits."""
     last_lines: tuple[str, ...]
     history: History
 
@@ -74,11 +74,14 @@ def run_seed(
     observers: tuple[Callable[[World], None], ...] = (),
     watch: Callable[[World], Watcher] | None = None,
 ) -> Result:
-    """Runs one world to its end.
+    """Runs one simulation to completion.
 
-    `plan` replaces the one that the seed draws; the nodes follow their rules without `broken_rules`; invariants that are `overlooked` end
-    nothing; `sink` gets each line of the trace as it happens; `observers` are called after every event and may raise `Violation`; `watch`
-    makes the watcher of the world.
+    - `plan` replaces the random fault plan.
+    - `broken_rules` are the safety rules to disable on all nodes.
+    - `overlooked` are the ids of invariants to ignore.
+    - `sink` receives each trace line as it is written.
+    - `observers` are called after every event, and may raise `Violation`.
+    - `watch` creates a `Watcher` for the world.
     """
     run = Run(
         seed,
@@ -96,7 +99,7 @@ def run_seed(
 
 
 class Run:
-    """A run under way. `make_node` makes other nodes than the cluster's own: tests have some that are wrong on purpose."""
+    """A run in progress. Tests pass `make_node` to substitute nodes that are deliberately faulty."""
 
     def __init__(
         self,
@@ -139,7 +142,7 @@ class Run:
         self.plan = plan if plan is not None else self._draw_plan()
         self.clients = Clients(self.world, profile.workload)
         if any(fault.setting == ACKS_OF_LEADER for fault in self.plan.faults):
-            self.clients.recording.options["acks"] = "1"  # A history is judged by the least that somebody asks for.
+            self.clients.recording.options["acks"] = "1"  # A history is checked against the weakest `acks` in use.
         if self.clients.shares is not None:
             rates_ppm = (fault.amount for fault in self.plan.faults if fault.kind is FaultKind.CLOCK_RATE)
             self.clients.shares.book.fastest_clock += sum(max(0, ppm) for ppm in rates_ppm) / 1e6
@@ -155,7 +158,7 @@ class Run:
             self.clients.recording.ack_told = self._detection.acknowledged
 
     def run(self) -> Result:
-        """Everything from the start to the verdict."""
+        """Runs all phases and returns the result."""
         later_rules = (rule for fault in self.plan.faults for rule in rules_set_by(fault.setting))
         with silenced({*restated_by((*self.broken_rules, *later_rules)), *self._overlooked}), same_everywhere():
             try:
@@ -196,7 +199,7 @@ class Run:
     # The phases
 
     def _start(self) -> None:
-        """The cluster stands, its topics exist, and the clients begin."""
+        """Starts the cluster, creates the topics and starts the clients."""
         self.world.start()
         self._finish(self.clients.create_topics(), START_TIMEOUT_MS, "the topics were not created")
         past = self.profile.past
@@ -208,21 +211,21 @@ class Run:
             self._invariants.memory.retired = self.clients.scaler.retired
 
     def _disturb(self) -> Nemesis:
-        """Faults happen."""
+        """Injects the plan's faults for the duration of the profile."""
         self.world.start_us = self.world.heap.now_us
         nemesis = Nemesis(self.world, self.plan, told=self._record_fault)
         self.world.run_for(self.profile.duration_ms)
         return nemesis
 
     def _record_fault(self, fault: Fault, phase: str) -> None:
-        """The history says when each fault begins and ends, so that a reader of it can see what a client suffered from."""
+        """Records the start or end of a fault in the history, so that readers can relate client errors to faults."""
         if self._detection is not None:
             self._detection.fault_changed(fault)
         nodes = list(fault.machines or self.world.machines)
         self.clients.recording.nemesis(fault.kind.value, {"fault": fault.kind.value, "nodes": nodes, "phase": phase})
 
     def _heal(self, nemesis: Nemesis) -> None:
-        """Faults end; a core of the cluster, and then all of it, must get on, and what the clients have begun must end."""
+        """Ends the faults, checks liveness, and waits for the clients to finish their pending writes."""
         clients = self.clients
         clients.calm_down()
         if self.is_cluster:
@@ -233,7 +236,7 @@ class Run:
         self._wait(clients.writing_finished, "a producer or the administrator did not finish after all had healed")
 
     def _demand_progress(self, nemesis: Nemesis) -> None:
-        """A core of the cluster is healed and must get on, and then all of it."""
+        """Heals a core of the cluster and then all of it, and requires progress after each step."""
         clients = self.clients
         liveness = Liveness(
             world=self.world,
@@ -249,7 +252,7 @@ class Run:
             self._demand_rest()
 
     def _demand_rest(self) -> None:
-        """The load is steady from here on: balance does what there is to do, and then nothing."""
+        """Checks that load balancing converges now that the load is steady."""
         world, eye, rest_ms = self.world, self._invariants.balance, self.profile.rest_ms
         since_us, moves = world.heap.now_us, eye.moves
         most = MOVES_TO_REST * len(self.clients.slots)
@@ -257,7 +260,7 @@ class Run:
         balance_comes_to_rest(eye.moves - moves, most, eye.rested_ms(since_us), rest_ms)
 
     def _read_back(self) -> list[Violation]:
-        """Every partition is read from its beginning to its end, by a reader and by the group; what is wrong with what they found."""
+        """Reads every partition from start to end, with a standalone consumer and with the group, and returns the violations found."""
         clients, liveness_ms = self.clients, self.profile.liveness_ms
         reader = clients.final_reader()
         self._finish(reader.run(), liveness_ms, "the partitions could not be read to their ends")
@@ -271,7 +274,8 @@ class Run:
             self.world.run_until(lambda: not shares.unread(reader.logs, first_offsets(self.world)), timeout_ms=liveness_ms)
             everything_is_read(shares.unread(reader.logs, first_offsets(self.world)))
         clients.stop_reading()
-        self._wait(lambda: not behind_in_metadata(self.world), "not every broker came to know the newest metadata")  # any may be asked
+        # the checks below may query any broker
+        self._wait(lambda: not behind_in_metadata(self.world), "not every broker came to know the newest metadata")
         if clients.asker is not None:
             self._finish(clients.asker.check(reader.logs), liveness_ms, "the offsets of times could not be asked for")
         if clients.admin is not None:
@@ -293,7 +297,7 @@ class Run:
         return [Violation(text, invariant="batches") for text in violations_of(clients.recording.sent, reader.logs)]
 
     def _judge_history(self) -> list[Violation]:
-        """What the checker finds, once everything has been read back: before, what nobody has read yet would count as lost."""
+        """Runs the history checker. This must follow the read-back, or unread records would count as lost."""
         found = findings(self.clients.recording.history())
         self._allowed_losses = sum(anomaly.kind == LOST_WRITE for anomaly in found.allowed)
         return [
@@ -303,13 +307,13 @@ class Run:
         ]
 
     def _judge_clients(self) -> list[Violation]:
-        """What the clients complained of."""
+        """Returns the problems that the clients reported, and any stale reads of committed offsets."""
         recording = self.clients.recording
         told = [Violation(text, invariant="clients") for text in recording.problems]
         return [*told, *(Violation(text, invariant="C2 commits-are-kept") for text in stale_offsets(recording.history()))]
 
     def _finish(self, task: Coroutine[Any, Any, None], timeout_ms: int, complaint: str) -> None:
-        """Runs a task to its end, with everything else going on."""
+        """Runs the simulation until the task finishes, or raises `Violation` on timeout."""
         running = self.world.heap.spawn(task)
         if not self.world.run_until(lambda: running.ended, timeout_ms=timeout_ms):
             raise Violation(f"{complaint} within {timeout_ms} ms", invariant="progress")

@@ -1,15 +1,15 @@
-"""A run as a text that a person can read, edit and run again: `raftkafka sim --plan FILE`.
+"""The editable text format that describes a run, for `raftkafka sim --plan FILE`.
 
-    # No two leaders: ...                 anything after a number sign is for people
+    # No two leaders: ...                 a comment
     seed 7
     profile swarm
-    break pre-vote, fsync-raft-log
-    overlook Q11a                         an invariant that does not end the run
-    set workload.partitions 1             a number of the profile, changed
-    set properties.num.io.threads 1       a property of the nodes
-    1200 ms +300 kill n2                  a fault, as `FaultPlan` writes it: from 1.2 s on, for 0.3 s
+    break vote-once-per-epoch             safety rules to disable, separated by commas
+    overlook Q11a                         an invariant to ignore
+    set workload.partitions 1             overrides a number in the profile
+    set properties.num.io.threads 1       sets a node property
+    1200 ms +300 kill n2                  a fault in `FaultPlan` format: starts at 1.2 s and lasts 0.3 s
 
-All words but the faults may be missing: then the command line, or the default, says it. A later format would begin with `format 2`.
+All keyword lines are optional; missing values come from the command line or the defaults. A future format would start with `format 2`.
 
 Invariant: `parse_script(str(script)) == script`.
 """
@@ -31,19 +31,19 @@ FORMAT = 1
 
 
 class ScriptError(Exception):
-    """A text is no script; names the line."""
+    """A plan file is invalid. The message includes the line number."""
 
 
 @attrs.frozen(kw_only=True)
 class Script:
-    """A plan, and what else is needed to repeat a run. Rules are named, in order."""
+    """A fault plan, together with everything else that is needed to reproduce a run."""
 
     plan: FaultPlan
     seed: int | None = None
     profile: str | None = None
     broken_rules: tuple[str, ...] = ()
     overlooked: tuple[str, ...] = ()
-    """Ids of invariants: what breaks one of them goes on, so that it is seen what comes of it."""
+    """The ids of invariants to ignore, so that the run continues and shows the consequences of a violation."""
     settings: Mapping[str, Value] = attrs.field(factory=dict)
 
     def __str__(self) -> str:
@@ -59,7 +59,7 @@ class Script:
 
 
 def parse_script(text: str) -> Script:
-    """Reads what `str` of a script writes; raises `ScriptError` with the number of the line."""
+    """Parses the output of `str(script)`. Raises `ScriptError` with the line number."""
     seed: int | None = None
     profile: str | None = None
     broken_rules: tuple[str, ...] = ()
@@ -71,7 +71,7 @@ def parse_script(text: str) -> Script:
         if word not in WORDS:
             plan_lines.append(line)
             continue
-        plan_lines.append("")  # The lines of the plan keep their numbers.
+        plan_lines.append("")  # Keep line numbers correct in the plan's errors.
         match word, rest:
             case "format", [value]:
                 _require_known_format(value, number)
@@ -106,7 +106,7 @@ def _require_known_format(text: str, line: int) -> None:
 
 
 def _value(text: str) -> Value:
-    """A number when it is one."""
+    """Returns the text as a number if possible, and unchanged otherwise."""
     if re.fullmatch(r"-?\d+", text):
         return int(text)
     return float(text) if re.fullmatch(r"-?\d+\.\d+", text) else text

@@ -1,10 +1,10 @@
-"""Settings of a profile by name, with dots into its parts (`workload.partitions`): a run can be written down as a change of a profile.
+"""Reads and overrides profile settings by dotted path, such as `workload.partitions`, so that a run can be saved as changes to a profile.
 
-A setting that is changed is no longer chosen by the seed (`Profile.choices`).
+An overridden setting is removed from `Profile.choices`, so the seed no longer picks it.
 
-A property of the nodes is named by its key: `properties.broker.session.timeout.ms`.
+A node property is addressed by its key, as in `properties.broker.session.timeout.ms`.
 
-Invariant: `with_settings(before, changed_settings(before, after)) == after` when the two differ in numbers and properties alone.
+Invariant: `with_settings(before, changed_settings(before, after)) == after` if the two differ only in numbers and properties.
 """
 
 from __future__ import annotations
@@ -21,11 +21,11 @@ Value = int | float | str
 
 
 class UnknownSetting(Exception):
-    """A profile has no such setting, or it is no number."""
+    """A profile has no numeric setting at this path."""
 
 
 def setting(profile: Profile, path: str) -> object:
-    """The value at a path; None when the profile has none there."""
+    """Returns the value at a path, or None if there is none."""
     value: object = profile
     for name in path.split("."):
         value = getattr(value, name, None)
@@ -33,7 +33,7 @@ def setting(profile: Profile, path: str) -> object:
 
 
 def with_settings(profile: Profile, changes: Mapping[str, Value]) -> Profile:
-    """The profile with these values instead of its own; raises `UnknownSetting`."""
+    """Returns the profile with these settings overridden. Raises `UnknownSetting`."""
     for path, value in changes.items():
         part, _, key = path.partition(".")
         if part == PROPERTIES and key:
@@ -46,7 +46,7 @@ def with_settings(profile: Profile, changes: Mapping[str, Value]) -> Profile:
 
 
 def changed_settings(before: Profile, after: Profile) -> dict[str, Value]:
-    """The numbers and properties in which two profiles differ, by path."""
+    """Returns the numbers and properties of `after` that differ from `before`, by path."""
     values = _values(before, "")
     return {
         path: value

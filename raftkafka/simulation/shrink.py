@@ -1,13 +1,13 @@
-"""Makes a failing run smaller: fewer faults first, then shorter, earlier and smaller ones, then a smaller cluster and a shorter run.
+"""Shrinks a failing run. It removes faults, then makes them shorter, earlier and smaller, and then reduces the cluster and the workload.
 
     faults: delta debugging ── durations ── times ── amounts ── settings of the profile ──┐
        ▲                                                                                  │ until nothing gets smaller
        └──────────────────────────────────────────────────────────────────────────────────┘
 
 Invariants
-- What is kept breaks the same invariant with the same seed as what was given.
-- The outcome depends on the seed, the profile, the plan and the budget alone, not on how many runs an evaluation does side by side:
-  candidates have an order, and the first of them that fails is taken.
+- The result violates the same invariant with the same seed as the original run.
+- The result depends only on the seed, the profile, the plan and the budget, not on the degree of parallelism. Candidates are ordered, and
+  the first failing one is chosen.
 
 Source: Zeller and Hildebrandt, "Simplifying and Isolating Failure-Inducing Input" (2002): `ddmin`.
 """
@@ -41,16 +41,16 @@ SMALLEST_SETTINGS = {
     "workload.max_records_per_batch": 1,
     "workload.batches_per_second": 1,
 }
-"""The settings of a profile that shrinking may lower, in this order, and how far. A profile without one of them is left alone."""
+"""The profile settings that shrinking may lower, in order, and their minimum values. Missing settings are skipped."""
 
 ROUND_MS = (1_000, 100, 10)
 SHARES = (0, 1 / 8, 1 / 4, 1 / 2, 3 / 4, 7 / 8)
-"""Of the way down from a number to the smallest that it can be, what is left; finer steps are not worth their runs."""
+"""The values to try, as fractions of the distance from the minimum to the current value. Finer steps are not worth the extra runs."""
 
 
 @attrs.frozen
 class Case:
-    """What is made smaller."""
+    """A profile and a fault plan, which are the two things that shrinking reduces."""
 
     profile: Profile
     plan: FaultPlan
@@ -58,7 +58,7 @@ class Case:
 
 @attrs.frozen(kw_only=True)
 class Failure:
-    """What a run broke first; `before` and `after` are the two states, where the invariant has them."""
+    """The first violation of a run. `before` and `after` are the conflicting states, if the invariant reports them."""
 
     invariant: str
     text: str
@@ -68,14 +68,14 @@ class Failure:
 
 @attrs.frozen(kw_only=True)
 class Budget:
-    """How long to search."""
+    """The limit on the number of runs in a search."""
 
     max_tries: int = 400
 
 
 @attrs.frozen(kw_only=True)
 class Shrunk:
-    """The smallest case found. `tries` counts the runs that a search with one run at a time does."""
+    """The smallest failing case found. `tries` is the number of runs that a sequential search would need."""
 
     plan: FaultPlan
     profile: Profile
@@ -84,17 +84,17 @@ class Shrunk:
 
 
 class NothingFails(Exception):
-    """The run that was to be made smaller breaks nothing."""
+    """The run to shrink has no violation."""
 
 
 class RunSeed(Protocol):
-    """`run.run_seed`, or a stand-in."""
+    """The signature of `run.run_seed`, so that tests can replace it."""
 
     def __call__(self, seed: int, *, profile: Profile, plan: FaultPlan, broken_rules: tuple[Rule, ...]) -> Result: ...
 
 
 class Evaluate(Protocol):
-    """Runs cases, `width` of them side by side, and says which failure each ended in."""
+    """Runs up to `width` cases in parallel, and returns the failure of each, if any."""
 
     @property
     def width(self) -> int: ...
@@ -103,7 +103,7 @@ class Evaluate(Protocol):
 
 
 Progress = Callable[[int, Case], None]
-"""Told the number of tries and the smallest case, whenever a case gets smaller."""
+"""Called with the number of tries and the new case whenever a smaller failing case is found."""
 
 
 def shrink(
@@ -117,9 +117,9 @@ def shrink(
     evaluate: Evaluate | None = None,
     progress: Progress = lambda tries, case: None,
 ) -> Shrunk:
-    """The smallest case that breaks what this one breaks, as far as the budget goes; raises `NothingFails`.
+    """Returns the smallest case, within the budget, that violates the same invariant as this one. Raises `NothingFails`.
 
-    `evaluate` replaces one run at a time in this process.
+    By default the cases run sequentially in this process; `evaluate` overrides that.
     """
     search = _Search(
         evaluate=evaluate or OneByOne(seed, broken_rules, run=run),
@@ -132,30 +132,30 @@ def shrink(
 
 
 def _with_numbers_chosen(profile: Profile, seed: int) -> Profile:
-    """The profile with the numbers that the seed chooses as settings, so that they may be lowered."""
+    """Returns the profile with the seed's integer choices fixed as settings, so that they can be lowered."""
     drawn = profile.drawn(seed)
     numbers = {path: value for path in profile.choices if type(value := setting(drawn, path)) is int}
     return with_settings(profile, numbers)
 
 
 def failure_of(seed: int, case: Case, broken_rules: tuple[Rule, ...], *, run: RunSeed = run_seed) -> Failure | None:
-    """Runs a case and tells what it broke first."""
+    """Runs a case and returns its first violation, if any."""
     try:
         result = run(seed, profile=case.profile, plan=case.plan, broken_rules=broken_rules)
-    except Exception as error:  # A bug in the workload or the simulator is a finding, too, and as such it may be made smaller.
+    except Exception as error:  # Bugs in the workload or the simulator can be shrunk too.
         return Failure(invariant=f"no exception: {type(error).__name__}", text=str(error))
     return first_failure(result)
 
 
 def first_failure(result: Result) -> Failure | None:
-    """The first violation of a run."""
+    """Returns the first violation of a run, if any."""
     for violation in result.violations:
         return Failure(invariant=violation.invariant, text=violation.text, before=violation.before, after=violation.after)
     return None
 
 
 class OneByOne:
-    """Evaluates in this process."""
+    """Evaluates cases sequentially in this process."""
 
     width = 1
 
@@ -169,7 +169,7 @@ class OneByOne:
 
 
 class _Search:
-    """The smallest failing case so far, and the way down from it."""
+    """The state of a search, including the smallest failing case so far."""
 
     def __init__(self, *, evaluate: Evaluate, max_tries: int, progress: Progress, case: Case) -> None:
         self.case = case
@@ -185,7 +185,7 @@ class _Search:
         self.failure = failure
 
     def run(self) -> None:
-        """All steps, again and again until none of them finds anything."""
+        """Repeats all shrinking steps until none makes progress."""
         self._try_first(shorter_runs(self.case))
         before: Case | None = None
         while before != self.case and self.tries < self._max_tries:
@@ -200,7 +200,7 @@ class _Search:
                     pass
 
     def _remove_faults(self) -> None:
-        """`ddmin` over the faults of the plan; it begins with none at all."""
+        """Applies `ddmin` to the plan's faults, after first trying an empty plan."""
         if self._try_first(iter([attrs.evolve(self.case, plan=FaultPlan())])):
             return
         parts = 2
@@ -220,7 +220,7 @@ class _Search:
         return (attrs.evolve(self.case, plan=FaultPlan(faults)) for faults in choices)
 
     def _try_first(self, candidates: Iterator[Case]) -> bool:
-        """Goes on with the first candidate that fails in the same way; false when there is none, or the budget is spent."""
+        """Adopts the first candidate that violates the same invariant. Returns false if there is none or the budget is exhausted."""
         unknown = (each for each in candidates if str(each) not in self._known_good)
         while batch := list(islice(unknown, max(0, min(self._evaluate.width, self._max_tries - self.tries)))):
             for case, failure in zip(batch, self._evaluate(batch), strict=True):
@@ -238,25 +238,25 @@ def _complements(chunks: list[tuple[Fault, ...]]) -> Iterator[tuple[Fault, ...]]
         yield tuple(fault for index, chunk in enumerate(chunks) if index != left_out for fault in chunk)
 
 
-# The steps: each gives smaller cases, the most ambitious first
+# Shrinking steps. Each yields smaller cases, starting with the largest reduction.
 
 
 def shorter_runs(case: Case) -> Iterator[Case]:
-    """Ends the faults and the load earlier, which makes every later try cheaper."""
+    """Yields cases with a shorter run, which makes every later try cheaper."""
     for duration_ms in _lower(case.profile.duration_ms, SMALLEST_SETTINGS["duration_ms"]):
         faults = tuple(fault for fault in case.plan.faults if fault.at_ms < duration_ms)
         yield Case(attrs.evolve(case.profile, duration_ms=duration_ms), FaultPlan(faults))
 
 
 def shorter_fault(case: Case, index: int) -> Iterator[Case]:
-    """A fault ends earlier."""
+    """Yields cases in which one fault ends earlier."""
     fault = case.plan.faults[index]
     for duration_ms in _lower(fault.duration_ms, 0):
         yield _with_fault(case, index, attrs.evolve(fault, duration_ms=duration_ms))
 
 
 def earlier_fault(case: Case, index: int) -> Iterator[Case]:
-    """A fault, and with it all later ones, begins earlier."""
+    """Yields cases in which one fault, and all later faults, start earlier."""
     faults = case.plan.faults
     previous_ms = faults[index - 1].at_ms if index else 0
     gap_ms = faults[index].at_ms - previous_ms
@@ -267,7 +267,7 @@ def earlier_fault(case: Case, index: int) -> Iterator[Case]:
 
 
 def smaller_amount(case: Case, index: int) -> Iterator[Case]:
-    """A fault's delay, jump or share gets smaller."""
+    """Yields cases in which one fault has a smaller amount."""
     fault = case.plan.faults[index]
     sign = -1 if fault.amount < 0 else 1
     for amount in _lower(abs(fault.amount), 1):
@@ -275,7 +275,7 @@ def smaller_amount(case: Case, index: int) -> Iterator[Case]:
 
 
 def rounder_times(case: Case, index: int) -> Iterator[Case]:
-    """Numbers that are easy to read."""
+    """Yields cases in which one fault's times are rounded, for readability."""
     fault = case.plan.faults[index]
     for unit in ROUND_MS:
         at_ms, duration_ms = _round_down(fault.at_ms, unit), _round_down(fault.duration_ms, unit)
@@ -285,7 +285,7 @@ def rounder_times(case: Case, index: int) -> Iterator[Case]:
 
 
 def smaller_setting(case: Case, path: str) -> Iterator[Case]:
-    """A smaller cluster, fewer clients, a shorter run."""
+    """Yields cases with a lower value for one setting, such as the cluster size or the number of clients."""
     value = setting(case.profile, path)
     if not isinstance(value, int):
         return
@@ -296,7 +296,7 @@ def smaller_setting(case: Case, path: str) -> Iterator[Case]:
 
 
 def _plan_that_fits(plan: FaultPlan, profile: Profile) -> FaultPlan:
-    """The faults that happen during the run, to machines that it has."""
+    """Drops the faults that start after the run ends, or that affect machines which no longer exist."""
     names = {f"n{node_id}" for node_id in range(1, profile.node_count + 1)}
     return FaultPlan(tuple(fault for fault in plan.faults if fault.at_ms < profile.duration_ms and names.issuperset(fault.machines)))
 
@@ -308,7 +308,7 @@ def _with_fault(case: Case, index: int, fault: Fault) -> Case:
 
 
 def _lower(value: int, smallest: int) -> Iterator[int]:
-    """Some values from `smallest` up to, and without, `value`: the boldest step first. All steps of shrinking go down, so they end."""
+    """Yields some values in [smallest, value), in ascending order. Every step strictly decreases a value, so shrinking terminates."""
     span = value - smallest
     if span <= len(SHARES):
         yield from range(smallest, value)

@@ -1,4 +1,4 @@
-"""What somebody who sees all nodes at once knows of a cluster. Looking changes nothing."""
+"""Read-only queries over the state of all nodes in a simulated cluster."""
 
 from __future__ import annotations
 
@@ -12,30 +12,30 @@ from raftkafka.simulation.world import World
 from raftkafka.storage.meta_properties import read_meta_properties
 
 METADATA_LOG_DIR = "data"
-"""As `simulation.cluster` formats it."""
+"""The log directory that `simulation.cluster` formats for the metadata log."""
 
 
 def running_nodes(world: World) -> Iterator[tuple[str, BrokerNode]]:
-    """The nodes that have a process, by the names of their machines."""
+    """Yields (machine name, node) for each node that has a process."""
     for name, machine in world.machines.items():
         if machine.process is not None and isinstance(machine.process.node, BrokerNode):
             yield name, machine.process.node
 
 
 def newest_image(world: World) -> MetadataImage | None:
-    """The newest metadata that any running node has applied."""
+    """Returns the latest metadata image that any running node has applied."""
     images = [node.parts.services.image for _, node in running_nodes(world)]
     return max(images, key=lambda image: image.offset, default=None)
 
 
 def behind_in_metadata(world: World) -> list[str]:
-    """The nodes that have not applied the newest metadata yet, and so answer for the past: a disk may have been slow for one of them."""
+    """Returns the nodes that have not yet applied the latest metadata, for example because of a slow disk. Their responses may be stale."""
     images = {name: node.parts.services.image.offset for name, node in running_nodes(world)}
     return [name for name, offset in images.items() if offset < max(images.values())]
 
 
 def controller_of(world: World) -> str | None:
-    """The machine of the active controller; the one that became it last, as far as the nodes' quorum epochs tell."""
+    """Returns the machine of the active controller. If several consider themselves active, the highest epoch wins."""
     active = [
         (node.parts.raft.state.epoch, name)
         for name, node in running_nodes(world)
@@ -45,20 +45,20 @@ def controller_of(world: World) -> str | None:
 
 
 def partitions_of(image: MetadataImage) -> Iterator[tuple[str, PartitionRegistration]]:
-    """All partitions with their names, in order."""
+    """Yields (name, registration) for all partitions, in sorted order."""
     for name in sorted(image.topics.by_name):
         for index, partition in sorted(image.topics.by_name[name].partitions.items()):
             yield f"{name}-{index}", partition
 
 
 def leaders_of(world: World) -> list[str]:
-    """The leader of each partition that has one."""
+    """Returns the leader's machine for each partition that has a leader."""
     image = newest_image(world)
     return [machine_of(partition.leader) for _, partition in partitions_of(image) if partition.leader >= 0] if image is not None else []
 
 
 def unsettled_directories(world: World) -> list[str]:
-    """Which logs are still on their way to another directory, and which are elsewhere than the metadata has them."""
+    """Describes the logs that are still moving between directories, or whose directory differs from the metadata."""
     image = newest_image(world)
     found = []
     for name, node in running_nodes(world):
@@ -72,7 +72,7 @@ def unsettled_directories(world: World) -> list[str]:
 
 
 def first_offsets(world: World) -> dict[str, int]:
-    """By the name of a partition, the first offset that its leader still has."""
+    """Returns the leader's log start offset, by partition name."""
     found = {}
     for _, node in running_nodes(world):
         image = node.parts.services.image
@@ -84,7 +84,7 @@ def first_offsets(world: World) -> dict[str, int]:
 
 
 def stable_ends(world: World) -> dict[str, int]:
-    """By the name of a partition, where the log of its leader ends, if all of it is committed and no transaction is open."""
+    """Returns the leader's log end offset, by partition name, for partitions that are fully committed and have no open transaction."""
     found = {}
     image = newest_image(world)
     for _, node in running_nodes(world):
@@ -98,10 +98,9 @@ def stable_ends(world: World) -> dict[str, int]:
 
 
 def others_have_all(world: World, name: str) -> bool:
-    """Whether every partition of a node has another replica that must have its records: then the node may lose them.
+    """Returns whether this node can safely lose its records, because each of its partitions has another in-sync replica.
 
-    That is a member of the ISR that runs and has registered. Before, the ISR tells of the process that ran there earlier, whose records
-    may be gone.
+    That replica must be running and registered. Until it registers, the ISR describes its previous process, whose records may be lost.
     """
     image = newest_image(world)
     if image is None:
@@ -115,7 +114,7 @@ def others_have_all(world: World, name: str) -> bool:
 
 
 def lost_votes(world: World) -> list[str]:
-    """Who has a vote, as any running node knows it, with a directory that is on no disk any more, or without being in service."""
+    """Returns the voters, according to any running node, that are out of service or whose directory no longer exists."""
     found: dict[str, None] = {}
     for _, node in running_nodes(world):
         for node_id, voter in node.parts.raft.state.voters.items():
@@ -126,31 +125,31 @@ def lost_votes(world: World) -> list[str]:
 
 
 def without_vote(world: World) -> list[str]:
-    """The controllers that join the quorum by themselves, and have not."""
+    """Returns the controllers that have auto-join enabled but are not voters yet."""
     return [
         name for name, node in running_nodes(world) if node.config.controller_quorum_auto_join_enable and not node.parts.raft.state.is_voter
     ]
 
 
 def others_vote_with_their_disks(world: World, name: str) -> bool:
-    """Whether a node may lose its disk: in each set of voters that a running node knows, a majority is left, and no vote is lost before."""
+    """Returns whether this node can safely lose its disk: every known voter set keeps a majority, and no other voter has lost its disk."""
     sets = [[machine_of(node_id) for node_id in node.parts.raft.state.voters] for _, node in running_nodes(world)]
     enough = all(len([voter for voter in voters if voter != name]) > len(voters) // 2 for voters in sets)
     return bool(sets) and enough and all(lost == name for lost in lost_votes(world))
 
 
 def _directory_of(machine: Machine) -> bytes | None:
-    """The id of the directory with the metadata log; None on a disk that was not formatted yet."""
+    """Returns the id of the metadata log's directory, or all zeros if the disk is not formatted."""
     meta = read_meta_properties(machine.disk, METADATA_LOG_DIR)
     return meta.directory_id if meta is not None else bytes(16)
 
 
 def _has_registered(node: BrokerNode, image: MetadataImage) -> bool:
-    """Whether the metadata tell of this process, not of one before it."""
+    """Returns whether the broker's registration in the metadata belongs to its current process."""
     lifecycle, registration = node.parts.lifecycle, image.brokers.get(node.config.node_id)
     return lifecycle is not None and registration is not None and lifecycle.broker_epoch == registration.broker_epoch
 
 
 def machine_of(node_id: NodeId) -> str:
-    """The machine that runs a node."""
+    """Returns the name of the machine that runs a node."""
     return f"n{node_id}"

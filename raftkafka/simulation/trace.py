@@ -1,7 +1,6 @@
-"""What happened in a world: one readable line per event, and a digest over all of them.
+"""The event log of a run: one readable line per event, and a digest of all events.
 
-Invariant: the digest depends on the seed and the code alone: the same seed gives the same digest in every process, whatever its
-PYTHONHASHSEED.
+Invariant: the digest depends only on the seed and the code. It is the same in every process, regardless of PYTHONHASHSEED.
 """
 
 from __future__ import annotations
@@ -19,26 +18,26 @@ KEPT_LINES = 5_000
 
 
 class Trace:
-    """`line` is for people and the digest, `detail` (frames, timers) for the digest alone unless `detailed`."""
+    """Records events. `line` writes a readable line; `detail` (frames and timers) affects only the digest, unless `detailed` is set."""
 
     def __init__(self, heap: EventHeap, *, sink: Callable[[str], None] | None = None, detailed: bool = False) -> None:
         self.last_lines: deque[str] = deque(maxlen=KEPT_LINES)
         self.watcher: Watcher | None = None
         self.listeners: list[Callable[[str, Observed], None]] = []
-        """Who judges what nodes say of themselves; called with the node's machine, and may raise."""
+        """Checkers that are called with the machine name for each event that a node logs. They may raise `Violation`."""
         self._heap = heap
         self._sink = sink
         self._detailed = detailed
         self._hash = xxhash.xxh3_128()
 
     def line(self, who: str, text: str) -> None:
-        """One thing worth reading: who it happened to, and what."""
+        """Writes a line about a machine, a client or the world."""
         if self.watcher is not None:
             self.watcher.line(who, text)
         self._write(who, text)
 
     def observed(self, who: str, what: Observed) -> None:
-        """A node tells of itself."""
+        """Writes an event that a node has logged, and passes it to the listeners."""
         if self.watcher is not None:
             self.watcher.observed(who, what)
         self._write(who, str(what))
@@ -54,12 +53,12 @@ class Trace:
             self._sink(line)
 
     def detail(self, who: str, text: str, data: bytes = b"") -> None:
-        """Something too frequent to read, with the bytes that it was about."""
+        """Records a high-frequency event and its data."""
         if self._detailed:
             self._write(who, f"{text} {len(data)} bytes {xxhash.xxh3_64_hexdigest(data)}")
         else:
             self._hash.update(b"%d %b %b %b" % (self._heap.now_us, who.encode(), text.encode(), data))
 
     def digest(self) -> str:
-        """32 hexadecimal digits over everything so far."""
+        """Returns the digest of all events so far, as 32 hexadecimal digits."""
         return self._hash.hexdigest()

@@ -1,6 +1,6 @@
-"""Who watches a world: told what happens as values, for traces and pictures.
+"""The interface through which trace recorders observe a run.
 
-Invariant: a watcher changes nothing and draws nothing from chance; the digest of a run is the same with one and without.
+Invariant: a watcher modifies nothing and uses no random numbers, so it does not affect the digest of a run.
 """
 
 from __future__ import annotations
@@ -12,19 +12,19 @@ from raftkafka.broker.node_port import NodePort
 
 
 class Watcher(Protocol):
-    """Called at the moment it happens (`EventHeap.now_us`). Where there is none, a run costs no more."""
+    """Receives each event when it happens (`EventHeap.now_us`). A run without a watcher has no overhead."""
 
     def line(self, who: str, text: str) -> None:
-        """A line of the trace that is not an `Observed`: of a machine, a client, a fault, the world."""
+        """Receives a trace line about a machine, a client, a fault or the world."""
 
     def observed(self, who: str, what: Observed) -> None:
-        """A node said something."""
+        """Receives an event that a node has logged."""
 
     def sent(self, connection: int, source: str, target: str, data: bytes | None) -> None:
-        """Frames (None: the end of the connection) are on their way."""
+        """Called when frames are sent. `data` is None when the connection is closed."""
 
     def arrived(self, connection: int, source: str, target: str, data: bytes) -> None:
-        """Frames reach a process: the very object that was sent. What is lost arrives never."""
+        """Called when frames reach a process, with the same object that was sent. It is never called for lost frames."""
 
     def settled(self, who: str, node: NodePort) -> None:
-        """A node has done one thing; its state may have changed."""
+        """Called after a node has processed an event, which may have changed its state."""

@@ -1,14 +1,14 @@
-"""A world: machines with nodes, clients, a network and time, all from one seed.
+"""The simulated world: machines with nodes, clients, a network and virtual time, all derived from one seed.
 
     World(seed) ── heap ── events in virtual time
-       ├─ machines n1, n2 ...   each a disk, clocks, a process with a node
+       ├─ machines n1, n2 ...   each has a disk, clocks and a node process
        ├─ network               connections between machines and clients
-       ├─ clients c1, c2 ...    tasks that speak the protocol
+       ├─ clients c1, c2 ...    tasks that use the Kafka protocol
        └─ checks                called after every event
 
 Invariants
-- Every part draws from a `random.Random` of its own, named after what it is for: more of one thing does not shift the chances of another.
-- Nothing outside of the seed and the settings has an influence: no clock, no hash order, no environment.
+- Each component has its own `random.Random`, seeded with its name, so extra draws in one component do not affect another.
+- A run depends only on the seed and the settings, never on the real clock, hash order or the environment.
 """
 
 from __future__ import annotations
@@ -31,12 +31,12 @@ CLIENT_PORT, CONTROLLER_PORT = 9092, 19092
 CLIENT_LISTENER, CONTROLLER_LISTENER = "PLAINTEXT", "CONTROLLER"
 
 MakeNode = Callable[[int, Disk, random.Random], NodePort]
-"""Makes the node with this id (1, 2 ...) on this disk: a new process."""
+"""Creates the node of a new process, given its node id (1, 2 ...), its disk and a random number generator."""
 
 
 @attrs.frozen(kw_only=True)
 class WorldSettings:
-    """`spare_count` machines more are there, with an empty disk, and out of service until somebody adds them to the cluster."""
+    """The machines and network of a world. The `spare_count` extra machines have empty disks and start out of service."""
 
     node_count: int = 3
     spare_count: int = 0
@@ -45,13 +45,13 @@ class WorldSettings:
     max_clock_drift_ppm: int = 200
     max_wall_offset_ms: int = 500
     slowness: int = 1
-    """How many times longer than estimated all takes that nodes compute: small state then does what large state does."""
+    """A multiplier for the estimated CPU time of nodes. It makes small state as slow to process as large state."""
 
 
 class Violation(Exception):
-    """Something happened that must never happen; ends the run of a world.
+    """An invariant or another check has failed. This ends the run.
 
-    `invariant` names the rule or check that found it; `before` and `after` are the two states that break it, in a few words.
+    `invariant` names the check. `before` and `after` briefly describe the two conflicting states.
     """
 
     def __init__(self, text: str, *, invariant: str = "simulation", before: str = "", after: str = "") -> None:
@@ -63,7 +63,7 @@ class Violation(Exception):
 
 
 class World:
-    """The nodes are off until `start`. `checks` may raise `Violation`."""
+    """A simulated cluster and its environment. The nodes stay off until `start` is called. `checks` may raise `Violation`."""
 
     def __init__(
         self,
@@ -81,39 +81,39 @@ class World:
         self.network = Network(self.heap, self.trace, self.rng("network"), self.settings.network)
         self.checks: list[Callable[[World], None]] = []
         self.machine_checks: list[Callable[[Machine], None]] = []
-        """Called when a machine's node has settled or its process has ended; may raise `Violation`."""
+        """Called when a node has processed an event or its process has exited. They may raise `Violation`."""
         self.start_us = 0
-        """When the faults of a plan count from: set by the run once the cluster stands."""
+        """The origin of the times in a fault plan. The run sets it once the cluster is ready."""
         surroundings = Surroundings(heap=self.heap, network=self.network, trace=self.trace, broken=self._broken, changed=self._changed)
         node_ids = range(1, self.settings.node_count + self.settings.spare_count + 1)
         self.machines = {f"n{node_id}": self._make_machine(node_id, make_node, surroundings) for node_id in node_ids}
         if self.settings.network.node_round_trip_ms:
             self.network.add_round_trip(self.machines, self.settings.network.node_round_trip_ms * US_PER_MS)
         self.bootstrap = [Address(name, CLIENT_PORT) for name, machine in self.machines.items() if machine.in_service]
-        """Where a client asks first: the machines in service. All clients share it."""
+        """The bootstrap addresses, which are those of the machines in service. All clients share this list."""
         self.reconfigure: Callable[[str, str], None] = lambda key, value: None
-        """Gives the cluster that runs, or its clients, another setting (`simulation.reconfiguration`)."""
+        """Applies a config change to the running cluster or its clients (`simulation.reconfiguration`)."""
         self.is_changing_voters = False
-        """Whether somebody takes a vote away: until then the other voters must not lose theirs."""
+        """Whether a voter is being removed. No other voter may lose its disk until that is complete."""
         self._client_count = 0
 
     def rng(self, purpose: str) -> random.Random:
-        """Chance for one purpose."""
+        """Returns a random number generator that is seeded for one purpose."""
         return random.Random(f"{self.seed}/{purpose}")
 
     def add_client(self, name: str | None = None) -> SimClient:
-        """A client on a machine of its own that knows all brokers."""
+        """Creates a client on its own machine, with all brokers as bootstrap servers."""
         self._client_count += 1
         name = name or f"c{self._client_count}"
         return SimClient(name=name, heap=self.heap, network=self.network, bootstrap=self.bootstrap, rng=self.rng(name))
 
     @property
     def now_us(self) -> int:
-        """Virtual time since the beginning."""
+        """The virtual time since the start of the simulation."""
         return self.heap.now_us
 
     def nodes(self) -> Iterator[NodePort]:
-        """Those that have a process."""
+        """Yields the nodes that have a process."""
         for machine in self.machines.values():
             if machine.process is not None:
                 yield machine.process.node
@@ -124,12 +124,12 @@ class World:
         return tuple(name for name, machine in self.machines.items() if machine.in_service)
 
     def take_into_service(self, name: str) -> None:
-        """A machine with an empty disk is switched on."""
+        """Puts a spare machine into service and starts it."""
         self._serve(name, True)
         self.machines[name].start()
 
     def take_out_of_service(self, name: str) -> None:
-        """When the process of a machine ends, nobody starts another."""
+        """Takes a machine out of service, so that it is not restarted after its process exits."""
         self._serve(name, False)
 
     def _serve(self, name: str, in_service: bool) -> None:
@@ -137,18 +137,18 @@ class World:
         self.bootstrap[:] = [Address(member, CLIENT_PORT) for member in self.members]
 
     def start(self) -> None:
-        """All machines in service are switched on."""
+        """Starts all machines in service."""
         for machine in self.machines.values():
             machine.start()
 
     def run_for(self, duration_ms: int) -> None:
-        """Lets time pass."""
+        """Runs the simulation for this much virtual time."""
         end = self.heap.after(duration_ms * US_PER_MS, lambda: None)
         while self.heap.now_us < end.at_us and self._step():
             pass
 
     def run_until(self, condition: Callable[[], bool], *, timeout_ms: int) -> bool:
-        """Lets events happen until the condition holds; false when it does not within this time."""
+        """Runs the simulation until the condition holds. Returns false on timeout."""
         end = self.heap.after(timeout_ms * US_PER_MS, lambda: None)
         while not condition():
             if self.heap.now_us >= end.at_us or not self._step():
@@ -157,7 +157,7 @@ class World:
         return True
 
     def _step(self) -> bool:
-        """Lets the next event happen and looks at what came of it; false when there is none."""
+        """Runs the next event and then the checks. Returns false if there is no event."""
         if not self.heap.step():
             return False
         for check in self.checks:
@@ -165,7 +165,7 @@ class World:
         return True
 
     def heal(self) -> None:
-        """Ends everything that disturbs: the network works, disks are quick, and every node runs."""
+        """Heals the network and the disks, and resumes or restarts every node."""
         self.trace.line("world", "heals")
         self.network.heal_all()
         for machine in self.machines.values():

@@ -1,9 +1,11 @@
-"""What is done to a world: faults as values with their time, drawn from the seed, and carried out.
+"""Fault injection for the simulator. A fault plan is a list of timed faults, generated from the seed or written by a user.
 
-values    what a fault and a plan are, and their text
-draw      a plan from chance
-nemesis   puts a plan into a world's future, and undoes what still stands
-machines, stalls, network, disks    how each kind is done, and undone
+Read in this order:
+- `values.py` defines faults and plans, and their text format.
+- `draw.py` generates a random plan.
+- `nemesis.py` schedules the faults of a plan and ends them.
+- `machines.py`, `stalls.py`, `network.py`, `disks.py` and `recovery.py` implement the fault kinds.
+- `settings.py` validates the config changes of `set` faults.
 """
 
 from raftkafka.simulation.faults.draw import BASIC_KINDS, FaultSettings, draw_plan

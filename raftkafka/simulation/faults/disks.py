@@ -1,6 +1,6 @@
-"""What is done to disks. Each function begins a fault and gives what undoes it.
+"""Disk faults. Each function starts a fault and returns a function that ends it.
 
-What takes records away is only done to a node whose records others have (`others_have_all`); else nothing happens.
+A fault that destroys records is skipped unless another replica has those records (`others_have_all`).
 """
 
 from __future__ import annotations
@@ -25,11 +25,11 @@ Undo = Callable[[], None]
 EPOCH_BYTES = range(12, 16)
 KEPT_BY_WIPE = ("__cluster_metadata-0", "meta.properties")
 REPLACED_OF = 4
-"""Of so many directories that fail one is replaced."""
+"""One in this many failed directories is replaced by an empty one."""
 SUPERVISED_AFTER_MS = 700
-"""How long a process that has ended on a full disk stays away."""
+"""The delay before a process that exited because of a full disk is restarted."""
 REPAIR_AFTER_MS = 1_000
-"""How long after a start somebody sees that a log is damaged."""
+"""The delay after a restart before the simulated operator notices a corrupt log."""
 
 
 def slow_disk(world: World, fault: Fault) -> Undo:
@@ -48,7 +48,7 @@ def slow_fsync(world: World, fault: Fault) -> Undo:
 
 
 def fail_sync(world: World, fault: Fault) -> Undo:
-    """No fsync succeeds. What the page cache holds after one has failed is anybody's guess, so the machine is restarted at the end."""
+    """Makes every fsync fail. The page cache is undefined after a failed fsync, so the fault ends with a reboot."""
     if _spared(world, fault):
         return lambda: None
     machine = world.machines[fault.node]
@@ -65,8 +65,11 @@ def fail_sync(world: World, fault: Fault) -> Undo:
 
 
 def disk_full(world: World, fault: Fault) -> Undo:
-    """`amount` bytes can still be written. A process that ends of it is started again and again, and finds no more space; at the end there
-    is some, and the process is started anew."""
+    """Leaves `amount` bytes of free space.
+
+    If the process exits because the disk is full, it is restarted repeatedly. When the fault ends, space is freed and the process is
+    restarted.
+    """
     machine = world.machines[fault.node]
     machine.may_fail = True
     machine.disk.capacity_bytes = fault.amount
@@ -92,8 +95,11 @@ def disk_full(world: World, fault: Fault) -> Undo:
 
 
 def fail_directory(world: World, fault: Fault) -> Undo:
-    """A log directory, but not that of the metadata log, fails. At the end the process is started anew, with the directory as it was, or,
-    when others have the records, with an empty one in its place."""
+    """Fails a log directory other than the one that holds the metadata log.
+
+    When the fault ends, the process is restarted. The directory either comes back intact or, if other replicas have its records, may be
+    replaced by an empty one.
+    """
     machine = world.machines[fault.node]
     others = [name for name in machine.disk.list_dir("") if name != LOG_DIR and name not in machine.disk.failing]
     if not others:
@@ -118,9 +124,9 @@ def fail_directory(world: World, fault: Fault) -> Undo:
 
 
 def wipe(world: World, fault: Fault) -> Undo:
-    """The process is killed and all its records are gone, with the checkpoints and the marker of a clean stop.
+    """Kills the process and deletes all its partition logs, checkpoints and the clean shutdown marker.
 
-    The metadata log, the vote and the identity stay: a voter that forgets its vote is another voter, and may not come back under its name.
+    The metadata log, the vote and meta.properties are kept. A voter that has lost its vote must not return with the same identity.
     """
     if _spared(world, fault):
         return lambda: None
@@ -134,9 +140,9 @@ def wipe(world: World, fault: Fault) -> Undo:
 
 
 def lose_disk(world: World, fault: Fault) -> Undo:
-    """The process is killed and the disk is replaced by an empty one, with metadata log, vote and identity: another voter comes back.
+    """Kills the process and replaces the whole disk, including the metadata log and the vote. The node returns as a different voter.
 
-    Only while all other voters have the disks that the vote is with: of two that are lost, a majority may have been the only ones.
+    The fault is skipped if another voter has already lost its disk, because those two may be the only voters with a committed entry.
     """
     if _spared(world, fault):
         return lambda: None
@@ -150,7 +156,7 @@ def lose_disk(world: World, fault: Fault) -> Undo:
 
 
 def flip_bit(world: World, fault: Fault) -> Undo:
-    """The process is killed, and a bit flips in what was never made stable of a log; the amount says of which, and where."""
+    """Kills the process and flips a bit in the unsynced part of a log. `amount` seeds the choice of log and position."""
     if _spared(world, fault):
         return lambda: None
     machine = world.machines[fault.node]
@@ -174,8 +180,10 @@ def flip_bit(world: World, fault: Fault) -> Undo:
 
 
 def _telling(log: bytes, position: int) -> int:
-    """A position near this one where damage shows. It does not in the leader epoch of the last batch: Kafka's format leaves that out of the
-    checksum, and no batch follows that could contradict it."""
+    """Returns a nearby position at which corruption is detectable.
+
+    It is undetectable in the leader epoch of the last batch: Kafka's CRC does not cover that field, and no later batch can contradict it.
+    """
     with contextlib.suppress(CorruptRecord):
         last = max((at for at, _ in batches(log)), default=0)
         if position - last in EPOCH_BYTES:
@@ -184,7 +192,7 @@ def _telling(log: bytes, position: int) -> int:
 
 
 def _looked_at(disk: SimDisk, path: str) -> tuple[int, int]:
-    """Which of the bytes that were never made stable a start reads after a kill: those behind the landmark of the log."""
+    """Returns the range of unsynced bytes that recovery scans after a kill, which is the part after the log's recovery checkpoint."""
     start, end = disk.unstable_range(path)
     directory, _, name = path.rpartition("/")
     landmark = landmarks.find(disk, directory)
@@ -195,11 +203,13 @@ def _looked_at(disk: SimDisk, path: str) -> tuple[int, int]:
 
 
 def _repair(world: World, name: str) -> None:
-    """Does what an operator does about logs that are damaged in the middle, which no start cuts silently: empties them, and starts anew."""
+    """Deletes corrupt logs and restarts the node, as an operator would. Recovery never silently truncates a log that is corrupt in the
+    middle.
+    """
     machine = world.machines[name]
     node = dict(running_nodes(world)).get(name)
     if node is None or machine.process is None or machine.process.stopping:
-        # A node that is down shows no damage, and one that stops has closed all its logs: he comes back.
+        # Offline logs are not visible on a node that is down or shutting down, so check again later.
         world.heap.after(REPAIR_AFTER_MS * US_PER_MS, lambda: _repair(world, name))
         return
     damaged = [log.directory for log in node.parts.logs if log.offline_reason is not None]

@@ -1,14 +1,16 @@
-"""A plan from chance, swarm style: each plan first chooses which kinds of fault it uses, how often and how long.
+"""Generates a random fault plan with swarm testing.
 
-Rare combinations are tried that way, too (Groce et al., "Swarm Testing", 2012).
+Each plan first picks a subset of the fault kinds, and a fault rate. This also exercises rare combinations (Groce et al., "Swarm Testing",
+2012).
 
-Recovery stays possible:
-- Records are acknowledged from page caches, so what ends lossily (`LOSSY_ENDS`) may lack what it had acknowledged, and the others must be
-  there to give it back: within `power_off_distance_ms` of such an end, no other node ends uncleanly (KIP-966 promises no more).
-- A wipe leaves the metadata log and the vote: a voter with an emptied disk that comes back under its old name could vote a second time,
-  and could make a majority with nodes that never had what was committed.
-- Bits flip only where the next start looks, and only of a process that has been killed: the log is cut there, and what is missing is
-  fetched again. Damage below that is served as it is, in Kafka as here, and found by who reads it.
+A plan always allows the cluster to recover:
+- Brokers acknowledge records from the page cache, so a node may lose acknowledged records in one of the `LOSSY_ENDS` faults and must fetch
+  them from other replicas. No other node shuts down uncleanly within `power_off_distance_ms` of such a fault, because KIP-966 makes no
+  stronger guarantee.
+- A wipe keeps the metadata log and the vote. A voter that returned with an empty disk and the same identity could vote twice, or form a
+  majority with nodes that lack committed entries.
+- Bits are flipped only after a kill, and only in the part of a log that recovery scans. Recovery truncates the log there, and the replica
+  fetches the rest again. As in Kafka, corruption before that point would be served unchanged and detected by the client.
 """
 
 from __future__ import annotations
@@ -35,7 +37,7 @@ BASIC_KINDS = (
 
 @attrs.frozen(kw_only=True)
 class FaultSettings:
-    """What plans are drawn from. `kind_share` is how many of the kinds a plan uses."""
+    """Parameters for generating fault plans. `kind_share` is the probability that a plan includes each of `kinds`."""
 
     duration_ms: int = 20_000
     kinds: tuple[FaultKind, ...] = BASIC_KINDS
@@ -44,11 +46,11 @@ class FaultSettings:
     max_fault_ms: int = 6_000
     power_off_distance_ms: int = 12_000
     distance_ms: int = 0
-    """So long after the end of a fault no other begins; 0: they may overlap."""
+    """The minimum time between the end of one fault and the start of the next. With 0, faults may overlap."""
 
 
 def draw_plan(rng: random.Random, settings: FaultSettings, nodes: tuple[str, ...]) -> FaultPlan:
-    """A plan from chance."""
+    """Returns a random fault plan."""
     possible = [kind for kind in settings.kinds if KIND_TRAITS[kind].lowest_nodes <= len(nodes) and not KIND_TRAITS[kind].has_setting]
     if not possible:
         return FaultPlan()

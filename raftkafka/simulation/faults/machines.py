@@ -1,4 +1,4 @@
-"""What is done to machines, processes and clocks. Each function begins a fault and gives what undoes it."""
+"""Machine, process and clock faults. Each function starts a fault and returns a function that ends it."""
 
 from __future__ import annotations
 
@@ -36,7 +36,7 @@ def stop(world: World, fault: Fault) -> Undo:
 
 
 def kill_all(world: World, fault: Fault) -> Undo:
-    """Every process is killed at the same moment; what they wrote stays."""
+    """Kills all processes at the same moment. No written data is lost."""
     for machine in world.machines.values():
         machine.kill()
 
@@ -48,7 +48,7 @@ def kill_all(world: World, fault: Fault) -> Undo:
 
 
 def rolling_restart(world: World, fault: Fault) -> Undo:
-    """One node after the other is stopped cleanly and started again, `amount` ms for each step."""
+    """Gracefully shuts down and restarts one node after another, with `amount` ms between steps."""
     step_us = fault.amount * US_PER_MS
     to_come: list[Event] = []
     for index, machine in enumerate(world.machines.values()):
@@ -65,7 +65,7 @@ def rolling_restart(world: World, fault: Fault) -> Undo:
 
 
 def wall_clock_jump(world: World, fault: Fault) -> Undo:
-    """For good."""
+    """Shifts a machine's wall clock permanently."""
     world.machines[fault.node].clock.wall_offset_ms += fault.amount
     return lambda: None
 
@@ -81,14 +81,14 @@ def clock_skew(world: World, fault: Fault) -> Undo:
 
 
 def clock_rate(world: World, fault: Fault) -> Undo:
-    """All clocks of a machine run fast or slow; what has passed stays passed."""
+    """Makes a machine's clocks run fast or slow. The accumulated drift remains after the fault ends."""
     clock = world.machines[fault.node].clock
     clock.change_rate(fault.amount)
     return lambda: clock.change_rate(-fault.amount)
 
 
 def set_setting(world: World, fault: Fault) -> Undo:
-    """For good."""
+    """Changes a config permanently."""
     key, _, value = fault.setting.partition("=")
     world.reconfigure(key, value)
     return lambda: None

@@ -1,9 +1,9 @@
-"""Carries out a plan in a world.
+"""Executes a fault plan. The name "nemesis" comes from Jepsen.
 
 Invariants
-- What a fault has done is undone once: at its end, or when everything ends (`end_all`), whichever comes first.
-- After `end_all` nothing begins.
-- Two faults that overlap do not end each other: cuts and clogs are counted by the network.
+- Each fault is undone exactly once: at its end time or in `end_all`, whichever comes first.
+- No fault starts after `end_all`.
+- Ending one of two overlapping network faults does not end the other, because the network counts them per path.
 """
 
 from __future__ import annotations
@@ -68,7 +68,7 @@ BEGINNINGS: Mapping[Kind, Begin] = {
 
 
 class Nemesis:
-    """A plan at work in a world. `told` hears of every beginning and end ("begin" or "end")."""
+    """Injects the faults of a plan into a world. `told` is called with "begin" or "end" when a fault starts or ends."""
 
     def __init__(self, world: World, plan: FaultPlan, *, told: Callable[[Fault, str], None] = lambda fault, phase: None) -> None:
         self.plan = plan
@@ -82,7 +82,7 @@ class Nemesis:
             self._to_come.append(world.heap.at(start_us + fault.duration_ms * US_PER_MS, partial(self._end, number)))
 
     def end_all(self, *, but_of: Sequence[str] = ()) -> None:
-        """Everything that stands ends now, in the order in which it began; nothing else begins. Faults of some machines alone may go on."""
+        """Ends active faults in start order and cancels future ones. Faults that affect only the machines in `but_of` stay active."""
         for event in self._to_come:
             event.cancel()
         for number, (fault, _) in list(self._in_force.items()):

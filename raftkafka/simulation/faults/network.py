@@ -1,6 +1,7 @@
-"""What is done to the network between nodes. Each function begins a fault and gives what undoes it; clients reach every node throughout.
+"""Network faults between nodes. Each function starts a fault and returns a function that ends it.
 
-A client can so write to a leader that no other node can see, which is where the worst mistakes are made.
+Clients can always reach every node. They can therefore write to a leader that is isolated from the other nodes, which is where the worst
+bugs appear.
 """
 
 from __future__ import annotations
@@ -42,7 +43,7 @@ def isolate_out(world: World, fault: Fault) -> Undo:
 
 
 def isolate_leader(world: World, fault: Fault) -> Undo:
-    """The leader of the partition that the amount says, counted among all that have one now."""
+    """Isolates a partition leader. `amount` selects among the partitions that currently have one."""
     leaders = leaders_of(world)
     return _isolate(world, [leaders[fault.amount % len(leaders)]] if leaders else [])
 
@@ -57,7 +58,7 @@ def minority(world: World, fault: Fault) -> Undo:
 
 
 def ring(world: World, fault: Fault) -> Undo:
-    """The amount says how the nodes stand in the ring."""
+    """Lets each node reach only its two neighbours in a ring. `amount` seeds the order of the ring."""
     order = list(world.machines)
     random.Random(fault.amount).shuffle(order)
     neighbours = dict.fromkeys(_both_ways([*pairwise(order), (order[-1], order[0])]))
@@ -75,7 +76,7 @@ def clog(world: World, fault: Fault) -> Undo:
 
 
 def swizzle_clog(world: World, fault: Fault) -> Undo:
-    """Clogs some nodes one by one; at the end they are set free one by one in another order (as FoundationDB's tests do)."""
+    """Clogs some nodes one by one, and later unclogs them one by one in a different order, as FoundationDB's tests do."""
     rng = random.Random(fault.amount)
     nodes = rng.sample(list(world.machines), rng.randint(1, len(world.machines)))
     undos: dict[str, Undo] = {}
@@ -148,7 +149,7 @@ def _refuse(world: World, fault: Fault, paths: Paths) -> Undo:
 
 
 def _isolate(world: World, nodes: Iterable[str]) -> Undo:
-    """Cuts these nodes, which still see each other, from all others."""
+    """Creates a network partition between these nodes and all others. The given nodes can still reach each other."""
     inside = list(nodes)
     return _cut(world, _both_ways([(node, other) for node in inside for other in world.machines if other not in inside]))
 

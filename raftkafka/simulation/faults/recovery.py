@@ -61,13 +61,13 @@ def damage_derived_files(world: World, fault: Fault) -> Undo:
 
 
 def _files(disk: SimDisk) -> list[str]:
-    """The files of the log directory and of its partitions, without the metadata log."""
+    """Returns the files of the log directory and of its partitions, excluding the metadata log."""
     paths = [f"{LOG_DIR}/{name}" for name in disk.list_dir(LOG_DIR) if name not in KEPT_BY_WIPE]
     return [*paths, *(f"{path}/{name}" for path in paths for name in disk.list_dir(path))]
 
 
 def _damage(disk: SimDisk, path: str, rng: random.Random) -> None:
-    """Only damage that can be detected: a flipped bit in a file without a checksum would just be another valid file."""
+    """Corrupts a file in a detectable way. Flipping a bit in a file without a checksum could produce another valid file."""
     size_bytes = len(disk.peek(path))
     if path.endswith(INDEXES):
         disk.delete(path)

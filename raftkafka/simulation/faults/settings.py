@@ -1,5 +1,7 @@
-"""Which settings a person may change while a simulated cluster runs: `acks` of its producers, the replication factor, keys of topics and of
-server.properties."""
+"""Validates the configs that a user may change during a simulation.
+
+These are the producers' `acks`, the replication factor, topic configs and server.properties keys.
+"""
 
 from __future__ import annotations
 
@@ -13,11 +15,11 @@ ACKS_VALUES = {"all": -1, "1": 1}
 ACKS_OF_LEADER = f"{ACKS}=1"
 REPLICATION_FACTOR = "replication.factor"
 OF_THE_WORLD = ("advertised.listeners", "controller.", "listeners", "log.dir", "metadata.log.dir", "node.id", "process.roles")
-"""What begins like this is decided by the simulated machines."""
+"""Prefixes of the configs that the simulator sets itself, which users cannot change."""
 
 
 def refusal_of(setting: str) -> str | None:
-    """Why `key=value` cannot be set; None when it can."""
+    """Returns the reason why `key=value` cannot be set, or None if it is valid."""
     key, equals, value = setting.partition("=")
     if not equals:
         return "a setting looks like min.insync.replicas=1"
@@ -48,6 +50,6 @@ def refusal_of(setting: str) -> str | None:
 
 
 def rules_set_by(setting: str) -> Rules:
-    """The rules that nodes break after `key=value` was set."""
+    """Returns the safety rules that setting `key=value` disables."""
     key, _, value = setting.partition("=")
     return rules_named(value) if key == BROKEN_RULES_KEY else NO_RULES

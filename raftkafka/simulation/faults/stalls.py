@@ -22,12 +22,12 @@ LONGEST_DELAY_FACTOR = 5
 
 
 def stall(world: World, fault: Fault) -> Undo:
-    """One process stalls for `amount` ms, repeatedly."""
+    """Repeatedly stalls one process for `amount` ms."""
     return _stall_repeatedly(world, fault, [world.machines[fault.node]])
 
 
 def stall_all(world: World, fault: Fault) -> Undo:
-    """All processes stall at the same moment for `amount` ms, repeatedly."""
+    """Repeatedly stalls all processes at the same moment for `amount` ms."""
     return _stall_repeatedly(world, fault, list(world.machines.values()))
 
 
@@ -82,5 +82,5 @@ def _repeat(world: World, action: Callable[[], int]) -> Undo:
 
 
 def _rng_of(world: World, fault: Fault) -> random.Random:
-    """A fault has a generator of its own, so that removing another fault from the plan does not change it."""
+    """Returns a random number generator for this fault alone, so that removing other faults from the plan does not change it."""
     return world.rng(f"{fault.kind.value}/{fault.node}/{fault.at_ms}")

@@ -1,11 +1,11 @@
-"""Faults and plans as values, and their text: one line for each fault.
+"""Faults, fault plans and their text format, which has one line per fault.
 
-    1200 ms +300 kill n2                  from 1.2 s on, for 0.3 s
+    1200 ms +300 kill n2                  starts at 1.2 s and lasts 0.3 s
     1500 ms +900 slow-network n1 n3 50 ms
     2000 ms +0 isolate-leader all 4
     3000 ms +0 set all min.insync.replicas=1
 
-A fault has a beginning and, `duration_ms` later, an end that undoes it. Any subset of a plan is a plan.
+A fault starts at `at_ms` and is undone `duration_ms` later. Any subset of a plan is a valid plan.
 
 Invariant: `FaultPlan.parse(str(plan)) == plan`.
 """
@@ -22,11 +22,11 @@ from raftkafka.simulation.faults.settings import refusal_of
 from raftkafka.simulation.world import CLIENT_PORT, CONTROLLER_PORT
 
 ALL = "all"
-"""The node of a fault that happens to the cluster as a whole."""
+"""The value of `Fault.node` for a fault that affects the whole cluster."""
 
 
 class FaultKind(enum.Enum):
-    """What may happen. `node` is the machine it happens to, `peer` the other one where there is one, `amount` see `KIND_TRAITS`."""
+    """The kinds of fault. `KIND_TRAITS` says which kinds take a peer or an amount."""
 
     KILL = "kill"
     POWER_OFF = "power-off"
@@ -42,11 +42,11 @@ class FaultKind(enum.Enum):
     KILL_ALL = "kill-all"
     ROLLING_RESTART = "rolling-restart"
     WIPE = "wipe"
-    """The process is killed and its record directories are emptied."""
+    """The process is killed and its partition logs are deleted."""
     FLIP_BIT = "flip-bit"
-    """The process is killed, and a bit changes in the part of a log that the next start checks."""
+    """The process is killed, and a bit is flipped in the part of a log that recovery scans."""
     LOSE_DISK = "lose-disk"
-    """The process is killed and its disk replaced by an empty one: the node comes back under its id, with another directory id."""
+    """The process is killed and its disk is replaced by an empty one. The node returns with the same node id and a new directory id."""
     KILL_MID_STEP = "kill-mid-step"
     """The process is killed between two file changes of one step; the amount selects which."""
     DAMAGE_DERIVED_FILES = "damage-derived-files"
@@ -54,31 +54,31 @@ class FaultKind(enum.Enum):
     FAIL_SYNC = "fail-sync"
     DISK_FULL = "disk-full"
     FAIL_DIRECTORY = "fail-directory"
-    """One of several log directories cannot be read or written; the amount says which, and whether it comes back or is replaced."""
+    """One log directory fails. The amount selects the directory, and whether it later recovers or is replaced."""
 
     ISOLATE = "isolate"
     ISOLATE_IN = "isolate-in"
-    """Nothing reaches the node any more."""
+    """The node's inbound traffic from other nodes is dropped."""
     ISOLATE_OUT = "isolate-out"
-    """Nothing leaves the node any more."""
+    """The node's outbound traffic to other nodes is dropped."""
     ISOLATE_LEADER = "isolate-leader"
-    """The leader, at that moment, of some partition; the amount says which."""
+    """The current leader of a partition is isolated. The amount selects the partition."""
     ISOLATE_CONTROLLER = "isolate-controller"
     MINORITY = "minority"
-    """Two nodes are cut off together."""
+    """A network partition separates two nodes from the rest."""
     RING = "ring"
-    """Each node hears its two neighbours only, so that every node sees another majority."""
+    """Each node can reach only its two neighbours, so every node sees a different majority."""
     BRIDGE = "bridge"
-    """Two halves that hear the node between them, and not each other."""
+    """Two halves of the cluster cannot reach each other, but both can reach the given node."""
     CLOG = "clog"
-    """Bytes are held back between two nodes and then flow, with no connection broken."""
+    """Traffic between two nodes is held back and delivered later. No connection is reset."""
     SWIZZLE_CLOG = "swizzle-clog"
-    """Some nodes are clogged one by one and set free in another order; the amount is the chance to draw them from."""
+    """Some nodes are clogged one by one and unclogged in a different order. The amount seeds the choice."""
     HEAVY_TAILS = "heavy-tails"
-    """A few messages of all take very long."""
+    """A small fraction of all messages has a very long delay."""
 
     CLOCK_SKEW = "clock-skew"
-    """The wall clock is off, and then right again."""
+    """The wall clock has an offset for the duration of the fault."""
     CLOCK_RATE = "clock-rate"
     """All of a machine's clocks run too fast or too slow."""
 
@@ -88,26 +88,26 @@ class FaultKind(enum.Enum):
     BUSY = "busy"
     """Every process suffers many short scheduling delays."""
     SLOW_FSYNC = "slow-fsync"
-    """Every single fsync on every machine takes the amount."""
+    """Every fsync on every machine takes `amount` ms longer."""
     SLOW_LINKS = "slow-links"
     """The round trip between any two nodes grows by the amount."""
 
     REFUSE = "refuse"
     """Connections from the node to its live peer are reset, and new ones are refused. The amount is the port; 0 means every port."""
     REFUSE_IN = "refuse-in"
-    """The same for connections from all other nodes to the node."""
+    """Like `REFUSE`, for connections from all other nodes to the node."""
     REFUSE_OUT = "refuse-out"
-    """The same for connections from the node to all other nodes."""
+    """Like `REFUSE`, for connections from the node to all other nodes."""
     REFUSE_NODE = "refuse-node"
-    """The same in both directions."""
+    """Like `REFUSE`, for connections in both directions between the node and all other nodes."""
 
     SET = "set"
-    """From now on the cluster, or its producers, have another setting. Only people ask for it: none is drawn."""
+    """A config of the cluster or of its producers changes permanently. Random plans never include this kind."""
 
 
 @attrs.frozen(kw_only=True)
 class KindTraits:
-    """What else a fault of a kind has. `amounts` are drawn from; `lowest_nodes` is how many nodes a cluster must have for it."""
+    """The parameters of a fault kind. Random plans pick from `amounts`, and `lowest_nodes` is the minimum cluster size."""
 
     has_peer: bool = False
     is_of_all: bool = False
@@ -116,12 +116,12 @@ class KindTraits:
     lowest_nodes: int = 1
     has_setting: bool = False
     is_lasting: bool = False
-    """Whether the fault matters only if it lasts for seconds, so that no very short one is drawn."""
+    """Whether the fault matters only if it lasts for seconds. Random plans then avoid very short durations."""
 
 
 _CHANCE = tuple(range(1, 1_000))
 _STALLS_MS = (700, 850, 950, 1_050, 1_200, 1_600, 2_500, 3_200)
-"""Close to the default broker session (1 s), and to the one that most profiles use (3 s)."""
+"""Stall lengths close to the default broker session timeout (1 s) and to the one that most profiles use (3 s)."""
 _PORTS = (0, CLIENT_PORT, CONTROLLER_PORT, CONTROLLER_PORT)
 
 KIND_TRAITS: Mapping[FaultKind, KindTraits] = {
@@ -171,10 +171,10 @@ KIND_TRAITS: Mapping[FaultKind, KindTraits] = {
 }
 
 LOSSY_ENDS = (FaultKind.POWER_OFF, FaultKind.WIPE, FaultKind.LOSE_DISK, FaultKind.FLIP_BIT, FaultKind.FAIL_SYNC)
-"""After these a replica may lack what it had acknowledged."""
+"""Faults after which a replica may be missing records that it acknowledged."""
 
 REFUSALS = (FaultKind.REFUSE, FaultKind.REFUSE_IN, FaultKind.REFUSE_OUT, FaultKind.REFUSE_NODE)
-"""These refuse connections to a process that is alive."""
+"""Faults that refuse connections to a live process."""
 
 OF_OWN_PROFILES = (
     FaultKind.KILL_MID_STEP,
@@ -183,7 +183,7 @@ OF_OWN_PROFILES = (
     FaultKind.LOSE_DISK,
     FaultKind.SET,
 )
-"""These need nodes of another kind than most profiles have, or a person: where all kinds are meant, they are not."""
+"""Faults that `kinds = "all"` excludes, because they need specially configured nodes or an explicit plan."""
 
 UNCLEAN_ENDS = (
     FaultKind.KILL,
@@ -194,15 +194,15 @@ UNCLEAN_ENDS = (
     FaultKind.FAIL_DIRECTORY,
     *LOSSY_ENDS,
 )
-"""These end a process without a clean stop."""
+"""Faults that end a process without a clean shutdown."""
 
 
 class UnknownFault(ValueError):
-    """A text does not say a fault that there is."""
+    """A text is not a valid fault."""
 
 
 def kind_named(name: str) -> FaultKind:
-    """The kind of this name; raises `UnknownFault` with the nearest names."""
+    """Returns the fault kind with this name, or raises `UnknownFault` with a suggestion."""
     try:
         return FaultKind(name)
     except ValueError:
@@ -214,7 +214,9 @@ def kind_named(name: str) -> FaultKind:
 
 @attrs.frozen(kw_only=True)
 class Fault:
-    """One fault, from `at_ms` for `duration_ms`."""
+    """One fault, which starts at `at_ms` and lasts for `duration_ms`. `node` is the affected machine, and `peer` is the
+    second one, if any.
+    """
 
     at_ms: int
     duration_ms: int
@@ -223,7 +225,7 @@ class Fault:
     peer: str = ""
     amount: int = 0
     setting: str = ""
-    """`key=value`, where the kind has one."""
+    """The `key=value` of a `set` fault."""
 
     @property
     def end_ms(self) -> int:
@@ -231,7 +233,7 @@ class Fault:
 
     @property
     def machines(self) -> tuple[str, ...]:
-        """The machines that it names; none when it is of the whole cluster."""
+        """The names of the affected machines. It is empty for a fault of the whole cluster."""
         return tuple(name for name in (self.node, self.peer) if name and name != ALL)
 
     def __str__(self) -> str:
@@ -244,7 +246,7 @@ class Fault:
 
     @classmethod
     def parse(cls, line: str) -> Fault:
-        """Reads what `str` writes; raises `UnknownFault`."""
+        """Parses the output of `str`, or raises `UnknownFault`."""
         match line.split():
             case [at, "ms", duration, name, node, *rest] if duration.startswith("+"):
                 pass
@@ -270,7 +272,7 @@ class Fault:
 
 @attrs.frozen
 class FaultPlan:
-    """Faults in order of time."""
+    """A list of faults, sorted by start time."""
 
     faults: tuple[Fault, ...] = ()
 
@@ -279,7 +281,7 @@ class FaultPlan:
 
     @classmethod
     def parse(cls, text: str) -> FaultPlan:
-        """Reads a line for each fault, what follows a number sign left out; raises `UnknownFault` with the line's number."""
+        """Parses one fault per line, ignoring `#` comments. Raises `UnknownFault` with the line number."""
         faults: list[Fault] = []
         for number, line in enumerate(text.split("\n"), start=1):
             words = line.partition("#")[0].strip()
@@ -291,7 +293,7 @@ class FaultPlan:
         return cls(tuple(sorted(faults, key=lambda fault: fault.at_ms)))
 
     def without(self, index: int) -> FaultPlan:
-        """The plan without one of its faults: the step of shrinking."""
+        """Returns a copy of the plan without the fault at `index`, for shrinking."""
         return FaultPlan(self.faults[:index] + self.faults[index + 1 :])
 
 

@@ -1,4 +1,11 @@
-"""What must hold at every moment of a simulated cluster, seen from outside. `INVARIANTS` lists all of them."""
+"""The invariants that the simulator checks from outside the nodes. `INVARIANTS` and docs/invariants.md list them.
+
+Read in this order:
+- `registry.py` defines the `@invariant` decorator.
+- `memory.py` and `mirror.py` hold the snapshots of node state, and the history that invariants compare them with.
+- `raft.py`, `replicas.py` and `metadata.py` state the core invariants. The other plain modules cover one subject each.
+- `observer.py` and the `*_checker.py` modules detect state changes and call the invariants.
+"""
 
 from raftkafka.simulation.invariants import compaction, failure_detection, groups, metadata, raft, replicas, transactions
 from raftkafka.simulation.invariants.observer import Invariants

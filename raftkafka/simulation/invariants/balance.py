@@ -1,4 +1,4 @@
-"""What balance must never do with leaderships that nobody asked it to move. The planner itself is tested in `tests/controller`."""
+"""Invariants of automatic leader balancing. The planner itself is tested in `tests/controller`."""
 
 from __future__ import annotations
 
@@ -13,11 +13,11 @@ from raftkafka.simulation.invariants.registry import Breach, invariant
 
 @invariant("B1", "leaders-move-inside-the-isr")
 def leaders_move_inside_the_isr(name: str, before: PartitionRegistration, after: PartitionRegistration) -> Breach | None:
-    """Leadership that is taken from a leader in sync goes to a member of the ISR.
+    """When leadership moves away from an in-sync leader, the new leader is a member of the ISR.
 
-    The ISR is that of before the move, and the old leader stays in it. Asked of one change at a time, as D14.
+    This refers to the ISR before the move, and the old leader stays in it. Like D14, it is checked only for single changes.
 
-    Hazard: a partition that was well loses acknowledged records because its load was to be spread.
+    Hazard: load balancing makes a healthy partition lose acknowledged records.
     Source: KIP-460, KIP-966.
     """
     moved = after.leader not in (before.leader, NO_NODE) and before.leader in after.isr
@@ -33,11 +33,11 @@ def leaders_move_inside_the_isr(name: str, before: PartitionRegistration, after:
 def no_leader_is_taken_for_nothing(
     name: str, before: PartitionRegistration, after: PartitionRegistration, brokers: Mapping[NodeId, BrokerRegistration]
 ) -> Breach | None:
-    """A leader that is live and stays in sync is replaced by another one, or stays.
+    """A live, in-sync leader is never removed without a replacement.
 
-    So no partition is without a leader because of a move.
+    A leadership move therefore never leaves a partition without a leader.
 
-    Hazard: producers and consumers wait although nothing has failed.
+    Hazard: a partition is unavailable although nothing has failed.
     Source: KIP-460; docs/balancing.md.
     """
     leader = brokers.get(before.leader)
@@ -48,9 +48,9 @@ def no_leader_is_taken_for_nothing(
 
 @invariant("B3", "moved-leaders-rest")
 def moved_leaders_rest(name: str, resting_ms: int, cooldown_ms: int) -> Breach | None:
-    """A controller moves the leadership of a partition because of load again only after leader.rebalance.load.cooldown.ms.
+    """A controller waits for leader.rebalance.load.cooldown.ms between two load-based leadership moves of the same partition.
 
-    Hazard: leadership goes to and fro, and each time clients find it anew.
+    Hazard: leadership oscillates, and clients must rediscover the leader each time.
     Source: docs/balancing.md.
     """
     if resting_ms >= cooldown_ms:
@@ -60,9 +60,9 @@ def moved_leaders_rest(name: str, resting_ms: int, cooldown_ms: int) -> Breach |
 
 @invariant("B4", "rounds-are-bounded")
 def rounds_are_bounded(node_id: NodeId, moves: int, most: int) -> Breach | None:
-    """One round moves at most leader.rebalance.load.moves.max leaderships because of load.
+    """One balancing round makes at most leader.rebalance.load.moves.max load-based leadership moves.
 
-    Hazard: a wrong picture of the load, for a moment, disturbs all clients at once.
+    Hazard: a briefly inaccurate load measurement disrupts all clients at once.
     Source: docs/balancing.md.
     """
     return Breach(f"n{node_id} moves {moves} leaderships in one round", f"at most {most}", str(moves)) if moves > most else None
@@ -70,9 +70,9 @@ def rounds_are_bounded(node_id: NodeId, moves: int, most: int) -> Breach | None:
 
 @invariant("B5", "balance-comes-to-rest")
 def balance_comes_to_rest(moves: int, most: int, rested_ms: int, wanted_ms: int) -> Breach | None:
-    """Under a steady load, without faults, balance makes a bounded number of moves and then rests.
+    """Under a steady load and without faults, load balancing converges after a bounded number of moves.
 
-    Hazard: leadership moves for ever although nothing changes.
+    Hazard: leadership keeps moving although the load does not change.
     Source: docs/balancing.md.
     """
     if moves > most:

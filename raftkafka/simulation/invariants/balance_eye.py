@@ -1,4 +1,4 @@
-"""Hears what the controllers say of the leaderships that they move by themselves, and calls the invariants of `balance`."""
+"""Checks the invariants in `balance` against the automatic leadership moves that controllers log."""
 
 from __future__ import annotations
 
@@ -12,12 +12,12 @@ from raftkafka.simulation.world import World
 
 MOVED, COPIED, BEGAN = "leader-moved", "replica-moving", "controller-active"
 HOME = "is its first replica"
-"""What is said of a leadership that goes home: of one without load neither a cooldown nor a bound is asked."""
+"""Identifies a preferred leader election by its logged reason. The cooldown and the limit per round do not apply to it."""
 
 
 @attrs.define(eq=False)
 class _Controller:
-    """What one active controller has moved because of load, by its own clock."""
+    """The load-based moves of one active controller, timed by its own clock."""
 
     moved_ms: dict[str, int] = attrs.field(factory=dict)
     round_ms: int = -1
@@ -25,7 +25,7 @@ class _Controller:
 
 
 class BalanceEye:
-    """Of a whole world. `moves` (of leaders and replicas) and `last_us` are for who waits until nothing moves any more."""
+    """Checks load balancing across the cluster. `moves` counts leader and replica moves, and `last_us` is the time of the latest one."""
 
     def __init__(self, world: World) -> None:
         self.moves = 0
@@ -35,7 +35,7 @@ class BalanceEye:
         world.trace.listeners.append(self.observed)
 
     def observed(self, who: str, what: Observed) -> None:
-        """A node said something."""
+        """Handles an event that a node has logged."""
         if what.kind == BEGAN:
             self._controllers[who] = _Controller()
         elif what.kind == MOVED and HOME not in str(what.fields["why"]):
@@ -44,7 +44,7 @@ class BalanceEye:
             self._note()
 
     def rested_ms(self, since_us: int) -> int:
-        """For how long nothing has moved because of load, counted from a moment at most."""
+        """Returns the time since the last load-based move, or since `since_us` if that is later."""
         return (self._world.heap.now_us - max(since_us, self.last_us)) // US_PER_MS
 
     def _moved(self, who: str, name: str) -> None:

@@ -1,4 +1,4 @@
-"""Hears what the clients of a world are told, and holds it against what was committed at that moment."""
+"""Checks each response that a client receives against the data that was committed at that moment."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from raftkafka.simulation.workload.known_cluster import Slot, key_of
 
 
 class ClientEye:
-    """Of a whole world. `acks_all`: whether its producers ask for acks=all."""
+    """Checks the responses to all clients. `acks_all` says whether the producers use acks=all."""
 
     def __init__(self, memory: ClusterMemory, group_eye: GroupEye, producer_eye: ProducerEye, *, acks_all: bool) -> None:
         self._memory = memory
@@ -24,9 +24,9 @@ class ClientEye:
         self._found: dict[str, PartitionMemory] = {}
 
     def told(self, f: str, value: Any) -> None:
-        """An operation of the history has succeeded; raises `Violation`."""
+        """Checks a successful operation of the history. Raises `Violation`."""
         if not self._memory.images:
-            return  # these nodes are none of ours
+            return  # the nodes are test doubles
         match f:
             case "send" if self._acks_all:
                 ends: dict[str, int] = {}
@@ -53,36 +53,36 @@ class ClientEye:
                 pass
 
     def committed_read(self, slot: Slot, last_offset: int) -> None:
-        """A reader of committed records was given some."""
+        """Checks the last offset that a `read_committed` consumer has received."""
         partition = self.partition(key_of(slot))
         stable_end = self._producers.stable_end(partition.key) if partition is not None else None
         if stable_end is not None:
             transactions.held_at_open_transactions(key_of(slot), last_offset, stable_end)
 
     def commits_known(self) -> int:
-        """How many commits there are by now: who asks now may be told nothing that was replaced before."""
+        """Returns the number of offset commits so far. A request sent now must not return an offset that these have overwritten."""
         return self._groups.commit_count
 
     def offsets_told(self, offsets: Mapping[str, int], commits_known: int) -> None:
-        """A coordinator has said what is committed, to somebody who asked when there were so many commits."""
+        """Checks an OffsetFetch response. `commits_known` is the number of commits at the time when the request was sent."""
         for key, offset in offsets.items():
             committed = self._groups.ever_committed(key)
             if committed is not None:
                 groups.served_offset_is_current(key, offset, committed, commits_known)
 
     def deletion_told(self, slot: tuple[str, int], offset: int) -> None:
-        """Somebody asks for records to be deleted."""
+        """Records that a client has sent a DeleteRecords request."""
         partition = self.partition(f"{slot[0]}-{slot[1]}")
         if partition is not None:
             partition.deletable_end = max(partition.deletable_end, offset)
 
     def ends_known(self, slot: tuple[str, int]) -> dict[int, int]:
-        """Where leaders have said by now that a partition ends, by their epochs: who asks now may not be told less."""
+        """Returns the highest end offset that each leader epoch has returned so far. A request sent now must not return less."""
         partition = self.partition(f"{slot[0]}-{slot[1]}")
         return {} if partition is None else dict(partition.ends_told)
 
     def end_told(self, slot: tuple[str, int], leader_epoch: int, end_offset: int, told_before: Mapping[int, int]) -> None:
-        """A leader has said where a partition ends, to somebody who asked when `told_before` was known."""
+        """Checks the end offset in a ListOffsets response. `told_before` is the result of `ends_known` when the request was sent."""
         key = f"{slot[0]}-{slot[1]}"
         partition = self.partition(key)
         if partition is not None and partition.unclean_epoch < 0:
@@ -90,11 +90,11 @@ class ClientEye:
             partition.ends_told[leader_epoch] = max(partition.ends_told.get(leader_epoch, 0), end_offset)
 
     def commit_told(self, generation: int, newest: int, text: str) -> None:
-        """A group's commit was answered."""
+        """Checks the generation of an accepted offset commit."""
         groups.stale_commits_refused(generation, newest, text)
 
     def commit_begins(self, group_id: str, member_id: str, slots: Iterable[tuple[str, int]]) -> Callable[[str], None]:
-        """A member asks for a commit; what to call with its text when it is accepted."""
+        """Records that a member sends an offset commit. Returns a check to call, with a description, if the commit is accepted."""
         held = self._groups.held_by(group_id, member_id)
         topics = self._memory.image.topics.by_name
         lost = [
@@ -110,16 +110,16 @@ class ClientEye:
             replicas.acknowledged_is_committed(end_offset, key, partition)
 
     def delivered(self, key: str, records: list[list[int]]) -> None:
-        """Somebody was given records, as [offset, value]."""
+        """Checks the records that a consumer has received, given as [offset, value] pairs."""
         partition = self.partition(key)
         if partition is not None and partition.unclean_epoch < 0:
             delivered, committed = partition.delivered, partition.true_high_watermark
             for offset, value in records:
-                if offset >= committed or delivered.setdefault(offset, value) != value:  # called only where it has something to say
+                if offset >= committed or delivered.setdefault(offset, value) != value:  # skip the call in the common case
                     replicas.consistent_read(offset, value, key, partition)
 
     def partition(self, key: str) -> PartitionMemory | None:
-        """The partition of the newest metadata; a topic that is deleted and made anew is another one."""
+        """Returns the history of the named partition in the latest metadata. A recreated topic has new partitions."""
         known = self._found.get(key)
         topics = self._memory.image.topics
         if known is not None and known.key.topic_id in topics.by_id:

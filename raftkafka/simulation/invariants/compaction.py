@@ -1,4 +1,4 @@
-"""What compaction must never do: take away the last value of a key, move what it leaves, or clean what may still be lost."""
+"""Invariants of log compaction. It must keep the latest value of each key, preserve offsets, and clean only committed records."""
 
 from __future__ import annotations
 
@@ -11,11 +11,11 @@ from raftkafka.simulation.invariants.registry import Breach, invariant
 
 @invariant("K1", "last-value-of-each-key")
 def last_value_of_each_key(where: str, key: str, found: str, allowed: str, *, is_right: bool) -> Breach | None:
-    """Who reads a compacted partition from its beginning finds the last acknowledged value of each key, and no deleted key.
+    """A consumer that reads a compacted partition from the start finds the last acknowledged value of each key, and no deleted key.
 
-    That holds at the leader, and in the end in the log of every replica.
+    This holds on the leader, and eventually on every replica.
 
-    Hazard: a table that is filled from the topic has lost a row, or an old one is back.
+    Hazard: a table that is restored from the topic loses a row, or a deleted row reappears.
     Source: Kafka's log compaction ("at least the last known value for each message key").
     """
     return None if is_right else Breach(f"{where}: key {key} is {found}, and should be {allowed}", allowed, found)
@@ -23,9 +23,9 @@ def last_value_of_each_key(where: str, key: str, found: str, allowed: str, *, is
 
 @invariant("K2", "offsets-keep-their-records")
 def offsets_keep_their_records(where: str, offset: int, before: str, found: str, *, is_it: bool) -> Breach | None:
-    """An offset holds the record that was written there, or none any more.
+    """After compaction, an offset holds either its original record or no record.
 
-    Hazard: a consumer that goes on from an offset reads what it has read, or skips what it has not.
+    Hazard: a consumer that resumes from an offset reads records twice or skips records.
     Source: Kafka's log compaction ("offsets never change").
     """
     return None if is_it else Breach(f"{where}: offset {offset} holds {found}, and was {before}", before, found)
@@ -33,9 +33,9 @@ def offsets_keep_their_records(where: str, offset: int, before: str, found: str,
 
 @invariant("K3", "clean-below-high-watermark")
 def clean_below_high_watermark(view: ReplicaView, clean_end_offset: int, memory: PartitionMemory) -> Breach | None:
-    """Only what is committed is compacted, and only what is committed replaces anything.
+    """The cleaner compacts only committed records, and only committed records supersede older ones.
 
-    Hazard: a record is taken away for the sake of one that an election takes away.
+    Hazard: a record is removed in favour of a newer one that is truncated after an election.
     Source: Kafka's LogCleanerManager (the first uncleanable offset).
     """
     if clean_end_offset <= memory.true_high_watermark or memory.unclean or memory.unclean_epoch >= 0:
@@ -47,10 +47,10 @@ def clean_below_high_watermark(view: ReplicaView, clean_end_offset: int, memory:
 
 @invariant("K4", "cleaning-keeps-places")
 def cleaning_keeps_places(view: ReplicaView, new: Sequence[Batch], memory: PartitionMemory) -> Breach | None:
-    """A batch in a compacted log has the base offset, the end and the leader epoch that it was appended with, whatever is left of it.
+    """A compacted batch keeps its original base offset, last offset and leader epoch, however many of its records were removed.
 
-    Hazard: a follower appends, and a producer is answered, at offsets that mean something else at the leader.
-    Source: KIP-98, KIP-101: sequences and epochs are those of whole batches.
+    Hazard: the same offset refers to different records on the leader, on a follower and in a produce response.
+    Source: KIP-98, KIP-101 (sequence numbers and epochs apply to whole batches).
     """
     for batch in new:
         known, _ = memory.batches.setdefault((batch.base_offset, batch.epoch), (batch, None))

@@ -1,7 +1,7 @@
-"""Keeps the committed value of every key of a compacted partition, and compares each replica with it after cleaning and after a restart.
+"""Tracks the committed value of every key in a compacted partition, and compares each replica with it after cleaning and after a restart.
 
-The values come from the batches as the high watermark passes them, before any cleaner may touch them. Their outcomes come from the markers
-alone, not from a transaction index. Every compacted partition that has transactions is checked, also those of `__consumer_offsets`.
+The checker reads each batch when the high watermark passes it, before the cleaner can modify it. It derives transaction outcomes from the
+markers, not from a transaction index. It checks every compacted partition that has transactions, including those of `__consumer_offsets`.
 """
 
 from __future__ import annotations
@@ -28,7 +28,7 @@ class _Batch:
 
 
 class CommittedValues:
-    """The table of one partition, as if its log were never compacted."""
+    """The latest committed value of each key in one partition, computed as if the log were never compacted."""
 
     def __init__(self) -> None:
         self.end_offset = 0
@@ -46,7 +46,7 @@ class CommittedValues:
         return self._unstable[0].base_offset if self._unstable else self.end_offset
 
     def add(self, data: bytes) -> None:
-        """Adds the next batches. It stops for good at a gap, because the missing records are unknown."""
+        """Adds the next batches. It stops permanently at a gap, because the missing records are unknown."""
         for position, header in batches(data):
             if header.base_offset != self.end_offset:
                 break
@@ -68,16 +68,16 @@ class CommittedValues:
 
 
 class CompactionChecker:
-    """Checks K5 for the compacted partitions of a whole world."""
+    """Checks K5 for all compacted partitions in the cluster."""
 
     def __init__(self) -> None:
         self._values: dict[PartitionMemory, CommittedValues] = {}
 
     def committed(self, view: ReplicaView, memory: PartitionMemory, mirror: LogMirror) -> None:
-        """A leader's high watermark has passed that of all earlier leaders."""
+        """Reads the newly committed batches when a leader's high watermark exceeds that of all earlier leaders."""
         values = self._values.setdefault(memory, CommittedValues())
         if memory.unclean_epoch >= 0:
-            self._values[memory] = CommittedValues()  # it stays behind the log, which ends the checks
+            self._values[memory] = CommittedValues()  # an empty table lags behind the log, which disables the check
         else:
             values.add(mirror.bytes_between(values.end_offset, view.high_watermark))
 

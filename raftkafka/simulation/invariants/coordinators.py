@@ -1,4 +1,4 @@
-"""What every coordinator must do, of groups and of transactions: T10 and T11e of docs/invariants.md."""
+"""Invariants that apply to every kind of coordinator: T10 and T11e of docs/invariants.md."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ Key = TypeVar("Key")
 
 
 def look_at_reading(view: ReplicaView, memory: PartitionMemory, read_end_offset: int | None) -> None:
-    """Checks T10 of the broker that leads a coordinator's log, if the newest metadata says so too; None: it answers nobody."""
+    """Checks T10 on the current leader of a coordinator partition. `read_end_offset` is None if it is not serving requests."""
     registration = memory.registration
     if read_end_offset is not None and registration is not None and registration.leader_epoch == view.leader_epoch:
         read_before_answering(view.name, view.node_id, read_end_offset, memory.true_high_watermark)
@@ -20,9 +20,9 @@ def look_at_reading(view: ReplicaView, memory: PartitionMemory, read_end_offset:
 
 @invariant("T10", "read-before-answering")
 def read_before_answering(where: str, node_id: int, read_end_offset: int, committed_end_offset: int) -> Breach | None:
-    """A new coordinator answers when it has read all that is committed in its log.
+    """A new coordinator serves requests only after it has loaded all committed records of its log.
 
-    Hazard: it knows nothing of a group or of an open transaction, and says so.
+    Hazard: the coordinator reports that an existing group or an open transaction does not exist.
     Source: Kafka's COORDINATOR_LOAD_IN_PROGRESS; redpanda#6018.
     """
     if read_end_offset >= committed_end_offset:
@@ -33,9 +33,9 @@ def read_before_answering(where: str, node_id: int, read_end_offset: int, commit
 
 @invariant("T11e", "loaded-state-matches-log")
 def loaded_state_matches_log(where: str, node_id: int, loaded: Mapping[Key, object], replayed: Mapping[Key, object]) -> Breach | None:
-    """A group, transaction or share coordinator that has finished loading holds exactly what its log says.
+    """The state of a group, transaction or share coordinator that has finished loading matches its log exactly.
 
-    Hazard: a coordinator that was interrupted while loading serves a part of its state.
+    Hazard: a coordinator that was interrupted while loading serves incomplete state.
     Source: redpanda#6018 (a coordinator that forgets an open transaction).
     """
     for key in (*replayed, *loaded):

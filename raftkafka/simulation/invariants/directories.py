@@ -1,4 +1,4 @@
-"""What must hold of log directories: of replicas in one that has failed, and of logs that move between them."""
+"""Invariants for failed log directories, and for logs that move between directories."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from raftkafka.simulation.invariants.registry import Breach, invariant
 
 @invariant("L1", "leaders-where-disks-work")
 def leaders_where_disks_work(name: str, registration: PartitionRegistration, brokers: Mapping[NodeId, BrokerRegistration]) -> Breach | None:
-    """In the metadata, a replica whose log directory has failed leads nothing and is in no ISR.
+    """In the metadata, a replica in a failed log directory is neither the leader nor a member of the ISR.
 
     Hazard: clients are sent to a broker that can neither write nor read, and acknowledgements wait for it.
     Source: KIP-858 (handling log directory failure).
@@ -30,9 +30,9 @@ def leaders_where_disks_work(name: str, registration: PartitionRegistration, bro
 
 @invariant("L2", "moved-logs-are-whole")
 def moved_logs_are_whole(name: str, node_id: NodeId, before: Sequence[Batch], after: Sequence[Batch]) -> Breach | None:
-    """When a log has moved to another directory it has exactly the batches that it had before.
+    """A log that has moved to another directory contains exactly the same batches as before.
 
-    Hazard: records that were acknowledged, and that a leader or an in-sync replica is trusted to have, are lost by a move.
+    Hazard: a leader or an in-sync replica loses acknowledged records during a move.
     Source: KIP-113 (the future replica replaces the current one when it has caught up).
     """
     if list(before) == list(after):

@@ -1,4 +1,4 @@
-"""What failure detection must do on a slow or busy machine: F1 to F7 of docs/invariants.md."""
+"""Invariants of failure detection on slow or busy machines: F1 to F7 of docs/invariants.md."""
 
 from __future__ import annotations
 
@@ -55,9 +55,9 @@ def controller_is_elected(election_count: int, waited_ms: int) -> Breach | None:
 
 @invariant("F5", "fenced-leaders-stop")
 def fenced_leaders_stop(where: str, node_id: int, *, fenced_for_ms: int, session_ms: int) -> Breach | None:
-    """A broker that has been fenced for longer than a session acknowledges no new records.
+    """A broker that has been fenced for longer than its session timeout acknowledges no new records.
 
-    Hazard: a broker takes refused connections as proof that no controller exists, and acknowledges records that are then lost.
+    Hazard: a broker treats refused connections as proof that no controller exists, and acknowledges records that are then lost.
     Source: Gray and Cheriton, Leases (SOSP 1989).
     """
     if fenced_for_ms <= session_ms:

@@ -20,7 +20,7 @@ from raftkafka.simulation.world import World
 
 FENCED, ELECTED, LAPSED = "broker-fenced", "controller-active", "session-lost"
 SETTLING_MS = 4_000
-"""How long after the clients have started the timeouts may still be adapting."""
+"""The time after the clients start during which the timeouts may still be adapting."""
 ELECTION_LIMIT_MS = 40_000
 SINGLE_NODE_STALLS = frozenset({FaultKind.STALL, FaultKind.STALL_ALL, FaultKind.BUSY, FaultKind.PAUSE, FaultKind.SLOW_FSYNC})
 
@@ -35,7 +35,7 @@ class FailureDetectionChecker:
         self._kinds: set[FaultKind] = set()
         """The kinds of all faults so far."""
         self._fencings: Counter[int] = Counter()
-        """By broker, since a fault last began or ended."""
+        """The number of fencings of each broker since a fault last started or ended."""
         self._election_count = 0
         self._brokers = memory.image.brokers
         self._fenced_brokers: dict[int, tuple[int, int]] = {}
@@ -45,12 +45,12 @@ class FailureDetectionChecker:
         world.heap.after(ELECTION_LIMIT_MS * US_PER_MS, self._check_election)
 
     def fault_changed(self, fault: Fault) -> None:
-        """A fault has begun or ended."""
+        """Records that a fault has started or ended."""
         self._kinds.add(fault.kind)
         self._fencings.clear()
 
     def acknowledged(self, slot: Slot, node_id: int, sent_us: int) -> None:
-        """A broker has acknowledged a batch that a producer sent at `sent_us`."""
+        """Checks F5 when a broker acknowledges a batch that a producer sent at `sent_us`."""
         if node_id in self._fenced_brokers:
             since_us, session_ms = self._fenced_brokers[node_id]
             fenced_for_ms = (sent_us - since_us) // US_PER_MS

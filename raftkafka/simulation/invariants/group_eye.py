@@ -1,4 +1,4 @@
-"""Replays the committed part of `__consumer_offsets` beside the coordinators, and compares."""
+"""Replays the committed records of `__consumer_offsets` independently, and compares the result with the group coordinators."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ from raftkafka.simulation.invariants.mirror import LogMirror
 
 
 class _Replay:
-    """One partition of the topic, replayed up to `end_offset`."""
+    """The state of one partition of `__consumer_offsets`, replayed up to `end_offset`."""
 
     def __init__(self) -> None:
         self.state = GroupState()
@@ -26,24 +26,24 @@ class _Replay:
 
 
 class GroupEye:
-    """Of a whole world."""
+    """Checks all group coordinators in the cluster."""
 
     def __init__(self) -> None:
         self._replays: dict[int, _Replay] = {}
         self._ever: dict[str, dict[int, int]] = {}
         self.commit_count = 0
-        """Commits in the committed part of the log of offsets, of all groups."""
+        """The number of offset commits, across all groups, in the committed part of `__consumer_offsets`."""
         self._lost = False
 
     def ever_committed(self, key: str) -> dict[int, int] | None:
-        """Every offset that any group ever committed in a partition, oldest first, with the number of its last commit (`commit_count`).
+        """Maps each offset ever committed for a partition to the number (`commit_count`) of its latest commit, oldest first.
 
-        None when an unclean election has taken some away.
+        Returns None if an unclean election may have lost some commits.
         """
         return None if self._lost else self._ever.get(key, {})
 
     def held_by(self, group_id: str, member_id: str) -> Collection[PartitionKey] | None:
-        """What a member has, by the committed part of the log; None where there is no such group of the new protocol."""
+        """Returns the partitions that a member owns according to the committed log, or None if this is not a known KIP-848 group."""
         groups_now = [replay.state.consumers[group_id] for replay in self._replays.values() if group_id in replay.state.consumers]
         if self._lost or not groups_now:
             return None
@@ -51,7 +51,7 @@ class GroupEye:
         return {*holding.assigned, *holding.revoked}
 
     def look(self, view: ReplicaView, memory: PartitionMemory, mirror: LogMirror, coordinator: GroupCoordinator) -> None:
-        """The leader of a partition of the topic has changed, and perhaps its high watermark has moved."""
+        """Checks the leader of a `__consumer_offsets` partition after its state, such as its high watermark, has changed."""
         if memory.unclean_epoch >= 0:
             self._lost = True
         if self._lost:
@@ -81,7 +81,7 @@ class GroupEye:
             replay.state.committed(records[-1].offset + 1)
 
     def _look_at_consumer_group(self, state: GroupState, record: LogRecord) -> None:
-        from raftkafka.group.consumer.changes import HoldingChange, decode  # only who has such groups loads it
+        from raftkafka.group.consumer.changes import HoldingChange, decode  # imported only if such groups exist
 
         group_id, change = decode(record.key, record.value)
         group = state.consumers.get(group_id)

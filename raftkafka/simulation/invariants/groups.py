@@ -1,6 +1,6 @@
-"""What the coordinators of groups must never do: C1 to C3 and T11 of docs/invariants.md.
+"""Invariants of the group coordinator: C1 to C3 and T11 of docs/invariants.md.
 
-They look at the records of `__consumer_offsets` that are committed, and at the state of who coordinates.
+They examine the committed records of `__consumer_offsets` and the coordinator's in-memory state.
 """
 
 from __future__ import annotations
@@ -17,9 +17,9 @@ Assignment = Sequence[tuple[str, int]]
 
 @invariant("C1", "one-owner")
 def one_owner(group_id: str, generation: int, assignments: Mapping[str, Assignment]) -> Breach | None:
-    """In one generation of a group no partition is given to two members.
+    """Within one generation of a group, no partition is assigned to two members.
 
-    Hazard: two consumers work on the same records.
+    Hazard: two consumers process the same records.
     Source: Kafka's classic group protocol.
     """
     owners: dict[tuple[str, int], str] = {}
@@ -34,9 +34,9 @@ def one_owner(group_id: str, generation: int, assignments: Mapping[str, Assignme
 
 @invariant("C1a", "one-holder")
 def one_holder(group_id: str, epoch: int, held: Mapping[str, Sequence[PartitionKey]]) -> Breach | None:
-    """In a consumer group of the new protocol a partition belongs to one member, until that one says that it has given it back.
+    """In a KIP-848 consumer group, a partition has a single owner until that member acknowledges its revocation.
 
-    Hazard: two consumers work on the same records.
+    Hazard: two consumers process the same records.
     Source: KIP-848; KAFKA-16147.
     """
     holders: dict[PartitionKey, str] = {}
@@ -51,11 +51,11 @@ def one_holder(group_id: str, epoch: int, held: Mapping[str, Sequence[PartitionK
 
 @invariant("C2", "stale-commits-refused")
 def stale_commits_refused(generation: int, newest: int, text: str) -> Breach | None:
-    """A commit of an earlier generation is refused once a later one has begun.
+    """The coordinator rejects an offset commit from an earlier generation once a later generation has started.
 
-    `newest`: the newest generation that any member had been given its assignment of when the commit was sent.
+    `newest` is the latest generation for which any member had received its assignment when the commit was sent.
 
-    Hazard: a member that was taken for dead sets the group back to where it was.
+    Hazard: a member that was presumed dead rewinds the group's committed offsets.
     Source: Kafka's ILLEGAL_GENERATION.
     """
     if generation >= newest:
@@ -65,9 +65,9 @@ def stale_commits_refused(generation: int, newest: int, text: str) -> Breach | N
 
 @invariant("C2a", "answered-commit-is-committed")
 def answered_commit_is_committed(key: str, offset: int, committed: Mapping[int, int]) -> Breach | None:
-    """An offset commit that was answered is in the committed part of the log of offsets.
+    """An acknowledged offset commit is below the high watermark of `__consumer_offsets`.
 
-    Hazard: the coordinator dies, and the group goes on from an offset before the one that was committed.
+    Hazard: the coordinator fails, and the group resumes from an older offset than the one that it committed.
     Source: Kafka's offsets topic (commits are acks=all).
     """
     if offset in committed:
@@ -80,9 +80,9 @@ def answered_commit_is_committed(key: str, offset: int, committed: Mapping[int, 
 
 @invariant("T11a", "served-offset-is-committed")
 def served_offset_is_committed(key: str, offset: int, committed: Mapping[int, int]) -> Breach | None:
-    """An offset that a coordinator tells is in the committed part of the log of offsets.
+    """OffsetFetch returns only offsets whose commit record is below the high watermark of `__consumer_offsets`.
 
-    Hazard: an offset that was told goes back when the coordinator dies.
+    Hazard: an offset that a consumer has already seen moves backwards when the coordinator fails.
     Source: KIP-447 (require_stable).
     """
     if offset in committed:
@@ -93,12 +93,12 @@ def served_offset_is_committed(key: str, offset: int, committed: Mapping[int, in
 
 @invariant("T11b", "served-offset-is-current")
 def served_offset_is_current(key: str, offset: int, committed: Mapping[int, int], asked_after: int) -> Breach | None:
-    """A coordinator tells no offset that had been replaced when it was asked.
+    """OffsetFetch never returns an offset that was overwritten before the request was sent.
 
-    `committed`: the number of the last commit of each offset; `asked_after`: how many commits there were by then.
+    `committed` maps each offset to the number of its latest commit. `asked_after` is the number of commits when the request was sent.
 
-    Hazard: a coordinator that was cut off and replaced sets a consumer back to where the group was long ago.
-    Source: the Raft paper, 8 (a leader makes sure that it was not deposed before it answers a read).
+    Hazard: a coordinator that was isolated and replaced rewinds a consumer to a stale offset.
+    Source: the Raft paper, 8 (a leader confirms its leadership before it serves a read).
     """
     current = max((number for number in committed.values() if number <= asked_after), default=0)
     if committed.get(offset, current) >= current:
@@ -109,11 +109,11 @@ def served_offset_is_current(key: str, offset: int, committed: Mapping[int, int]
 
 @invariant("C2b", "lost-partitions-are-not-committed")
 def lost_partitions_are_not_committed(lost: Sequence[str], text: str) -> Breach | None:
-    """In a consumer group of the new protocol no member commits where it had lost the partition before it asked.
+    """In a KIP-848 consumer group, a member cannot commit an offset for a partition that it lost before sending the request.
 
-    `lost`: where the member of an accepted commit had nothing in the committed part of the log when it sent it.
+    `lost` lists the partitions of an accepted commit that the member did not own, according to the committed log, when it sent the request.
 
-    Hazard: a member that was taken for dead sets back what others have gone on with.
+    Hazard: a member that was presumed dead overwrites the progress of the new owner.
     Source: KIP-848 (STALE_MEMBER_EPOCH).
     """
     if not lost:
@@ -123,9 +123,9 @@ def lost_partitions_are_not_committed(lost: Sequence[str], text: str) -> Breach 
 
 @invariant("C3", "generation-monotonic")
 def generation_monotonic(group_id: str, before: GroupMetadata | None, after: GroupMetadata) -> Breach | None:
-    """In the committed log a group's generation never decreases while the group exists.
+    """In the committed log, a group's generation never decreases while the group exists.
 
-    Hazard: a member of the past is taken for one of the current generation.
+    Hazard: a member of an old generation is mistaken for a current member.
     Source: Kafka's classic group protocol.
     """
     if before is None or after.generation >= before.generation:
@@ -138,9 +138,9 @@ def generation_monotonic(group_id: str, before: GroupMetadata | None, after: Gro
 
 @invariant("T11", "live-state-is-the-replay")
 def live_state_is_the_replay(partition: int, node_id: int, live: GroupState, replayed: GroupState) -> Breach | None:
-    """When all that it has written is committed, a coordinator's state is what replaying the log gives.
+    """Once all its writes are committed, a group coordinator's state equals the result of replaying its log.
 
-    Hazard: a failover changes where groups are, or who is in them.
+    Hazard: a failover changes a group's offsets or membership.
     Source: redpanda#31483 (live state and a replay resolve the same key differently).
     """
     for group_id in dict.fromkeys((*live.consumers, *replayed.consumers)):

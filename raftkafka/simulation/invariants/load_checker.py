@@ -71,7 +71,7 @@ class LoadChecker:
 
 
 def _replay(state: State, entries: Iterable[LogEntry]) -> State:
-    """Applies one record at a time, as an active coordinator does. Loading takes another path."""
+    """Applies one record at a time, as an active coordinator does. Loading uses a different code path."""
     for entry in entries:
         if isinstance(state, GroupState):
             state.replay(entry)

@@ -1,6 +1,6 @@
-"""What the invariants see of the nodes (views), and what they remember that no node need remember (memories).
+"""The data that invariants examine: snapshots of node state ("views"), and history that no node keeps ("memories").
 
-A view is a tuple, so that "has anything changed" is one comparison. A memory begins empty and outlives all processes.
+A view is a tuple, so one comparison detects any change. A memory starts empty and outlives all processes.
 """
 
 from __future__ import annotations
@@ -19,7 +19,7 @@ from raftkafka.simulation.invariants.mirror import Batch, LogMirror
 
 
 class ReplicaView(NamedTuple):
-    """A replica of a running process. `isr`, `maximal_isr`, `min_isr`, `start_offset` say something of leaders only."""
+    """A snapshot of a replica in a running process. `isr`, `maximal_isr`, `min_isr` and `start_offset` are set only for leaders."""
 
     node_id: NodeId
     name: str
@@ -47,14 +47,17 @@ class ReplicaView(NamedTuple):
 
 
 Voter = tuple[NodeId, bytes | None]
-"""A node with a vote and its log directory; None: any, as where the properties name the voters."""
+"""A voter's node id and directory id. The directory id is None, matching any directory, in a static quorum."""
 Disk = tuple[NodeId, bytes]
-"""A node and the log directory that it has, or had."""
+"""Identifies a current or former disk by node id and directory id."""
 
 
 class RaftView(NamedTuple):
-    """A node of the metadata quorum. `stable_...` is what is certainly on its stable storage; `matches` what a leader takes for that of
-    the other voters. `voters` is the set that counts there, which the entry at `last_change` has brought."""
+    """A snapshot of a Raft node.
+
+    The `stable_...` fields describe state that is known to be durable. On a leader, `matches` holds the match offsets of the other voters.
+    `voters` is the node's current voter set, which was introduced by the entry at offset `last_change`.
+    """
 
     node_id: NodeId
     epoch: int
@@ -82,7 +85,7 @@ class RaftView(NamedTuple):
 
     @property
     def is_voter(self) -> bool:
-        """Whether the node, with its directory, is one of the set that counts there."""
+        """Whether the node, with its current directory id, is in its own voter set."""
         return any(node_id == self.node_id and directory in (None, self.directory_id) for node_id, directory in self.voters)
 
     def __str__(self) -> str:
@@ -95,46 +98,47 @@ class RaftView(NamedTuple):
 
 @attrs.define(eq=False)
 class PartitionMemory:
-    """What is known of a partition by looking at all of its replicas all the time."""
+    """The history of a partition, collected by continuously observing all its replicas."""
 
     key: PartitionKey
     true_high_watermark: int = 0
-    """The highest that any leader ever had: what may have been acknowledged or shown."""
+    """The highest high watermark that any leader ever had. Records below it may have been acknowledged or consumed."""
     delivered: dict[int, int] = attrs.field(factory=dict)
-    """What consumers were given: offset -> value."""
+    """The value that consumers received at each offset."""
     ends_told: dict[int, int] = attrs.field(factory=dict)
-    """The highest answer to "where does it end" of the leader of each epoch."""
+    """The highest end offset that ListOffsets returned in each leader epoch."""
     committed: dict[int, Batch] = attrs.field(factory=dict)
     """The batches below the true high watermark, by base offset."""
     last_committed: Batch | None = None
     leaders: dict[int, NodeId] = attrs.field(factory=dict)
-    """Who led each epoch."""
+    """The leader of each leader epoch."""
     batches: dict[tuple[int, int], tuple[Batch, Batch | None]] = attrs.field(factory=dict)
-    """Each batch that was in any log, by (base offset, epoch), and the one before it where that is known."""
+    """Every batch seen in any log, with the preceding batch if known. The key is (base offset, leader epoch)."""
     views: dict[NodeId, ReplicaView] = attrs.field(factory=dict)
     """The replicas of running processes."""
     mirrors: dict[NodeId, LogMirror] = attrs.field(factory=dict)
-    """The logs, also of processes that have ended."""
+    """The log of each replica, including replicas whose process has exited."""
     registration: PartitionRegistration | None = None
-    """In the newest committed metadata."""
+    """The partition's state in the latest committed metadata."""
     min_isr: int = 1
     losses: int = 0
-    """How often a machine with a replica lost what was not stable."""
+    """The number of times that a machine with a replica lost data."""
     losses_at: dict[int, int] = attrs.field(factory=dict)
-    """The true high watermark by how many losses there had been when it was reached."""
+    """Maps each value of `losses` to the highest true high watermark reached while it had that value."""
     deletable_end: int = 0
-    """Before this offset somebody has asked for the records to be deleted."""
+    """Records below this offset may be deleted, because of a DeleteRecords request or retention."""
     unclean_epoch: int = -1
-    """The last leader epoch that began with a leader which lacked committed records, or may lack them."""
+    """The latest leader epoch whose leader was, or may have been, missing committed records when it was elected."""
     is_compacted: bool = False
-    """Whether batches may be missing, or may have lost records, because the log is compacted."""
+    """Whether the log is compacted, so that batches may be missing or may have lost records."""
     unclean: bool = False
-    """That leader has not been seen yet: until then nobody knows what is lost."""
+    """Whether an uncleanly elected leader has yet to be observed. Until then, the checker cannot tell which records are lost."""
 
     def elected_uncleanly(self, view: ReplicaView, mirror: LogMirror | None) -> None:
-        """The leader of an unclean election is there: either it had everything all the same, or what it lacked is gone.
+        """Determines which committed records, if any, an uncleanly elected leader has lost.
 
-        What counts is what it had when its epoch began: by the time that it is seen it may have appended, even more than it lacked.
+        Only the log at the start of the leader's epoch counts. By the time it is observed, the leader may have appended more records than
+        it was missing.
         """
         self.unclean = False
         had_to = view.start_offset
@@ -154,7 +158,7 @@ class PartitionMemory:
         return found is not None and found.epoch != batch.epoch
 
     def forget_above(self, end_offset: int) -> None:
-        """An unclean election: what the new leader has not is no longer committed."""
+        """Forgets the committed records from `end_offset` on, which were lost in an unclean election."""
         self.true_high_watermark = min(self.true_high_watermark, end_offset)
         self.delivered = {offset: value for offset, value in self.delivered.items() if offset < end_offset}
         self.committed = {base: batch for base, batch in self.committed.items() if batch.next_offset <= end_offset}
@@ -162,7 +166,7 @@ class PartitionMemory:
         self.losses_at = {losses: min(end, end_offset) for losses, end in self.losses_at.items()}
 
     def has_caught_up(self, view: ReplicaView) -> bool:
-        """Whether a replica has all that the leader of its epoch had at its election, and has committed since."""
+        """Returns whether a replica has reached both the leader's epoch start offset and the leader's high watermark."""
         registration = self.registration
         if registration is None or registration.leader_epoch != view.leader_epoch:
             return False
@@ -170,28 +174,28 @@ class PartitionMemory:
         return leader is not None and leader.leads and view.log_end_offset >= max(leader.high_watermark, leader.start_offset)
 
     def protected_end(self) -> int:
-        """Up to where everything must still be somewhere: committed since at most min.insync.replicas - 1 losses ago."""
+        """Returns the offset below which records must survive: it was committed at most min.insync.replicas - 1 data losses ago."""
         oldest = self.losses - (self.min_isr - 1)
         return max((end for losses, end in self.losses_at.items() if losses >= oldest), default=0)
 
 
 def is_unclean(registration: PartitionRegistration) -> bool:
-    """Whether its leader was elected although it may lack committed records."""
+    """Returns whether the leader was elected uncleanly, and so may be missing committed records."""
     return registration.leader_recovery_state == RECOVERING
 
 
 @attrs.define(eq=False)
 class ProcessMemory:
-    """What is known of the process that runs on a machine, or ran last."""
+    """The checker's information about the current or most recent process on a machine."""
 
     node_id: NodeId
     incarnation_id: bytes = b""
-    """What it names itself by when it registers."""
+    """The incarnation id that the process sends in its broker registration."""
     owes: dict[PartitionKey, None] = attrs.field(factory=dict)
-    """The partitions in which a process that may have lost something has not caught up yet."""
+    """The partitions in which the process may have lost records and has not yet caught up."""
     began_damaged: bool = attrs.field(init=False)
     must_retract_clean_shutdown: Callable[[], bool] = lambda: False
-    """Whether it has found a loss of which the controller will only hear now."""
+    """Returns whether the process has detected data loss that it has yet to report to the controller."""
 
     def __attrs_post_init__(self) -> None:
         self.began_damaged = bool(self.owes)
@@ -199,35 +203,37 @@ class ProcessMemory:
 
 @attrs.define(eq=False)
 class RaftMemory:
-    """What is known of the metadata quorum."""
+    """The history of the metadata quorum."""
 
     voters: tuple[Voter, ...]
-    """The set by which the leader counted that committed last."""
+    """The voter set of the leader that most recently advanced the high watermark."""
     directories: dict[NodeId, bytes] = attrs.field(factory=dict)
-    """The log directory that each node had last."""
+    """The latest directory id of each node."""
     leaders: dict[int, NodeId] = attrs.field(factory=dict)
     votes: dict[tuple[Disk, int], NodeId] = attrs.field(factory=dict)
-    """Votes that a candidate has been told of."""
+    """The votes that candidates have received, by (voter's disk, epoch)."""
     candidates: dict[tuple[int, NodeId], tuple[int, int]] = attrs.field(factory=dict)
-    """(last epoch, end offset) of each candidate's log when it asked, by (epoch, candidate)."""
+    """The (last epoch, end offset) of each candidate's log when it requested votes, by (epoch, candidate)."""
     entries: dict[tuple[int, int], tuple[Entry, int]] = attrs.field(factory=dict)
-    """Each entry that was stable somewhere, by (offset, epoch), and the epoch of the one before."""
+    """Every entry that was durable on any node, with the epoch of the preceding entry. The key is (offset, epoch)."""
     committed: list[Entry | None] = attrs.field(factory=list)
-    """None where a snapshot took an entry away before anybody looked, until a node is seen that has it."""
+    """The committed entries by offset. An entry is None if a snapshot replaced it before the checker saw it on any node."""
     committed_from: dict[int, int] = attrs.field(factory=dict)
-    """By epoch, the end of what was committed before anything was in that epoch."""
+    """For each epoch, the committed end offset just before the first commit in that epoch."""
     views: dict[NodeId, RaftView] = attrs.field(factory=dict)
     durable: dict[Disk, tuple[int, int]] = attrs.field(factory=dict)
-    """Up to where each node's log was ever known to be stable, and the epoch of the last entry before that. A disk that is lost keeps what
-    it had: that many may be lost is more than Raft promises to survive, but nothing new may be counted on them."""
+    """The durable end offset of each disk's log, and the epoch of the last entry before it.
+
+    A lost disk keeps its last value, because Raft does not promise to survive disk loss. It cannot count towards any later commit.
+    """
     written_epochs: dict[Disk, dict[int, int]] = attrs.field(factory=dict)
-    """The epoch of each entry that was last seen in the log of that disk, stable or not."""
+    """The epoch of each entry that was last seen in each disk's log, whether durable or not."""
     stable_votes: dict[Disk, tuple[int, NodeId | None]] = attrs.field(factory=dict)
     transfers: dict[int, NodeId] = attrs.field(factory=dict)
-    """Who was told to lead next, by the epoch of the leader that told it."""
+    """The target of each leadership transfer, by the epoch of the leader that started it."""
 
     def committed_before(self, epoch: int) -> int:
-        """The end of what was committed in earlier epochs. A leader that learns late of its election owes nothing to its successors."""
+        """Returns the end offset committed in earlier epochs. A leader that learns of its election late need not have later commits."""
         return min((end for each, end in self.committed_from.items() if each >= epoch), default=len(self.committed))
 
     @property
@@ -235,18 +241,18 @@ class RaftMemory:
         return len(self.voters) // 2 + 1
 
     def disk_of(self, voter: Voter) -> Disk:
-        """The disk that a voter votes with."""
+        """Returns the disk that identifies a voter."""
         node_id, directory = voter
         return node_id, self.directories.get(node_id, b"") if directory is None else directory
 
     def stable_end(self, voter: Voter) -> int:
-        """Up to where a voter has the log on stable storage."""
+        """Returns the durable end offset of a voter's log."""
         return self.durable.get(self.disk_of(voter), (0, 0))[0]
 
 
 @attrs.define(eq=False)
 class ClusterMemory:
-    """All that is remembered of a world."""
+    """All history that the invariant checkers keep for one cluster."""
 
     raft: RaftMemory
     image: MetadataImage
@@ -254,15 +260,18 @@ class ClusterMemory:
     partitions: dict[PartitionKey, PartitionMemory] = attrs.field(factory=dict)
     processes: dict[NodeId, ProcessMemory] = attrs.field(factory=dict)
     expired: Callable[[str, int], None] | None = None
-    """Called with the name of a partition whose retention has moved the start of a log, and the start."""
+    """Called with the partition name and the new log start offset when retention advances it."""
     retired: Mapping[NodeId, None] = attrs.field(factory=dict)
-    """Brokers that were taken away for good."""
+    """The brokers that were decommissioned."""
     images: dict[int, MetadataImage] = attrs.field(factory=dict)
-    """The newest images by offset, to compare those of other nodes with."""
+    """The most recent metadata images by offset, for comparison with those of other nodes."""
 
     def is_registered(self, node_id: NodeId) -> bool:
-        """Whether the metadata knows the broker as the process that runs: what it said of an earlier one may not be true any more, also
-        where that one's registration is committed only now, and what this one said before it looked at its logs."""
+        """Returns whether the broker's registration in the metadata describes its current process.
+
+        A registration from an earlier process may be outdated, even if it was only just committed. So is the current process's
+        registration, if it has since detected data loss in its logs.
+        """
         process, broker = self.processes.get(node_id), self.image.brokers.get(node_id)
         return (
             process is not None

@@ -1,6 +1,6 @@
-"""What the committed metadata must never say: D8, D9, D10, D14, D15 of docs/invariants.md.
+"""Invariants of the committed metadata: D8, D9, D10, D14, D15, R1, R2 and E1 of docs/invariants.md.
 
-They compare the newest image that any node has applied with the one before it.
+Most compare the latest metadata image that any node has applied with the previous one.
 """
 
 from __future__ import annotations
@@ -14,7 +14,7 @@ from raftkafka.simulation.invariants.registry import Breach, invariant
 
 
 def text_of(registration: PartitionRegistration | None) -> str:
-    """A partition's state in a few words."""
+    """Returns a short description of a partition's state."""
     if registration is None:
         return "no such partition"
     epochs = f"epoch {registration.leader_epoch}, partition epoch {registration.partition_epoch}"
@@ -27,10 +27,10 @@ def text_of(registration: PartitionRegistration | None) -> str:
 def isr_and_elr_well_formed(
     name: str, registration: PartitionRegistration, brokers: Mapping[NodeId, BrokerRegistration], min_isr: int
 ) -> Breach | None:
-    """ISR and ELR are disjoint parts of the replicas; an ISR of min.insync.replicas members has no ELR beside it; no fenced broker is in
-    an ISR; the leader is in the ISR, or there is none.
+    """The ISR and the ELR are disjoint subsets of the replicas. The ELR is empty if the ISR has min.insync.replicas members. The ISR
+    contains the leader, if there is one, and no fenced broker.
 
-    Hazard: the controller elects, or waits for, a broker that is not there.
+    Hazard: the controller elects, or the leader waits for, an unavailable broker.
     Source: KIP-841, KIP-966.
     """
     isr, elr = registration.isr, registration.elr
@@ -53,13 +53,13 @@ def isr_and_elr_well_formed(
 
 @invariant("D9", "unclean-exclusion")
 def unclean_exclusion(name: str, process: ProcessMemory, registration: PartitionRegistration) -> Breach | None:
-    """A broker that lost something and did not stop cleanly neither leads nor is in an ISR or ELR until it has caught up.
+    """A broker that may have lost data in an unclean shutdown is not a leader, ISR member or ELR member until it has caught up.
 
-    It lost something when its machine lost power, or something on its disk. This is asked for each partition once it has registered again,
-    and has taken back what it said before it looked at its logs; until then it is fenced.
+    Data may be lost through a power failure or a disk fault. Each partition is checked once the broker has registered again and has
+    reported any loss that it found in its logs. Until then the broker is fenced.
 
-    Hazard: what one machine lost is lost for all.
-    Source: KIP-966; the file .kafka_cleanshutdown of Apache Kafka.
+    Hazard: data that one machine lost is lost on all replicas.
+    Source: KIP-966; Apache Kafka's .kafka_cleanshutdown file.
     """
     node_id = process.node_id
     if is_unclean(registration):
@@ -81,10 +81,10 @@ def unclean_exclusion(name: str, process: ProcessMemory, registration: Partition
 
 @invariant("D10", "epochs-monotonic")
 def partition_epochs_monotonic(name: str, before: PartitionRegistration, after: PartitionRegistration) -> Breach | None:
-    """In the metadata leader epochs and partition epochs never decrease, a higher leader epoch has a higher partition epoch, and another
-    leader has a higher leader epoch.
+    """In the metadata, leader epochs and partition epochs never decrease. A leader change increases the leader epoch, and a leader epoch
+    change increases the partition epoch.
 
-    Hazard: a leader of the past writes and is believed.
+    Hazard: writes from a deposed leader are accepted.
     Source: KIP-101, KIP-497.
     """
     wrong = (
@@ -103,9 +103,9 @@ def partition_epochs_monotonic(name: str, before: PartitionRegistration, after: 
 
 @invariant("D10a", "broker-epochs-monotonic")
 def broker_epochs_monotonic(node_id: NodeId, before: BrokerRegistration, after: BrokerRegistration) -> Breach | None:
-    """A broker's epoch never decreases, and another process of it has a higher one.
+    """A broker epoch never decreases, and it increases when a new process registers.
 
-    Hazard: a broker of the past is taken for the one that runs.
+    Hazard: an earlier process of a broker is mistaken for the current one.
     Source: KIP-631, KIP-903.
     """
     if after.broker_epoch > before.broker_epoch:
@@ -118,9 +118,9 @@ def broker_epochs_monotonic(node_id: NodeId, before: BrokerRegistration, after: 
 
 @invariant("D10b", "replica-epochs-monotonic")
 def replica_epochs_monotonic(before: ReplicaView, after: ReplicaView) -> Breach | None:
-    """Within a process a replica's leader epoch and partition epoch never decrease.
+    """Within one process, a replica's leader epoch and partition epoch never decrease.
 
-    Hazard: a broker takes up a role that it has lost.
+    Hazard: a broker resumes a role that it has lost.
     Source: KIP-101, KIP-497.
     """
     if after.leader_epoch >= before.leader_epoch and after.partition_epoch >= before.partition_epoch:
@@ -132,13 +132,14 @@ def replica_epochs_monotonic(before: ReplicaView, after: ReplicaView) -> Breach 
 def elr_keeps_min_isr(
     name: str, before: PartitionRegistration, after: PartitionRegistration, min_isr: int, restarted: Mapping[NodeId, bool]
 ) -> Breach | None:
-    """ISR and ELR together shrink below min.insync.replicas only by members that restarted uncleanly, were unregistered, or are no replicas
-    any more; when both are empty the last leader is remembered.
+    """The ISR and the ELR together shrink below min.insync.replicas only when members restart uncleanly, are unregistered or are reassigned
+    away. If both are empty, the last known leader is recorded.
 
-    Vanlightly's specification remembers min.insync.replicas members then; Apache Kafka 4.x, and this project, the last leader alone. Asked
-    of one change at a time: a node that catches up may apply several at once, and who left in the first of them may rightly be gone.
+    Vanlightly's specification records min.insync.replicas members in that case, while Apache Kafka 4.x and this project record only the
+    last leader. Only single changes are checked: a node that is catching up may apply several at once, and an earlier one may have removed
+    a member correctly.
 
-    Hazard: nobody is left who may be elected although all have what was committed.
+    Hazard: no replica is eligible for election, although replicas with all committed records exist.
     Source: KIP-966; Vanlightly's Kafka specification, MinIsrRecoveryQuorum.
     """
     members = {*after.isr, *after.elr}
@@ -160,11 +161,11 @@ def elr_keeps_min_isr(
 
 @invariant("R1", "removal-keeps-copies")
 def removal_keeps_copies(name: str, before: PartitionRegistration, after: PartitionRegistration, min_isr: int) -> Breach | None:
-    """Replicas that hold all committed records are taken away only while min.insync.replicas others hold them, too.
+    """A replica that holds all committed records is removed only if min.insync.replicas remaining replicas also hold them.
 
-    Asked of one change at a time, as D14.
+    Like D14, this is checked only for single changes.
 
-    Hazard: the last copies of acknowledged records are deleted, or few enough are left for one machine to lose them.
+    Hazard: the last replicas of acknowledged records are deleted, or so few remain that one failure loses them.
     Source: KIP-455, KIP-966.
     """
     if after.partition_epoch != before.partition_epoch + 1 or is_unclean(after):
@@ -179,9 +180,9 @@ def removal_keeps_copies(name: str, before: PartitionRegistration, after: Partit
 
 @invariant("R2", "reassignment-well-formed")
 def reassignment_well_formed(name: str, registration: PartitionRegistration) -> Breach | None:
-    """No replica is named twice; adding and removing ones are disjoint parts of the replicas, and not all are removed.
+    """The replica list has no duplicates. The adding and removing replicas are disjoint subsets of it, and at least one replica stays.
 
-    Hazard: a reassignment that can never complete, or that leaves no replica.
+    Hazard: a reassignment never completes, or leaves no replica.
     Source: KIP-455; Apache Kafka's PartitionReassignmentReplicas.
     """
     replicas, adding, removing = registration.replicas, {*registration.adding_replicas}, {*registration.removing_replicas}
@@ -193,9 +194,9 @@ def reassignment_well_formed(name: str, registration: PartitionRegistration) -> 
 
 @invariant("E1", "nothing-refers-to-a-removed-broker")
 def nothing_refers_to_a_removed_broker(node_id: NodeId, image: MetadataImage, voters: Sequence[NodeId]) -> Breach | None:
-    """When a broker has been drained, stopped and unregistered, it is no replica of any partition, and has no vote.
+    """A broker that has been drained, stopped and unregistered hosts no replica and is not a voter.
 
-    Hazard: a partition waits for a replica that never comes, or a majority of the voters is not there.
+    Hazard: a partition waits for a replica that never returns, or the quorum loses its majority.
     Source: KIP-455, KIP-853; Kafka's operations guide (decommissioning brokers).
     """
     found = [
@@ -213,7 +214,7 @@ def nothing_refers_to_a_removed_broker(node_id: NodeId, image: MetadataImage, vo
 def metadata_is_a_prefix(node_id: NodeId, image: MetadataImage, other: MetadataImage) -> Breach | None:
     """Two nodes that have applied the metadata log up to the same offset have the same metadata.
 
-    Hazard: a node acts on a cluster that never was.
+    Hazard: a node acts on a cluster state that never existed.
     Source: KIP-500.
     """
     if image is other or image == other:

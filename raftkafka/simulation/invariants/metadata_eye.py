@@ -1,4 +1,4 @@
-"""Looks at the newest committed metadata whenever a node has applied more of it, and calls the invariants of `metadata`."""
+"""Checks the invariants in `metadata` whenever a node applies newly committed metadata."""
 
 from __future__ import annotations
 
@@ -10,18 +10,18 @@ from raftkafka.simulation.invariants import balance, directories, metadata, repl
 from raftkafka.simulation.invariants.memory import ClusterMemory, is_unclean
 
 KEPT_IMAGES = 256
-"""How far a node may lag behind and still be compared."""
+"""The number of recent metadata images to keep. A node that lags further behind is not compared."""
 
 
 class MetadataEye:
-    """Of a whole world. `settings` are those of every controller."""
+    """Checks the metadata of the whole cluster. All controllers must use `settings`."""
 
     def __init__(self, memory: ClusterMemory, settings: ControllerSettings) -> None:
         self._memory = memory
         self._settings = settings
 
     def look(self, node_id: NodeId, image: MetadataImage) -> None:
-        """A node has this image now."""
+        """Checks a metadata image that a node has just applied."""
         memory = self._memory
         known = memory.images.get(image.offset)
         if known is not None:
@@ -94,7 +94,7 @@ class MetadataEye:
                     replicas.leader_completeness(view, partition)
 
     def _made_anew(self, before: PartitionRegistration, after: PartitionRegistration) -> dict[NodeId, bool]:
-        """The replicas whose log is in another directory since the one where it was is gone: they have nothing, as after a restart."""
+        """Returns the replicas that were recreated in another directory after theirs failed. They are empty, and count as restarted."""
         found = {}
         for node_id in after.replicas if after.directories != before.directories else ():
             directory, broker = before.directory(node_id), self._memory.image.brokers.get(node_id)
@@ -103,7 +103,7 @@ class MetadataEye:
         return found
 
     def _damaged(self) -> dict[NodeId, bool]:
-        """The nodes whose process began with a loss: one may say so only after it has registered, and is then believed in nothing."""
+        """Returns the nodes whose process started with data loss. They may report it after registering, and then lose all eligibility."""
         return {node_id: True for node_id, process in self._memory.processes.items() if process.began_damaged}
 
     def _check_restarts(self, key: PartitionKey, name: str, registration: PartitionRegistration) -> None:

@@ -1,8 +1,8 @@
-"""A replica's log as its file says it, read along: the headers of its batches, without decoding a record.
+"""Incrementally reads the batch headers of a replica's log from its files, without decoding records.
 
 Invariants
-- Looking changes nothing: the bytes are read past the node's own files and caches.
-- What was read before is not read again, unless the log was cut or rolled away.
+- Reading has no side effects, because it bypasses the node's file handles and caches.
+- Bytes are read only once, unless the log was truncated, rolled or compacted.
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ from raftkafka.storage.segment import LogSegment
 
 
 class Batch(NamedTuple):
-    """A batch as far as replicas must agree on it."""
+    """The fields of a batch that must be identical on all replicas."""
 
     base_offset: int
     next_offset: int
@@ -32,7 +32,7 @@ class Batch(NamedTuple):
 
 
 class Producer(NamedTuple):
-    """What a log says of a producer's newest batch."""
+    """The epoch, last sequence number and last offset of a producer's latest batch in a log."""
 
     epoch: int
     last_sequence: int
@@ -40,7 +40,7 @@ class Producer(NamedTuple):
 
 
 class LogMirror:
-    """The batches of one replica's log, in order. `damaged` names the first one whose bytes do not fit its checksum."""
+    """The batches of one replica's log, in order. `damaged` is the first batch that fails its checksum, if any."""
 
     def __init__(self, disk: SimDisk) -> None:
         self.batches: list[Batch] = []
@@ -55,7 +55,7 @@ class LogMirror:
         self._version = 0
 
     def update(self, log: PartitionLog) -> int:
-        """Reads what is new; the index of the first batch that was not known before (0 when the log was cut)."""
+        """Reads new batches. Returns the index of the first new batch, or 0 if batches that were already read have changed."""
         active = log.segments.active
         if active is not self._segment or (log.config.compact and log.segments.version != self._version):
             return self._read_anew(log)
@@ -67,7 +67,7 @@ class LogMirror:
         return known
 
     def read_what_is_left(self, log: PartitionLog, *, is_dense: bool = True) -> None:
-        """After a disk has lost something: what a recovery would find, batch by batch while each fits its checksum."""
+        """Rereads the log after data loss. Like recovery, it stops at the first invalid batch."""
         self.batches, self._bases, self._places = [], [], []
         for segment in log.segments:
             data, position = self._disk.peek(segment.log_path), 0
@@ -88,16 +88,16 @@ class LogMirror:
         return self.batches[-1].next_offset if self.batches else 0
 
     def batch_at(self, base_offset: int) -> Batch | None:
-        """The batch that begins there."""
+        """Returns the batch with this base offset, if any."""
         index = bisect_left(self._bases, base_offset)
         return self.batches[index] if index < len(self._bases) and self._bases[index] == base_offset else None
 
     def between(self, start_offset: int, end_offset: int) -> list[Batch]:
-        """The batches that begin in [start_offset, end_offset)."""
+        """Returns the batches with a base offset in [start_offset, end_offset)."""
         return self.batches[bisect_left(self._bases, start_offset) : bisect_left(self._bases, end_offset)]
 
     def bytes_between(self, start_offset: int, end_offset: int) -> bytes:
-        """The batches that begin in [start_offset, end_offset), as they lie in the files."""
+        """Returns the raw bytes of the batches with a base offset in [start_offset, end_offset)."""
         places = self._places[bisect_left(self._bases, start_offset) : bisect_left(self._bases, end_offset)]
         return b"".join(self._disk.peek(path)[position : position + size] for path, position, size in places)
 
@@ -105,7 +105,7 @@ class LogMirror:
         return self.batch_at(batch.base_offset) == batch
 
     def _goes_on(self, active: LogSegment, data: bytearray) -> bool:
-        """Whether the segment still holds, where it was, what was read last."""
+        """Returns whether the last batch that was read is still at the same position in the active segment."""
         if active.size_bytes < self._position:
             return False
         if self._last_position < 0:
@@ -142,13 +142,13 @@ class LogMirror:
             self._last_header = data[self._last_position : self._last_position + HEADER_SIZE]
 
     def producers(self, log: PartitionLog) -> dict[int, Producer]:
-        """The newest batch of each producer, as the log alone says it."""
+        """Returns the latest batch of each producer, derived only from the log."""
         found: dict[int, Producer] = {}
         for fields in self._headers(log):
             base_offset, attributes, delta, producer_id, epoch, sequence = fields[0], fields[5], fields[6], *fields[9:12]
             if attributes & CONTROL_FLAG:
                 if producer_id in found and found[producer_id].epoch != epoch:
-                    del found[producer_id]  # its next batch begins another epoch
+                    del found[producer_id]  # the producer's next batch starts a new epoch
             elif producer_id >= 0:
                 found[producer_id] = Producer(epoch, (sequence + delta) & 0x7FFFFFFF, base_offset + delta)
         return found
@@ -165,7 +165,7 @@ class LogMirror:
 
 
 def _header(data: bytearray, position: int) -> tuple[Batch, int, bool]:
-    """The batch at a position, its size, and whether it looks like one."""
+    """Returns the batch at a position, its size, and whether its header is plausible."""
     base_offset, length, epoch, magic, crc, _, delta, *_ = HEADER.unpack_from(data, position)
     size_bytes = length + LENGTH_OVERHEAD
     return Batch(base_offset, base_offset + delta + 1, epoch, crc), size_bytes, magic == MAGIC and size_bytes >= HEADER_SIZE

@@ -1,11 +1,11 @@
-"""Looks at a world from outside, while it runs: whenever a machine's node has settled, what has changed is checked.
+"""Runs the invariant checkers. Whenever a node has processed an event, they check the state that changed.
 
-    Invariants(world) ── each machine ── a process ── RaftEye, ReplicaEye ──▶ raft.py, replicas.py
-                      └─ the newest metadata ── MetadataEye ──▶ metadata.py
+    Invariants(world) ── each machine ── a process ── RaftChecker, ReplicaChecker ──▶ raft.py, replicas.py
+                      └─ the latest metadata ── MetadataChecker ──▶ metadata.py
 
 Invariants
-- Looking changes nothing of a node, and draws nothing from chance.
-- It costs a comparison of a few numbers per replica where nothing has changed.
+- Checking never modifies a node and uses no random numbers.
+- If nothing has changed, checking costs only a few integer comparisons per replica.
 """
 
 from __future__ import annotations
@@ -36,7 +36,7 @@ from raftkafka.simulation.world import World
 
 @attrs.define(eq=False, kw_only=True)
 class _Seen:
-    """A process that is looked at."""
+    """An observed process and its checkers."""
 
     process: SimProcess
     node: BrokerNode
@@ -49,7 +49,7 @@ class _Seen:
 
 
 class Invariants:
-    """Checks a world from its beginning. It puts itself on `World.machine_checks`."""
+    """Checks all invariants from the start of a run. The constructor registers it in `World.machine_checks`."""
 
     def __init__(self, world: World) -> None:
         voters = tuple((NodeId(number), None) for number in range(1, world.settings.node_count + 1))
@@ -67,7 +67,7 @@ class Invariants:
         world.machine_checks.append(self.look)
 
     def listen(self, clients: Clients) -> None:
-        """From now on what the clients are told is checked too."""
+        """Starts checking the responses that the clients receive."""
         recording = clients.recording
         eye = ClientEye(self.memory, self._groups, self._producers, acks_all=recording.options["acks"] == "all")
         self._transactions.listen(recording.transactions)
@@ -86,7 +86,7 @@ class Invariants:
         self.memory.expired = expired
 
     def look(self, machine: Machine) -> None:
-        """Something has happened to a machine; raises `Violation`."""
+        """Checks a machine whose state may have changed. Raises `Violation`."""
         seen, process = self._seen.get(machine.name), machine.process
         if process is None:
             self._ended(machine, seen)
@@ -106,7 +106,7 @@ class Invariants:
         seen.loads.look()
 
     def _begin(self, machine: Machine, process: SimProcess, node: BrokerNode) -> _Seen:
-        """A process has begun."""
+        """Creates the checkers for a newly started process."""
         memory, parts = self.memory, node.parts
         node_id = parts.services.node_id
         if self._metadata is None:
@@ -140,7 +140,7 @@ class Invariants:
         )
 
     def _owed(self, machine: Machine, process: SimProcess, node_id: NodeId) -> dict[PartitionKey, None]:
-        """The partitions of which this process may lack something. A kill loses nothing, and settles nothing either."""
+        """Returns the partitions in which this process may be missing records. A kill neither adds nor removes any."""
         lost_before, self._losses_at_start[machine.name] = self._losses_at_start.get(machine.name, 0), machine.loss_count
         if not process.is_unclean_restart:
             return {}
@@ -150,7 +150,7 @@ class Invariants:
         return dict(before.owes) if before is not None else {}
 
     def _ended(self, machine: Machine, seen: _Seen | None) -> None:
-        """There is no process now; its disk may have lost something."""
+        """Handles the exit of a machine's process, and any data loss on its disk."""
         if seen is not None and not seen.ended:
             seen.ended = True
             seen.raft.ended()

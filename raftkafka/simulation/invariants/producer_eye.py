@@ -1,8 +1,7 @@
-"""Reads along what is committed of each partition, and holds each batch against what its producer wrote before; it knows which
-transactions are open there.
+"""Checks each committed batch against the previous batch of its producer, and tracks the open transactions of each partition.
 
-It forgets what the log has forgotten: a producer of whom no batch is left may begin anywhere. Of a log that has lost something that was
-committed it says nothing more.
+Like the broker, the checker forgets a producer whose batches have all been deleted, so that producer may continue with any sequence number.
+It stops checking a partition that has lost committed records.
 """
 
 from __future__ import annotations
@@ -23,31 +22,31 @@ NOTHING = -1
 
 @attrs.define(eq=False)
 class _Log:
-    """What the committed part of a partition, from where it was first seen, says of its producers."""
+    """The producer state derived from the committed batches of a partition, starting at the first observed offset."""
 
     start_offset: int
     end_offset: int
     producers: dict[int, Written] = attrs.field(factory=dict)
     open: dict[int, int] = attrs.field(factory=dict)
-    """The first offset of the transaction that a producer has not ended."""
+    """The first offset of each producer's open transaction."""
 
 
 class ProducerEye:
-    """Of a whole world. `has_own_epoch`: whether a producer has an epoch for each transaction."""
+    """Checks all producers. `has_own_epoch` returns whether a producer bumps its epoch for each transaction (KIP-890)."""
 
     def __init__(self, has_own_epoch: Callable[[int], bool]) -> None:
         self._has_own_epoch = has_own_epoch
         self._logs: dict[PartitionKey, _Log] = {}
 
     def stable_end(self, key: PartitionKey) -> int | None:
-        """Up to where readers of committed records may read by now; None when that is not known from the log's beginning on."""
+        """Returns the last stable offset, or None if the log was not observed from offset 0."""
         log = self._logs.get(key)
         if log is None or log.start_offset > 0:
             return None
         return min(log.open.values(), default=log.end_offset)
 
     def committed(self, view: ReplicaView, memory: PartitionMemory, mirror: LogMirror) -> None:
-        """The high watermark of a leader has passed that of all leaders before it."""
+        """Checks the newly committed batches when a leader's high watermark exceeds that of all earlier leaders."""
         start_offset, end_offset = memory.true_high_watermark, view.high_watermark
         if memory.unclean_epoch >= 0 or memory.is_compacted:
             self._logs.pop(memory.key, None)
@@ -78,7 +77,7 @@ class ProducerEye:
     def _batch(self, where: str, before: Written | None, header: BatchHeader) -> Written:
         if before is not None:
             producers.fenced_producers_are_silent(where, before, header)
-            if header.base_sequence >= 0:  # a coordinator writes offsets in the name of a producer, and counts nothing
+            if header.base_sequence >= 0:  # transactional offset commits have no sequence number
                 producers.sequences_follow(where, before, header)
         known = NOTHING if before is None else before.coordinator_epoch
         return Written(header.producer_epoch, header.last_sequence, header.last_offset, known)

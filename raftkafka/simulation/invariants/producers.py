@@ -1,4 +1,4 @@
-"""What the committed part of a log says of those who wrote it: T1, T2, T3 and T5 of docs/invariants.md."""
+"""Invariants of producer state in the committed log: T1, T2, T3 and T5 of docs/invariants.md."""
 
 from __future__ import annotations
 
@@ -9,11 +9,11 @@ from raftkafka.storage.record_batch import MAX_SEQUENCE, BatchHeader
 
 
 class Written(NamedTuple):
-    """What a producer, or a coordinator for it, has written last to a partition."""
+    """The last batch or transaction marker written to a partition for one producer."""
 
     epoch: int
     last_sequence: int
-    """-1: nothing in this epoch."""
+    """It is -1 if the producer has written no batch in this epoch."""
     last_offset: int
     coordinator_epoch: int
 
@@ -23,9 +23,9 @@ class Written(NamedTuple):
 
 @invariant("T1", "sequences-follow")
 def sequences_follow(where: str, before: Written, header: BatchHeader) -> Breach | None:
-    """The batches of an idempotent producer are committed once each, and in its order.
+    """The batches of an idempotent producer are committed exactly once, in sequence order.
 
-    Hazard: a batch that was sent again after a lost answer is there twice, or overtakes the one before it.
+    Hazard: a batch that is retried after a lost response is duplicated or reordered.
     Source: KIP-98.
     """
     expected = (before.last_sequence + 1) & MAX_SEQUENCE if header.producer_epoch == before.epoch else 0
@@ -37,9 +37,9 @@ def sequences_follow(where: str, before: Written, header: BatchHeader) -> Breach
 
 @invariant("T2", "fenced-producers-are-silent")
 def fenced_producers_are_silent(where: str, before: Written, header: BatchHeader) -> Breach | None:
-    """A producer whose epoch is over writes nothing more, nor is a transaction of that epoch ended again.
+    """After a producer's epoch is bumped, no batch or marker with an older epoch is committed.
 
-    Hazard: an application that was taken for dead goes on writing beside its successor.
+    Hazard: a zombie producer keeps writing alongside its replacement.
     Source: KIP-98, KIP-360.
     """
     if header.producer_epoch >= before.epoch:
@@ -50,11 +50,11 @@ def fenced_producers_are_silent(where: str, before: Written, header: BatchHeader
 
 @invariant("T3", "new-producers-begin-at-zero")
 def new_producers_begin_at_zero(where: str, header: BatchHeader) -> Breach | None:
-    """The first batch in a partition of a producer with an epoch for each transaction has sequence 0.
+    """If a producer bumps its epoch for each transaction, its first batch in a partition has sequence number 0.
 
-    One that keeps its epoch may have been forgotten, and go on anywhere.
+    A producer that keeps its epoch may have had its state expired, and may continue with any sequence number.
 
-    Hazard: a batch is lost that was sent before this one, and the transaction is committed without it.
+    Hazard: an earlier batch is lost, and the transaction commits without it.
     Source: KIP-890.
     """
     if header.base_sequence == 0:
@@ -65,9 +65,9 @@ def new_producers_begin_at_zero(where: str, header: BatchHeader) -> Breach | Non
 
 @invariant("T5", "deposed-coordinators-end-nothing")
 def deposed_coordinators_end_nothing(where: str, before: Written, header: BatchHeader, coordinator_epoch: int) -> Breach | None:
-    """No marker follows that of a later coordinator.
+    """The coordinator epoch in a producer's transaction markers never decreases.
 
-    Hazard: what an old coordinator had still to say ends a transaction of which only the new one knows.
+    Hazard: a delayed marker from a deposed coordinator ends a transaction that the new coordinator started.
     Source: KIP-98.
     """
     if coordinator_epoch >= before.coordinator_epoch:

@@ -1,8 +1,8 @@
-"""What the metadata quorum must never do: Q1 to Q20 of docs/invariants.md, as far as they are properties of states.
+"""Safety invariants of the metadata quorum: Q1 to Q20 of docs/invariants.md.
 
-Not here: "nobody is stuck in Prospective" of Q14, which a run's liveness phase demands. Q17 is stated for push replication: the pull
-model's rules have the same purpose, that a leader counts only what is really there. A voter is a node with its log directory: with an
-empty disk it is another one, and whatever is counted of a voter is counted of its disk.
+The liveness part of Q14, that no node stays Prospective forever, is checked by the liveness phase of a run. Q17 is stated for push
+replication; KRaft's pull model has equivalent rules to ensure that a leader counts only durable entries. A voter is identified by its node
+id and directory id, so a node with a new, empty disk is a different voter.
 """
 
 from __future__ import annotations
@@ -19,9 +19,9 @@ from raftkafka.simulation.invariants.registry import Breach, invariant
 
 @invariant("Q1", "election-safety")
 def election_safety(view: RaftView, memory: RaftMemory) -> Breach | None:
-    """An epoch has one leader, whoever says so: the leader itself, or those who follow it.
+    """Each epoch has at most one leader, and all followers in that epoch agree on it.
 
-    Hazard: two controllers decide in one epoch, and two histories are equally true.
+    Hazard: two controllers are active in the same epoch and write conflicting histories.
     Source: the Raft paper, 5.2.
     """
     leader = view.node_id if isinstance(view.role, Leader) else view.leader_id
@@ -37,11 +37,11 @@ def election_safety(view: RaftView, memory: RaftMemory) -> Breach | None:
 
 @invariant("Q2", "log-matching")
 def log_matching(view: RaftView, entries: Sequence[Entry], previous_epoch: int, memory: RaftMemory) -> Breach | None:
-    """Two logs that have an entry with the same offset and epoch have the same entry there, and the same epoch before it.
+    """If two logs have an entry with the same offset and epoch, the entries are identical and the preceding entries have the same epoch.
 
-    Entries count once they were stable somewhere.
+    An entry is checked once it has been durable on any node.
 
-    Hazard: nodes apply different metadata and do not notice.
+    Hazard: nodes apply different metadata without noticing.
     Source: the Raft paper, 5.3.
     """
     for entry in entries:
@@ -57,7 +57,7 @@ def log_matching(view: RaftView, entries: Sequence[Entry], previous_epoch: int, 
 def leader_completeness(view: RaftView, log: RaftLog, memory: RaftMemory) -> Breach | None:
     """A new leader has every entry that was committed in an earlier epoch.
 
-    Hazard: a decision that was answered for is cut off.
+    Hazard: an acknowledged metadata change is truncated.
     Source: the Raft paper, 5.4.
     """
     end_offset = memory.committed_before(view.epoch)
@@ -73,9 +73,9 @@ def leader_completeness(view: RaftView, log: RaftLog, memory: RaftMemory) -> Bre
 
 @invariant("Q5", "epoch-monotonic")
 def epoch_monotonic(before: tuple[int, NodeId | None], view: RaftView) -> Breach | None:
-    """A node's epoch never goes back, and what it had on stable storage it still knows after a restart.
+    """A node's epoch never decreases, and its durable epoch survives a restart.
 
-    Hazard: a node votes twice, or follows a leader of the past.
+    Hazard: a node votes twice, or follows a deposed leader.
     Source: the Raft paper, 5.1.
     """
     if view.epoch >= before[0]:
@@ -85,7 +85,7 @@ def epoch_monotonic(before: tuple[int, NodeId | None], view: RaftView) -> Breach
 
 @invariant("Q6", "high-watermark-monotonic")
 def high_watermark_monotonic(before: RaftView, view: RaftView) -> Breach | None:
-    """Within a process the high watermark never goes back.
+    """Within one process, the high watermark never decreases.
 
     Hazard: an entry is applied twice.
     Source: Kafka's RaftEventSimulationTest.
@@ -97,12 +97,12 @@ def high_watermark_monotonic(before: RaftView, view: RaftView) -> Breach | None:
 
 @invariant("Q7", "majority-holds-committed")
 def majority_holds_committed(view: RaftView, memory: RaftMemory) -> Breach | None:
-    """A majority of the voters has all that is committed on stable storage.
+    """Every committed entry is durable on a majority of the voters.
 
-    The voters by which it was counted are meant. A disk that is lost counts with what it had: that it is lost is more than Raft promises to
-    survive.
+    This refers to the voter set that committed the entry. A lost disk still counts with the entries that it had, because Raft does not
+    promise to survive disk loss.
 
-    Hazard: the nodes that elect the next leader know nothing of what was committed.
+    Hazard: the majority that elects the next leader is missing committed entries.
     Source: the Raft paper, 5.3; Kafka's RaftEventSimulationTest.
     """
     end_offset = len(memory.committed)
@@ -116,9 +116,9 @@ def majority_holds_committed(view: RaftView, memory: RaftMemory) -> Breach | Non
 
 @invariant("Q7a", "stable-log-survives")
 def stable_log_survives(view: RaftView, log: RaftLog, durable: tuple[int, int]) -> Breach | None:
-    """A restarted node has all of its log that was stable.
+    """A restarted node still has every entry that was durable.
 
-    Hazard: what it answered for is gone.
+    Hazard: entries that the node acknowledged are lost.
     Source: the Raft paper, figure 2 (persistent state).
     """
     end_offset, epoch = durable
@@ -129,15 +129,15 @@ def stable_log_survives(view: RaftView, log: RaftLog, durable: tuple[int, int]) 
 
 @invariant("Q8", "committed-never-changes")
 def committed_never_changes(view: RaftView, entries: Sequence[Entry], memory: RaftMemory) -> Breach | None:
-    """What one node has committed at an offset every node commits there.
+    """All nodes commit the same entry at each offset.
 
-    Hazard: nodes have applied different decisions.
+    Hazard: nodes apply different metadata changes.
     Source: the Raft paper, 5.4.3 (state machine safety).
     """
     committed = memory.committed
     for entry in entries:
         if entry.offset > len(committed):
-            committed.extend([None] * (entry.offset - len(committed)))  # a snapshot holds them: D15 compares what comes of them
+            committed.extend([None] * (entry.offset - len(committed)))  # these are in a snapshot; D15 checks the result
         if entry.offset == len(committed):
             committed.append(entry)
         elif committed[entry.offset] is None:
@@ -150,9 +150,9 @@ def committed_never_changes(view: RaftView, entries: Sequence[Entry], memory: Ra
 
 @invariant("Q9", "snapshot-at-log-start")
 def snapshot_at_log_start(view: RaftView, log: RaftLog, snapshot_end: int | None) -> Breach | None:
-    """A log that begins behind 0 begins where its node's snapshot ends, and no snapshot goes beyond what is committed.
+    """A log that does not start at offset 0 starts where the node's snapshot ends, and a snapshot contains only committed entries.
 
-    Hazard: entries are missing that nobody can send any more; or what may still be cut off is in a snapshot for ever.
+    Hazard: there is a gap that no node can fill, or an uncommitted entry becomes permanent in a snapshot.
     Source: KIP-630.
     """
     if log.start_offset > view.high_watermark or (snapshot_end is not None and snapshot_end > view.high_watermark):
@@ -164,9 +164,9 @@ def snapshot_at_log_start(view: RaftView, log: RaftLog, snapshot_end: int | None
 
 @invariant("Q10", "leader-appends-only")
 def leader_appends_only(before: RaftView, view: RaftView) -> Breach | None:
-    """A leader never cuts its log nor loads a snapshot over it.
+    """A leader never truncates its log or replaces it with a snapshot.
 
-    Hazard: a leader drops entries that it has sent.
+    Hazard: a leader drops entries that it has already sent.
     Source: the Raft paper, figure 3 (leader append-only).
     """
     if before.role is not view.role or not isinstance(view.role, Leader) or view.log_end_offset >= before.log_end_offset:
@@ -176,11 +176,11 @@ def leader_appends_only(before: RaftView, view: RaftView) -> Breach | None:
 
 @invariant("Q11", "one-stable-vote")
 def one_stable_vote(candidate: RaftView, voter: Voter, memory: RaftMemory) -> Breach | None:
-    """A vote that a candidate counts is the voter's only one in that epoch, and is on its stable storage.
+    """A candidate counts a vote only if it is durable and is the voter's only vote in that epoch.
 
-    Its stable storage is the disk that has the vote.
+    The vote must be durable on the disk that identifies the voter.
 
-    Hazard: a voter that loses power, or its disk, forgets whom it voted for and votes again: two leaders in one epoch.
+    Hazard: a voter forgets its vote after losing power or its disk, and votes again, so one epoch has two leaders.
     Source: the Raft paper, figure 2; Kafka's QuorumState.
     """
     epoch, disk = candidate.epoch, memory.disk_of(voter)
@@ -199,9 +199,9 @@ def one_stable_vote(candidate: RaftView, voter: Voter, memory: RaftMemory) -> Br
 
 @invariant("Q11a", "elected-by-stable-votes")
 def elected_by_stable_votes(view: RaftView, memory: RaftMemory) -> Breach | None:
-    """A new leader has the stable votes of a majority of the voters that it knows.
+    """A new leader has durable votes from a majority of its voter set.
 
-    Hazard: as Q11: another one is elected in the same epoch.
+    Hazard: a second leader is elected in the same epoch, as in Q11.
     Source: the Raft paper, 5.2.
     """
     if len(view.voters) == 1:
@@ -218,9 +218,9 @@ def elected_by_stable_votes(view: RaftView, memory: RaftMemory) -> Breach | None
 
 @invariant("Q12", "commit-own-epoch")
 def commit_own_epoch(before: RaftView, view: RaftView) -> Breach | None:
-    """A leader's high watermark moves only past the start of its own epoch.
+    """A leader advances its high watermark only when that commits an entry of its own epoch.
 
-    Hazard: an old entry that a majority holds is taken for committed, and overwritten by another leader.
+    Hazard: an entry from an older epoch is considered committed because a majority has it, and a later leader overwrites it.
     Source: the Raft paper, 5.4.2 and figure 8.
     """
     role = view.role
@@ -236,9 +236,9 @@ def commit_own_epoch(before: RaftView, view: RaftView) -> Breach | None:
 def vote_for_the_up_to_date(voter: RaftView, memory: RaftMemory) -> Breach | None:
     """A node votes only for a candidate whose log is at least as up to date as its own.
 
-    That is a higher last epoch, or the same and an end at least as far.
+    The candidate's log must have a higher last epoch, or the same last epoch and an end offset that is at least as high.
 
-    Hazard: a node that was away is elected and cuts off what was committed without it.
+    Hazard: a lagging node is elected and overwrites entries that were committed without it.
     Source: the Raft paper, 5.4.1.
     """
     if voter.voted_for is None or voter.voted_for == voter.node_id:
@@ -252,11 +252,11 @@ def vote_for_the_up_to_date(voter: RaftView, memory: RaftMemory) -> Breach | Non
 
 @invariant("Q13a", "no-votes-while-a-leader-lives")
 def no_votes_while_a_leader_lives(before: RaftView, view: RaftView, now_ms: int, patience_ms: int, memory: RaftMemory) -> Breach | None:
-    """Who has just heard its leader votes for nobody else, unless a leader hands over.
+    """A follower that has recently heard from its leader grants no votes, except during a leadership transfer.
 
-    That may be a later leader than the one last heard: the one of the epoch before.
+    The transfer is started by the leader of the preceding epoch, which may be newer than the last leader that the follower heard from.
 
-    Hazard: one node that does not hear the leader deposes it again and again.
+    Hazard: a single node that cannot reach the leader repeatedly deposes it.
     Source: the thesis, 4.2.3; KIP-996.
     """
     role = before.role
@@ -271,9 +271,9 @@ def no_votes_while_a_leader_lives(before: RaftView, view: RaftView, now_ms: int,
 
 @invariant("Q14", "pre-vote")
 def pre_vote(before: RaftView, view: RaftView, memory: RaftMemory) -> Breach | None:
-    """A node opens an epoch only when it has asked whether it would be elected, or was told to lead; asking raises no epoch.
+    """A node starts an election only after a pre-vote or a leadership transfer, and a pre-vote does not increase the epoch.
 
-    Hazard: a node that hears nobody raises its epoch again and again, and deposes a leader that works when it is heard again.
+    Hazard: an isolated node keeps increasing its epoch, and deposes a healthy leader when it reconnects.
     Source: the thesis, 9.6; KIP-996.
     """
     if (
@@ -293,11 +293,11 @@ def pre_vote(before: RaftView, view: RaftView, memory: RaftMemory) -> Breach | N
 
 @invariant("Q15", "check-quorum")
 def check_quorum(view: RaftView, heard_ms: Sequence[int], now_ms: int, timeout_ms: int) -> Breach | None:
-    """A leader that no majority has answered for its time-out leads no more.
+    """A leader resigns if it has not heard from a majority within the check-quorum timeout.
 
-    `heard_ms`: when it last heard each of the other voters.
+    `heard_ms` holds the time of the last contact with each of the other voters.
 
-    Hazard: whoever reaches a controller that is cut off waits for decisions that it can never make.
+    Hazard: requests to an isolated controller wait for commits that can never happen.
     Source: the thesis, 6.2; KRaft's check quorum.
     """
     heard = sum(now_ms - contact_ms <= timeout_ms for contact_ms in heard_ms)
@@ -309,9 +309,9 @@ def check_quorum(view: RaftView, heard_ms: Sequence[int], now_ms: int, timeout_m
 
 @invariant("Q17", "count-what-is-there")
 def count_what_is_there(view: RaftView, memory: RaftMemory) -> Breach | None:
-    """What a leader takes for stable at another voter is stable there, unless that voter has gone on to a higher epoch.
+    """A leader's match offset for a voter never exceeds that voter's durable end offset, unless the voter is in a higher epoch.
 
-    Hazard: the leader counts a copy that a power failure takes away: a committed decision is lost.
+    Hazard: the leader counts an entry that a power failure then removes, so a committed entry is lost.
     Source: the Raft paper, figure 2.
     """
     directory_of = dict(view.voters)
@@ -328,9 +328,9 @@ def count_what_is_there(view: RaftView, memory: RaftMemory) -> Breach | None:
 
 @invariant("Q18", "applied-is-committed")
 def applied_is_committed(view: RaftView, applied_end: int) -> Breach | None:
-    """A node applies metadata only when it is committed.
+    """A node applies only committed metadata.
 
-    Hazard: a broker acts on a decision that never becomes one.
+    Hazard: a broker acts on a metadata change that is never committed.
     Source: the Raft paper, 5.3.
     """
     if applied_end <= view.high_watermark:
@@ -340,9 +340,9 @@ def applied_is_committed(view: RaftView, applied_end: int) -> Breach | None:
 
 @invariant("Q18a", "controller-has-caught-up")
 def controller_has_caught_up(view: RaftView, image_offset: int) -> Breach | None:
-    """An active controller has applied all that was committed before its epoch.
+    """An active controller has applied all entries that were committed before its epoch.
 
-    Hazard: it decides from an old state: what its predecessor has given away it gives away again.
+    Hazard: the controller works from stale state, and for example allocates the same producer ids as its predecessor.
     Source: the Raft paper, 8.
     """
     if not isinstance(view.role, Leader) or image_offset >= view.role.start_offset:
@@ -353,9 +353,9 @@ def controller_has_caught_up(view: RaftView, image_offset: int) -> Breach | None
 
 @invariant("Q18b", "answered-is-committed")
 def answered_is_committed(name: str, node_id: NodeId, partition_epoch: int, committed_epoch: int) -> Breach | None:
-    """What a broker knows of a partition is committed: the controller has told nobody of what may still be dropped.
+    """A broker's partition state is always committed, because the controller never responds with uncommitted changes.
 
-    Hazard: a leader goes by an ISR that never was.
+    Hazard: a leader relies on an ISR that is never committed.
     Source: KIP-500; Apache Kafka's QuorumController (responses only after the commit).
     """
     if partition_epoch <= committed_epoch:
@@ -366,9 +366,9 @@ def answered_is_committed(name: str, node_id: NodeId, partition_epoch: int, comm
 
 @invariant("Q19", "snapshot-install")
 def snapshot_install(view: RaftView, log: RaftLog, memory: RaftMemory) -> Breach | None:
-    """A log that begins behind a snapshot knows the epoch of the last entry in it.
+    """A log that starts after a snapshot records the correct epoch of the snapshot's last entry.
 
-    Hazard: the next entry is taken for one that follows, or refused although it does.
+    Hazard: the log consistency check accepts a conflicting entry, or rejects a matching one.
     Source: KIP-630.
     """
     start_offset = log.start_offset
@@ -382,11 +382,11 @@ def snapshot_install(view: RaftView, log: RaftLog, memory: RaftMemory) -> Breach
 
 @invariant("Q20", "decisions-are-whole")
 def decisions_are_whole(view: RaftView, log: RaftLog) -> Breach | None:
-    """A decision of the controller is committed as a whole, or not at all.
+    """The records of one controller operation are committed atomically.
 
-    The high watermark lies at the end of a batch.
+    The high watermark is therefore always at a batch boundary.
 
-    Hazard: half of a decision takes effect.
+    Hazard: only part of an operation takes effect.
     Source: KIP-868.
     """
     end_offset = view.high_watermark
@@ -396,5 +396,5 @@ def decisions_are_whole(view: RaftView, log: RaftLog) -> Breach | None:
 
 
 def is_asking(view: RaftView) -> bool:
-    """Whether a node has asked for votes in its epoch."""
+    """Returns whether a node has requested votes in its current epoch."""
     return isinstance(view.role, Candidate) or (isinstance(view.role, Leader) and view.voted_for == view.node_id)

@@ -1,4 +1,4 @@
-"""Looks at a node of the metadata quorum whenever it has settled, and calls the invariants of `raft` on what has changed."""
+"""Checks the invariants in `raft` whenever the state of a Raft node changes."""
 
 from __future__ import annotations
 
@@ -15,13 +15,13 @@ from raftkafka.simulation.invariants import raft, voters
 from raftkafka.simulation.invariants.memory import RaftMemory, RaftView, Voter
 
 AWAKE_MS = 1_000
-"""A process counts as awake when it has been seen at work for so long; a leader that was paused must be given a moment to notice."""
+"""Q15 applies only after a process has been running for this long, because a leader that was paused needs time to notice."""
 PAUSE_MS = 400
-"""Nothing heard of a process for so long: it was paused."""
+"""A process that has handled no event for this long is assumed to have been paused."""
 
 
 class RaftEye:
-    """Of one process. `memory` is shared by all."""
+    """Checks the Raft node of one process. All checkers share `memory`."""
 
     def __init__(self, memory: RaftMemory, driver: RaftDriver, parts: Components) -> None:
         self._memory = memory
@@ -39,7 +39,7 @@ class RaftEye:
         self._check_quorum_ms = 0
 
     def look(self, now_ms: int) -> None:
-        """The node has settled."""
+        """Checks the node after it has processed an event."""
         if now_ms - self._seen_ms > PAUSE_MS:
             self._awake_since_ms = now_ms
         self._seen_ms = now_ms
@@ -82,7 +82,7 @@ class RaftEye:
             raft.applied_is_committed(view, image_offset + 1)
 
     def ended(self) -> None:
-        """The process has ended: what it held in memory is gone."""
+        """Discards the node's view after its process has exited."""
         if self._view is not None:
             self._memory.views.pop(self._view.node_id, None)
 
@@ -135,12 +135,12 @@ class RaftEye:
             raft.epoch_monotonic(known, view)
 
     def _note_durable(self, view: RaftView, log: RaftLog) -> None:
-        """What was stable stays so until it is cut off."""
+        """Updates the durable end offset. An entry stays durable until it is truncated."""
         memory, disk = self._memory, view.disk
         stable_end = view.durable_end_offset
         end_offset, epoch = memory.durable.get(disk, (0, 0))
         epochs = memory.written_epochs.setdefault(disk, {})
-        if stable_end < log.start_offset:  # a snapshot has taken the place of a log that the disk still has
+        if stable_end < log.start_offset:  # a snapshot has replaced a log that is still on disk
             end_offset = _committed_end(epochs, memory.committed, max(stable_end, min(end_offset, log.start_offset)))
             memory.durable[disk] = (end_offset, epochs.get(end_offset - 1, epoch))
             return
@@ -154,7 +154,7 @@ class RaftEye:
                 raft.majority_holds_committed(view, memory)
 
     def _check_log(self, view: RaftView, log: RaftLog) -> None:
-        """Entries that have become stable."""
+        """Checks the entries that have become durable since the last call."""
         end_offset = min(self._memory.durable.get(view.disk, (0, 0))[0], log.end_offset)
         checked_end, checked_epoch = self._checked
         goes_on = log.start_offset < checked_end <= end_offset and log.epoch_at(checked_end - 1) == checked_epoch
@@ -167,7 +167,7 @@ class RaftEye:
                 self._check_voters(view, entries)
 
     def _check_voters(self, view: RaftView, entries: Sequence[Entry]) -> None:
-        """The sets of voters among entries that have become stable."""
+        """Checks the voter set changes among newly durable entries."""
         history = self._state.history
         for entry in entries:
             if entry.kind is EntryKind.VOTERS:
@@ -182,7 +182,7 @@ class RaftEye:
         if start_offset < view.high_watermark:
             raft.committed_never_changes(view, log.entries(start_offset, view.high_watermark), memory)
         committed = memory.committed
-        committed.extend([None] * (view.high_watermark - len(committed)))  # a snapshot may have taken them away at once
+        committed.extend([None] * (view.high_watermark - len(committed)))  # a snapshot may already have replaced them
         if type(view.role) is Leader and view.high_watermark == len(committed):
             memory.voters = view.voters
         raft.decisions_are_whole(view, log)
@@ -207,7 +207,7 @@ class RaftEye:
             self._memory.transfers[epoch] = role.transfer.target
 
     def _note_successor(self, role: Leader, epoch: int) -> None:
-        """A leader that has lost its vote resigns, and tells the voter that is furthest to lead (thesis 4.2.2)."""
+        """Records the successor of a leader that resigns after its removal: the most up-to-date voter (thesis 4.2.2)."""
         able = [replica for replica in role.replicas.values() if replica.is_voter]
         if able:
             self._memory.transfers[epoch] = max(able, key=lambda each: (each.match_offset, each.contact_ms, -each.node_id)).node_id
@@ -220,19 +220,21 @@ class RaftEye:
 
 
 def voters_view(voter_set: VoterSet) -> tuple[Voter, ...]:
-    """A set of voters as invariants see it."""
+    """Converts a voter set to the form that invariants use."""
     return tuple((node_id, voter_set[node_id].directory_id) for node_id in sorted(voter_set))
 
 
 def _kept_end(epochs: Mapping[int, int], log: RaftLog, end_offset: int) -> int:
-    """Up to where a log that was cut below `end_offset` still has what was stable: an entry with the same epoch proves those before it."""
+    """Returns how much of the durable log survived a truncation below `end_offset`. A matching epoch implies that all earlier entries
+    match.
+    """
     while end_offset > log.start_offset and epochs.get(end_offset - 1) != log.epoch_at(end_offset - 1):
         end_offset -= 1
     return end_offset
 
 
 def _committed_end(epochs: Mapping[int, int], committed: Sequence[Entry | None], end_offset: int) -> int:
-    """Up to where a log that is not to be seen any more had what was committed since."""
+    """Returns the offset up to which a log that a snapshot has replaced matched the committed entries."""
     while end_offset > 0 and (entry := committed[end_offset - 1]) is not None and epochs.get(end_offset - 1, entry.epoch) != entry.epoch:
         end_offset -= 1
     return end_offset

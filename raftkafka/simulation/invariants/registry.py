@@ -1,8 +1,8 @@
-"""An invariant: a function with an id, that says nothing while all is well and raises `Violation` when it does not hold.
+"""Defines and registers invariants. An invariant is a function with an id that raises `Violation` when its condition does not hold.
 
-How to write one: a small function over views and memories, decorated with `@invariant(id, name)`, that returns a `Breach` or None.
-Its docstring has three parts, for lists of them: what must hold, `Hazard:` what goes wrong otherwise, `Source:` where the rule comes from.
-What must hold is the first paragraph; what others say before the hazard is for readers of the code.
+To add one, write a small function over views and memories that returns a `Breach` or None, and decorate it with `@invariant(id, name)`. Its
+docstring is parsed into three parts: the first paragraph states the invariant, `Hazard:` says what goes wrong without it, and `Source:`
+cites its origin. Other paragraphs before `Hazard:` are only for readers of the code.
 """
 
 from __future__ import annotations
@@ -22,7 +22,7 @@ P = ParamSpec("P")
 
 @attrs.frozen
 class Breach:
-    """Why an invariant does not hold: a sentence, and the two states that do not go together, in a few words."""
+    """Describes a violation with one sentence and short descriptions of the two conflicting states."""
 
     text: str
     before: str = ""
@@ -31,7 +31,7 @@ class Breach:
 
 @attrs.frozen(kw_only=True)
 class Invariant:
-    """`check` has the signature of the function that was declared, and raises."""
+    """A registered invariant. `check` takes the arguments of the decorated function, and raises `Violation`."""
 
     id: str
     name: str
@@ -46,7 +46,7 @@ class Invariant:
 
 
 INVARIANTS: dict[str, Invariant] = {}
-"""All of them by id, in the order of their declaration."""
+"""All invariants by id, in declaration order."""
 
 
 _silent: set[str] = set()
@@ -54,7 +54,9 @@ _silent: set[str] = set()
 
 @contextmanager
 def silenced(ids: Iterable[str]) -> Iterator[None]:
-    """Within it these invariants break without a word. One run at a time: runs do not share a thread."""
+    """Ignores violations of these invariants within the context. The state is global, so a process can run only one
+    simulation at a time.
+    """
     _silent.update(ids)
     try:
         yield
@@ -63,7 +65,7 @@ def silenced(ids: Iterable[str]) -> Iterator[None]:
 
 
 def invariant(invariant_id: str, name: str) -> Callable[[Callable[P, Breach | None]], Callable[P, None]]:
-    """Declares one. What it decorates becomes a function that raises `Violation` where it returned a `Breach`."""
+    """Registers an invariant. The decorated function raises `Violation` instead of returning a `Breach`."""
     title = f"{invariant_id} {name}"
 
     def declare(check: Callable[P, Breach | None]) -> Callable[P, None]:
@@ -82,7 +84,7 @@ def invariant(invariant_id: str, name: str) -> Callable[[Callable[P, Breach | No
 
 
 def _parts_of(docstring: str) -> tuple[str, str, str]:
-    """Statement, hazard and source."""
+    """Splits a docstring into the statement, the hazard and the source."""
     before, _, rest = docstring.partition("Hazard:")
     statement = before.partition("\n\n")[0]
     hazard, _, source = rest.partition("Source:")

@@ -1,4 +1,4 @@
-"""Looks at the replicas of a process whenever its node has settled, and calls the invariants of `replicas` on what has changed."""
+"""Checks the invariants in `replicas` whenever the state of a partition replica changes."""
 
 from __future__ import annotations
 
@@ -24,12 +24,12 @@ from raftkafka.storage.config import LogConfig
 from raftkafka.transaction.coordinator import TRANSACTIONS_TOPIC
 
 Quorum = tuple[object, ...]
-"""What a leader waits for, and what the metadata says that it should."""
+"""The replicas that a leader waits for, together with the metadata that determines which ones it must wait for."""
 
 
 @attrs.define(eq=False)
 class _Replica:
-    """A hosted replica as it was when it was last looked at."""
+    """The state of a hosted replica at the last check."""
 
     name: str
     memory: PartitionMemory
@@ -40,7 +40,7 @@ class _Replica:
 
 
 class ReplicaEye:
-    """Of one process. `memory` is shared by all."""
+    """Checks the replicas of one process. All checkers share `memory`."""
 
     def __init__(
         self,
@@ -73,12 +73,12 @@ class ReplicaEye:
         self._share_eye = share_eye
         self._compaction_checker = compaction_checker
         self.touched: dict[Partition, None] = {}
-        """What `look` is to look at."""
+        """The partitions that have changed since the last check."""
         self._seen: dict[Partition, _Replica] = {}
         parts.replicas.on_processed = self._note_touched
 
     def look(self) -> None:
-        """The node has settled."""
+        """Checks the changed replicas after the node has processed an event."""
         touched, self.touched = self.touched, {}
         for partition in touched:
             if self._hosted.get(partition.key) is not partition:
@@ -98,7 +98,7 @@ class ReplicaEye:
         self._transaction_eye.settled()
 
     def _cleaned(self, partition: Partition, replica: _Replica, view: ReplicaView) -> None:
-        """The cleaner has finished a round, or this process has just opened the log."""
+        """Checks a compacted log after a cleaner round, or after this process has opened it."""
         replica.clean_end_offset = partition.log.clean_end_offset
         self._read_log(partition, view, replica.memory, is_first=False)
         self._compaction_checker.check(view, replica.memory, replica.memory.mirrors[self._node_id], partition.log)
@@ -107,11 +107,11 @@ class ReplicaEye:
         self.touched.update(dict.fromkeys(partitions))
 
     def _moved(self, partition: Partition, replica: _Replica) -> None:
-        """The log is in another directory than before."""
+        """Checks a log that has moved to another directory."""
         replica.directory = partition.log.directory
         mirror = replica.memory.mirrors.get(self._node_id)
         if mirror is None or replica.view is None or replica.view.log_end_offset != partition.log.log_end_offset:
-            return  # there is nothing to compare it with
+            return  # there is no earlier state to compare with
         if replica.memory.is_compacted:
             return  # the cleaner may have removed batches since the mirror read them; the compaction invariants check the contents
         start_offset, before = partition.log.log_start_offset, mirror.batches
@@ -124,12 +124,12 @@ class ReplicaEye:
         )
 
     def ended(self) -> None:
-        """The process has ended: its replicas are logs on a disk now."""
+        """Discards the replicas' views after the process has exited. Their logs remain on disk."""
         for replica in self._seen.values():
             replica.memory.views.pop(self._node_id, None)
 
     def lost_bytes(self) -> None:
-        """The disk of the process that has ended has lost something."""
+        """Rereads and checks the logs of an exited process after its disk has lost data."""
         for partition, replica in self._seen.items():
             mirror = replica.memory.mirrors.get(self._node_id)
             if mirror is not None:
@@ -137,7 +137,7 @@ class ReplicaEye:
                 replicas.no_global_loss(replica.name, replica.memory)
 
     def _removed(self, partition: Partition) -> None:
-        """The replica is hosted here no longer."""
+        """Forgets a replica that this broker no longer hosts."""
         if self._seen.pop(partition, None) is None or partition.key in self._hosted:
             return
         memory = self._memory.partition(partition.key)
@@ -193,7 +193,7 @@ class ReplicaEye:
             replicas.deletion_needs_a_reason(view, memory)
 
     def _leads(self, replica: _Replica, view: ReplicaView, *, log_or_commit_changed: bool) -> None:
-        """The replica leads: what holds of a leader goes on to hold while it appends and nothing else happens."""
+        """Checks the leader invariants. Appends alone cannot violate them, so they are checked only when other state changes."""
         memory = replica.memory
         quorum = (view.isr, view.maximal_isr, view.min_isr, view.is_pending, view.leader_epoch, memory.registration, memory.unclean)
         is_other = quorum != replica.quorum
@@ -246,7 +246,7 @@ class ReplicaEye:
                 self._elected(view, memory)
         replicas.fetcher_sanity(view, self._manager.fetched_from(memory.key))
         registration = memory.registration
-        # A change that was committed together with the deletion of its topic is in no image.
+        # A change that was committed together with the deletion of its topic appears in no metadata image.
         if registration is not None and memory.key.topic_id in self._memory.image.topics.by_id:
             raft.answered_is_committed(view.name, view.node_id, view.partition_epoch, registration.partition_epoch)
 
@@ -270,7 +270,7 @@ class ReplicaEye:
                 replicas.high_watermark_needs_the_isr(before, view, memory)
         mirror = memory.mirrors.get(self._node_id)
         if memory.is_compacted:
-            pass  # what is left of its batches is no longer what was committed
+            pass  # compacted batches differ from the batches that were committed
         elif mirror is not None and not memory.unclean:
             start_offset = max(before.high_watermark if before is not None else 0, view.log_start_offset)
             replicas.committed_prefix(view, mirror.between(start_offset, view.high_watermark), memory)
@@ -293,12 +293,12 @@ class ReplicaEye:
         return self._memory.is_registered(self._node_id)
 
     def _note_caught_up(self, view: ReplicaView, memory: PartitionMemory) -> None:
-        """A replica that was restarted uncleanly has caught up again."""
+        """Records that a replica has caught up after an unclean restart."""
         if memory.key in self._process.owes and memory.has_caught_up(view):
             del self._process.owes[memory.key]
 
     def _note_complete_followers(self, memory: PartitionMemory) -> None:
-        """A replica that begins to lead finds others that have all it has: of an empty log they show nothing more when they fetch."""
+        """Records which followers of a new leader have already caught up. If the log is empty, their fetches change nothing observable."""
         for node_id, process in self._memory.processes.items():
             other = memory.views.get(node_id)
             if memory.key in process.owes and other is not None and memory.has_caught_up(other):

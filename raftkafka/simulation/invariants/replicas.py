@@ -1,7 +1,8 @@
-"""What replicas of a partition must never do: D1 to D7, D11 to D13, D16, D17 of docs/invariants.md.
+"""Invariants of partition replication: D1 to D7, D11 to D13 and D16 to D18 of docs/invariants.md.
 
-"Committed" is everything below the true high watermark, the highest that any leader ever had. An unclean election, where a topic allows
-it or where all that were eligible have lost their disks, takes back what the elected leader lacks: that is what it says.
+A record is "committed" if it is below the true high watermark, which is the highest high watermark that any leader ever had. An unclean
+election may happen if the topic allows it or if all eligible replicas have lost their disks. After it, the records that the new leader is
+missing no longer count as committed.
 """
 
 from __future__ import annotations
@@ -27,9 +28,9 @@ def _is_current_leader(view: ReplicaView, memory: PartitionMemory) -> bool:
 
 @invariant("D1", "leader-completeness")
 def leader_completeness(view: ReplicaView, memory: PartitionMemory) -> Breach | None:
-    """The running leader that the newest metadata names holds everything that was committed.
+    """The current leader, according to the latest metadata, has all committed records.
 
-    Hazard: committed records are lost by an election.
+    Hazard: an election loses committed records.
     Source: Vanlightly's Kafka specification, LeaderCompleteness.
     """
     if not _is_current_leader(view, memory):
@@ -49,10 +50,10 @@ def leader_completeness(view: ReplicaView, memory: PartitionMemory) -> Breach | 
 
 @invariant("D1a", "acknowledged-is-committed")
 def acknowledged_is_committed(end_offset: int, name: str, memory: PartitionMemory) -> Breach | None:
-    """What a client is told with acks=all is below the true high watermark when it is told.
+    """Records that are acknowledged with acks=all are already committed when the producer receives the response.
 
-    Hazard: the leader dies before anybody else has the records, and its successor lacks what was promised.
-    Source: Kafka's producer setting `acks`.
+    Hazard: the leader fails before the records are replicated, so its successor is missing acknowledged records.
+    Source: Kafka's producer config `acks`.
     """
     if end_offset <= memory.true_high_watermark:
         return None
@@ -62,11 +63,11 @@ def acknowledged_is_committed(end_offset: int, name: str, memory: PartitionMemor
 
 @invariant("D2", "leader-candidate-completeness")
 def leader_candidate_completeness(view: ReplicaView, memory: PartitionMemory) -> Breach | None:
-    """Every running member of the ISR and the ELR holds all that was committed.
+    """Every running member of the ISR and the ELR has all committed records.
 
-    Those of the newest metadata are meant, as far as that knows their processes.
+    This refers to the members in the latest metadata whose current process is registered.
 
-    Hazard: an election picks a replica that lacks committed records.
+    Hazard: an election picks a replica that is missing committed records.
     Source: Vanlightly's Kafka specification, LeaderCandidateCompleteness; KIP-966.
     """
     registration = memory.registration
@@ -82,11 +83,11 @@ def leader_candidate_completeness(view: ReplicaView, memory: PartitionMemory) ->
 
 @invariant("D3", "replication-quorum-superset")
 def replication_quorum_superset(view: ReplicaView, memory: PartitionMemory) -> Breach | None:
-    """A leader whose ISR is not below its minimum waits for every member of the ISR and the ELR in the newest metadata.
+    """While its ISR has at least min.insync.replicas members, a leader waits for every ISR and ELR member in the latest metadata.
 
-    This is asked of a leader of the current epoch. When it has nothing pending it waits for exactly its ISR.
+    This applies to the leader of the current epoch. If no ISR change is pending, it waits for exactly its ISR.
 
-    Hazard: the high watermark advances on fewer replicas than may be elected.
+    Hazard: the high watermark advances without a replica that is eligible for election.
     Source: KIP-497; Vanlightly's Kafka specification, 6.5.2.
     """
     registration = memory.registration
@@ -106,10 +107,10 @@ def replication_quorum_superset(view: ReplicaView, memory: PartitionMemory) -> B
 
 @invariant("D3a", "high-watermark-needs-the-isr")
 def high_watermark_needs_the_isr(before: ReplicaView, view: ReplicaView, memory: PartitionMemory) -> Breach | None:
-    """A leader's high watermark moves only while its ISR has min.insync.replicas members, and to no offset that a running member of it
-    has not reached.
+    """A leader's high watermark advances only while the ISR has at least min.insync.replicas members, and never beyond the log end offset
+    of a running ISR member.
 
-    Hazard: what counts as committed is held by one replica alone, and another one is eligible.
+    Hazard: a committed record exists on only one replica, while another replica is eligible for election.
     Source: KIP-966, part 1.
     """
     if not (before.leads and view.leads and before.leader_epoch == view.leader_epoch and view.high_watermark > before.high_watermark):
@@ -135,9 +136,9 @@ def high_watermark_needs_the_isr(before: ReplicaView, view: ReplicaView, memory:
 
 @invariant("D4", "log-matching")
 def log_matching(view: ReplicaView, new: Sequence[Batch], previous: Batch | None, memory: PartitionMemory) -> Breach | None:
-    """Two logs that have a batch with the same offset and leader epoch have the same batch there, and the same one before it.
+    """If two logs have a batch with the same offset and leader epoch, those batches are identical, and so are the preceding batches.
 
-    Hazard: replicas differ for ever, and nothing tells them apart.
+    Hazard: replicas diverge permanently, and the divergence is undetectable.
     Source: KIP-101; the Raft paper, figure 3.
     """
     known_batches = memory.batches
@@ -158,9 +159,9 @@ def log_matching(view: ReplicaView, new: Sequence[Batch], previous: Batch | None
 
 @invariant("D4a", "committed-prefix")
 def committed_prefix(view: ReplicaView, batches: Sequence[Batch], memory: PartitionMemory) -> Breach | None:
-    """Below its high watermark every replica has the batches that were committed, and no others.
+    """Below its high watermark, every replica has exactly the committed batches.
 
-    Hazard: a consumer reads at one replica what it does not find at another.
+    Hazard: a consumer reads different records from different replicas.
     Source: KIP-101.
     """
     committed = memory.committed
@@ -179,10 +180,10 @@ def committed_prefix(view: ReplicaView, batches: Sequence[Batch], memory: Partit
 
 @invariant("D5", "consistent-read")
 def consistent_read(offset: int, value: int, name: str, memory: PartitionMemory) -> Breach | None:
-    """What a consumer is given is committed, and every consumer that is given an offset is given the same record.
+    """Consumers receive only committed records, and all consumers receive the same record at each offset.
 
-    Hazard: a consumer acts on a record that is cut off later.
-    Source: Kafka's replication, "committed".
+    Hazard: a consumer acts on a record that is later truncated.
+    Source: Kafka's replication design (the definition of "committed").
     """
     if offset >= memory.true_high_watermark and not memory.unclean:
         text = f"{name}: a consumer was given offset {offset}, and only those below {memory.true_high_watermark} are committed"
@@ -195,9 +196,9 @@ def consistent_read(offset: int, value: int, name: str, memory: PartitionMemory)
 
 @invariant("D6", "no-global-loss")
 def no_global_loss(name: str, memory: PartitionMemory) -> Breach | None:
-    """What was committed is in the log of some replica while at most min.insync.replicas - 1 machines have lost unsynced bytes.
+    """A committed record survives on at least one replica if at most min.insync.replicas - 1 machines have lost unsynced data.
 
-    That replica need not be running.
+    That replica does not have to be running.
 
     Hazard: data loss.
     Source: KIP-966 (the last replica standing).
@@ -218,15 +219,15 @@ def no_global_loss(name: str, memory: PartitionMemory) -> Breach | None:
 
 
 def _starts_behind(mirror: LogMirror, batch: Batch) -> bool:
-    """Retention has deleted it."""
+    """Returns whether the log starts after this batch, which means that the batch was deleted."""
     return bool(mirror.batches) and mirror.batches[0].base_offset > batch.base_offset
 
 
 @invariant("D7", "applied-high-watermark-monotonic")
 def high_watermark_monotonic(before: ReplicaView, view: ReplicaView, memory: PartitionMemory) -> Breach | None:
-    """The high watermark of a process's replica never goes back, unless an unclean election took records away.
+    """Within one process, a replica's high watermark never decreases, except after an unclean election.
 
-    Hazard: what was committed counts as uncommitted again: consumers that have read it find that it is not there.
+    Hazard: committed records become uncommitted again, so consumers can no longer read records that they have already seen.
     Source: KAFKA-8325.
     """
     if view.high_watermark >= before.high_watermark or memory.unclean_epoch >= 0:
@@ -237,12 +238,12 @@ def high_watermark_monotonic(before: ReplicaView, view: ReplicaView, memory: Par
 
 @invariant("D7a", "latest-never-goes-back")
 def latest_never_goes_back(name: str, leader_epoch: int, end_offset: int, told_before: Mapping[int, int]) -> Breach | None:
-    """Who asks a leader where a partition ends is told no less than the leaders of this and of earlier epochs have told.
+    """The latest offset that ListOffsets returns is never lower than one returned earlier in the same or an earlier leader epoch.
 
-    `told_before`: what they had told before it was asked, by epoch. A leader that does not know yet that it was deposed may tell less: it
-    answers for the past.
+    `told_before` holds the offsets that were returned before this request was sent, by epoch. A leader that does not yet know that it was
+    deposed may return less than its successor.
 
-    Hazard: who was told 100 is told 90 later, and misses what was acknowledged in between.
+    Hazard: a client receives end offset 100 and later 90, and misses the acknowledged records in between.
     Source: KIP-207.
     """
     for epoch, told in told_before.items():
@@ -254,9 +255,9 @@ def latest_never_goes_back(name: str, leader_epoch: int, end_offset: int, told_b
 
 @invariant("D11", "one-leader-per-epoch")
 def one_leader_per_epoch(view: ReplicaView, memory: PartitionMemory) -> Breach | None:
-    """One broker leads a partition in a leader epoch.
+    """A partition has at most one leader in each leader epoch.
 
-    Hazard: split brain: two brokers append under the same epoch.
+    Hazard: two brokers append in the same epoch (split brain).
     Source: KIP-101.
     """
     first = memory.leaders.setdefault(view.leader_epoch, view.node_id)
@@ -270,10 +271,10 @@ def one_leader_per_epoch(view: ReplicaView, memory: PartitionMemory) -> Breach |
 def sound_log(
     view: ReplicaView, new: Sequence[Batch], previous: Batch | None, damaged: Batch | None, *, is_dense: bool = True
 ) -> Breach | None:
-    """Offsets are dense (where nothing is compacted), leader epochs never decrease from batch to batch, and every batch fits its checksum.
+    """Offsets have no gaps unless the log is compacted, leader epochs never decrease along the log, and every batch has a valid checksum.
 
-    Hazard: a corrupt log: a torn batch is served, or followers copy a damaged one.
-    Source: the format of Apache Kafka's files.
+    Hazard: a torn or corrupt batch is served to consumers or replicated to followers.
+    Source: Apache Kafka's log format.
     """
     if damaged is not None:
         text = f"{view.name}: the log of n{view.node_id} holds a batch at {damaged.base_offset} that does not fit its checksum"
@@ -296,9 +297,9 @@ def sound_log(
 
 @invariant("D13", "fetcher-sanity")
 def fetcher_sanity(view: ReplicaView, fetched_from: Sequence[NodeId]) -> Breach | None:
-    """A broker fetches what it leads from nobody, and what it follows from its leader alone.
+    """A follower fetches only from the partition's leader, and a leader does not fetch the partition.
 
-    Hazard: the same records are appended twice, or a follower follows nobody.
+    Hazard: the same records are appended twice, or a follower stops replicating.
     Source: Kafka's ReplicaManager.
     """
     wanted: tuple[int, ...] = () if view.leads or view.leader_id == NO_NODE else (view.leader_id,)
@@ -310,9 +311,9 @@ def fetcher_sanity(view: ReplicaView, fetched_from: Sequence[NodeId]) -> Breach 
 
 @invariant("D16", "producers-follow-from-the-log")
 def producers_follow_from_the_log(view: ReplicaView, derived: Mapping[int, Producer], known: Mapping[int, Producer]) -> Breach | None:
-    """A new leader knows of each producer in its log what the log says: epoch, last sequence, and where that is.
+    """A new leader's producer state (epoch, last sequence number and last offset) matches its log.
 
-    Hazard: a batch that is sent again after a failover is appended again.
+    Hazard: a batch that is retried after a failover is duplicated.
     Source: KIP-98.
     """
     for producer_id, producer in derived.items():
@@ -329,9 +330,9 @@ def producers_follow_from_the_log(view: ReplicaView, derived: Mapping[int, Produ
 
 @invariant("D18", "deletion-needs-a-reason")
 def deletion_needs_a_reason(view: ReplicaView, memory: PartitionMemory) -> Breach | None:
-    """Where nothing expires, no replica's log starts behind what somebody has asked to be deleted.
+    """If retention does not apply, a log start offset advances only as far as a DeleteRecords request specified.
 
-    Hazard: committed records are gone, and nobody is told.
+    Hazard: committed records are silently deleted.
     Source: KIP-107.
     """
     if view.log_start_offset <= memory.deletable_end or memory.unclean:
@@ -342,9 +343,9 @@ def deletion_needs_a_reason(view: ReplicaView, memory: PartitionMemory) -> Breac
 
 @invariant("D18a", "deleted-in-every-electable-log")
 def deleted_in_every_electable_log(offset: int, name: str, memory: PartitionMemory) -> Breach | None:
-    """When a deletion is answered, the log of every running member of the ISR starts no earlier, unless a machine lost something.
+    """When DeleteRecords succeeds, every running ISR member has advanced its log start offset, unless a machine has lost data.
 
-    Hazard: the records are there again after the next election.
+    Hazard: deleted records reappear after the next election.
     Source: KIP-107 ("the low watermark of all live replicas").
     """
     registration = memory.registration
@@ -359,11 +360,11 @@ def deleted_in_every_electable_log(offset: int, name: str, memory: PartitionMemo
 
 @invariant("D17", "offsets-in-order")
 def offsets_in_order(view: ReplicaView) -> Breach | None:
-    """Log start <= high watermark <= log end.
+    """Log start offset <= high watermark <= log end offset.
 
-    The last stable offset is the high watermark while there are no transactions.
+    Without transactions, the last stable offset equals the high watermark.
 
-    Hazard: consumers are shown what is not there, or not committed.
+    Hazard: consumers are offered records that do not exist or are not committed.
     Source: KIP-107 (nothing above the high watermark is deleted).
     """
     if view.log_start_offset <= view.high_watermark <= view.log_end_offset:

@@ -1,7 +1,7 @@
-"""Invariants that say no more than a rule does: they are silent while the rule is broken on purpose.
+"""Invariants that merely restate a safety rule. They are not checked while that rule is disabled.
 
-That a node without pre-votes asks for none is no discovery. What comes of a broken rule is, and to see that the run must go on. Where the
-invariant is the only thing that notices, it stays.
+Such an invariant would fail at once and end the run before the real damage, such as data loss, becomes visible. An invariant is not listed
+here if it is the only check that detects the disabled rule.
 """
 
 from __future__ import annotations
@@ -24,5 +24,5 @@ RESTATED: Mapping[Rule, tuple[str, ...]] = {
 
 
 def restated_by(rules: Iterable[Rule]) -> frozenset[str]:
-    """The ids of the invariants that are silent while these rules are broken."""
+    """Returns the ids of the invariants to ignore while these rules are disabled."""
     return frozenset(each for rule in rules for each in RESTATED.get(rule, ()))

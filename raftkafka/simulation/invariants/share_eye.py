@@ -1,4 +1,4 @@
-"""Holds what members of share groups are told against what was told before, and share coordinators against the log of their states."""
+"""Checks share groups: each delivery against earlier deliveries, and each share coordinator against its log."""
 
 from __future__ import annotations
 
@@ -17,15 +17,15 @@ from raftkafka.simulation.workload.share_book import NO_LEADERSHIP, GivenRecords
 
 
 class ShareStateEye:
-    """Replays the committed part of `__share_group_state`. Of a whole world."""
+    """Replays the committed records of `__share_group_state`, and compares the result with all share coordinators."""
 
     def __init__(self) -> None:
         self.is_lost = False
-        """Whether an unclean election has taken some away: then members may be given again what they were done with."""
+        """Whether an unclean election may have lost share state. Acknowledged records may then be delivered again."""
         self._replays: dict[int, tuple[ShareStates, int]] = {}
 
     def look(self, view: ReplicaView, memory: PartitionMemory, mirror: LogMirror, coordinator: ShareCoordinator) -> None:
-        """The leader of a partition of the topic has changed, and perhaps its high watermark has moved."""
+        """Checks the leader of a `__share_group_state` partition after its state, such as its high watermark, has changed."""
         self.is_lost |= memory.unclean_epoch >= 0
         if self.is_lost:
             return
@@ -44,20 +44,20 @@ class ShareStateEye:
                 shares.live_share_states_are_the_replay(partition, view.node_id, shard.state.states, states.states)
 
     def is_done_up_to(self, partition: PartitionKey, offset: int) -> bool:
-        """Whether every group that has read the partition is done with all before an offset."""
+        """Returns whether every share group that reads the partition has completed all records below `offset`."""
         found = [state for states, _ in self._replays.values() for key, state in states.states.items() if key.partition == partition]
         return self.is_lost or all(state.start_offset >= offset for state in found)
 
 
 class ShareMemberEye:
-    """Hears what the members of a share group are told."""
+    """Checks the responses that share group members receive."""
 
     def __init__(self, clients: ClientEye, states: ShareStateEye) -> None:
         self._clients = clients
         self._states = states
         self._given: dict[Slot, dict[int, GivenRecords]] = {}
         self._deliveries: dict[Slot, dict[tuple[int, int], GivenRecords]] = {}
-        """By offset and delivery count."""
+        """The deliveries in each partition, by (offset, delivery count)."""
         self._done_us: dict[Slot, dict[int, int]] = {}
 
     def leadership(self, slot: Slot, node_id: int) -> int:

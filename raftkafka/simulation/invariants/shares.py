@@ -1,4 +1,4 @@
-"""What share groups must never do: S1 to S4 and T11d of docs/invariants.md."""
+"""Invariants of share groups: S1 to S4 and T11d of docs/invariants.md."""
 
 from __future__ import annotations
 
@@ -14,12 +14,12 @@ from raftkafka.simulation.workload.share_book import NO_LEADERSHIP, GivenRecords
 
 @invariant("S1", "one-holder-of-a-record")
 def one_holder_of_a_record(offset: int, before: GivenRecords, given: GivenRecords, leadership: int, now_us: int) -> Breach | None:
-    """While the lock of a record holds, nobody else is given the record.
+    """A record is not delivered again while a member holds its acquisition lock.
 
-    A lock holds for its time in one leadership, until its member speaks or its connection closes. `leadership` is that of the broker which
-    has given the record again.
+    A lock lasts until it expires, the leader changes, the member acknowledges the record, or the member's connection closes. `leadership`
+    is the current leader epoch of the broker that redelivered the record.
 
-    Hazard: two consumers work on the same job.
+    Hazard: two consumers process the same record at the same time.
     Source: KIP-932 (acquisition locks).
     """
     same_leader = given.node_id == before.node_id and before.leadership == given.leadership == leadership != NO_LEADERSHIP
@@ -32,9 +32,9 @@ def one_holder_of_a_record(offset: int, before: GivenRecords, given: GivenRecord
 
 @invariant("S2", "done-is-done")
 def done_is_done(offset: int, done_us: int, given: GivenRecords) -> Breach | None:
-    """A record that a member has accepted or rejected, and that a broker has confirmed, is given to nobody again.
+    """Once a broker has confirmed that a record was accepted or rejected, that record is never delivered again.
 
-    Hazard: a job is done twice although its end was written.
+    Hazard: a record is processed twice although its acknowledgement was confirmed.
     Source: KIP-932 (the share coordinator's durable state).
     """
     if given.asked_us <= done_us:
@@ -45,9 +45,9 @@ def done_is_done(offset: int, done_us: int, given: GivenRecords) -> Breach | Non
 
 @invariant("S3", "everything-is-read")
 def everything_is_read(unread: Sequence[str]) -> Breach | None:
-    """In the end members of a share group have accepted or rejected every record.
+    """The members of a share group eventually accept or reject every record.
 
-    Hazard: a job is lost.
+    Hazard: a record is never processed.
     Source: KIP-932 (at-least-once delivery).
     """
     if not unread:
@@ -57,13 +57,14 @@ def everything_is_read(unread: Sequence[str]) -> Breach | None:
 
 @invariant("S4", "every-delivery-counts")
 def every_delivery_counts(offset: int, before: GivenRecords, given: GivenRecords, leadership: int) -> Breach | None:
-    """While a broker leads a partition, it gives a record out with another delivery count each time.
+    """Within one leader epoch, each delivery of a record has a different delivery count.
 
-    `before` is what was given with the same count. Members hear of deliveries in any order, and not of all: so they cannot ask for one
-    more each time. Nor can anybody once the connection of `before` is closed: the broker may have begun anew since. A new leader may count
-    from less, since a delivery under way is not written. `leadership` is that of the broker which has given the record again.
+    `before` is the earlier delivery with the same count. The check cannot require consecutive counts, because responses may be lost or
+    reordered. It does not apply once the connection of `before` has closed, because the broker may have restarted. A new leader may reuse a
+    count, because in-flight deliveries are not persisted. `leadership` is the current leader epoch of the broker that redelivered the
+    record.
 
-    Hazard: a record that ends its consumers is given out for ever.
+    Hazard: a poison message is redelivered forever.
     Source: KIP-932 (group.share.delivery.count.limit).
     """
     same_leader = given.node_id == before.node_id and before.leadership == given.leadership == leadership != NO_LEADERSHIP
@@ -77,9 +78,9 @@ def every_delivery_counts(offset: int, before: GivenRecords, given: GivenRecords
 def live_share_states_are_the_replay(
     partition: int, node_id: int, live: Mapping[ShareKey, ShareState], replayed: Mapping[ShareKey, ShareState]
 ) -> Breach | None:
-    """When all that it has written is committed, the states of a share coordinator are what replaying the log gives.
+    """Once all its writes are committed, a share coordinator's state equals the result of replaying its log.
 
-    Hazard: a failover changes what members are done with.
+    Hazard: a failover changes which records count as acknowledged.
     Source: redpanda#31483.
     """
     for key in dict.fromkeys((*live, *replayed)):

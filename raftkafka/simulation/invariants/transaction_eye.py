@@ -1,4 +1,4 @@
-"""Replays the committed `__transaction_state` beside the coordinators, and holds against it what leaders append and clients hear."""
+"""Replays the committed records of `__transaction_state`, and checks coordinators, leader appends and client responses against them."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ from raftkafka.transaction.values import EPOCH_FOR_EACH, Transaction
 
 
 class _Replay:
-    """One partition of the topic, replayed up to `end_offset`."""
+    """The state of one partition of `__transaction_state`, replayed up to `end_offset`."""
 
     def __init__(self, memory: PartitionMemory) -> None:
         self.memory = memory
@@ -33,7 +33,7 @@ class _Replay:
 
 @attrs.define(eq=False)
 class _Appended:
-    """What the leader of a partition has appended in its epoch, as far as it was looked at."""
+    """The offset up to which a leader's appends in its epoch have been examined."""
 
     leader_epoch: int
     end_offset: int = 0
@@ -41,7 +41,7 @@ class _Appended:
 
 @attrs.frozen
 class _Noted:
-    """A batch of a transaction that a leader has appended, or a marker."""
+    """A transactional batch or marker that a leader has appended and that has yet to be checked."""
 
     where: str
     key: PartitionKey
@@ -51,33 +51,33 @@ class _Noted:
 
 
 class TransactionEye:
-    """Of a whole world."""
+    """Checks all transactions in the cluster."""
 
     def __init__(self) -> None:
         self._replays: dict[PartitionKey, _Replay] = {}
         self._newest: dict[int, Transaction] = {}
-        """What the log says last of each producer id."""
+        """The latest committed transaction state for each producer id."""
         self._decisions: dict[int, Marker] = {}
-        """The marker of the last transaction of each producer that was decided: another object for each."""
+        """The expected marker for each producer's last decided transaction. Each transaction has a distinct object."""
         self._has_marker: dict[tuple[PartitionKey, int], Marker] = {}
-        """The decision whose marker a partition has last, by producer."""
+        """The decision whose marker was written last, by (partition, producer id)."""
         self._appended: dict[PartitionKey, _Appended] = {}
         self._open: dict[tuple[PartitionKey, int], None] = {}
-        """The producers with an open transaction in a partition."""
+        """The (partition, producer id) pairs that have an open transaction."""
         self._noted: list[_Noted] = []
-        """What was appended and not looked at yet."""
+        """The appends that have yet to be checked."""
         self._meant = MeantTransactions()
         self._lost = False
 
     def listen(self, meant: MeantTransactions) -> None:
-        """From now on what clients mean is known, and what they hear is checked."""
+        """Starts tracking the transactions that clients intend, and checking the responses that they receive."""
         self._meant = meant
         meant.commit_answered, meant.position_told = self._commit_answered, self._position_told
 
-    # --- the log of transactions
+    # --- the transaction log
 
     def look(self, view: ReplicaView, memory: PartitionMemory, mirror: LogMirror, coordinator: TransactionCoordinator) -> None:
-        """The leader of a partition of the topic has changed, and perhaps its high watermark has moved."""
+        """Checks the leader of a `__transaction_state` partition after its state, such as its high watermark, has changed."""
         self._lost |= memory.unclean_epoch >= 0
         if self._lost:
             return
@@ -102,7 +102,7 @@ class TransactionEye:
                 self._replay(replay.state, entry)
 
     def _catch_up(self) -> None:
-        """What is committed in this moment may lie in a log that was not looked at since."""
+        """Replays records that were just committed, which may be in a log that has not been examined since."""
         for replay in self._replays.values():
             for mirror in replay.memory.mirrors.values():
                 self._go_on(replay, mirror)
@@ -130,15 +130,15 @@ class TransactionEye:
             meant.is_committed = True
 
     def has_own_epoch(self, producer_id: int) -> bool:
-        """Whether the producer has an epoch for each transaction, as far as is known."""
+        """Returns whether the producer is known to bump its epoch for each transaction (KIP-890)."""
         self._catch_up()
         transaction = self._newest.get(producer_id)
         return transaction is not None and transaction.client_version >= EPOCH_FOR_EACH
 
-    # --- what leaders append
+    # --- appends by partition leaders
 
     def appended(self, view: ReplicaView, memory: PartitionMemory, mirror: LogMirror, new: Sequence[Batch]) -> None:
-        """A leader's log has these batches more. What a leader of the past takes is not looked at: it is never committed."""
+        """Queues a leader's new batches for checking. Appends by a deposed leader are ignored, because they are never committed."""
         registration = memory.registration
         if self._lost or not self._replays or registration is None:
             return
@@ -157,7 +157,7 @@ class TransactionEye:
             producer = (key, header.producer_id)
             if header.is_control:
                 marker = read_end_transaction_marker(data, position)
-                if marker is not None:  # what it has ended may be over for its coordinator, too, by now
+                if marker is not None:  # the coordinator may already have completed the transaction, so skip its batches
                     self._noted = [each for each in self._noted if each.marker or (each.key, each.header.producer_id) != producer]
                     ending = Marker(header.producer_id, header.producer_epoch, marker.control_type is ControlType.COMMIT)
                     self._noted.append(_Noted(where, key, header, ending, producer in self._open))
@@ -167,7 +167,9 @@ class TransactionEye:
                 self._noted.append(_Noted(where, key, header))
 
     def settled(self) -> None:
-        """All replicas of the node were looked at: the decision may have been committed in the same moment as its markers were written."""
+        """Checks the queued appends after all replicas of the node were examined, since one step may commit a decision and write its
+        markers.
+        """
         if not self._noted:
             return
         noted, self._noted = self._noted, []
@@ -186,7 +188,7 @@ class TransactionEye:
             if decision is not None:
                 self._has_marker[each.key, producer_id] = decision
 
-    # --- what clients hear
+    # --- responses to clients
 
     def _commit_answered(self, meant: MeantTransaction) -> None:
         self._catch_up()

@@ -1,7 +1,7 @@
-"""What transactions promise, seen from outside: T4 to T9 of docs/invariants.md.
+"""Invariants of transactions: T4 to T9 of docs/invariants.md.
 
-The decisions are those in the committed part of `__transaction_state`. T6, T8 and T9 are looked at when all has been read back in the end;
-what makes them true is looked at whenever it happens.
+A transaction is "decided" when its prepare record is committed in `__transaction_state`. T6, T8 and T9 are checked at the end of a run,
+when all records have been read back. Their supporting invariants are checked continuously.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ from raftkafka.transaction.values import Transaction
 
 
 class Marker(NamedTuple):
-    """The end of a transaction in one partition."""
+    """A COMMIT or ABORT marker, which ends a transaction in one partition."""
 
     producer_id: int
     producer_epoch: int
@@ -30,9 +30,9 @@ class Marker(NamedTuple):
 
 @invariant("T4", "decided-before-markers")
 def decided_before_markers(where: str, offset: int, marker: Marker, decision: Marker | None) -> Breach | None:
-    """A COMMIT marker is written only when the decision to commit is replicated.
+    """A COMMIT marker is written only after the decision to commit is replicated in the transaction log.
 
-    Hazard: the coordinator dies, its successor knows of no decision and aborts: half of the transaction is committed.
+    Hazard: the coordinator fails and its successor aborts the transaction, which leaves it partly committed.
     Source: KIP-98 (the transaction log is written first).
     """
     if not marker.commits or marker == decision:
@@ -43,9 +43,9 @@ def decided_before_markers(where: str, offset: int, marker: Marker, decision: Ma
 
 @invariant("T4a", "answered-commit-is-decided")
 def answered_commit_is_decided(meant: MeantTransaction) -> Breach | None:
-    """When a producer hears that its transaction is committed, that decision is replicated.
+    """A producer's commit succeeds only after the decision to commit is replicated in the transaction log.
 
-    Hazard: the coordinator dies, and what was told to be done is undone.
+    Hazard: the coordinator fails, and a transaction that was reported as committed is aborted.
     Source: KIP-98.
     """
     if meant.is_committed:
@@ -55,9 +55,9 @@ def answered_commit_is_decided(meant: MeantTransaction) -> Breach | None:
 
 @invariant("T6", "committed-as-a-whole")
 def committed_as_a_whole(wrong: Sequence[str]) -> Breach | None:
-    """Who reads what is committed finds all of each committed transaction once, and nothing of any other.
+    """A `read_committed` consumer receives each record of a committed transaction exactly once, and no record of any other transaction.
 
-    Hazard: half of a transfer is booked; what was aborted is paid.
+    Hazard: only half of a money transfer is applied, or an aborted transfer is paid.
     Source: KIP-98; Jepsen's "torn transactions".
     """
     return Breach("; ".join(wrong[:3]), f"{len(wrong)} transactions are wrong", wrong[0]) if wrong else None
@@ -65,9 +65,9 @@ def committed_as_a_whole(wrong: Sequence[str]) -> Breach | None:
 
 @invariant("T6a", "one-outcome")
 def one_outcome(where: str, offset: int, marker: Marker, decision: Marker | None) -> Breach | None:
-    """No partition aborts its part of a transaction that was decided to be committed.
+    """No partition aborts a transaction that the coordinator has decided to commit.
 
-    Hazard: half of a transfer is booked.
+    Hazard: only half of a money transfer is applied.
     Source: KIP-98.
     """
     if marker.commits or decision is None or not decision.commits or decision.producer_epoch != marker.producer_epoch:
@@ -79,12 +79,12 @@ def one_outcome(where: str, offset: int, marker: Marker, decision: Marker | None
 def known_to_its_coordinator(
     place: TopicPartition, header: BatchHeader, transaction: Transaction | None, *, has_marker: bool = False
 ) -> Breach | None:
-    """A leader takes a transaction's batches only while the coordinator has the partition in that transaction.
+    """A leader appends transactional batches only while the coordinator lists the partition in that transaction.
 
-    What is decided is open until the partition has its marker. By then a fence, or the end of a transaction with an epoch of its own, has
-    given it the next epoch.
+    A decided transaction stays open in a partition until its marker is written there. By then, fencing or the epoch bump of KIP-890 may
+    have increased the epoch by one.
 
-    Hazard: nobody ever ends it, and consumers of committed records wait for ever; or it is committed with the next one.
+    Hazard: a hanging transaction blocks `read_committed` consumers forever, or the batch is committed with the next transaction.
     Source: KIP-890.
     """
     if transaction is not None and place in transaction.partitions:
@@ -98,9 +98,9 @@ def known_to_its_coordinator(
 
 @invariant("T7", "late-ends-end-nothing")
 def late_ends_end_nothing(transactional_id: str, meant: MeantTransaction) -> Breach | None:
-    """A transaction is committed when its producer has asked for that, and not by what was meant for an earlier one.
+    """A transaction is committed only at its producer's request, never by a delayed EndTxn request for an earlier transaction.
 
-    Hazard: the next transaction is committed with what it has written so far; the rest is lost, or becomes another one.
+    Hazard: the next transaction is committed prematurely, and its remaining records are lost or form a separate transaction.
     Source: KIP-890; Jepsen's analysis of Bufstream.
     """
     if meant.is_commit_asked:
@@ -111,9 +111,9 @@ def late_ends_end_nothing(transactional_id: str, meant: MeantTransaction) -> Bre
 
 @invariant("T8", "committed-reads-repeat")
 def reads_are_repeatable(where: str, offset: int, first: int, then: int | None) -> Breach | None:
-    """What a reader of committed records was given is there for every later one.
+    """A record that one `read_committed` consumer has received is also visible to every later one.
 
-    Hazard: a reader acts on a record whose transaction is then aborted.
+    Hazard: a consumer acts on a record whose transaction is later aborted.
     Source: KIP-98 (the last stable offset).
     """
     if first == then:
@@ -123,9 +123,9 @@ def reads_are_repeatable(where: str, offset: int, first: int, then: int | None) 
 
 @invariant("T8a", "held-at-open-transactions")
 def held_at_open_transactions(where: str, offset: int, stable_end_offset: int) -> Breach | None:
-    """A reader of committed records is given nothing from the first open transaction on.
+    """A `read_committed` consumer receives no records at or beyond the last stable offset.
 
-    Hazard: a reader acts on a record whose transaction is then aborted.
+    Hazard: a consumer acts on a record whose transaction is later aborted.
     Source: KIP-98 (the last stable offset).
     """
     if offset < stable_end_offset:
@@ -136,10 +136,10 @@ def held_at_open_transactions(where: str, offset: int, stable_end_offset: int) -
 
 @invariant("T9", "transformed-once")
 def transformed_once(where: str, source: Sequence[int], target: Sequence[int]) -> Breach | None:
-    """What a loop of consuming, transforming and producing has made of a partition is each record of it once, in order.
+    """A consume-transform-produce loop outputs each input record exactly once, in order.
 
-    Hazard: after a crash a record is worked on twice, or never.
-    Source: KIP-447 (offsets count with their transaction).
+    Hazard: after a crash, a record is processed twice or not at all.
+    Source: KIP-447 (offsets are committed with their transaction).
     """
     if list(source) == list(target):
         return None
@@ -150,9 +150,9 @@ def transformed_once(where: str, source: Sequence[int], target: Sequence[int]) -
 
 @invariant("T9a", "offsets-count-with-their-transaction")
 def offsets_count_with_their_transaction(where: str, position: int, made_by: Sequence[MeantTransaction]) -> Breach | None:
-    """Who asks where such a loop is in a partition is told what a committed transaction has said.
+    """OffsetFetch returns a transactional offset only if its transaction has committed.
 
-    Hazard: the transaction is aborted, and its successor goes on behind records that nobody has worked on.
+    Hazard: the transaction aborts, and the next consumer skips records that were never processed.
     Source: KIP-98, KIP-447.
     """
     if any(meant.is_committed for meant in made_by):
@@ -163,9 +163,9 @@ def offsets_count_with_their_transaction(where: str, position: int, made_by: Seq
 
 @invariant("T11c", "live-transactions-are-the-replay")
 def live_transactions_are_the_replay(partition: int, node_id: int, live: TransactionStates, replayed: TransactionStates) -> Breach | None:
-    """When all that it has written is committed, the state of a transaction coordinator is what replaying the log gives.
+    """Once all its writes are committed, a transaction coordinator's state equals the result of replaying its log.
 
-    Hazard: a failover changes what became of a transaction.
+    Hazard: a failover changes the outcome of a transaction.
     Source: redpanda#6018 (a coordinator that forgets an open transaction).
     """
     for transactional_id in dict.fromkeys((*live.transactions, *replayed.transactions)):

@@ -1,4 +1,4 @@
-"""How the voters of the metadata quorum may change: Q16 of docs/invariants.md, in three parts."""
+"""Invariants of membership changes in the metadata quorum: Q16, Q16a and Q16b of docs/invariants.md."""
 
 from __future__ import annotations
 
@@ -12,12 +12,12 @@ from raftkafka.simulation.invariants.registry import Breach, invariant
 
 @invariant("Q16", "one-voter-at-a-time")
 def one_voter_at_a_time(node_id: NodeId, offset: int, before: Sequence[Voter], after: Sequence[Voter]) -> Breach | None:
-    """A change of the voters adds or removes one.
+    """A voter set change adds or removes a single voter.
 
-    A set of voters in a log differs from the one before it there by one voter. The first one of a cluster names all of them. That the
-    directory of a voter becomes known is no change.
+    The first voter set of a cluster may list any number of voters. Recording the directory id of an existing voter does not count as a
+    change.
 
-    Hazard: a majority of the one set meets no majority of the other: two leaders in one epoch.
+    Hazard: majorities of the old and the new set do not overlap, so one epoch can have two leaders.
     Source: the thesis, 4.1; KIP-853.
     """
     names_any = [node_id for node_id, directory in before if directory is None]
@@ -30,9 +30,9 @@ def one_voter_at_a_time(node_id: NodeId, offset: int, before: Sequence[Voter], a
 
 @invariant("Q16a", "changes-wait-for-commit")
 def changes_wait_for_commit(before: RaftView, view: RaftView) -> Breach | None:
-    """A leader changes the voters only when the change before is committed, and an entry of its own epoch.
+    """A leader changes the voter set only after both the previous change and an entry of its own epoch are committed.
 
-    Hazard: two changes that are both open are more than one at a time; without an own entry the one of another leader may be open.
+    Hazard: two uncommitted changes, possibly from different leaders, together change more than one voter.
     Source: the thesis, 4.1; Ongaro, "bug in single-server membership changes" (2015); KIP-853.
     """
     role = view.role
@@ -46,10 +46,10 @@ def changes_wait_for_commit(before: RaftView, view: RaftView) -> Breach | None:
 
 @invariant("Q16b", "leaders-have-a-vote")
 def leaders_have_a_vote(view: RaftView) -> Breach | None:
-    """A node is elected only with a vote of its own, or while the change that takes it away may not be committed.
+    """A node is elected only if it is a voter, or if its removal may not be committed yet.
 
-    Hazard: a node that was removed, or whose disk is not the one with the vote, decides for the cluster.
-    Source: the thesis, 4.2.2; KIP-853 (a wiped disk is another voter).
+    Hazard: a removed node, or a node with a replaced disk, becomes the controller.
+    Source: the thesis, 4.2.2; KIP-853 (a node with a wiped disk is a different voter).
     """
     if view.is_voter or view.last_change >= view.high_watermark:
         return None

@@ -195,7 +195,8 @@ sys.stdin.read()
         ({}, "TLSv1.3"),
         ({"ssl.protocol": "TLSv1.2"}, "TLSv1.2"),
         ({"ssl.enabled.protocols": "TLSv1.2,TLSv1.1,TLSv1"}, "TLSv1.2"),
-        ({"ssl.cipher.suites": "TLS_AES_128_GCM_SHA256"}, "TLS_AES_128_GCM_SHA256"),
+        ({"ssl.cipher.suites": "TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256"}, "ECDHE-ECDSA-AES128-GCM-SHA256"),
+        ({"ssl.cipher.suites": "TLS_AES_256_GCM_SHA384"}, "TLS_AES_256_GCM_SHA384"),
     ],
 )
 def test_librdkafka_obeys_tls_limits(folder: Path, tmp_path: Path, limit: dict[str, str], negotiated: str) -> None:

@@ -1,6 +1,6 @@
-"""The access control lists in the metadata image: who may do what to which resource, and who may not (KIP-11, KIP-290).
+"""The ACLs in the metadata image (KIP-11, KIP-290).
 
-What follows from them for a request is decided elsewhere (`security.authorizer`): this holds only what was set.
+This module only stores and indexes ACLs. `security.authorizer` evaluates them for a request.
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ from raftkafka.metadata.records import Acl, AclRecord
 
 
 class AclResource(enum.IntEnum):
-    """What a rule is about; the numbers are Kafka's, as those of the other enumerations here."""
+    """The type of resource that an ACL applies to. All enums in this module use Kafka's numeric codes."""
 
     UNKNOWN = 0
     ANY = 1
@@ -30,7 +30,7 @@ class AclResource(enum.IntEnum):
 
 
 class Pattern(enum.IntEnum):
-    """Whether a rule names one resource or all whose names begin so. ANY and MATCH are for filters."""
+    """Whether an ACL's resource name is a literal name or a prefix. ANY and MATCH appear only in filters."""
 
     UNKNOWN = 0
     ANY = 1
@@ -66,9 +66,9 @@ class Permission(enum.IntEnum):
 
 
 CLUSTER_NAME = "kafka-cluster"
-"""The name of the one resource of the type CLUSTER."""
+"""The name of the only resource of type CLUSTER."""
 WILDCARD = "*"
-"""As a resource's name, a principal's name, or a host: all of them."""
+"""Matches every resource name, principal name or host."""
 
 _CHUNK_SIZE = 128
 
@@ -86,7 +86,7 @@ class AclSet:  # noqa: PLW1641 (not hashable, like the dictionaries of the image
     """
 
     _by_resource: PersistentMap[_Resource, PersistentMap[str, tuple[Acl, ...]]] = attrs.field(factory=PersistentMap)
-    """The inner maps are by principal."""
+    """The inner maps are keyed by principal."""
     _by_grantee: PersistentMap[_Grantee, PersistentMap[Acl, tuple[int, Acl]]] = attrs.field(factory=PersistentMap)
     """Each ACL with its sequence number."""
     _chunks: PersistentMap[int, tuple[int, tuple[Acl, ...]]] = attrs.field(factory=PersistentMap)
@@ -186,13 +186,13 @@ def _acl_set(acls: Iterable[Acl]) -> AclSet:
 
 @attrs.frozen(kw_only=True)
 class AclsImage:
-    """The rules, in the order in which they came."""
+    """All ACLs, in creation order."""
 
     rules: AclSet = attrs.field(factory=AclSet, converter=_acl_set)
 
 
 class AclsReplay:
-    """Replays records on top of an image, which stays unchanged."""
+    """Replays ACL records on top of an image, which stays unchanged."""
 
     __slots__ = ("_base", "_rules")
 
@@ -204,5 +204,5 @@ class AclsReplay:
         self._rules = self._rules.added(record.acl) if record.present else self._rules.removed(record.acl)
 
     def finish(self) -> AclsImage:
-        """The new image; the same one when nothing has changed."""
+        """Returns the new image, or the base image if nothing changed."""
         return self._base if self._rules is self._base.rules else AclsImage(rules=self._rules)

@@ -1,6 +1,7 @@
-"""The brokers aspect of the metadata image: who is registered, where it listens, whether it is fenced.
+"""The brokers in the metadata image: their registrations, endpoints and fencing state.
 
-Invariants: a broker's `broker_epoch` never decreases; a restart of its process gives a new one, fencing and unfencing keep it.
+Invariant: a broker's `broker_epoch` never decreases. A restart gives it a new epoch, but fencing and unfencing do not.
+
 Sources: KIP-631 (broker registration and fencing), KIP-841 (fenced replicas), KIP-966 (unclean restarts).
 """
 
@@ -34,26 +35,26 @@ class BrokerRegistration:
     fenced: bool = True
     in_controlled_shutdown: bool = False
     directories: tuple[DirectoryId, ...] = ()
-    """Those that work."""
+    """The broker's online log directories."""
     cordoned: tuple[DirectoryId, ...] = ()
-    """Those of them that take no new replicas."""
+    """The online directories that accept no new replicas."""
 
     @property
     def is_active(self) -> bool:
-        """Whether it may lead partitions and be in an ISR."""
+        """Whether the broker may lead partitions and be in an ISR."""
         return not (self.fenced or self.in_controlled_shutdown)
 
     @property
     def takes_replicas(self) -> bool:
-        """Whether a new replica may be placed here: not when all directories are cordoned (KIP-1066)."""
+        """Whether new replicas may be placed on this broker. They may not if all of its directories are cordoned (KIP-1066)."""
         return not self.cordoned or any(directory not in self.cordoned for directory in self.directories)
 
     def has_online(self, directory: DirectoryId) -> bool:
-        """Whether a replica in this directory can be used. One that nobody has assigned yet is wherever its broker has put it."""
+        """Returns whether this directory is online. A replica without an assigned directory is assumed to be online."""
         return directory == NO_DIRECTORY_ID or not self.directories or directory in self.directories
 
     def endpoint(self, listener: str) -> Endpoint | None:
-        """The advertised endpoint of that listener name, if it has one."""
+        """Returns the advertised endpoint of this listener, or None if the broker has no such listener."""
         for endpoint in self.endpoints:
             if endpoint.name == listener:
                 return endpoint
@@ -61,7 +62,7 @@ class BrokerRegistration:
 
 
 class BrokersReplay:
-    """Replays broker records onto a copy of the mapping, which is made at the first one."""
+    """Replays broker records. The first record copies the base mapping, which stays unchanged."""
 
     __slots__ = ("_base", "_brokers", "changed")
 
@@ -77,7 +78,7 @@ class BrokersReplay:
         return self._brokers
 
     def register(self, record: RegisterBrokerRecord, offset: int) -> None:
-        """A registration; a record without an epoch takes its own offset as the broker epoch, as in KRaft."""
+        """Applies a registration. If the record has no broker epoch, its offset becomes the epoch, as in KRaft."""
         self._touch(record.node_id)[record.node_id] = BrokerRegistration(
             node_id=record.node_id,
             broker_epoch=offset if record.broker_epoch < 0 else record.broker_epoch,

@@ -1,9 +1,9 @@
-"""The client quotas aspect of the metadata image: what was set for users, client ids, pairs of them, and IP addresses.
+"""The client quotas in the metadata image, for users, client ids, (user, client id) pairs and IP addresses.
 
-A quota entity names one thing of each of its types, or (None) everybody of that type who has no entity of his own. Which entity's quota
-applies to a client is not here (`broker.quotas`): this holds only what was set.
+A quota entity has one name for each of its types. The name None is the default, which applies when no entity names the client. This module
+only stores the quotas. The broker decides which one applies to a client.
 
-Sources: KIP-13, KIP-124, KIP-546 (quotas by the admin protocol), KIP-599 (controller mutations), KIP-612 (connections by address).
+Sources: KIP-13, KIP-124, KIP-546 (quota admin APIs), KIP-599 (controller mutations), KIP-612 (connections per IP address).
 """
 
 from __future__ import annotations
@@ -19,7 +19,7 @@ USER = "user"
 CLIENT_ID = "client-id"
 IP = "ip"
 ENTITY_TYPES = (CLIENT_ID, USER, IP)
-"""In the order in which an entity names them."""
+"""The entity types, in the order in which they appear in a `QuotaEntity`."""
 
 PRODUCER_BYTE_RATE = "producer_byte_rate"
 CONSUMER_BYTE_RATE = "consumer_byte_rate"
@@ -31,24 +31,24 @@ _NONE: Mapping[str, float] = MappingProxyType({})
 
 
 def quota_entity(parts: Iterable[tuple[str, str | None]]) -> QuotaEntity:
-    """The entity of these (type, name) pairs, in the order that makes equal entities equal; of one type twice, the last counts."""
+    """Returns the entity for these (type, name) pairs in canonical order. If a type appears twice, the last name wins."""
     by_type = dict(parts)
     return tuple((entity_type, by_type[entity_type]) for entity_type in ENTITY_TYPES if entity_type in by_type)
 
 
 @attrs.frozen(kw_only=True)
 class ClientQuotasImage:
-    """What was set, by entity and key. An entity without a quota is not there."""
+    """The configured quotas by entity and key. Entities without quotas are omitted."""
 
     by_entity: Mapping[QuotaEntity, Mapping[str, float]] = attrs.field(factory=dict)
 
     def get(self, entity: QuotaEntity) -> Mapping[str, float]:
-        """The quotas of an entity; empty when none are set."""
+        """Returns the entity's quotas, which may be empty."""
         return self.by_entity.get(entity, _NONE)
 
 
 class ClientQuotasReplay:
-    """Replays quota records onto copies of what they touch."""
+    """Replays quota records onto copies of the affected entities."""
 
     __slots__ = ("_base", "_touched")
 
@@ -66,7 +66,7 @@ class ClientQuotasReplay:
             quotas[record.key] = record.value
 
     def finish(self) -> ClientQuotasImage:
-        """The new image; the same one when nothing was set."""
+        """Returns the new image, or the base image if there were no records."""
         if not self._touched:
             return self._base
         by_entity = dict(self._base.by_entity)

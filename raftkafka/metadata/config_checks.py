@@ -1,8 +1,8 @@
-"""Whether dynamic settings may be set: what is refused of a topic, a broker, a group or a client metrics subscription, in Kafka's words.
+"""Validation of the dynamic configs of topics, brokers, groups and client metrics subscriptions.
 
-Each check gets all that the resource would have after the change. Settings that make no sense together are refused too.
+Each check receives all dynamic configs that the resource would have after the change, so it can also reject conflicting values.
 
-Sources: KIP-226, KIP-1142; codes and wording are those of a running Apache Kafka 4.3.1, which tools print.
+Sources: KIP-226, KIP-1142. The error codes and messages come from a running Apache Kafka 4.3.1, because its tools print them.
 """
 
 from __future__ import annotations
@@ -38,7 +38,7 @@ MATCHABLE = (
     "client_source_address",
     "client_source_port",
 )
-"""What a client metrics subscription may be limited to."""
+"""The client attributes that the `match` config of a client metrics subscription can select on."""
 
 _PER_LISTENER_KEYS = frozenset(
     f"ssl.{name}"
@@ -65,7 +65,7 @@ _THREAD_COUNTS = (
 
 
 def check_topic_configs(configs: Mapping[str, str]) -> None:
-    """Refuses (INVALID_CONFIG) keys that topics do not have, values that they do not allow, and settings that contradict each other."""
+    """Raises INVALID_CONFIG for an unknown topic config, an invalid value, or conflicting values."""
     _check_names(configs, TOPIC_DEFS, "topic")
     values = {name: _parsed(TOPIC_DEFS[name], text, ErrorCode.INVALID_CONFIG) for name, text in configs.items()}
     if values.get("remote.storage.enable"):
@@ -79,9 +79,9 @@ def check_topic_configs(configs: Mapping[str, str]) -> None:
 
 
 def check_broker_configs(configs: Mapping[str, str], *, per_broker: bool) -> None:
-    """Refuses (INVALID_REQUEST) what may not be set on a running broker, or (`per_broker` false) as the default of all brokers.
+    """Raises INVALID_REQUEST for configs that cannot be set dynamically on one broker or, without `per_broker`, as the cluster default.
 
-    A key that Kafka does not know is accepted, as Kafka does (plugins have keys of their own).
+    As in Apache Kafka, unknown configs are accepted, because plugins define their own.
     """
     read_only = [name for name in configs if name in BROKER_DEFS and BROKER_DEFS[name].mode is DynamicMode.READ_ONLY]
     if read_only:
@@ -104,7 +104,7 @@ def check_broker_configs(configs: Mapping[str, str], *, per_broker: bool) -> Non
 
 
 def check_thread_counts(configs: Mapping[str, str], current: Callable[[str], int]) -> None:
-    """Refuses (INVALID_REQUEST) thread counts that are more than double, or less than half, of the current ones."""
+    """Raises INVALID_REQUEST if a thread count is more than double or less than half of its current value."""
     for name in _THREAD_COUNTS:
         if name in configs:
             count, now = int(configs[name]), current(name)
@@ -124,7 +124,7 @@ def check_thread_counts(configs: Mapping[str, str], current: Callable[[str], int
 
 
 def check_group_configs(configs: Mapping[str, str]) -> None:
-    """Refuses (INVALID_CONFIG) keys that groups do not have, and values that they do not allow anywhere."""
+    """Raises INVALID_CONFIG for an unknown group config or an invalid value. `check_group_bounds` checks the broker's limits."""
     _check_names(configs, GROUP_DEFS, "group")
     for name, text in configs.items():
         _parsed(GROUP_DEFS[name], text, ErrorCode.INVALID_CONFIG)
@@ -145,7 +145,7 @@ def _is_offset_reset(text: str) -> bool:
 
 
 def check_group_bounds(configs: Mapping[str, str], broker_value: Callable[[str], str]) -> None:
-    """Refuses (INVALID_CONFIG) settings of a group outside of the bounds of a broker, whose values stand for what is not set."""
+    """Raises INVALID_CONFIG if a group config is outside the broker's limits. The broker's value stands in for an unset config."""
     for name, text in configs.items():
         if GROUP_DEFS[name].type is ConfigType.INT:
             _check_bounds(name, int(text), broker_value)
@@ -157,7 +157,7 @@ def check_group_bounds(configs: Mapping[str, str], broker_value: Callable[[str],
 
 
 def check_client_metrics_configs(configs: Mapping[str, str]) -> None:
-    """Refuses what a client metrics subscription cannot have (KIP-714); the codes are Kafka's, one for each check."""
+    """Validates a client metrics subscription (KIP-714). Each check raises the same error code as in Apache Kafka."""
     for name, text in configs.items():
         definition = CLIENT_METRICS_DEFS.get(name)
         if definition is None:
@@ -189,7 +189,7 @@ def _mode(name: str) -> DynamicMode | None:
 
 
 def _check_broker_value(name: str, value: ConfigValue) -> None:
-    """What the types of values do not say."""
+    """Checks the constraints that the config's type and allowed values do not express."""
     if name in ("log.retention.ms", "log.retention.minutes", "log.retention.hours") and value == 0:
         raise _broker_refusal(f"requirement failed: {name} must be unlimited (-1) or, greater than or equal to 1")
     if name == "log.cleaner.dedupe.buffer.size" and cast(int, value) < 1 << 20:
@@ -202,7 +202,7 @@ def _check_broker_value(name: str, value: ConfigValue) -> None:
 
 
 def refusal_of_broker_value(name: str, text: str) -> str:
-    """Why a broker key cannot have this value, though its type allows it; empty when it can, or when its type does not."""
+    """Returns the reason why a well-formed broker config value is invalid. Returns "" if the value is valid or cannot be parsed."""
     try:
         _check_broker_value(name, parse_value(BROKER_DEFS[name], text))
         _check_for_topics(name, text)
@@ -214,7 +214,7 @@ def refusal_of_broker_value(name: str, text: str) -> str:
 
 
 def _check_for_topics(name: str, text: str) -> None:
-    """What topics fall back to must be allowed for them: a broker's own key may allow more."""
+    """Checks that the value is also valid for the topic configs that inherit it, which may have stricter limits."""
     for definition in TOPIC_DEFS.values():
         if name in definition.broker_synonyms:
             try:
@@ -224,7 +224,7 @@ def _check_for_topics(name: str, text: str) -> None:
 
 
 def parse_connection_overrides(text: str) -> dict[str, int]:
-    """The limits of `max.connections.per.ip.overrides` (`host:count,...`); INVALID_REQUEST when it is not of that form."""
+    """Parses `max.connections.per.ip.overrides` (`host:count,...`). Raises INVALID_REQUEST if it is malformed."""
     limits = {}
     for item in text.split(","):
         if item.strip():
@@ -241,7 +241,7 @@ def _broker_refusal(reason: str) -> ApiError:
 
 
 def _dynamic_refusal(reason: str) -> ApiError:
-    """As Kafka words what the parts of a running broker refuse."""
+    """Returns an error in the format that Apache Kafka uses when a running component rejects a reconfiguration."""
     exception = "org.apache.kafka.common.config.ConfigException"
     return _broker_refusal(f"Invalid value {exception}: {reason} for configuration Invalid dynamic configuration")
 

@@ -1,10 +1,11 @@
-"""What each configuration key is: type, default, allowed values, dynamic mode; parsing and refusing values; the nearest known key.
+"""Config definitions (type, default, allowed values and update mode), value parsing, and suggestions for misspelled names.
 
 Invariants
-- A value is kept and sent as the text that was given; `parse_value` turns it into a typed value where it acts.
-- A default that differs from Apache Kafka's on purpose stands in `OUR_DEFAULTS` and nowhere else (docs/configuration.md says why).
+- Values are stored and sent as text. The code that uses a value converts it with `parse_value`.
+- Every default that deliberately differs from Apache Kafka's is in `OUR_DEFAULTS`. docs/configuration.md gives the reasons.
 
-Sources: `config_table` (Apache Kafka 4.3.1); KIP-226 (dynamic broker settings); the wording of refusals follows Kafka's, which tools print.
+Sources: `config_table` (Apache Kafka 4.3.1); KIP-226 (dynamic broker configs). The error messages match Apache Kafka's, because its tools
+print them.
 """
 
 from __future__ import annotations
@@ -36,11 +37,11 @@ OUR_DEFAULTS: Mapping[str, str] = {
     "offsets.topic.segment.bytes": "1048576",
     "replica.fetch.backoff.ms": "50",
 }
-"""Broker keys whose default is ours. The reasons are in docs/configuration.md."""
+"""The broker configs whose defaults differ from Apache Kafka's. docs/configuration.md gives the reasons."""
 
 
 class ConfigType(enum.IntEnum):
-    """The type of a value; the number is DescribeConfigs' `config_type`."""
+    """The type of a config value. The number is the `config_type` in DescribeConfigs."""
 
     UNKNOWN = 0
     BOOLEAN = 1
@@ -55,7 +56,7 @@ class ConfigType(enum.IntEnum):
 
 
 class DynamicMode(enum.Enum):
-    """Whether a broker key may be changed while the broker runs, and for whom (KIP-226)."""
+    """Whether a broker config can be changed at runtime, and at which level (KIP-226)."""
 
     READ_ONLY = "read-only"
     PER_BROKER = "per-broker"
@@ -64,7 +65,10 @@ class DynamicMode(enum.Enum):
 
 @attrs.frozen(kw_only=True)
 class ConfigDef:
-    """One key. `broker_synonyms` are the broker keys that a topic key falls back to, in order; `default` None means there is none."""
+    """The definition of one config. `broker_synonyms` are the broker configs that a topic config falls back to, in order.
+
+    A `default` of None means that the config has no default.
+    """
 
     name: str
     type: ConfigType
@@ -76,12 +80,12 @@ class ConfigDef:
 
     @property
     def sensitive(self) -> bool:
-        """Whether the value is never shown."""
+        """Whether the value is a secret that must never be shown."""
         return self.type is ConfigType.PASSWORD
 
 
 class InvalidValue(ValueError):
-    """A value that its key does not allow; the text is a whole sentence that names both."""
+    """A config value is invalid. The message is a complete sentence that names the config and the value."""
 
 
 def _broker_defs(rows: Iterable[BrokerRow]) -> dict[str, ConfigDef]:
@@ -115,19 +119,19 @@ def _defs_with_synonyms(rows: Iterable[TopicRow]) -> dict[str, ConfigDef]:
 
 
 OWN_DEFS: Mapping[str, ConfigDef] = _broker_defs(OWN_ROWS)
-"""Those of the broker keys that Apache Kafka does not have."""
+"""The broker configs that raftkafka has and Apache Kafka does not."""
 BROKER_DEFS: Mapping[str, ConfigDef] = {**_broker_defs(BROKER_ROWS), **OWN_DEFS}
 TOPIC_DEFS: Mapping[str, ConfigDef] = _defs_with_synonyms(TOPIC_ROWS)
 GROUP_DEFS: Mapping[str, ConfigDef] = _defs_with_synonyms(GROUP_ROWS)
 CLIENT_METRICS_DEFS: Mapping[str, ConfigDef] = _defs_with_synonyms(CLIENT_METRICS_ROWS)
 DYNAMIC_ONLY_DEFS: Mapping[str, ConfigDef] = _broker_defs(DYNAMIC_ONLY_ROWS)
-"""Broker keys that no properties file may hold."""
+"""The broker configs that can only be set dynamically, and not in a properties file."""
 
 LISTENER_PREFIX = "listener.name."
 
 
 def dynamic_broker_def(name: str) -> ConfigDef | None:
-    """What is known of a key that was set on a broker while it runs; `listener.name.<listener>.` before a key makes no other key of it."""
+    """Returns the definition of a dynamic broker config, or None if it is unknown. Ignores a `listener.name.<listener>.` prefix."""
     if name.startswith(LISTENER_PREFIX):
         name = name.removeprefix(LISTENER_PREFIX).partition(".")[2]
     return BROKER_DEFS.get(name) or DYNAMIC_ONLY_DEFS.get(name)
@@ -139,7 +143,7 @@ BROKER_KEY_FALLBACKS: Mapping[str, tuple[str, ...]] = {
     "log.flush.interval.ms": ("log.flush.interval.ms", "log.flush.scheduler.interval.ms"),
     "log.retention.ms": ("log.retention.ms", "log.retention.minutes", "log.retention.hours"),
 }
-"""Broker keys that fall back to others in coarser units, in order."""
+"""The broker configs that fall back to other configs, usually with coarser units, in order of precedence."""
 
 _THROTTLED_REPLICAS = "[partitionId]"
 _MS_PER_UNIT = {".hours": 3_600_000, ".minutes": 60_000}
@@ -151,7 +155,7 @@ _INTEGER_RANGES = {
 
 
 def parse_value(definition: ConfigDef, text: str) -> ConfigValue:
-    """The typed value of `text`; `InvalidValue` when it is of the wrong type or not allowed."""
+    """Returns the typed value of `text`. Raises `InvalidValue` if it has the wrong type or is not allowed."""
     value = _parse_type(definition, text.strip())
     reason = _refusal(definition, value, text.strip())
     if reason:
@@ -160,14 +164,14 @@ def parse_value(definition: ConfigDef, text: str) -> ConfigValue:
 
 
 def canonical_text(definition: ConfigDef | None, text: str) -> str:
-    """The text that is kept of a value that was given: without blanks around it, or around the items of a list."""
+    """Returns the text to store for a value: without surrounding whitespace and, for a list, without empty or duplicate items."""
     if definition is not None and definition.type is ConfigType.LIST:
         return ",".join(dict.fromkeys(item.strip() for item in text.split(",") if item.strip()))
     return text.strip()
 
 
 def value_in_ms(definition: ConfigDef, value: int) -> int:
-    """A duration in milliseconds, whatever unit the key ends with; negative (no limit) stays -1."""
+    """Converts a duration to milliseconds from the unit in the config's name. Negative hours or minutes (no limit) become -1."""
     for suffix, unit_ms in _MS_PER_UNIT.items():
         if definition.name.endswith(suffix):
             return -1 if value < 0 else value * unit_ms
@@ -175,7 +179,7 @@ def value_in_ms(definition: ConfigDef, value: int) -> int:
 
 
 def nearest_names(name: str, known: Iterable[str], *, limit: int = 1, likeness: float = 0.75) -> list[str]:
-    """The known names that look most like `name`, best first; empty when none is so like it (1.0 is the same)."""
+    """Returns the known names that are most similar to `name`, best first. `likeness` is the minimum similarity, where 1.0 is identical."""
     return difflib.get_close_matches(name, list(known), n=limit, cutoff=likeness)
 
 
@@ -185,7 +189,7 @@ def _invalid(definition: ConfigDef, text: str, reason: str) -> InvalidValue:
 
 
 def _shown_in_refusal(definition: ConfigDef, value: ConfigValue, text: str) -> str:
-    """As Kafka prints what it has parsed."""
+    """Formats a parsed value as Apache Kafka does in its error messages."""
     if isinstance(value, tuple) and definition.allowed.startswith(_THROTTLED_REPLICAS):
         return f"[{', '.join(value)}]"
     return str(value) if isinstance(value, float) else text
@@ -213,7 +217,7 @@ def _parse_type(definition: ConfigDef, text: str) -> ConfigValue:
 
 
 def _refusal(definition: ConfigDef, value: ConfigValue, text: str) -> str:
-    """Why `value` is not allowed, or an empty string. `allowed` is the notation of `config_table`."""
+    """Returns the reason why `value` is not allowed, or "" if it is. `allowed` uses the notation of `config_table`."""
     allowed = definition.allowed
     if not allowed or allowed == "non-null string":
         return ""

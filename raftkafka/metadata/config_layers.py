@@ -1,11 +1,11 @@
-"""Where a configuration value comes from, and what DescribeConfigs says about it.
+"""Config precedence, and the DescribeConfigs entries that show where each value comes from.
 
 Invariants
-- Precedence: topic override, then per broker key in order of its fallbacks: dynamic of this broker, dynamic default of the cluster,
-  static (server.properties), default.
-- A sensitive value never leaves: it is described as None.
+- A topic override has the highest precedence. After it, each broker synonym is looked up in turn: first in this broker's dynamic configs,
+  then in the cluster-wide dynamic defaults, then in the static configs (server.properties). The default comes last.
+- A sensitive value is never returned. It is described as None.
 
-Sources: KIP-226; the order and the trimming of synonyms are those that Apache Kafka 4.3.1's kafka-configs prints.
+Sources: KIP-226. The order and trimming of synonyms match the output of kafka-configs in Apache Kafka 4.3.1.
 """
 
 from __future__ import annotations
@@ -32,7 +32,7 @@ from raftkafka.metadata.config_defs import (
 
 
 class ConfigSource(enum.IntEnum):
-    """Where a value was set; the number is DescribeConfigs' `config_source`."""
+    """Where a value was set. The number is the `config_source` in DescribeConfigs."""
 
     UNKNOWN = 0
     DYNAMIC_TOPIC_CONFIG = 1
@@ -47,7 +47,7 @@ class ConfigSource(enum.IntEnum):
 
 @attrs.frozen
 class ConfigSynonym:
-    """One place where a key, or a key it falls back to, has a value."""
+    """One value of a config, or of a config that it falls back to, with its source."""
 
     name: str
     value: str | None
@@ -56,7 +56,7 @@ class ConfigSynonym:
 
 @attrs.frozen(kw_only=True)
 class DescribedConfig:
-    """One line of DescribeConfigs. `synonyms` are in order of precedence; the first is the one in effect."""
+    """One entry in a DescribeConfigs response. `synonyms` are in order of precedence, so the first one is in effect."""
 
     name: str
     value: str | None
@@ -69,14 +69,14 @@ class DescribedConfig:
 
 @attrs.frozen(kw_only=True)
 class BrokerLayers:
-    """The settings of one broker by layer: `dynamic` of this broker, `cluster` (the dynamic default), `static` (its properties file)."""
+    """A broker's configs by layer: its own `dynamic` configs, the `cluster`-wide dynamic defaults, and its `static` properties file."""
 
     dynamic: Mapping[str, str] = attrs.field(factory=dict)
     cluster: Mapping[str, str] = attrs.field(factory=dict)
     static: Mapping[str, str] = attrs.field(factory=dict)
 
     def by_precedence(self) -> tuple[tuple[Mapping[str, str], ConfigSource], ...]:
-        """The layers with their names, strongest first."""
+        """Returns the layers with their sources, highest precedence first."""
         return (
             (self.dynamic, ConfigSource.DYNAMIC_BROKER_CONFIG),
             (self.cluster, ConfigSource.DYNAMIC_DEFAULT_BROKER_CONFIG),
@@ -84,7 +84,7 @@ class BrokerLayers:
         )
 
     def lookup(self, name: str) -> str | None:
-        """The value that was set for a broker key in the strongest layer; None when it was set nowhere."""
+        """Returns a broker config's value from the first layer that sets it, or None if none does."""
         for layer, _ in self.by_precedence():
             if name in layer:
                 return layer[name]
@@ -92,7 +92,7 @@ class BrokerLayers:
 
 
 def effective_topic_value(name: str, overrides: Mapping[str, str], layers: BrokerLayers) -> str | None:
-    """The text in effect for a topic key; durations of coarser broker keys are given in milliseconds."""
+    """Returns the effective value of a topic config. Durations inherited in hours or minutes are converted to milliseconds."""
     if name in overrides:
         return overrides[name]
     definition = TOPIC_DEFS[name]
@@ -104,7 +104,7 @@ def effective_topic_value(name: str, overrides: Mapping[str, str], layers: Broke
 
 
 def effective_broker_value(name: str, layers: BrokerLayers) -> str | None:
-    """The text in effect for a broker key, its own value or default only."""
+    """Returns the value or the default of a broker config, without following its fallbacks."""
     value = layers.lookup(name)
     return BROKER_DEFS[name].default if value is None else value
 
@@ -112,7 +112,7 @@ def effective_broker_value(name: str, layers: BrokerLayers) -> str | None:
 def describe_topic(
     overrides: Mapping[str, str], layers: BrokerLayers, *, names: Collection[str] | None = None
 ) -> tuple[DescribedConfig, ...]:
-    """All topic keys, or those asked for, sorted by name; keys that do not exist are left out, as Kafka does."""
+    """Describes all topic configs or the requested ones, sorted by name. As in Apache Kafka, unknown names are omitted."""
     return tuple(
         _describe_topic_key(definition, overrides, layers)
         for name, definition in sorted(TOPIC_DEFS.items())
@@ -121,8 +121,10 @@ def describe_topic(
 
 
 def describe_broker(layers: BrokerLayers, *, names: Collection[str] | None = None) -> tuple[DescribedConfig, ...]:
-    """All keys of a broker, or those asked for, sorted by name; and what was set dynamically beside them. Keys that Kafka lacks are shown
-    where they are set, or asked for."""
+    """Describes all broker configs or the requested ones, and any other configs that are set dynamically, sorted by name.
+
+    Configs that only raftkafka has appear only if they are set or requested.
+    """
     described = [
         _describe_broker_key(definition, layers)
         for name, definition in BROKER_DEFS.items()
@@ -139,7 +141,7 @@ def describe_broker(layers: BrokerLayers, *, names: Collection[str] | None = Non
 
 
 def describe_cluster_defaults(cluster: Mapping[str, str], *, names: Collection[str] | None = None) -> tuple[DescribedConfig, ...]:
-    """The dynamic defaults of all brokers (resource BROKER with an empty name): only what is set."""
+    """Describes the cluster-wide dynamic defaults that are set (the BROKER resource with an empty name)."""
     return tuple(
         _describe_as_set(name, value, ConfigSource.DYNAMIC_DEFAULT_BROKER_CONFIG)
         for name, value in sorted(cluster.items())
@@ -150,7 +152,7 @@ def describe_cluster_defaults(cluster: Mapping[str, str], *, names: Collection[s
 def describe_group(
     overrides: Mapping[str, str], layers: BrokerLayers, *, names: Collection[str] | None = None
 ) -> tuple[DescribedConfig, ...]:
-    """All keys of a group, whether it exists or not, or those asked for, sorted by name."""
+    """Describes all configs of a group or the requested ones, sorted by name. The group does not have to exist."""
     described = []
     for name, definition in sorted(GROUP_DEFS.items()):
         if names and name not in names:
@@ -166,7 +168,7 @@ def describe_group(
 
 
 def describe_client_metrics(overrides: Mapping[str, str], *, names: Collection[str] | None = None) -> tuple[DescribedConfig, ...]:
-    """All keys of a client metrics subscription, or those asked for, sorted by name."""
+    """Describes all configs of a client metrics subscription or the requested ones, sorted by name."""
     described = []
     for name, definition in sorted(CLIENT_METRICS_DEFS.items()):
         if names and name not in names:
@@ -177,7 +179,7 @@ def describe_client_metrics(overrides: Mapping[str, str], *, names: Collection[s
 
 
 def _of_synonyms(definition: ConfigDef, synonyms: tuple[ConfigSynonym, ...]) -> DescribedConfig:
-    """A key of which the first synonym is in effect; without any, its default is."""
+    """Describes a config whose value is its first synonym, or its default if it has no synonyms."""
     return DescribedConfig(
         name=definition.name,
         value=synonyms[0].value if synonyms else definition.default,
@@ -190,7 +192,10 @@ def _of_synonyms(definition: ConfigDef, synonyms: tuple[ConfigSynonym, ...]) -> 
 
 
 def _describe_as_set(name: str, value: str, source: ConfigSource) -> DescribedConfig:
-    """A key in the one place where it is set. What nobody knows may be a secret, and is read-only, as all beside the known keys."""
+    """Describes a config using only the layer in which it is set.
+
+    An unknown config may be a secret, so it is treated as sensitive. Unknown and listener-prefixed configs are reported as read-only.
+    """
     definition = dynamic_broker_def(name)
     sensitive = definition is None or definition.sensitive
     shown = None if sensitive else value
@@ -237,7 +242,7 @@ def _describe_broker_key(definition: ConfigDef, layers: BrokerLayers) -> Describ
 
 
 def _broker_synonyms(name: str, layers: BrokerLayers) -> tuple[ConfigSynonym, ...]:
-    """Every value of a broker key and its fallbacks, from the first that bears the key's own name on (what stands before it is trimmed)."""
+    """Returns all values of a broker config and its fallbacks. As in Apache Kafka, entries before the first one with `name` are dropped."""
     names = BROKER_KEY_FALLBACKS.get(name, (name,))
     found: list[ConfigSynonym] = []
     for layer, source in layers.by_precedence():
@@ -256,7 +261,7 @@ def _shown(name: str, value: str) -> str | None:
 
 
 def value_for_topics(definition: ConfigDef, synonym: str, value: str) -> str:
-    """What the value of a broker key means for the topic key that falls back to it: in its unit, and -1 for any retention without limit."""
+    """Converts a broker config's value for the topic config that inherits it: into milliseconds, and to -1 for unlimited retention."""
     if definition.name.endswith(".ms") and synonym.endswith((".hours", ".minutes")):
         return str(value_in_ms(BROKER_DEFS[synonym], int(value)))
     if definition.name == "retention.ms" and int(value) < 0:

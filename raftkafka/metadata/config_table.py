@@ -1,15 +1,15 @@
-"""Every broker key and topic key of Apache Kafka 4.3.1: its default, type, dynamic mode and allowed values, as facts.
+"""All broker and topic configs of Apache Kafka 4.3.1, with their defaults, types, update modes and allowed values.
 
-Sources: read from the released jar; a default of None means that there is none. The meaning of the columns is `config_defs`'s.
+The data was extracted from the released jar. A default of None means that there is no default. `config_defs` interprets the columns.
 """
 
 from __future__ import annotations
 
 BrokerRow = tuple[str, str | None, str, str, str]
-"""name, default, type, dynamic mode, allowed values; a name that begins with `~` is internal (never described)."""
+"""Name, default, type, update mode and allowed values. A `~` before the name marks an internal config, which is hidden by default."""
 
 TopicRow = tuple[str, str | None, str, str, str]
-"""name, default, type, the broker keys it falls back to in order, allowed values."""
+"""Name, default, type, the broker configs that it falls back to in order, and allowed values."""
 
 # fmt: off
 BROKER_ROWS: tuple[BrokerRow, ...] = (

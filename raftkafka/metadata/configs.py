@@ -1,7 +1,8 @@
-"""The configs aspect of the metadata image: dynamic configs by resource.
+"""The dynamic configs in the metadata image, by resource.
 
-Precedence and defaults are not here: this holds only what was set (`metadata.topic_config` resolves).
-Sources: KIP-226 (dynamic broker configs), KIP-339 (incremental alter).
+This module only stores the values that were set. `config_layers` and `topic_config` apply precedence and defaults.
+
+Sources: KIP-226 (dynamic broker configs), KIP-339 (IncrementalAlterConfigs).
 """
 
 from __future__ import annotations
@@ -18,7 +19,7 @@ _NONE: Mapping[str, str] = MappingProxyType({})
 
 
 class ResourceType(enum.IntEnum):
-    """Kafka's config resource types. The broker with the empty name holds the cluster-wide defaults."""
+    """Kafka's config resource types. The BROKER resource with an empty name holds the cluster-wide defaults."""
 
     UNKNOWN = 0
     TOPIC = 2
@@ -32,22 +33,22 @@ CLUSTER_DEFAULT = ""
 """The resource name of the cluster-wide broker defaults."""
 
 ConfigResource = tuple[int, str]
-"""(resource type, resource name)."""
+"""A resource type and a resource name."""
 
 
 @attrs.frozen(kw_only=True)
 class ConfigsImage:
-    """What was set, by (resource type, name)."""
+    """The dynamic configs, by resource type and name."""
 
     by_resource: Mapping[ConfigResource, Mapping[str, str]] = attrs.field(factory=dict)
 
     def get(self, resource_type: int, name: str) -> Mapping[str, str]:
-        """The dynamic configs of a resource; empty when none are set."""
+        """Returns the dynamic configs of a resource, which may be empty."""
         return self.by_resource.get((int(resource_type), name), _NONE)
 
 
 class ConfigsReplay:
-    """Replays config records onto copies of what they touch."""
+    """Replays config records onto copies of the affected resources."""
 
     __slots__ = ("_base", "_touched")
 
@@ -67,7 +68,7 @@ class ConfigsReplay:
             configs[record.name] = record.value
 
     def remove_resource(self, resource_type: int, name: str) -> None:
-        """Removes all configs of a resource that ceased to exist."""
+        """Removes all configs of a deleted resource."""
         resource = (int(resource_type), name)
         if resource in self._touched or resource in self._base.by_resource:
             self._touch(resource).clear()

@@ -1,7 +1,8 @@
-"""What nodes say to the active controller and what it answers, as values.
+"""The requests that brokers send to the active controller, and its replies.
 
-They travel as msgpack frames on the controller listener (`broker.control`); this module only says what they hold. Sources: the
-BrokerRegistration, BrokerHeartbeat, AlterPartition and AllocateProducerIds APIs of KRaft (KIP-631, KIP-497, KIP-903, KIP-966).
+This module only defines their fields. The broker package sends them as msgpack frames over the controller listener.
+
+Sources: KRaft's BrokerRegistration, BrokerHeartbeat, AlterPartition and AllocateProducerIds APIs (KIP-631, KIP-497, KIP-903, KIP-966).
 """
 
 from __future__ import annotations
@@ -24,7 +25,7 @@ class ListenerEndpoint:
 
 @attrs.frozen(kw_only=True)
 class RegisterBroker:
-    """A broker process asks for a broker epoch. `previous_broker_epoch` is -1 when it may have lost records since (KIP-966)."""
+    """A broker process requests a broker epoch. `previous_broker_epoch` is -1 if the broker may have lost records (KIP-966)."""
 
     node_id: NodeId
     cluster_id: str
@@ -44,8 +45,11 @@ class RegisterBrokerReply:
 
 @attrs.frozen(kw_only=True)
 class PartitionTraffic:
-    """What the leader of a partition has counted in the last `led_ms` before a heartbeat: not followers' fetches, but what producers and
-    coordinators wrote and consumers were sent. `led_ms` is 0 when the broker does not lead it any more; then the counts say nothing."""
+    """A partition's traffic in the last `led_ms` before a heartbeat, as counted by its leader.
+
+    The counts cover writes by producers and coordinators and data sent to consumers, but not follower fetches. If `led_ms` is 0, the broker
+    is no longer the leader and the counts are meaningless.
+    """
 
     topic_id: TopicId
     partition: int
@@ -55,16 +59,18 @@ class PartitionTraffic:
     bytes_out: int
     requests: int
     size: int
-    """Bytes of the log now."""
+    """The current size of the log in bytes."""
 
 
 @attrs.frozen(kw_only=True)
 class BrokerHeartbeat:
-    """Sent every `broker.heartbeat.interval.ms`, and at once when `applied_offset` (last metadata offset applied) matters.
+    """A broker sends this every `broker.heartbeat.interval.ms`, and immediately when the controller needs its new `applied_offset`.
 
-    `traffic` was counted in the last `interval_ms`, which is since the last heartbeat that was answered: one that is sent again says all of
-    it again, over a longer time. It holds the busiest partitions alone; `rest` sums the others up: bytes in, bytes out, requests. A sender
-    that counts nothing, or has just begun, says an interval of 0.
+    `applied_offset` is the last metadata offset that the broker has applied.
+
+    `traffic` covers the `interval_ms` since the last heartbeat that got a reply, so a retry repeats the counts over a longer interval. It
+    lists only the busiest partitions. `rest` holds the totals of the others: bytes in, bytes out and requests. `interval_ms` is 0 if the
+    broker does not count traffic or has just started.
     """
 
     node_id: NodeId
@@ -77,16 +83,19 @@ class BrokerHeartbeat:
     traffic: tuple[PartitionTraffic, ...] = ()
     rest: tuple[int, ...] = ()
     followed_epoch: int = -1
-    """Of the quorum, when the broker's node is a voter that follows."""
+    """The Raft epoch, if the broker's node is a voter that follows the leader. Otherwise -1."""
     wanted_timeout_ms: int = 0
-    """The longer session timeout that the broker needs on a slow machine or link; 0 when the configured one is enough."""
+    """The longer session timeout that the broker needs on a slow host or network, or 0 if the configured one is enough."""
 
 
 @attrs.frozen(kw_only=True)
 class BrokerHeartbeatReply:
-    """`fencing_offset` is where the metadata last fenced or unfenced the broker, as far as this controller knows; `session_timeout_ms` is
-    how long it waits for the next heartbeat; `quorum_silence_ms` how long ago a majority certainly followed it: it may have been deposed
-    since. An older controller says none of them."""
+    """The controller's reply to a heartbeat. A controller of an older release omits these three fields:
+
+    - `fencing_offset`: the offset at which the broker was last fenced or unfenced, as far as this controller knows.
+    - `session_timeout_ms`: how long the controller waits for the next heartbeat.
+    - `quorum_silence_ms`: the time since a majority of the voters last confirmed this controller. It may have been deposed since then.
+    """
 
     error: ErrorCode = ErrorCode.NONE
     is_caught_up: bool = False
@@ -99,7 +108,7 @@ class BrokerHeartbeatReply:
 
 @attrs.frozen(kw_only=True)
 class MetadataApplied:
-    """A broker has applied the metadata log up to and including this offset; no reply."""
+    """A broker reports that it has applied the metadata log up to and including this offset. There is no reply."""
 
     node_id: NodeId
     broker_epoch: int
@@ -108,7 +117,7 @@ class MetadataApplied:
 
 @attrs.frozen(kw_only=True)
 class IsrMember:
-    """A proposed ISR member with the broker epoch of its last fetch (-1 for the leader's own unchecked entries; KIP-903)."""
+    """A proposed ISR member and the broker epoch from its last fetch (KIP-903). With -1, the controller skips the epoch check."""
 
     node_id: NodeId
     broker_epoch: int
@@ -147,7 +156,7 @@ class AlterPartitionResult:
 
 @attrs.frozen(kw_only=True)
 class AlterPartitionReply:
-    """`error` speaks of the whole request (STALE_BROKER_EPOCH, NOT_CONTROLLER); then `partitions` is empty."""
+    """`error` applies to the whole request (STALE_BROKER_EPOCH, NOT_CONTROLLER). If it is set, `partitions` is empty."""
 
     error: ErrorCode = ErrorCode.NONE
     partitions: tuple[AlterPartitionResult, ...] = ()
@@ -155,8 +164,10 @@ class AlterPartitionReply:
 
 @attrs.frozen(kw_only=True)
 class AssignedReplica:
-    """The directory that holds the log of a replica; `LOST_DIRECTORY_ID` when no directory that works does. `made_anew`: the replica is an
-    old one, and its log was nowhere to be found and is empty."""
+    """The directory that holds a replica's log, or `LOST_DIRECTORY_ID` if no online directory does.
+
+    `made_anew` means that the log of an existing replica was missing, so the broker created an empty one.
+    """
 
     topic_id: TopicId
     partition: int
@@ -166,8 +177,10 @@ class AssignedReplica:
 
 @attrs.frozen(kw_only=True)
 class AssignReplicas:
-    """A broker says where its replicas are, as far as the metadata has it otherwise, and which of its directories are cordoned
-    (AssignReplicasToDirs of KIP-858; the cordoned ones as KIP-1066 has them in heartbeats)."""
+    """A broker reports the replicas whose directory differs from the metadata, and its cordoned directories.
+
+    This combines AssignReplicasToDirs (KIP-858) with the list that KIP-1066 sends in heartbeats.
+    """
 
     node_id: NodeId
     broker_epoch: int
@@ -177,7 +190,7 @@ class AssignReplicas:
 
 @attrs.frozen(kw_only=True)
 class AssignReplicasReply:
-    """What could not be assigned (a partition that is gone) is passed over: the broker sees in the metadata what came of it."""
+    """The controller skips assignments for deleted partitions without an error. The broker sees the result in the metadata."""
 
     error: ErrorCode = ErrorCode.NONE
 
@@ -190,7 +203,7 @@ class AllocateProducerIds:
 
 @attrs.frozen(kw_only=True)
 class AllocateProducerIdsReply:
-    """A block of producer ids that no other broker was given: `count` ids from `first_producer_id`."""
+    """A block of `count` producer ids, starting at `first_producer_id`, that belongs to this broker alone."""
 
     error: ErrorCode = ErrorCode.NONE
     first_producer_id: int = -1

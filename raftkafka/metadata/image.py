@@ -1,13 +1,17 @@
-"""The metadata image: everything that the metadata log says, up to an offset, as one immutable value.
+"""The metadata image: an immutable view of the cluster metadata at one offset of the metadata log.
 
-Records become an image (`apply`), and a `MetadataDelta` says what they changed. Each aspect (brokers, topics, configs) has its own file.
-The active controller decides against a *pending* image beside the *committed* one that every node holds; losing leadership is dropping it.
+`apply` replays records and returns a new image, together with a `MetadataDelta` that lists the changes. Brokers, topics, configs and the
+other parts of the image each have their own module.
+
+Every node holds the *committed* image. The active controller also keeps a *pending* image with its uncommitted decisions, and discards it
+when it loses leadership.
 
 Invariants
-- An image and everything in it is never changed after it was made; what a batch does not touch is shared with the image before.
-- The same records give an equal image, however they are grouped into batches (D15), and `from_snapshot(to_snapshot(i)) == i`.
-- Replaying never refuses: a record that does not fit is a bug, and fails an assertion or a lookup.
-Sources: KIP-500, KIP-631 (records and image), KIP-868 (a decision takes effect as a whole).
+- An image and its contents are never modified. A new image shares all unchanged parts with the previous one.
+- The same records produce an equal image however they are batched (D15), and `from_snapshot(to_snapshot(i)) == i`.
+- Replay does not validate. An inconsistent record is a bug, and fails an assertion or a lookup.
+
+Sources: KIP-500, KIP-631 (records and image), KIP-868 (atomic decisions).
 """
 
 from __future__ import annotations
@@ -81,15 +85,15 @@ class ImageEntry(NamedTuple):
 
 @attrs.frozen(kw_only=True)
 class MetadataDelta:
-    """What a step from one image to the next changed; dictionaries with None values are ordered sets."""
+    """The differences between an image and the next one. Dictionaries with None values are used as ordered sets."""
 
     changed_partitions: Mapping[PartitionKey, None]
-    """Created or changed, and still there."""
+    """The partitions that were created or changed and still exist."""
     created_topics: Mapping[TopicId, TopicImage]
     removed_topics: Mapping[TopicId, TopicImage]
-    """With their old image."""
+    """The deleted topics, as they were in the previous image."""
     changed_brokers: Mapping[NodeId, None]
-    """Registered, unregistered, fenced or unfenced."""
+    """The brokers whose registration was added, removed or changed."""
     changed_configs: Mapping[ConfigResource, None]
     features_changed: bool
     quotas_changed: bool = False
@@ -97,7 +101,7 @@ class MetadataDelta:
 
 @attrs.frozen(kw_only=True)
 class MetadataImage:
-    """The cluster's metadata after the entry at `offset` (inclusive; -1 before the first), which has Raft epoch `epoch`."""
+    """The cluster metadata up to and including the entry at `offset`, whose Raft epoch is `epoch`. An empty image has offset -1."""
 
     cluster_id: str
     offset: int = -1
@@ -115,11 +119,11 @@ class MetadataImage:
         return self.topics.partition(key)
 
     def apply(self, records: Sequence[Record], offset: int, epoch: int) -> tuple[MetadataImage, MetadataDelta]:
-        """The image after one entry, and what changed."""
+        """Returns the image after one entry, and the delta."""
         return self.apply_entries([ImageEntry(offset, epoch, records)])
 
     def apply_entries(self, entries: Sequence[ImageEntry]) -> tuple[MetadataImage, MetadataDelta]:
-        """The image after several consecutive entries, for the price of one copy of what they touch."""
+        """Returns the image after several consecutive entries, and the delta. Each affected part is copied only once."""
         replay = ImageReplay(self)
         for entry in entries:
             for record in entry.records:
@@ -129,7 +133,7 @@ class MetadataImage:
 
 
 class ImageReplay:
-    """An image in the making: records are applied to it one by one, and it is done with `finish`."""
+    """Builds a new image from a base image. Call `record` for each record and then `finish`."""
 
     __slots__ = ("_acls", "_base", "_brokers", "_configs", "_features", "_next_producer_id", "_quotas", "_scram", "_topics")
 
@@ -189,7 +193,7 @@ class ImageReplay:
             self._features[record.name] = record.level
 
     def finish(self, *, offset: int, epoch: int) -> tuple[MetadataImage, MetadataDelta]:
-        """The image after the entry at `offset`, of this Raft epoch, and what changed since the one that this began with."""
+        """Returns the new image at this offset and Raft epoch, and its delta from the base image."""
         base = self._base
         image = MetadataImage(
             cluster_id=base.cluster_id,
@@ -217,25 +221,25 @@ class ImageReplay:
 
 
 def to_snapshot(image: MetadataImage) -> bytes:
-    """The image as bytes: a version, its position, and the records that recreate it."""
+    """Serializes the image: a format version, its offset and epoch, the cluster id, and the records that recreate it."""
     return join_snapshot(image, [encode(record) for record in records_of(image)])
 
 
 def join_snapshot(image: MetadataImage, encoded: Sequence[bytes]) -> bytes:
-    """Makes a snapshot of the image of all its records, encoded."""
+    """Builds a snapshot from the image's records, which the caller has already encoded."""
     data: bytes = msgpack.packb([_SNAPSHOT_VERSION, image.offset, image.epoch, image.cluster_id, join_records(encoded)])
     return data
 
 
 def from_snapshot(data: Buffer) -> MetadataImage:
-    """The image in these bytes; `DecodeError` and `NewerFormat` as `open_snapshot`."""
+    """Returns the image in a snapshot. Raises `DecodeError` or `NewerFormat`."""
     empty, records = open_snapshot(data)
     image, _ = empty.apply(list(records), empty.offset, empty.epoch)
     return image
 
 
 class SnapshotContent(NamedTuple):
-    """What a snapshot says: the position of the image, and the records that recreate it."""
+    """The contents of a snapshot: the image's offset and epoch, the cluster id, and the records that recreate the image."""
 
     offset: int
     epoch: int
@@ -244,15 +248,15 @@ class SnapshotContent(NamedTuple):
 
 
 def read_snapshot(data: Buffer) -> SnapshotContent:
-    """The content of a snapshot, not replayed; `DecodeError` as in `from_snapshot`."""
+    """Returns the contents of a snapshot without replaying them. Raises `DecodeError` or `NewerFormat`."""
     empty, records = open_snapshot(data)
     return SnapshotContent(empty.offset, empty.epoch, empty.cluster_id, list(records))
 
 
 def open_snapshot(data: Buffer) -> tuple[MetadataImage, Iterator[Record]]:
-    """An image at the position of a snapshot in which nothing is yet, and the records that are to be replayed into it, one after the other.
+    """Returns an empty image at the snapshot's offset, and an iterator over the records to replay into it.
 
-    Raises `DecodeError` when the bytes are no snapshot, and `NewerFormat`.
+    Raises `DecodeError` if the data is not a snapshot, and `NewerFormat` if a newer release wrote it.
     """
     try:
         version, offset, epoch, cluster_id, records = msgpack.unpackb(data, use_list=False)
@@ -263,7 +267,7 @@ def open_snapshot(data: Buffer) -> tuple[MetadataImage, Iterator[Record]]:
 
 
 def records_of(image: MetadataImage) -> Iterator[Record]:
-    """The records that recreate an image."""
+    """Yields the records that recreate the image."""
     for name in sorted(image.features):
         yield FeatureLevelRecord(name=name, level=image.features[name])
     for broker in image.brokers.values():

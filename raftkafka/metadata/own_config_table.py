@@ -1,8 +1,10 @@
-"""Broker keys that are this project's and not Apache Kafka 4.3.1's, in the columns of `config_table`: how leaders are balanced, and where a
-node shows itself over HTTP.
+"""The broker configs that raftkafka has and Apache Kafka 4.3.1 does not, in the format of `config_table`.
 
-Invariant: they are shown by DescribeConfigs only where they are set, so that everything else reads as Kafka's answer does.
-Sources: docs/balancing.md; `leader.imbalance.per.broker.percentage` was Kafka's until 4.0 (10 by default, and without effect in KRaft).
+They control leader balancing, the HTTP listener and optional TLS on the controller listener.
+
+Invariant: DescribeConfigs shows them only if they are set or requested, so that its output otherwise matches Apache Kafka's.
+
+Sources: docs/balancing.md. Apache Kafka had `leader.imbalance.per.broker.percentage` until 4.0 (default 10, with no effect in KRaft).
 """
 
 from __future__ import annotations

@@ -1,11 +1,11 @@
-"""The records of the metadata log: values named as KRaft's, and their bytes.
+"""The record types of the metadata log, which are named as in KRaft, and their encoding.
 
-A record is msgpack `[type, version, field, ...]` with the fields in declared order. One entry of the Raft log is a *decision*: a
-msgpack list of records that take effect together or not at all (`encode_batch`, `decode_batch`).
+A record is the msgpack list `[type, version, field, ...]`, with the fields in declaration order. One entry of the Raft log holds one
+controller *decision*: a msgpack list of records that take effect atomically (`encode_batch`, `decode_batch`).
 
 Invariants
-- A type number, and the order of a type's fields, never change; new fields are added at the end with a default and a new version.
-- A record of a newer version or an unknown type is refused (`DecodeError`): a node must not go on with half of the metadata.
+- Type numbers and field order never change. A new field goes at the end, with a default and a new version.
+- A record with a newer version or an unknown type raises `DecodeError`, because a node must not run with incomplete metadata.
 """
 
 from __future__ import annotations
@@ -22,15 +22,15 @@ from raftkafka.base.errors import DecodeError
 from raftkafka.base.ids import NO_NODE, DirectoryId, NodeId, TopicId
 
 NO_LEADER_CHANGE = NodeId(-2)
-"""`PartitionChangeRecord.leader`: the leader and its epoch stay. Any other value, also the same leader, bumps the leader epoch."""
+"""As `PartitionChangeRecord.leader`, keeps the leader and its epoch. Any other value, even the current leader, bumps the leader epoch."""
 
 NO_STATE_CHANGE = -1
-"""`PartitionChangeRecord.leader_recovery_state`: unchanged."""
+"""As `PartitionChangeRecord.leader_recovery_state`, keeps the current state."""
 
 NodeIds = tuple[NodeId, ...]
 
 QuotaEntity = tuple[tuple[str, str | None], ...]
-"""(type, name) of whom a quota is for; see `metadata.client_quotas`."""
+"""The (type, name) pairs that identify the clients to which a quota applies. See `metadata.client_quotas`."""
 
 
 @attrs.frozen(kw_only=True)
@@ -55,7 +55,7 @@ class UnregisterBrokerRecord:
 
 @attrs.frozen(kw_only=True)
 class BrokerRegistrationChangeRecord:
-    """Fences or unfences (`fenced` None: unchanged); `in_controlled_shutdown` only ever becomes true, until the next registration."""
+    """Fences or unfences a broker, unless `fenced` is None. Once `in_controlled_shutdown` is set, only a new registration clears it."""
 
     node_id: NodeId
     broker_epoch: int
@@ -65,7 +65,7 @@ class BrokerRegistrationChangeRecord:
 
 @attrs.frozen(kw_only=True)
 class BrokerDirectoriesRecord:
-    """The log directories of a registered broker that work, and those of them that take no new replicas (KIP-858, KIP-1066)."""
+    """A broker's online log directories, and the cordoned ones among them, which accept no new replicas (KIP-858, KIP-1066)."""
 
     node_id: NodeId
     broker_epoch: int
@@ -107,7 +107,7 @@ class PartitionRecord:
 
 @attrs.frozen(kw_only=True)
 class PartitionChangeRecord:
-    """What changes in a partition; None, `NO_LEADER_CHANGE` and `NO_STATE_CHANGE` leave a field as it is. Bumps the partition epoch."""
+    """Changes a partition and bumps its partition epoch. None, `NO_LEADER_CHANGE` and `NO_STATE_CHANGE` leave a field unchanged."""
 
     topic_id: TopicId
     partition: int
@@ -142,7 +142,7 @@ class FeatureLevelRecord:
 
 @attrs.frozen(kw_only=True)
 class ProducerIdsRecord:
-    """A block of producer ids was given to a broker; the next block begins at `next_producer_id`."""
+    """Allocates a block of producer ids to a broker. The next block starts at `next_producer_id`."""
 
     node_id: NodeId
     broker_epoch: int
@@ -159,7 +159,7 @@ class ClientQuotaRecord:
 
 
 class Acl(NamedTuple):
-    """One rule about who may do what; the numbers are Kafka's (`metadata.acls`)."""
+    """One ACL. The numeric fields use Kafka's codes (`metadata.acls`)."""
 
     resource_type: int
     resource_name: str
@@ -171,13 +171,13 @@ class Acl(NamedTuple):
 
 
 def _acl(parts: tuple[int, str, int, str, str, int, int]) -> Acl:
-    """From a list of its fields, as it is read."""
+    """Converts the decoded tuple of fields into an `Acl`."""
     return Acl(*parts)
 
 
 @attrs.frozen(kw_only=True)
 class AclRecord:
-    """Adds a rule, or removes it (`present` false)."""
+    """Adds an ACL, or removes it if `present` is false."""
 
     acl: Acl = attrs.field(converter=_acl)
     present: bool = True
@@ -185,7 +185,7 @@ class AclRecord:
 
 @attrs.frozen(kw_only=True)
 class ScramRecord:
-    """Lets a user log in with SCRAM, or no more (`secrets` None); they are (salt, stored key, server key, iterations)."""
+    """Sets a user's SCRAM credential, or removes it if `secrets` is None. `secrets` is (salt, stored key, server key, iterations)."""
 
     mechanism: int
     name: str
@@ -239,13 +239,13 @@ _VALUES: dict[type[Any], Callable[[Any], tuple[Any, ...]]] = {cls: attrgetter(*n
 
 
 def encode(record: Record) -> bytes:
-    """The bytes of one record."""
+    """Returns the encoding of one record."""
     data: bytes = msgpack.packb(_to_list(record))
     return data
 
 
 def decode(data: Buffer) -> Record:
-    """The record in these bytes; `DecodeError` when they are none, or of a type or version that this node does not know."""
+    """Decodes one record. Raises `DecodeError` if it is malformed, or if this node does not know its type or version."""
     try:
         return _from_list(msgpack.unpackb(data, use_list=False))
     except (ValueError, msgpack.exceptions.UnpackException) as error:
@@ -253,23 +253,23 @@ def decode(data: Buffer) -> Record:
 
 
 def encode_batch(records: Sequence[Record]) -> bytes:
-    """One Raft entry: the records of one decision."""
+    """Encodes the records of one decision as one Raft entry."""
     return join_records([encode(record) for record in records])
 
 
 def join_records(encoded: Sequence[bytes]) -> bytes:
-    """Makes one entry of encoded records."""
+    """Joins records that are already encoded into one entry."""
     head: bytes = msgpack.Packer().pack_array_header(len(encoded))
     return head + b"".join(encoded)
 
 
 def decode_batch(data: Buffer) -> list[Record]:
-    """The records of one Raft entry, in order."""
+    """Returns the records of one Raft entry, in order."""
     return list(read_batch(data))
 
 
 def read_batch(data: Buffer) -> Iterator[Record]:
-    """As `decode_batch`, one after the other: a decision may have many thousands."""
+    """Like `decode_batch`, but yields the records one at a time, because a decision can have many thousands."""
     unpacker = msgpack.Unpacker(use_list=False, max_buffer_size=max(len(data), 1))
     unpacker.feed(data)
     try:
@@ -284,7 +284,7 @@ def read_batch(data: Buffer) -> Iterator[Record]:
 def _to_list(record: Record) -> list[Any]:
     cls = type(record)
     values = _VALUES.get(cls)
-    if values is not None:  # the fast way for all but the smallest records
+    if values is not None:  # The fast path, for records with more than one field.
         return [_NUMBERS[cls], _VERSION, *values(record)]
     return [_NUMBERS[cls], _VERSION, *(getattr(record, name) for name in _FIELDS[cls])]
 

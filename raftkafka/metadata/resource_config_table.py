@@ -1,6 +1,6 @@
-"""The keys of groups and client metrics, and the broker keys that are only dynamic, as facts of Apache Kafka 4.3.1.
+"""The group configs, client metrics configs and dynamic-only broker configs of Apache Kafka 4.3.1.
 
-Sources: read from a running Apache Kafka 4.3.1 (DescribeConfigs) and from its refusals. The columns are those of `config_table`.
+The data comes from the DescribeConfigs responses and error messages of a running broker. The columns are those of `config_table`.
 """
 
 from __future__ import annotations
@@ -39,6 +39,7 @@ DYNAMIC_ONLY_ROWS: tuple[BrokerRow, ...] = (
     ("leader.replication.throttled.rate", "9223372036854775807", "LONG", "per-broker", "[0,...]"),
     ("replica.alter.log.dirs.io.max.bytes.per.second", "9223372036854775807", "LONG", "per-broker", "[0,...]"),
 )
-"""Throttles of replication: never in a properties file, shown only where they are set, and in effect only where they are set for a broker
-(KIP-73, KIP-113)."""
+"""The replication throttles (KIP-73, KIP-113). They cannot be in a properties file, are described only if they are set, and take effect
+only if they are set for a specific broker.
+"""
 # fmt: on

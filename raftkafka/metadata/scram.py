@@ -1,4 +1,4 @@
-"""The users who log in with SCRAM, in the metadata image (KIP-554): of a mechanism's code and a name, what is kept of a password."""
+"""The SCRAM credentials in the metadata image, by mechanism and user name (KIP-554)."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ class ScramUser(NamedTuple):
 
 
 class ScramSecrets(NamedTuple):
-    """See `security.scram`."""
+    """The values that a server stores instead of the password. See `security.scram`."""
 
     salt: bytes
     stored_key: bytes
@@ -38,13 +38,13 @@ _DECOY_KEY_HOLDER = ScramUser(0, "")
 
 
 def decoy_key_records(key: bytes) -> list[ScramRecord]:
-    """The records that set `decoy_key`. They add and remove a user that cannot exist, so older versions replay them without effect."""
+    """Returns the records that set `decoy_key`. They add and remove a user that cannot exist, so they have no effect on older releases."""
     mechanism, name = _DECOY_KEY_HOLDER
     return [ScramRecord(mechanism=mechanism, name=name, secrets=secrets) for secrets in ((key, b"", b"", 0), None)]
 
 
 class ScramReplay:
-    """Replays records onto a copy of what was there."""
+    """Replays SCRAM records onto a copy of the base image."""
 
     __slots__ = ("_base", "_decoy_key", "_users")
 
@@ -65,5 +65,5 @@ class ScramReplay:
             self._users[user] = ScramSecrets(*record.secrets)
 
     def finish(self) -> ScramImage:
-        """The new image; the same one when nothing was set."""
+        """Returns the new image, or the base image if there were no records."""
         return self._base if self._users is None else ScramImage(users=self._users, decoy_key=self._decoy_key)

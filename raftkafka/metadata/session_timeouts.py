@@ -12,17 +12,17 @@ from raftkafka.metadata.configs import ConfigsImage
 from raftkafka.metadata.records import ConfigRecord
 
 MAX_SESSION_TIMEOUT_MS = 10_000
-"""No session grows beyond this by itself."""
+"""The upper limit for automatically extended session timeouts."""
 
 _RESOURCE_TYPE = 1_000
 _KEY = "broker.session.timeout.ms"
 
 
 def granted_timeout_ms(configs: ConfigsImage, node_id: NodeId) -> int:
-    """The broker's lengthened session timeout; 0 when it has the configured one."""
+    """Returns the broker's extended session timeout, or 0 if it uses the configured one."""
     return int(configs.get(_RESOURCE_TYPE, str(node_id)).get(_KEY, 0))
 
 
 def timeout_record(node_id: NodeId, timeout_ms: int) -> ConfigRecord:
-    """Sets the broker's lengthened session timeout; 0 removes it."""
+    """Returns the record that sets the broker's extended session timeout. A value of 0 removes it."""
     return ConfigRecord(resource_type=_RESOURCE_TYPE, resource_name=str(node_id), name=_KEY, value=str(timeout_ms) if timeout_ms else None)

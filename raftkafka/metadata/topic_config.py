@@ -1,8 +1,8 @@
-"""The settings of a topic that are in effect: overrides, the broker's layers and defaults to typed values.
+"""Resolves a topic's effective configs into typed values, from its overrides, the broker's configs and the defaults.
 
-Invariant: values were checked when they were set (`config_defs`), so resolving never refuses.
+Invariant: values are validated when they are set (`config_checks`), so resolving them never fails.
 
-Sources: Apache Kafka's ServerTopicConfigSynonyms (which broker key stands behind a topic key); KIP-226 for the layers.
+Sources: Apache Kafka's ServerTopicConfigSynonyms (the broker config behind each topic config); KIP-226 for the precedence.
 """
 
 from __future__ import annotations
@@ -21,7 +21,7 @@ from raftkafka.storage.config import LogConfig, TimestampType
 
 @attrs.frozen(kw_only=True)
 class TopicSettings:
-    """What a topic's partitions go by."""
+    """The effective configs of a topic's partitions."""
 
     min_insync_replicas: int
     unclean_leader_election_enable: bool
@@ -56,7 +56,7 @@ _LOG_ATTRIBUTES: Mapping[str, str] = {
 
 
 def topic_settings(overrides: Mapping[str, str], layers: BrokerLayers) -> TopicSettings:
-    """The settings of a topic with these overrides on a broker with these layers."""
+    """Returns the effective configs of a topic with these overrides, on a broker with these config layers."""
 
     def value(name: str) -> Any:
         text = effective_topic_value(name, overrides, layers)
@@ -80,7 +80,7 @@ def topic_settings(overrides: Mapping[str, str], layers: BrokerLayers) -> TopicS
 
 
 class TopicConfigResolver:
-    """Resolves topics against the current image; topics with equal overrides share one `TopicSettings`."""
+    """Resolves topic configs against the current image. Topics with equal overrides share one cached `TopicSettings`."""
 
     def __init__(self, *, node_id: NodeId, static: Mapping[str, str]) -> None:
         self._node_id = node_id
@@ -90,7 +90,7 @@ class TopicConfigResolver:
         self._known: dict[tuple[tuple[str, str], ...], TopicSettings] = {}
 
     def layers(self, configs: ConfigsImage) -> BrokerLayers:
-        """This broker's layers under an image."""
+        """Returns this broker's config layers for the given image, and clears the cache if they have changed."""
         if configs is not self._configs:
             self._configs = configs
             layers = BrokerLayers(
@@ -104,7 +104,7 @@ class TopicConfigResolver:
         return self._layers
 
     def settings(self, configs: ConfigsImage, topic: str) -> TopicSettings:
-        """The settings in effect for a topic by name (also one that does not exist yet: the defaults)."""
+        """Returns a topic's effective configs. A topic that does not exist yet gets the defaults."""
         layers = self.layers(configs)
         overrides = configs.get(ResourceType.TOPIC, topic)
         key = tuple(sorted(overrides.items()))

@@ -1,8 +1,10 @@
-"""The topics aspect of the metadata image: topics, their partitions, and how partition records change them.
+"""The topics and partitions in the metadata image, and the effect of partition records on them.
 
 Invariants (ids: docs/invariants.md)
-- D8: ISR and ELR are disjoint parts of the replicas; the leader is in the ISR or there is none (-1).
-- D10: leader epoch and partition epoch never decrease; every change bumps the partition epoch; a named leader bumps the leader epoch.
+- D8: the ISR and the ELR are disjoint subsets of the replicas. The leader is in the ISR, or is -1 (no leader).
+- D10: the leader epoch and the partition epoch never decrease. Every change bumps the partition epoch, and a change that sets `leader` also
+  bumps the leader epoch.
+
 Sources: KIP-497, KIP-631, KIP-704 (leader recovery state), KIP-966 (eligible leader replicas).
 """
 
@@ -24,7 +26,7 @@ from raftkafka.metadata.records import (
 
 RECOVERED = 0
 RECOVERING = 1
-"""Leader recovery state (KIP-704): `RECOVERING` after an unclean election, until the leader says that it has recovered."""
+"""The leader recovery state (KIP-704) is `RECOVERING` after an unclean election, until the leader reports that it has recovered."""
 
 
 @attrs.frozen(kw_only=True)
@@ -42,15 +44,17 @@ class PartitionRegistration:
     removing_replicas: tuple[NodeId, ...] = ()
     adding_replicas: tuple[NodeId, ...] = ()
     directories: tuple[DirectoryId, ...] = ()
-    """Where each of `replicas` has its log; empty when none of them has said (their brokers have one directory each)."""
+    """The log directory of each replica, in the order of `replicas`. Empty if no broker has reported one, as with
+    single-directory brokers.
+    """
 
     @property
     def staying_replicas(self) -> tuple[NodeId, ...]:
-        """Those that no reassignment is about to take away."""
+        """The replicas that a reassignment is not removing."""
         return tuple(replica for replica in self.replicas if replica not in self.removing_replicas)
 
     def directory(self, node_id: NodeId) -> DirectoryId:
-        """The log directory of a replica on its broker; `NO_DIRECTORY_ID` while that is not known."""
+        """Returns the log directory of the replica on this broker, or `NO_DIRECTORY_ID` if it is unknown."""
         if not self.directories or node_id not in self.replicas:
             return NO_DIRECTORY_ID
         return self.directories[self.replicas.index(node_id)]
@@ -72,7 +76,7 @@ class PartitionRegistration:
         )
 
     def to_record(self, key: PartitionKey) -> PartitionRecord:
-        """The record that recreates this state, for snapshots."""
+        """Returns the record that recreates this state in a snapshot."""
         return PartitionRecord(
             topic_id=key.topic_id,
             partition=key.partition,
@@ -90,7 +94,7 @@ class PartitionRegistration:
         )
 
     def changed_by(self, record: PartitionChangeRecord) -> PartitionRegistration:
-        """This partition after a change record."""
+        """Returns this partition's state after the change."""
         leader_changes = record.leader != NO_LEADER_CHANGE
         return PartitionRegistration(
             replicas=self.replicas if record.replicas is None else record.replicas,
@@ -109,7 +113,7 @@ class PartitionRegistration:
         )
 
     def _directories_after(self, record: PartitionChangeRecord) -> tuple[DirectoryId, ...]:
-        """Replicas that stay keep their directory, those that come have none yet."""
+        """Returns the directories after the change. Existing replicas keep theirs, and new replicas have none yet."""
         if record.directories is not None:
             return record.directories
         if record.replicas is None or not self.directories:
@@ -138,14 +142,14 @@ class TopicsImage:
         return None if topic is None else topic.partitions.get(key.partition)
 
     def partitions(self) -> Iterator[tuple[PartitionKey, PartitionRegistration]]:
-        """Every partition of every topic, in a stable order."""
+        """Yields every partition of every topic, in a deterministic order."""
         for topic_id, topic in self.by_id.items():
             for index, registration in topic.partitions.items():
                 yield PartitionKey(topic_id, index), registration
 
 
 class TopicsReplay:
-    """Replays topic and partition records; what a batch touches is copied once, however many records touch it."""
+    """Replays topic and partition records. Each affected topic is copied once, however many records change it."""
 
     __slots__ = ("_base", "_partitions", "_topics", "changed_partitions", "created", "removed")
 
@@ -163,7 +167,7 @@ class TopicsReplay:
         self.created[record.topic_id] = None
 
     def remove_topic(self, record: RemoveTopicRecord) -> str:
-        """Removes it and returns its name (its configs go too)."""
+        """Removes a topic and returns its name, so that the caller can remove its configs."""
         topic_id = record.topic_id
         for index in self._partitions.pop(topic_id, {}):
             self.changed_partitions.pop(PartitionKey(topic_id, index), None)

@@ -1,4 +1,4 @@
-"""The indexed set of ACLs: it behaves as an ordered dictionary, and operations on it do not slow down as it grows."""
+"""The indexed ACL set behaves like an ordered dictionary, and its operations do not slow down as it grows."""
 
 from __future__ import annotations
 
@@ -75,7 +75,7 @@ def test_filters_find_what_a_full_scan_finds_in_creation_order() -> None:
 
 
 def operations(count: int) -> list[Callable[[], object]]:
-    """Creation, authorization and deletion where one user has `count` topics and one topic has `count` users."""
+    """Returns create, authorize and delete operations on a set in which one user has `count` topics and one topic has `count` users."""
     acls = [acl for number in range(count) for acl in (write_acl(f"t{number}", "User:alice"), write_acl("shared", f"User:u{number}"))]
     before = MetadataImage(cluster_id="c", acls=AclsImage(rules=acls))
     records = [AclRecord(acl=write_acl("shared", "User:alice"))]

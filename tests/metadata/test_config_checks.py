@@ -1,4 +1,4 @@
-"""What may not be set dynamically, in the codes and words that a running Apache Kafka 4.3.1 answered with."""
+"""Validation of dynamic configs. The expected error codes and messages come from a running Apache Kafka 4.3.1."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What DescribeConfigs says is, key by key, what Apache Kafka 4.3.1 says in the same situation, but for the defaults that are ours."""
+"""DescribeConfigs returns the same entries as Apache Kafka 4.3.1 with the same configuration, except for `OUR_DEFAULTS`."""
 
 from __future__ import annotations
 
@@ -41,7 +41,7 @@ DESCRIBED = {
 
 
 def row(config: DescribedConfig) -> list[str]:
-    """As a row of the file."""
+    """Formats a config as a row of the reference file."""
 
     def shown(value: str | None) -> str:
         return "null" if value is None else value
@@ -51,7 +51,7 @@ def row(config: DescribedConfig) -> list[str]:
 
 
 def expected(row: list[str]) -> list[str]:
-    """Apache's row with the default that is ours."""
+    """Returns Apache Kafka's row with raftkafka's default substituted."""
     name, value, read_only, type_number, synonyms = row
     if name not in OUR_DEFAULTS:
         return row

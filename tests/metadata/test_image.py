@@ -1,4 +1,4 @@
-"""The metadata image: replay by any grouping gives the same image, snapshots give it back, deltas say what changed (D15)."""
+"""The metadata image: replay is independent of batching, snapshots round-trip, and deltas list the changes (D15)."""
 
 from __future__ import annotations
 
@@ -50,7 +50,7 @@ def register(node_id: int) -> RegisterBrokerRecord:
 
 
 def random_history(seed: int, length: int) -> list[list[Record]]:
-    """Decisions that a controller could have made: they never refer to what is not there."""
+    """Returns random decisions that a controller could have made. They never refer to a topic or broker that does not exist."""
     rng = random.Random(seed)
     topics: dict[str, tuple[TopicId, int]] = {}
     brokers: dict[int, None] = {}

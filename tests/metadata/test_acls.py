@@ -93,7 +93,7 @@ def operations(count: int) -> list[Callable[[], object]]:
 
 
 @pytest.mark.slow
-def test_the_cost_of_acl_operations_does_not_follow_the_number_of_acls() -> None:
+def test_cost_of_acl_operations_does_not_grow_with_the_number_of_acls() -> None:
     for few, many in zip(operations(50), operations(3_000), strict=True):
         few()  # message classes are built on first use
         assert executed_lines(many) < executed_lines(few) + 500

@@ -62,12 +62,12 @@ def refusal(check: object, *given: object, **named: object) -> tuple[ErrorCode, 
         ({"no.such": "1"}, "Unknown topic config name: no.such"),
     ],
 )
-def test_topics(configs: dict[str, str], message: str) -> None:
+def test_invalid_topic_configs_are_rejected(configs: dict[str, str], message: str) -> None:
     assert refusal(check_topic_configs, configs) == (ErrorCode.INVALID_CONFIG, message)
 
 
 @pytest.mark.parametrize("configs", [{"cleanup.policy": ""}, {THROTTLED: "*"}, {THROTTLED: "0:1,1:2"}, {"retention.ms": " 100 "}])
-def test_topics_may_have(configs: dict[str, str]) -> None:
+def test_valid_topic_configs_are_accepted(configs: dict[str, str]) -> None:
     check_topic_configs(configs)
 
 
@@ -77,7 +77,7 @@ def test_a_long_malformed_number_is_rejected_without_backtracking() -> None:
         check_topic_configs({"min.cleanable.dirty.ratio": "1" * 1_000_000 + "x"})
 
 
-def test_blanks_and_repetitions_are_not_kept() -> None:
+def test_whitespace_and_duplicates_are_removed() -> None:
     assert canonical_text(TOPIC_DEFS["retention.ms"], " 100 ") == "100"
     assert canonical_text(TOPIC_DEFS["cleanup.policy"], "compact, delete,compact") == "compact,delete"
 
@@ -107,21 +107,21 @@ def test_blanks_and_repetitions_are_not_kept() -> None:
         ({"log.roll.ms": "-5"}, "Invalid value -5 for configuration segment.ms: Value must be at least 1"),
     ],
 )
-def test_brokers(configs: dict[str, str], message: str) -> None:
+def test_invalid_broker_configs_are_rejected(configs: dict[str, str], message: str) -> None:
     assert refusal(check_broker_configs, configs, per_broker=True) == (ErrorCode.INVALID_REQUEST, message)
 
 
-def test_what_belongs_to_one_broker_is_no_default_of_all() -> None:
+def test_per_broker_config_is_rejected_as_cluster_default() -> None:
     message = "Cannot update these configs at default cluster level, broker id must be specified: [listeners]"
     assert refusal(check_broker_configs, {"listeners": "PLAINTEXT://:1"}, per_broker=False) == (ErrorCode.INVALID_REQUEST, message)
 
 
 @pytest.mark.parametrize("name", ["no.such.key", "listener.name.plaintext.ssl.keystore.password", "listener.name.x.max.connections"])
-def test_brokers_may_have_keys_of_plugins_and_of_listeners(name: str) -> None:
+def test_plugin_and_listener_configs_are_accepted(name: str) -> None:
     check_broker_configs({name: "5"}, per_broker=True)
 
 
-def test_retention_without_limit_is_minus_one_for_topics_whatever_its_negative_number() -> None:
+def test_any_negative_broker_retention_becomes_minus_one_for_topics() -> None:
     check_broker_configs({"log.retention.ms": "-2"}, per_broker=True)
     assert topic_settings({}, BrokerLayers(dynamic={"log.retention.ms": "-2"})).log.retention_ms == -1
 
@@ -151,7 +151,7 @@ def test_every_default_passes_its_own_checks() -> None:
         ),
     ],
 )
-def test_thread_counts_change_in_steps(name: str, value: str, message: str) -> None:
+def test_thread_count_may_at_most_double_or_halve(name: str, value: str, message: str) -> None:
     assert refusal(check_thread_counts, {name: value}, lambda key: 8) == (ErrorCode.INVALID_REQUEST, message)
     check_thread_counts({name: "16"}, lambda key: 8)
 
@@ -175,7 +175,7 @@ def broker_default(name: str) -> str:
         ),
     ],
 )
-def test_groups(configs: dict[str, str], message: str) -> None:
+def test_invalid_group_configs_are_rejected(configs: dict[str, str], message: str) -> None:
     assert refusal(check_group_configs, configs) == (ErrorCode.INVALID_CONFIG, message)
 
 
@@ -192,7 +192,7 @@ def test_groups(configs: dict[str, str], message: str) -> None:
         ),
     ],
 )
-def test_groups_keep_within_the_bounds_of_the_broker(configs: dict[str, str], message: str) -> None:
+def test_group_configs_must_be_within_the_brokers_limits(configs: dict[str, str], message: str) -> None:
     check_group_configs(configs)
     assert refusal(check_group_bounds, configs, broker_default) == (ErrorCode.INVALID_CONFIG, message)
     check_group_bounds({"consumer.session.timeout.ms": "50000", "consumer.heartbeat.interval.ms": "10000"}, broker_default)
@@ -212,10 +212,10 @@ def test_groups_keep_within_the_bounds_of_the_broker(configs: dict[str, str], me
         ({"match": "client_id=["}, ErrorCode.INVALID_CONFIG, "Illegal client matching pattern: client_id=["),
     ],
 )
-def test_client_metrics(configs: dict[str, str], code: ErrorCode, message: str) -> None:
+def test_invalid_client_metrics_configs_are_rejected(configs: dict[str, str], code: ErrorCode, message: str) -> None:
     assert refusal(check_client_metrics_configs, configs) == (code, message)
 
 
-def test_overrides_of_connections_are_pairs() -> None:
+def test_connection_overrides_are_parsed_as_host_count_pairs() -> None:
     assert parse_connection_overrides("10.0.0.1:5, ::1:7") == {"10.0.0.1": 5, "::1": 7}
     assert refusal(parse_connection_overrides, "foo")[0] is ErrorCode.INVALID_REQUEST

@@ -61,7 +61,7 @@ def expected(row: list[str]) -> list[str]:
 
 
 @pytest.mark.parametrize("kind", list(DESCRIBED))
-def test_what_is_described_is_what_apache_kafka_describes(kind: str) -> None:
+def test_described_configs_match_apache_kafka(kind: str) -> None:
     rows = [line.split("\t") for line in APACHES.read_text().splitlines() if not line.startswith("#")]
     apaches = {row[1]: expected(row[1:]) for row in rows if row[0] == kind}
     ours = {config.name: row(config) for config in DESCRIBED[kind]}

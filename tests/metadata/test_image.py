@@ -121,7 +121,7 @@ def test_image_is_the_same_however_entries_are_grouped(seed: int, length: int, c
 
 
 @given(seed=st.integers(0, 2**32))
-def test_delta_names_exactly_what_differs(seed: int) -> None:
+def test_delta_lists_the_differences(seed: int) -> None:
     history = random_history(seed, 20)
     before, _ = EMPTY.apply_entries([ImageEntry(offset, 1, records) for offset, records in enumerate(history[:12])])
     after, delta = before.apply_entries([ImageEntry(offset, 1, records) for offset, records in enumerate(history[12:], start=12)])
@@ -137,13 +137,13 @@ def test_delta_names_exactly_what_differs(seed: int) -> None:
 
 
 @given(seed=st.integers(0, 2**32))
-def test_records_come_back_from_their_bytes(seed: int) -> None:
+def test_records_round_trip(seed: int) -> None:
     for records in random_history(seed, 10):
         assert decode_batch(encode_batch(records)) == records
         assert [decode(encode(record)) for record in records] == records
 
 
-def test_image_is_not_changed_by_what_is_built_on_it() -> None:
+def test_apply_does_not_modify_the_base_image() -> None:
     base, _ = EMPTY.apply(
         [TopicRecord(name="t", topic_id=topic_id(1)), PartitionRecord(topic_id=topic_id(1), partition=0, replicas=nodes(1), isr=nodes(1))],
         0,
@@ -181,7 +181,7 @@ def test_topic_recreated_in_one_step_is_another_topic() -> None:
     assert (list(delta.removed_topics), list(delta.created_topics)) == ([topic_id(1)], [topic_id(2)])
 
 
-def test_named_leader_bumps_the_leader_epoch_and_every_change_the_partition_epoch() -> None:
+def test_setting_leader_bumps_leader_epoch_and_every_change_bumps_partition_epoch() -> None:
     key = PartitionKey(topic_id(1), 0)
     image, _ = EMPTY.apply(
         [
@@ -218,17 +218,17 @@ def test_registration_without_an_epoch_takes_its_offset() -> None:
         encode_batch([NoOpRecord()]) + b"x",
     ],
 )
-def test_entry_that_is_none_is_refused(data: bytes) -> None:
+def test_malformed_entry_is_rejected(data: bytes) -> None:
     with pytest.raises(DecodeError):
         decode_batch(data)
 
 
 @pytest.mark.parametrize("data", [b"", b"\x01", msgpack.packb(["x", 0, 0, "c", b""]), msgpack.packb([0, 0])])
-def test_snapshot_that_is_none_is_refused(data: bytes) -> None:
+def test_malformed_snapshot_is_rejected(data: bytes) -> None:
     with pytest.raises(DecodeError):
         from_snapshot(data)
 
 
-def test_a_newer_snapshot_is_refused_as_newer() -> None:
+def test_snapshot_from_newer_release_raises_newer_format() -> None:
     with pytest.raises(NewerFormat):
         from_snapshot(msgpack.packb([9, 0, 0, "c", b""]))

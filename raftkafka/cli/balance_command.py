@@ -1,4 +1,7 @@
-"""`raftkafka balance`: who carries how much, what would move, and why. Exit code 0 good, 1 no answer or refused, 2 usage, 130 Ctrl-C."""
+"""`raftkafka balance`: shows the load of each broker, and the moves that the controller plans, with their reasons.
+
+Exit codes: 0 success, 1 no response or a rejected request, 2 usage error, 130 Ctrl-C.
+"""
 
 from __future__ import annotations
 
@@ -54,13 +57,15 @@ def balance(
     as_json: bool,
     timeout_s: float,
 ) -> None:
-    """Show how the load is spread over the brokers, and what the controller would move to spread it better, and why.
+    r"""Show broker load and the moves that would balance it.
+
+    Each planned move of a leader or a replica is listed with its reason.
 
     \b
     Examples:
-      raftkafka balance                  the state and the plan
-      raftkafka balance --watch 1        the same every second
-      raftkafka balance --execute        do what the plan says, now
+      raftkafka balance                  show the load and the plan
+      raftkafka balance --watch 1        refresh every second
+      raftkafka balance --execute        execute the plan now
     """
     if execute and (dry_run or watch_s is not None):
         raise click.UsageError("--execute goes neither with --dry-run nor with --watch.")
@@ -87,8 +92,10 @@ def balance(
 
 
 def _cluster_of(name: str, *, was_named: bool) -> tuple[str, str]:
-    """The brokers of a cluster on this machine, and the properties that let its administrator in, if it is a closed one; without a name and
-    without a cluster the brokers at the port that `make cluster` takes."""
+    """Returns the bootstrap servers of a local cluster and, if it is secured, the path of its administrator's client properties.
+
+    If the user named no cluster and the default one does not exist, it returns the address that `make cluster` uses by default.
+    """
     from raftkafka.cluster.hints import unusable
     from raftkafka.cluster.layout import ClusterError, existing_layout, load_layout
     from raftkafka.cluster.securing import administrators_file
@@ -113,7 +120,7 @@ def _run(
     as_json: bool,
     timeout_s: float,
 ) -> int:
-    """Asks once, or until Ctrl-C."""
+    """Requests and prints the report once, or repeatedly until Ctrl-C."""
     import trio
 
     from raftkafka.client.connection import RequestFailed
@@ -136,7 +143,7 @@ def _run(
                 except (
                     RequestFailed,
                     ToolError,
-                ) as error:  # A cluster without a controller, or all of whose brokers are away, may come back.
+                ) as error:  # A cluster that has no controller or no reachable broker may recover.
                     show([Section(sentence=f"No answer: {error}")], json.dumps({"error": str(error)}))
                 await trio.sleep(watch_s)
 
@@ -146,7 +153,7 @@ def _run(
 
 
 async def _ask(cluster: ClusterClient, *, execute: bool, partitions_shown: int, timeout_ms: int) -> tuple[list[Section], str]:
-    """The page, and the same as one line of JSON."""
+    """Returns the report twice: as sections to print, and as one line of JSON."""
     from raftkafka.tools.balance.asking import NotServed, ask_balance, count_leaders
     from raftkafka.tools.balance.pages import balance_page, metadata_page
     from raftkafka.tools.errors import ToolError
@@ -159,7 +166,7 @@ async def _ask(cluster: ClusterClient, *, execute: bool, partitions_shown: int, 
         counts = await count_leaders(cluster)
         return metadata_page(counts), json.dumps({"served": False, "brokers": [attrs.asdict(each) for each in counts]})
     page = balance_page(response, executed=execute, partitions_shown=partitions_shown)
-    return page, json.dumps({"served": True, **attrs.asdict(response)})  # type: ignore[arg-type]  # made an attrs class by @message
+    return page, json.dumps({"served": True, **attrs.asdict(response)})  # type: ignore[arg-type]  # @message makes it an attrs class
 
 
 def _print_once(sections: Sequence[Section], as_line: str | None) -> None:
@@ -177,7 +184,7 @@ def _print_once(sections: Sequence[Section], as_line: str | None) -> None:
 
 @contextlib.contextmanager
 def _screen(as_json: bool) -> Iterator[Callable[[Sequence[Section], str], None]]:
-    """A function that shows the state now: on a terminal in place of the one before, in a pipe below it with the time."""
+    """Yields a function that prints one report. On a terminal it replaces the previous report; in a pipe it adds a timestamped one."""
     from raftkafka.tools.balance.printing import plain_text, rich_page
 
     if as_json:

@@ -1,6 +1,6 @@
-"""`raftkafka broker CONFIG.properties [--override key=value]...`: runs one node until it is told to stop.
+"""`raftkafka broker CONFIG.properties [--override key=value]...`: runs one node until it receives a signal to stop.
 
-Invariant: nothing is imported here that a broker does not need, and nothing before it is needed.
+Invariant: this module imports only what a broker needs, and as late as possible, so that a node starts quickly.
 """
 
 from __future__ import annotations
@@ -24,23 +24,23 @@ LEASH = "--leash="
 
 
 class UsageError(Exception):
-    """The command line is wrong; the text says how."""
+    """The command line is invalid. The message says why."""
 
 
 def run_broker_command(arguments: Sequence[str]) -> int:
-    """Runs the command; returns its exit code (0 a clean stop, 1 a failure, 2 wrong usage)."""
+    """Runs the command and returns its exit code: 0 after a graceful shutdown, 1 on failure, 2 on a usage error."""
     if any(argument in ("-h", "--help") for argument in arguments):
         print(_usage(), end="")
         return 0
     leash: int | None = None
-    if arguments and arguments[-1].startswith(LEASH):  # how `raftkafka.testing` starts it
+    if arguments and arguments[-1].startswith(LEASH):  # `raftkafka.testing` passes its control socket this way
         leash, arguments = int(arguments[-1].removeprefix(LEASH)), arguments[:-1]
     try:
         path, overrides = parse_arguments(arguments)
     except UsageError as error:
         print(f"{_usage()}\nError: {error}", file=sys.stderr)
         return 2
-    gc.disable()  # Importing makes no cycles worth a collection; the server tunes the collector once it stands.
+    gc.disable()  # Imports create few cycles. The server tunes the collector after startup.
     from raftkafka.broker.config.loader import ConfigError, load_config
 
     try:
@@ -51,7 +51,7 @@ def run_broker_command(arguments: Sequence[str]) -> int:
         return 1
     from raftkafka.server.main import run_broker
 
-    gc.freeze()  # or the first collections would go through all of it after all
+    gc.freeze()  # Otherwise the first collections would scan every imported object.
     gc.enable()
     return run_broker(config, leash=leash)
 
@@ -63,7 +63,7 @@ def _usage() -> str:
 
 
 def parse_arguments(arguments: Sequence[str]) -> tuple[str, list[str]]:
-    """The path of the properties file and the overrides."""
+    """Returns the path of the properties file and the config overrides."""
     paths: list[str] = []
     overrides: list[str] = []
     rest = iter(arguments)

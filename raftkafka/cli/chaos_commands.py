@@ -1,4 +1,4 @@
-"""`raftkafka chaos`: what `make chaos` calls. Exit code 0 valid, 1 invalid, 2 bad input, 3 unknown."""
+"""`raftkafka chaos`, which `make chaos` calls. Exit codes: 0 valid, 1 invalid, 2 bad input, 3 unknown."""
 
 from __future__ import annotations
 
@@ -80,7 +80,10 @@ def chaos(
     output: Path,
     list_faults: bool,
 ) -> None:
-    """Break a cluster of real processes while real clients use it, and judge what they saw."""
+    """Inject faults under client load and check consistency.
+
+    The nodes are real processes and the clients are real Kafka clients. The checker then verifies the history that the clients recorded.
+    """
     if importlib.util.find_spec("confluent_kafka") is None:
         click.echo(
             f"chaos needs confluent-kafka, which is not installed here: {sys.executable} -m pip install confluent-kafka",
@@ -153,7 +156,7 @@ def _reject_with_steady_rate(context: click.Context) -> None:
 
 
 def _script(path: str | None) -> tuple[Step, ...]:
-    """The faults of a script of the simulator, as the nodes of a real cluster know themselves."""
+    """Reads a fault plan in the simulator's format and converts it to steps for a real cluster."""
     from jepsen_like.chaos.scripted import Step
     from raftkafka.cli.sim_input import script_of
 
@@ -176,14 +179,14 @@ def _script(path: str | None) -> tuple[Step, ...]:
 
 
 def _node_id(name: str, fault: object) -> int:
-    """Of `n2` the 2."""
+    """Returns the id in a node name, for example 2 for `n2`."""
     if not re.fullmatch(r"n[0-9]+", name):
         raise click.UsageError(f"{str(fault)!r}: {name} is no node; node 2 is called n2")
     return int(name[1:])
 
 
 def _typed(context: click.Context) -> str:
-    """The command with everything that was asked for, the seed always with it."""
+    """Returns the command line that reproduces this run: every option that the user gave, and always the seed."""
     home = os.environ.get("RAFTKAFKA_HOME")
     words = [*([f"RAFTKAFKA_HOME={shlex.quote(home)}"] if home and context.params["cluster"] else []), own_name(), "chaos"]
     for parameter in context.command.params:

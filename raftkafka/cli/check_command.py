@@ -1,4 +1,4 @@
-"""`raftkafka check HISTORY`."""
+"""`raftkafka check HISTORY`: runs the consistency checker on a recorded history."""
 
 from __future__ import annotations
 
@@ -16,9 +16,11 @@ from raftkafka.cluster.output_files import writable_folder
     "--out", type=click.Path(path_type=Path), callback=writable_folder, metavar="DIRECTORY", help="Also write plots, as SVG files."
 )
 def check(history: Path, out: Path | None) -> None:
-    """Judge HISTORY, what clients of a log saw, as JSON lines.
+    """Check a recorded client history for consistency.
 
-    Exit code 0: valid, 1: invalid, 2: bad input, 3: unknown, since nothing was written or nothing was read.
+    HISTORY is a file of JSON lines with the operations of the clients and their results.
+
+    Exit codes: 0 valid, 1 invalid, 2 bad input, 3 unknown (no record was produced, or none was consumed).
     """
     from jepsen_like.command import BAD_INPUT, check_command
 

@@ -1,4 +1,4 @@
-"""`raftkafka cluster ...`: what `make cluster`, `make kill` and the like call."""
+"""`raftkafka cluster ...`: the commands behind `make cluster`, `make kill` and similar targets."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ WATCH_S = 1.0
 
 
 def _node_ids(_context: click.Context, _parameter: click.Parameter, text: str) -> list[int]:
-    """Node ids with commas between them."""
+    """Parses a comma-separated list of node ids."""
     try:
         return sorted({int(part) for part in text.split(",") if part.strip()})
     except ValueError:
@@ -28,7 +28,7 @@ def _node_ids(_context: click.Context, _parameter: click.Parameter, text: str) -
 
 
 def reporting(command: Callable[P, None]) -> Callable[P, None]:
-    """Turns a refusal into its sentence on stderr and exit code 1."""
+    """Decorates a command so that an expected failure prints one line to stderr and exits with code 1."""
 
     @functools.wraps(command)
     def run(*args: P.args, **kwargs: P.kwargs) -> None:
@@ -38,7 +38,7 @@ def reporting(command: Callable[P, None]) -> Callable[P, None]:
             click.echo(str(error), err=True)
             sys.exit(1)
         except BrokenPipeError:
-            raise  # whoever read this has seen enough, as `head` has
+            raise  # The reader of our output, such as `head`, has closed the pipe.
         except OSError as error:
             click.echo(unusable(error), err=True)
             sys.exit(1)
@@ -55,9 +55,9 @@ node_option = click.option("--node", "node_id", type=int, required=True, help="T
 
 @click.group("cluster")
 def cluster_group() -> None:
-    """Clusters of real processes on this machine: start, show, stop, break.
+    """Run a local cluster and inject faults into it.
 
-    The commands cluster-id, list-endpoints and unregister are those of Apache Kafka's kafka-cluster, for any cluster.
+    Each node is a process on this machine. The commands from Apache Kafka's kafka-cluster work with any cluster.
     """
 
 
@@ -100,7 +100,10 @@ def up(name: str, node_count: int | None, first_port: int | None, with_console: 
 )
 @reporting
 def status(name: str, as_json: bool, watch_s: float | None) -> None:
-    """Show nodes, quorum, leaders and ISR. Exit code 1 when no node answers."""
+    """Show the nodes, the quorum, leaders and ISRs.
+
+    The exit code is 1 if no node responds.
+    """
     if not cluster.status(name=name, as_json=as_json, watch_s=watch_s):
         sys.exit(1)
 
@@ -109,7 +112,7 @@ def status(name: str, as_json: bool, watch_s: float | None) -> None:
 @click.option("--json", "as_json", is_flag=True, help="For programs.")
 @reporting
 def list_all(as_json: bool) -> None:
-    """Show all clusters of yours on this machine, whichever folder they are in."""
+    """List all your clusters on this machine, in any directory."""
     cluster.list_all(as_json=as_json)
 
 
@@ -117,7 +120,7 @@ def list_all(as_json: bool) -> None:
 @name_option
 @reporting
 def down(name: str) -> None:
-    """Stop every node cleanly; keep the data."""
+    """Shut down all nodes gracefully and keep their data."""
     cluster.down(name=name)
 
 
@@ -134,7 +137,7 @@ def clean(name: str) -> None:
 @node_option
 @reporting
 def kill(name: str, node_id: int) -> None:
-    """End a node at once (SIGKILL)."""
+    """Crash a node (SIGKILL)."""
     cluster.kill(name=name, node_id=node_id)
 
 
@@ -143,7 +146,7 @@ def kill(name: str, node_id: int) -> None:
 @node_option
 @reporting
 def pause(name: str, node_id: int) -> None:
-    """Freeze a node (SIGSTOP)."""
+    """Pause a node (SIGSTOP)."""
     cluster.pause(name=name, node_id=node_id)
 
 
@@ -152,7 +155,7 @@ def pause(name: str, node_id: int) -> None:
 @node_option
 @reporting
 def resume(name: str, node_id: int) -> None:
-    """Let a frozen node go on (SIGCONT)."""
+    """Resume a paused node (SIGCONT)."""
     cluster.resume(name=name, node_id=node_id)
 
 
@@ -161,7 +164,7 @@ def resume(name: str, node_id: int) -> None:
 @node_option
 @reporting
 def start(name: str, node_id: int) -> None:
-    """Start a node again."""
+    """Start a node that was stopped or killed."""
     cluster.start(name=name, node_id=node_id)
 
 
@@ -170,7 +173,7 @@ def start(name: str, node_id: int) -> None:
 @node_option
 @reporting
 def stop(name: str, node_id: int) -> None:
-    """Stop a node cleanly (SIGTERM)."""
+    """Shut down a node gracefully (SIGTERM)."""
     cluster.stop(name=name, node_id=node_id)
 
 
@@ -182,7 +185,7 @@ def stop(name: str, node_id: int) -> None:
 @click.option("--delay", "delay_ms", type=click.IntRange(1, 60_000), metavar="MS", help="Nothing is lost, but comes so much later.")
 @reporting
 def partition(name: str, from_ids: list[int], to_ids: list[int], one_way: bool, delay_ms: int | None) -> None:
-    """Cut the network between two sets of nodes, or make it slow."""
+    """Create a network partition, or delay traffic between nodes."""
     cluster.partition(name=name, from_ids=from_ids, to_ids=to_ids, one_way=one_way, delay_ms=delay_ms or 0)
 
 
@@ -190,5 +193,5 @@ def partition(name: str, from_ids: list[int], to_ids: list[int], one_way: bool, 
 @name_option
 @reporting
 def heal(name: str) -> None:
-    """Undo every cut and every delay."""
+    """Remove all network partitions and delays."""
     cluster.heal(name=name)

@@ -1,4 +1,4 @@
-"""All commands but the broker's short way, declared with click; each imports what it needs when it runs."""
+"""The click command group of `raftkafka`. Each command imports its implementation only when it runs."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ CONTEXT = {"help_option_names": ["-h", "--help"]}
 
 
 class CommandsAndTools(click.Group):
-    """The commands, and in the help also the tools, which `main` runs without click."""
+    """The top-level group. Its help also lists the Kafka tools, which `main` runs without click."""
 
     def format_epilog(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
         with formatter.section("Apache Kafka's tools (raftkafka TOOL --help; as scripts in bin/)"):
@@ -37,22 +37,22 @@ class CommandsAndTools(click.Group):
 @click.group(cls=CommandsAndTools, context_settings=CONTEXT)
 @click.version_option(metadata.version("raftkafka"), prog_name="raftkafka")
 def commands() -> None:
-    """A Kafka-protocol-compatible cluster of brokers with an embedded Raft quorum.
+    r"""A Kafka-compatible broker cluster with an embedded Raft quorum.
 
     \b
     Examples:
-      raftkafka cluster up                       three nodes on this machine
-      raftkafka broker server.properties         one node in the foreground
+      raftkafka cluster up                start three nodes on this machine
+      raftkafka broker server.properties  run one node in the foreground
       raftkafka topics --bootstrap-server localhost:9092 --list
-      raftkafka balance                          who carries how much, and what would move
-      raftkafka sim --seed 7                     a simulated cluster, the same every time
+      raftkafka balance                   show broker load and planned moves
+      raftkafka sim --seed 7              run a deterministic simulation
     """
 
 
 @commands.command("broker", context_settings={"ignore_unknown_options": True, "help_option_names": []})
 @click.argument("arguments", nargs=-1, type=click.UNPROCESSED)
 def broker(arguments: tuple[str, ...]) -> None:
-    """Run one node: raftkafka broker CONFIG.properties."""
+    """Run one node from a server.properties file."""
     from raftkafka.cli.broker import run_broker_command
 
     sys.exit(run_broker_command(arguments))
@@ -69,16 +69,22 @@ def broker(arguments: tuple[str, ...]) -> None:
 @click.option("--crowds", "only_crowds", is_flag=True, help="Only what a producer feels of hundreds of group members that start together.")
 @click.option("--tls", "only_tls", is_flag=True, help="Only what TLS costs.")
 def bench(quick: bool, output: Path | None, **only: bool) -> None:
-    """Measure raftkafka beside Apache Kafka on this machine (an hour; needs Java and Maven for the comparison)."""
+    """Benchmark raftkafka against Apache Kafka.
+
+    The full benchmark runs on this machine and takes an hour. The comparison needs Java and Maven.
+    """
     from raftkafka.cluster.bench.run import main
 
-    signal.signal(signal.SIGTERM, signal.default_int_handler)  # ends it as Ctrl-C does: no broker stays behind
+    signal.signal(signal.SIGTERM, signal.default_int_handler)  # SIGTERM acts like Ctrl-C, so that no broker is left running.
     sys.exit(main(quick=quick, output=output, only=[part.removeprefix("only_") for part, wanted in only.items() if wanted]))
 
 
 @commands.command("apis")
 def apis() -> None:
-    """List the Kafka APIs that are served, with their versions and what is missing, as the Markdown table of docs/protocol.md."""
+    """List the supported Kafka APIs and their versions.
+
+    The output is the Markdown table of the protocol reference, which also says what is not implemented.
+    """
     from raftkafka.broker.handlers.support_table import support_table
 
     click.echo(support_table())
@@ -86,7 +92,7 @@ def apis() -> None:
 
 @commands.group("config")
 def config_group() -> None:
-    """Look at configuration keys and check properties files."""
+    """List config keys and validate properties files."""
 
 
 @config_group.command("keys")
@@ -94,7 +100,10 @@ def config_group() -> None:
 @click.option("--acting", is_flag=True, help="Only the broker keys that have an effect here.")
 @click.argument("containing", default="")
 def config_keys(topic: bool, acting: bool, containing: str) -> None:
-    """List keys with their types, defaults and allowed values, optionally only those CONTAINING a text."""
+    """List config keys with their types and defaults.
+
+    With CONTAINING, list only the keys that contain this text. The last column shows the allowed values.
+    """
     from raftkafka.broker.config.broker_config import ACTING_KEYS
     from raftkafka.metadata.config_defs import BROKER_DEFS, TOPIC_DEFS
 
@@ -108,7 +117,10 @@ def config_keys(topic: bool, acting: bool, containing: str) -> None:
 @click.argument("path", type=click.Path())
 @click.option("--override", "overrides", multiple=True, metavar="KEY=VALUE", help="As for raftkafka broker.")
 def config_check(path: str, overrides: tuple[str, ...]) -> None:
-    """Check a properties file and the KAFKA_... variables without starting anything."""
+    """Validate a properties file without starting a node.
+
+    The KAFKA_... environment variables are validated too.
+    """
     from raftkafka.broker.config.loader import ConfigError, load_config
 
     try:

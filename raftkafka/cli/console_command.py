@@ -1,4 +1,4 @@
-"""`raftkafka console`: the web page of a cluster."""
+"""`raftkafka console`: serves the web console of a cluster."""
 
 from __future__ import annotations
 
@@ -37,12 +37,14 @@ def console(
     read_only: bool,
     listen_fd: int | None,
 ) -> None:
-    """Show a running cluster in the browser: what it does, what is in it, and faults at a click.
+    r"""Serve the web console of a running cluster.
+
+    The console shows the activity and the contents of the cluster, and can inject faults.
 
     \b
     Examples:
-      raftkafka console                                     the cluster of this folder
-      raftkafka console --bootstrap-server localhost:9092   any other
+      raftkafka console                                    the local cluster
+      raftkafka console --bootstrap-server localhost:9092  any other cluster
     """
     from raftkafka.client.bootstrap import parse_bootstrap
     from raftkafka.cluster.console_process import PORTS, address_of, listen

@@ -28,7 +28,7 @@ class FileCoverage:
 
 
 def read_coverage(measured: coverage.Coverage, *, root: Path, scratch_file: Path) -> list[FileCoverage]:
-    """The measured files, sorted by their paths relative to `root`."""
+    """Returns the measured files, sorted by their paths relative to `root`."""
     measured.json_report(outfile=str(scratch_file))
     files = [
         FileCoverage(
@@ -45,7 +45,7 @@ def read_coverage(measured: coverage.Coverage, *, root: Path, scratch_file: Path
 
 
 def report_lines(files: Sequence[FileCoverage], packages: Sequence[str]) -> Iterator[str]:
-    """The totals come last, where a terminal still shows them."""
+    """Yields the lines of the report. The totals come last, so that they stay visible in a terminal."""
     yield "Never reached (12-15: these lines; 20->24: the branch from line 20 to line 24):"
     for file in files:
         if file.gaps:
@@ -62,7 +62,7 @@ def report_lines(files: Sequence[FileCoverage], packages: Sequence[str]) -> Iter
 
 
 def _gaps(function: Mapping[str, Any]) -> str:
-    """A branch from or to an unreached line is left out, because the line already shows it."""
+    """Lists the unreached lines and branches of a function. A branch from or to an unreached line is omitted as redundant."""
     missing = set(function["missing_lines"])
     if missing and not function["executed_lines"]:
         return f"never called (line {min(missing)})"

@@ -1,4 +1,4 @@
-"""`raftkafka cluster scale-out`, `scale-in`, `wipe`, `roll` and `secure`: what `make` calls to change a running cluster."""
+"""`raftkafka cluster scale-out`, `scale-in`, `wipe`, `roll` and `secure`: commands that change a running cluster."""
 
 from __future__ import annotations
 
@@ -36,7 +36,7 @@ def scale_out(name: str, roles: str, bytes_per_second: int) -> None:
 @_throttle
 @reporting
 def scale_in(name: str, node_id: int, keep_data: bool, bytes_per_second: int) -> None:
-    """Move everything off a node and remove it."""
+    """Move all replicas off a node and remove it."""
     from raftkafka.cluster.elastic import commands
 
     commands.scale_in(name=name, node_id=node_id, bytes_per_second=bytes_per_second, keep_data=keep_data)
@@ -49,7 +49,7 @@ def scale_in(name: str, node_id: int, keep_data: bool, bytes_per_second: int) ->
 @click.option("--force", is_flag=True, help="Also when data is lost by it.")
 @reporting
 def wipe(name: str, node_id: int, kill: bool, force: bool) -> None:
-    """Stop a node and delete its data, as if its disk had died."""
+    """Stop a node and delete its data, as after a disk failure."""
     from raftkafka.cluster.elastic import commands
 
     commands.wipe(name=name, node_id=node_id, kill=kill, force=force)
@@ -59,7 +59,10 @@ def wipe(name: str, node_id: int, kill: bool, force: bool) -> None:
 @name_option
 @reporting
 def roll(name: str) -> None:
-    """Restart the nodes one by one, each when all is in sync."""
+    """Restart the nodes one at a time (rolling restart).
+
+    Each restart waits until all replicas are in sync.
+    """
     from raftkafka.cluster.elastic import commands
 
     commands.roll(name=name)
@@ -70,7 +73,10 @@ def roll(name: str) -> None:
 @click.option("--only", is_flag=True, help="When all clients have moved: nobody gets in through the open listeners any more.")
 @reporting
 def secure(name: str, only: bool) -> None:
-    """Close an open cluster while it works: listeners with TLS and passwords beside the open ones."""
+    """Enable TLS and SASL without downtime.
+
+    This adds secured listeners next to the plaintext ones. Move your clients to them, then run the command again with --only.
+    """
     from raftkafka.cluster.elastic import commands
 
     commands.secure(name=name, only=only)

@@ -1,10 +1,12 @@
-"""The process that forks nodes (`raftkafka.cluster.fork_server`): it has loaded what a node needs, and waits to be told which to become.
+"""The fork server that `raftkafka.cluster.fork_server` starts. It imports the code of a node once, then forks one node per request.
 
-    ["broker", "/tmp/test/node1/server.properties"]      a line for each node, with the descriptors of its log and, if it has one, its leash
+A request is one line of JSON, sent with the file descriptor of the node's log and, optionally, that of its control socket:
 
-Each is answered by its pid. A node that was forked does what `raftkafka` does with these arguments, and is called so.
+    ["broker", "/tmp/test/node1/server.properties"]
 
-Invariant: there is nothing here that a copy must not have: no thread, no loop, no open file but the socket.
+The response is the pid of the new node. The node behaves like `raftkafka` with these arguments, and shows that command line in `ps`.
+
+Invariant: this process holds nothing that a forked child must not inherit: no thread, no event loop, no open file except the socket.
 """
 
 from __future__ import annotations
@@ -34,18 +36,18 @@ LOADED = (
     "raftkafka.broker.handlers.api_versions",
     "raftkafka.broker.handlers.describe_cluster",
 )
-"""What a node has loaded once it serves."""
+"""The modules that a running node needs."""
 
 _LINE_BYTES = 64 * 1024
 
 
 def serve(orders: socket.socket) -> list[str]:
-    """Forks a node for each order, and returns there with its arguments. Here it goes on until the other end is closed."""
-    signal.signal(signal.SIGCHLD, signal.SIG_IGN)  # nobody waits for them
+    """Forks a node for each request, and returns the node's arguments in the child. The parent loops until the socket is closed."""
+    signal.signal(signal.SIGCHLD, signal.SIG_IGN)  # The kernel reaps the children.
     while True:
         line, descriptors, _, _ = socket.recv_fds(orders, _LINE_BYTES, 2)
         if not line:
-            os._exit(0)  # nothing to tidy up
+            os._exit(0)  # There is nothing to clean up.
         if os.fork() == 0:
             log, *leash = descriptors
             arguments = [*json.loads(line), *(f"{LEASH}{descriptor}" for descriptor in leash)]
@@ -58,7 +60,7 @@ def serve(orders: socket.socket) -> list[str]:
 
 
 def _become(arguments: Sequence[str], *, log: int) -> None:
-    """A session, an output and a command line of its own."""
+    """Gives the forked child its own session, its own stdout and stderr, and its own command line."""
     signal.signal(signal.SIGCHLD, signal.SIG_DFL)
     os.setsid()
     os.dup2(log, 1)
@@ -71,5 +73,5 @@ if __name__ == "__main__":
     gc.disable()
     for name in LOADED:
         importlib.import_module(name)
-    gc.freeze()  # copies share it with this process for as long as nobody touches it
+    gc.freeze()  # Keeps the collector from writing to pages that the children share.
     main(serve(socket.socket(fileno=int(sys.argv[1]))))

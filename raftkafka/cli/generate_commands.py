@@ -1,4 +1,4 @@
-"""`raftkafka generate ...`: files for Prometheus and Grafana, on stdout, and the tools as scripts."""
+"""`raftkafka generate ...`: prints files for Prometheus and Grafana, and writes wrapper scripts for the Kafka tools."""
 
 from __future__ import annotations
 
@@ -13,14 +13,17 @@ from raftkafka.cli.cluster_commands import name_option, reporting
 
 @click.group("generate")
 def generate() -> None:
-    """Write files for other programs: for those who watch a cluster, and Apache's tools as scripts."""
+    """Generate monitoring configs and Kafka tool scripts."""
 
 
 @generate.command("prometheus-config")
 @name_option
 @reporting
 def prometheus_config(name: str) -> None:
-    """A prometheus.yml that scrapes every node of a cluster, with alerts.yml beside it."""
+    """Print a prometheus.yml that scrapes every node.
+
+    The file expects alerts.yml in the same directory.
+    """
     from raftkafka.cluster.layout import existing_layout
     from raftkafka.cluster.monitoring import prometheus_config
     from raftkafka.cluster.node_files import http_address
@@ -33,7 +36,7 @@ def prometheus_config(name: str) -> None:
 
 @generate.command("alerts")
 def alerts() -> None:
-    """An alerts.yml for Prometheus."""
+    """Print an alerts.yml for Prometheus."""
     from raftkafka.cluster.monitoring import alerts
 
     click.echo(alerts())
@@ -41,7 +44,7 @@ def alerts() -> None:
 
 @generate.command("grafana-dashboard")
 def grafana_dashboard() -> None:
-    """A dashboard to import in Grafana."""
+    """Print a dashboard to import into Grafana."""
     from raftkafka.cluster.monitoring import grafana_dashboard
 
     click.echo(grafana_dashboard())
@@ -50,7 +53,10 @@ def grafana_dashboard() -> None:
 @generate.command("scripts")
 @click.argument("directory", type=click.Path(path_type=Path, file_okay=False), default=Path("bin"))
 def scripts(directory: Path) -> None:
-    """Write Apache Kafka's tools into a DIRECTORY (bin), each under its own name, such as kafka-topics.sh."""
+    """Write scripts such as kafka-topics.sh.
+
+    DIRECTORY (default: bin) gets one script per Kafka tool, under the name that Apache Kafka uses.
+    """
     from raftkafka.tools.scripts import write_scripts
 
     own = Path(sys.argv[0])

@@ -1,4 +1,4 @@
-"""The program `raftkafka`. The broker and the tools take a short way past the command-line library, since they must start fast."""
+"""The entry point of `raftkafka`. The broker and the Kafka tools bypass click, because they must start quickly."""
 
 from __future__ import annotations
 
@@ -8,11 +8,11 @@ from collections.abc import Sequence
 from raftkafka.operating_system import exit_on_windows
 
 _OF_THE_TOOL_CLUSTER = frozenset({"cluster-id", "list-endpoints", "unregister"})
-"""The commands of `raftkafka cluster` that are Apache's kafka-cluster; the others start and break a cluster on this machine."""
+"""The subcommands of `raftkafka cluster` that belong to Apache Kafka's kafka-cluster. The others manage a local cluster."""
 
 
 def main(arguments: Sequence[str] | None = None) -> None:
-    """Runs a command and exits: 0 good, 1 failure, 2 usage (of the tools: Apache's exit codes)."""
+    """Runs a command and exits with 0 on success, 1 on failure, or 2 on a usage error. The Kafka tools use Apache Kafka's exit codes."""
     exit_on_windows()
     given = list(sys.argv[1:] if arguments is None else arguments)
     if given[:1] == ["broker"]:

@@ -1,4 +1,4 @@
-"""`raftkafka rules`: the rules that can be switched off, what each prevents, and the stored counter-example."""
+"""`raftkafka rules`: lists the safety rules that can be disabled, the failure that each prevents, and its stored counter-example."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ from raftkafka.base.rules import BROKEN_RULES_KEY, Rule, UnknownRule, rule_named
 
 WIDTH = 110
 BREAKS = "# Breaks: "
-"""How a stored counter-example says which invariant it breaks."""
+"""The prefix of the line in a stored counter-example that names the violated invariant."""
 
 WITHOUT_INVARIANT = {
     "batches": "the log is not what its producers have sent",
@@ -24,14 +24,17 @@ WITHOUT_INVARIANT = {
     "progress": "the cluster does not recover",
     "simulation": "a node cannot go on",
 }
-"""What a counter-example shows that is found by something else than an invariant, by the name of the finder."""
+"""Descriptions of the failures that no invariant detects, by the name of the check that detects them."""
 
 
 @click.command("rules", epilog="Exit code: 0 good, 2 there is no such rule.")
 @click.argument("name", required=False)
 @click.option("--markdown", is_flag=True, help="All rules as the text of docs/rules.md.")
 def rules(name: str | None, markdown: bool) -> None:
-    """List the rules that can be switched off; with NAME, tell what it prevents and show the counter-example."""
+    """List the safety rules that can be disabled.
+
+    With NAME, explain which failure that rule prevents and show its counter-example.
+    """
     if markdown:
         click.echo(rules_document(), nl=False)
     elif name is None:
@@ -45,7 +48,7 @@ def rules(name: str | None, markdown: bool) -> None:
 
 
 def rules_document() -> str:
-    """docs/rules.md: generated, so that it says what the code says."""
+    """Returns the reference page of the safety rules. It is generated so that it always matches the code."""
     lines = [
         "# Rules that can be switched off",
         "",
@@ -70,7 +73,7 @@ def _linked(rule: Rule) -> str:
 
 
 def _noticed(rule: Rule) -> str:
-    """What the stored counter-example breaks: an invariant, what the checker looks for, or something that a person sees."""
+    """Returns what detects the stored counter-example: an invariant, an anomaly of the checker, or a visible symptom."""
     path = _counterexample(rule)
     if not path.exists():
         return ""
@@ -117,7 +120,7 @@ def _rule_lines(rule: Rule) -> Iterator[str]:
 
 
 def _shown(path: Path) -> str:
-    """The path as it is short: from here, if it lies below."""
+    """Returns the path relative to the current directory if it is inside it, else unchanged."""
     try:
         return str(path.relative_to(Path.cwd()))
     except ValueError:

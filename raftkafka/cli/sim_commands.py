@@ -1,4 +1,4 @@
-"""The commands of the simulator: one seed, many seeds, a smaller failure."""
+"""The simulator's commands: run one seed, run many seeds, shrink a failure, and measure coverage and speed."""
 
 from __future__ import annotations
 
@@ -58,7 +58,10 @@ def sim(
     page: Path | None,
     history: Path | None,
 ) -> None:
-    """Simulate a cluster in virtual time: the same seed gives the same run, always."""
+    """Run one deterministic simulation of a cluster.
+
+    The cluster runs in virtual time. The same seed always gives the same run.
+    """
     from raftkafka.cli.sim_input import run_input
     from raftkafka.cli.simulate import Shown, simulate
 
@@ -68,7 +71,7 @@ def sim(
 
 @click.command("profiles")
 def profiles() -> None:
-    """List the kinds of simulated runs."""
+    """List the simulation profiles."""
     from raftkafka.simulation.profiles import load_profile, profile_names
 
     for name in profile_names():
@@ -85,7 +88,7 @@ def profiles() -> None:
 @click.option("--keep-going", is_flag=True, help="Run all seeds, and tell of every failure.")
 @processes_option
 def sim_many(seed: int, fresh: bool, count: int, profile_name: str | None, broken: str, keep_going: bool, processes: int | None) -> None:
-    """Simulate many seeds on all cores, stopping at the first failure."""
+    """Simulate many seeds in parallel until one fails."""
     from raftkafka.cli.sim_input import profiles_of, rules_of
     from raftkafka.cli.sim_many import ManySeeds, run_many
 
@@ -109,7 +112,10 @@ def sim_many(seed: int, fresh: bool, count: int, profile_name: str | None, broke
 @click.option("--profile", "profile_name", metavar="NAME|FILE|all", default="all", show_default=True, help="As for sim-many.")
 @processes_option
 def sim_coverage(seed: int, count: int | None, profile_name: str, processes: int | None) -> None:
-    """Report the branches of the broker's code that a set of seeds never reaches (needs coverage.py)."""
+    """Report the broker code that simulations never reach.
+
+    This command needs coverage.py.
+    """
     from raftkafka.cli.sim_input import profiles_of
 
     profile_count = len(profiles_of(profile_name))
@@ -139,7 +145,10 @@ def sim_shrink(
     output: Path | None,
     processes: int | None,
 ) -> None:
-    """Find a smaller run with the same failure, and print it as a script."""
+    """Shrink a failing simulation to a smaller fault plan.
+
+    The result fails in the same way, and `raftkafka sim --plan` runs it.
+    """
     from raftkafka.cli.sim_input import run_input
     from raftkafka.cli.sim_shrink import shrink_seed
 
@@ -152,7 +161,10 @@ def sim_shrink(
 @click.option("--count", type=click.IntRange(min=1), default=5, show_default=True, help="How many seeds.")
 @click.option("--batches-per-second", type=click.IntRange(min=1), default=50, show_default=True, help="Of both producers together.")
 def sim_speed(seed: int, count: int, batches_per_second: int) -> None:
-    """Measure how much virtual time of a loaded cluster passes in a second of one core, as JSON."""
+    """Measure the speed of the simulator.
+
+    The output is JSON with the virtual seconds that a cluster under load advances per second of CPU time.
+    """
     from raftkafka.cli.sim_speed import measure
 
     sys.exit(measure(first_seed=seed, count=count, batches_per_second=batches_per_second))

@@ -29,7 +29,7 @@ source =
 exclude_also =
     assert_never
 """
-"""A file of its own, so that the result does not depend on the settings of the current directory."""
+"""A separate config file for coverage.py, so that the result does not depend on the current directory."""
 
 
 def measure(*, profile_name: str, seeds: Sequence[int], processes: int) -> int:

@@ -1,4 +1,4 @@
-"""What the commands of the simulator are given, as values; what is unknown ends in a usage error (exit code 2) that names the nearest."""
+"""Parses the arguments of the simulator's commands. An unknown name raises a usage error (exit code 2) that suggests similar names."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ ALL_PROFILES = "all"
 
 @attrs.frozen(kw_only=True)
 class RunInput:
-    """One run. `profile_name` is how the command line may name the profile that `profile` was made from."""
+    """The input of one simulation. `profile_name` is the command-line name of the profile that `profile` was derived from."""
 
     seed: int
     profile_name: str
@@ -29,7 +29,7 @@ class RunInput:
     overlooked: tuple[str, ...] = ()
 
     def script(self, plan: FaultPlan, profile: Profile) -> Script:
-        """This run with another plan and another size, as a text that repeats it."""
+        """Returns a script that reproduces this run with the given fault plan and profile."""
         return Script(
             plan=plan,
             seed=self.seed,
@@ -40,7 +40,7 @@ class RunInput:
         )
 
     def command(self, *, plan_file: str | None = None, target: str = "sim", page: str | None = None) -> str:
-        """The command that repeats it, or does something else with it; `page` is where it writes one."""
+        """Returns the command that runs `target` with this input. `page` is the HTML file that the command should write."""
         rules = tuple(rule.value for rule in self.broken_rules)
         return repeat_command(self.seed, self.profile_name, rules, plan_file=plan_file, target=target, page=page)
 
@@ -54,7 +54,7 @@ def repeat_command(
     target: str = "sim",
     page: str | None = None,
 ) -> str:
-    """The shortest command that runs this."""
+    """Returns the shortest command that reproduces a run."""
     variables: dict[str, object] = {"SEED": seed}
     if profile_name != DEFAULT:
         variables["PROFILE"] = profile_name
@@ -68,7 +68,7 @@ def repeat_command(
 
 
 def run_input(*, seed: int | None, profile_name: str | None, broken: str, plan_file: str | None) -> RunInput:
-    """What is asked for: a script says what the command line does not."""
+    """Builds the input of a run. The command line takes precedence, and the plan file supplies the remaining values."""
     script = script_of(plan_file) if plan_file is not None else None
     name = profile_name or (script.profile if script is not None else None) or DEFAULT
     profile = profile_of(name)
@@ -90,7 +90,7 @@ def run_input(*, seed: int | None, profile_name: str | None, broken: str, plan_f
 
 
 def profile_of(name: str) -> Profile:
-    """A profile by its name or its file."""
+    """Loads a profile by name or from a file."""
     try:
         return load_profile(name)
     except ProfileError as error:
@@ -98,7 +98,7 @@ def profile_of(name: str) -> Profile:
 
 
 def profiles_of(name: str | None) -> list[tuple[str, Profile]]:
-    """The profiles that take turns: one, or `all` of them without those that must fail."""
+    """Returns the profiles to rotate through: the named one, or for `all` every profile that is not expected to fail."""
     if name not in (ALL_PROFILES, ALL_PROFILES + MIXED):
         return [(name or DEFAULT, profile_of(name or DEFAULT))]
     ending = "" if name == ALL_PROFILES else MIXED
@@ -107,7 +107,7 @@ def profiles_of(name: str | None) -> list[tuple[str, Profile]]:
 
 
 def rules_of(names: str) -> tuple[Rule, ...]:
-    """Rules by their names, between commas or spaces."""
+    """Parses safety rule names that are separated by commas or spaces."""
     try:
         return tuple(rule_named(name) for name in names.replace(",", " ").split())
     except UnknownRule as error:
@@ -115,7 +115,7 @@ def rules_of(names: str) -> tuple[Rule, ...]:
 
 
 def script_of(path: str) -> Script:
-    """The script in a file."""
+    """Reads and parses a plan file."""
     try:
         return parse_script(read_text_file(path, comment_marks="#"))
     except (OSError, UnreadableText) as error:

@@ -1,6 +1,6 @@
-"""Runs of the simulator in processes of their own, one per core: each job is a value, and so is its report.
+"""Runs simulations in worker processes, one per core. Jobs and reports are immutable values.
 
-Invariant: what is reported depends on the job alone; which process ran it, and when it ended, does not matter.
+Invariant: a report depends only on its job, not on the process that ran it or on when it finished.
 """
 
 from __future__ import annotations
@@ -23,12 +23,12 @@ from raftkafka.simulation.run import run_seed
 from raftkafka.simulation.shrink import Case, Failure, failure_of, first_failure
 
 GARBAGE_OBJECTS = 200_000
-"""So many new objects are made before those in cycles are looked for; some megabytes."""
+"""The number of allocations between two garbage collections, which amounts to a few megabytes."""
 
 
 @attrs.frozen(kw_only=True)
 class Job:
-    """One run."""
+    """The input of one simulation in a worker process."""
 
     seed: int
     profile: Profile
@@ -38,7 +38,7 @@ class Job:
 
 @attrs.frozen(kw_only=True)
 class Report:
-    """What came of a job: `failure` None means that all was well. `faults` counts them by kind."""
+    """The result of a job. `failure` is None if the run passed. `faults` counts the injected faults by kind."""
 
     job: Job
     failure: Failure | None
@@ -49,10 +49,10 @@ class Report:
 
 
 def run_job(job: Job) -> Report:
-    """In this process."""
+    """Runs a job in the current process."""
     try:
         result = run_seed(job.seed, profile=job.profile, plan=job.plan, broken_rules=job.broken_rules)
-    except Exception as error:  # A bug is a finding like a broken invariant: it must be told with its seed.
+    except Exception as error:  # An exception is reported with its seed, like an invariant violation.
         told = f"{error}\n{traceback.format_exc()}"
         return Report(job=job, failure=Failure(invariant=f"no exception: {type(error).__name__}", text=told))
     return Report(
@@ -66,13 +66,13 @@ def run_job(job: Job) -> Report:
 
 
 def collect_garbage_seldom() -> None:
-    """For a process that only simulates: a world makes much garbage, nearly all of it without cycles, and what was imported stays."""
+    """Makes garbage collections rare. A simulation allocates many objects but few cycles, and imported objects never become garbage."""
     gc.freeze()
     gc.set_threshold(GARBAGE_OBJECTS, 5, 50)
 
 
 class Workers:
-    """Processes that run jobs. A context manager: at its end they are gone."""
+    """A pool of processes that run jobs. Leaving the context manager shuts them down."""
 
     def __init__(self, count: int) -> None:
         self.count = count
@@ -86,7 +86,7 @@ class Workers:
         self._pool.shutdown(wait=True, cancel_futures=True)
 
     def reports(self, jobs: Iterable[Job]) -> Iterator[Report]:
-        """Reports in the order of the jobs; no more jobs are begun than keep all processes busy."""
+        """Yields the reports in job order. It submits only enough jobs to keep all processes busy."""
         under_way: deque[Future[Report]] = deque()
         remaining = iter(jobs)
         while True:
@@ -96,7 +96,7 @@ class Workers:
             yield under_way.popleft().result()
 
     def failures(self, seed: int, cases: Sequence[Case], broken_rules: tuple[Rule, ...]) -> Sequence[Failure | None]:
-        """How each of some cases of one seed fails, if it does."""
+        """Runs several cases of one seed in parallel, and returns the failure of each, or None if it passed."""
         return [each.result() for each in [self._pool.submit(_failure, seed, case, broken_rules) for case in cases]]
 
 

@@ -1,4 +1,4 @@
-"""`raftkafka sim-many`: many seeds on all cores, with progress, a verdict and a table of what was tried."""
+"""`raftkafka sim-many`: runs many seeds on all cores, and prints progress, failures and a summary."""
 
 from __future__ import annotations
 
@@ -16,12 +16,12 @@ from raftkafka.cli.simulate import simulate
 from raftkafka.simulation.profiles import Profile
 
 QUIET_INTERVAL_S = 10.0
-"""How often progress is told where no terminal shows it."""
+"""The interval between progress lines when stderr is not a terminal."""
 
 
 @attrs.frozen(kw_only=True)
 class ManySeeds:
-    """What to run: seeds from `first_seed` on, each with one of `profiles` (by name), which take turns."""
+    """A batch of `count` seeds that starts at `first_seed`. The seeds rotate through `profiles`, which are pairs of name and profile."""
 
     first_seed: int
     count: int
@@ -31,17 +31,17 @@ class ManySeeds:
     processes: int = 1
 
     def jobs(self) -> Iterator[Job]:
-        """In order of their seeds."""
+        """Yields the jobs in seed order."""
         for seed in range(self.first_seed, self.first_seed + self.count):
             yield Job(seed=seed, profile=self.profile_of(seed)[1], broken_rules=self.broken_rules)
 
     def profile_of(self, seed: int) -> tuple[str, Profile]:
-        """Which profile a seed has: the same one, wherever the count begins."""
+        """Returns the profile of a seed. It does not depend on `first_seed`."""
         return self.profiles[seed % len(self.profiles)]
 
 
 def run_many(what: ManySeeds) -> int:
-    """0 when every seed was well, else 1. The failure of the lowest seed is told, and with `keep_going` all of them."""
+    """Returns 0 if every seed passed, else 1. It reports the lowest failing seed, or all of them with `keep_going`."""
     tally = Tally(what.count)
     failed: list[Report] = []
     with Workers(what.processes) as workers:
@@ -76,7 +76,7 @@ def _tell(what: ManySeeds, report: Report, *, briefly: bool) -> None:
 
 
 class Tally:
-    """What has been run so far, and the line that shows it."""
+    """The statistics of the runs so far, and the progress line that shows them."""
 
     def __init__(self, count: int) -> None:
         self.seeds = 0
@@ -94,7 +94,7 @@ class Tally:
         self._acknowledged_of: Counter[str] = Counter()
 
     def add(self, profile: str, report: Report) -> None:
-        """Counts a run and shows how far it is."""
+        """Counts a finished run and updates the progress line."""
         self.seeds += 1
         self._virtual_ms += report.virtual_ms
         self._events += report.events
@@ -113,12 +113,12 @@ class Tally:
             print(self._line(), file=sys.stderr, flush=True)
 
     def end(self) -> None:
-        """The progress line has done its work."""
+        """Clears the progress line."""
         if sys.stderr.isatty():
             print("\r\x1b[K", end="", file=sys.stderr, flush=True)
 
     def summary(self, *, with_table: bool) -> str:
-        """What was run, in how long, and what happened in it."""
+        """Returns the summary: the number of seeds, the elapsed time, the failures and the injected faults."""
         failed = self._failed_of.total()
         verdict = "all good" if not failed and self.seeds == self._count else f"{failed} failed"
         kinds = ", ".join(f"{count} {kind}" for kind, count in sorted(self._faults.items()))

@@ -1,4 +1,4 @@
-"""`raftkafka sim-shrink`: a smaller run with the same failure, as a script that a person can read and run."""
+"""`raftkafka sim-shrink`: finds a smaller run with the same failure, and writes it as a readable plan file."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ from raftkafka.simulation.shrink import Budget, Case, Failure, NothingFails, shr
 
 
 def shrink_seed(given: RunInput, *, max_tries: int, processes: int, output: Path | None) -> int:
-    """Shrinks a failing run and prints what is left; 2 when it does not fail."""
+    """Shrinks a failing run and prints the result. Returns 2 if the run does not fail."""
     plan = given.plan
     if plan is None:
         plan = run(given).plan

@@ -1,7 +1,7 @@
-"""`raftkafka sim-speed`: how much virtual time of a loaded cluster passes in a second of one core, with every invariant checked.
+"""`raftkafka sim-speed`: measures virtual seconds per second of CPU time, for a cluster under load with every invariant checked.
 
-The load is undisturbed, so that the same work is measured each time: three nodes, one topic of two partitions with three replicas, two
-idempotent producers that wait for all replicas, and two consumers that follow both partitions. A batch has one to five ordinary records.
+No faults are injected, so every measurement does the same work: three nodes, one topic with two partitions and three replicas, two
+idempotent producers with acks=all, and two consumers of both partitions. A batch has one to five ordinary records.
 """
 
 from __future__ import annotations
@@ -36,10 +36,10 @@ LOADED = WorkloadSettings(
 
 
 def measure(*, first_seed: int, count: int, batches_per_second: int) -> int:
-    """Prints what it found as JSON; 1 when a run was not good."""
+    """Prints the measurements as JSON. Returns 1 if a run violated an invariant."""
     collect_garbage_seldom()
     profile = Profile(name="loaded", workload=attrs.evolve(LOADED, batches_per_second=batches_per_second))
-    run_seed(first_seed, profile=attrs.evolve(profile, duration_ms=1_000), plan=FaultPlan(()))  # whatever is made on first use
+    run_seed(first_seed, profile=attrs.evolve(profile, duration_ms=1_000), plan=FaultPlan(()))  # warm-up
     speeds: list[float] = []
     virtual_s = 0.0
     events = batches = 0

@@ -1,4 +1,4 @@
-"""How the trace of a run is shown: in colours on a terminal, plain in a file or a pipe."""
+"""Prints the trace of a simulation: in colour on a terminal, as plain text in a file or a pipe."""
 
 from __future__ import annotations
 
@@ -34,14 +34,14 @@ HEADING = f"       {'time':>5}  {'who':<7} {'what':<9} {'where':<20} "
 
 
 def print_trace(*, verbose: bool) -> Callable[[World], Narrator]:
-    """Watches a world and prints each line as it happens."""
+    """Prints the heading, and returns a factory for a watcher that prints each trace line as it happens."""
     click.echo(HEADING.rstrip())
     in_colour = sys.stdout.isatty()
     return lambda world: Narrator(world, lambda line: print(shown(line, in_colour=in_colour)), verbose=verbose)
 
 
 def merged(lines: Sequence[TraceLine]) -> list[TraceLine]:
-    """The lines with one for many that say at once the same of several logs."""
+    """Merges consecutive lines that report the same event at the same time for several logs."""
     kept: list[TraceLine] = []
     for (at_us, who, what, text), group in groupby(lines, key=lambda line: (line.at_us, line.who, line.what, line.text)):
         places = [line.where for line in group]
@@ -51,7 +51,7 @@ def merged(lines: Sequence[TraceLine]) -> list[TraceLine]:
 
 
 def shown(line: TraceLine, *, in_colour: bool) -> str:
-    """A line as it is printed."""
+    """Formats a trace line for printing."""
     colour = COLOURS.get(line.what)
     if not in_colour or colour is None:
         return str(line)

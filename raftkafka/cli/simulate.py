@@ -1,4 +1,4 @@
-"""`raftkafka sim`: one simulated cluster, with its trace, its verdict and the command that repeats it."""
+"""`raftkafka sim`: runs one simulation, and prints its trace, its result and the command that reproduces it."""
 
 from __future__ import annotations
 
@@ -28,15 +28,15 @@ from raftkafka.simulation.watch import Watcher
 from raftkafka.simulation.world import World
 
 SHOWN_LINES = 60
-"""How many lines of the trace are shown before a violation, when the whole was not asked for."""
+"""The number of trace lines that are printed before a failure when the user did not request the full trace."""
 STORY_LINES = 8
 TELLING = (What.FAULT, What.MACHINE, What.ELECTION, What.LEADER, What.ISR, What.LOG, What.BROKER, What.VIOLATION)
-"""Lines that explain a failure even when it comes a while later."""
+"""The kinds of trace line that help to explain a failure, even one that happens much later."""
 
 
 @attrs.frozen(kw_only=True)
 class Shown:
-    """What is wanted of a run besides its verdict: its trace on the screen, a page and the history of its clients in files."""
+    """The optional outputs of a run: the trace on stdout, an HTML page, and a file with the client history."""
 
     trace: bool = False
     verbose: bool = False
@@ -45,14 +45,14 @@ class Shown:
 
 
 def simulate(given: RunInput, wanted: Shown | None = None, *, plan_file: str | None = None) -> int:
-    """Runs it; 0 when all was well, 1 when an invariant was broken."""
+    """Runs the simulation. Returns 0 if it passed, or 1 if it violated an invariant or raised an exception."""
     wanted = wanted or Shown()
     try:
         result = run(given, print_trace(verbose=wanted.verbose) if wanted.trace else None)
-    except BrokenPipeError:  # Whoever read the trace has seen enough (`make sim | head`).
+    except BrokenPipeError:  # The reader closed the pipe, as in `make sim | head`.
         os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())
         return 0
-    except Exception:  # A bug in the simulator is a finding like a broken invariant: it must be told with its seed.
+    except Exception:  # A bug in the simulator is reported with its seed, like an invariant violation.
         if not wanted.trace:
             print_end_of_trace(given)
         traceback.print_exc()
@@ -73,16 +73,16 @@ def simulate(given: RunInput, wanted: Shown | None = None, *, plan_file: str | N
 
 
 def run(given: RunInput, watch: Callable[[World], Watcher] | None = None) -> Result:
-    """What came of it."""
+    """Runs the simulation and returns its result."""
     return run_seed(
         given.seed, profile=given.profile, plan=given.plan, broken_rules=given.broken_rules, overlooked=given.overlooked, watch=watch
     )
 
 
 def print_end_of_trace(given: RunInput) -> None:
-    """Runs it once more, to show what led to its end: the last lines, and before them those that tell how the cluster changed."""
+    """Repeats the run and prints the end of its trace, preceded by earlier lines about changes of the cluster's state."""
     lines: list[TraceLine] = []
-    with contextlib.suppress(Exception):  # It is the end of a run that failed: what it fails with has been told.
+    with contextlib.suppress(Exception):  # This repeats a failed run, and the caller reports the exception.
         run(given, lambda world: Narrator(world, lines.append))
     recent = len(lines) - SHOWN_LINES // 2
     telling = [line for index, line in enumerate(lines) if index >= recent or (line.what in TELLING and line.at_us > US_PER_SECOND // 10)]
@@ -101,7 +101,7 @@ def _write_history(result: Result, path: Path) -> None:
 
 
 def _write_page(given: RunInput, path: Path, plan_file: str | None) -> None:
-    """Runs it once more, with somebody who films it."""
+    """Repeats the run with a trace recorder, and writes the HTML page."""
     film, result = _filmed(given)
     names = [rule.value for rule in given.broken_rules]
     write_whole(path, page_of(film, result, broken_rules=names, command=given.command(plan_file=plan_file)))
@@ -120,7 +120,7 @@ def _filmed(given: RunInput) -> tuple[Film, Result]:
 
 
 def failure_text(failure: Failure) -> str:
-    """What was broken, and the two states."""
+    """Formats a failure: the violated invariant, and the states before and after the violation."""
     lines = [f"BROKEN: {failure.invariant}", *(f"  {line}" for line in failure.text.splitlines())]
     if failure.before or failure.after:
         lines += [f"  before: {failure.before}", f"  after:  {failure.after}"]
@@ -128,7 +128,7 @@ def failure_text(failure: Failure) -> str:
 
 
 def _tell_violations(given: RunInput, result: Result, plan_file: str | None) -> None:
-    """The shortest story first, once; then what else was found, and what to type next."""
+    """Prints the first violation and the events that led to it, then counts of the other violations and the commands to try next."""
     first = result.violations[0]
     rules = "".join(f", without {rule.value}" for rule in given.broken_rules)
     print(f"\n{failure_text(Failure(invariant=first.invariant, text=first.text, before=first.before, after=first.after))}")
@@ -148,11 +148,11 @@ def _tell_violations(given: RunInput, result: Result, plan_file: str | None) -> 
 
 
 def _story(given: RunInput) -> list[str]:
-    """The lines that tell how the cluster came to the decisive moment."""
+    """Returns the trace lines that show how the cluster reached the moment of the violation."""
     try:
         film, result = _filmed(given)
         content = film.content(result)
-    except Exception:  # It is the end of a run that failed: what it fails with has been told.
+    except Exception:  # This repeats a failed run, whose failure is already reported.
         return []
     moment = content["moment"]
     if moment is None:
@@ -165,7 +165,7 @@ def _story(given: RunInput) -> list[str]:
     ]
     telling = [line for line in lines if line.what in TELLING and line.what is not What.VIOLATION and not line.where.startswith("__")]
     once: dict[tuple[str, str, str], TraceLine] = {}
-    for line in telling:  # What is tried again and again is told the first time.
+    for line in telling:  # An event that repeats, such as a retry, is shown only once.
         once.setdefault((line.who, line.where, line.text), line)
     in_colour = sys.stdout.isatty()
     return [shown(line, in_colour=in_colour) for line in merged(list(once.values()))[-STORY_LINES:]]

@@ -1,4 +1,4 @@
-"""`raftkafka learn` and `raftkafka site`: the lessons in a terminal, and as a folder of files for a web server."""
+"""`raftkafka learn` and `raftkafka site`: show the lessons in a terminal, or build them as a static web site."""
 
 from __future__ import annotations
 
@@ -9,11 +9,11 @@ from pathlib import Path
 import click
 
 NODES = 3
-"""Of the clusters of lessons."""
+"""The number of nodes in the cluster of a lesson."""
 
 
 def _language() -> str:
-    """As the terminal is set."""
+    """Returns the language code of the terminal's locale."""
     return os.environ.get("LC_ALL", os.environ.get("LANG", "en"))[:2]
 
 
@@ -22,7 +22,10 @@ def _language() -> str:
 @click.option("--lang", help="en or ko. Default: that of the terminal.")
 @click.option("--live/--no-live", default=True, help="Do on real brokers what shows more there.")
 def learn(number: int | None, lang: str | None, live: bool) -> None:
-    """Lessons on a replicated log: each is a run of the simulator, and some go on with real brokers."""
+    """Study lessons on replicated logs.
+
+    Each lesson is a run of the simulator, and some continue on real brokers.
+    """
     from raftkafka.base.advice import in_checkout, own_name
     from raftkafka.teaching.lessons import LANGUAGES, LessonError, lessons
 
@@ -62,7 +65,10 @@ def _teach(lesson: object, *, live: bool) -> None:
 @click.command("site")
 @click.option("--output", type=click.Path(path_type=Path), default=Path("site"), show_default=True, help="The folder, which is made anew.")
 def site(output: Path) -> None:
-    """Build the cluster as a web page that needs no server: a folder of static files. Takes npm and node."""
+    """Build a static web site that runs a cluster in the browser.
+
+    The build needs npm and node.
+    """
     from raftkafka.teaching.site.build import BuildError, build
 
     try:

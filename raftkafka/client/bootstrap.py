@@ -1,10 +1,10 @@
-"""The addresses at which a cluster is first asked, as `bootstrap.servers` names them."""
+"""Parses `bootstrap.servers`, the addresses that a client uses for its first connection."""
 
 from __future__ import annotations
 
 
 def parse_bootstrap(text: str) -> list[tuple[str, int]]:
-    """The addresses of `host:port,[v6]:port,PLAINTEXT://host:port`; `ValueError` with Kafka's sentence when one is none."""
+    """Parses `host:port,[v6]:port,PLAINTEXT://host:port`. Raises `ValueError` with Apache Kafka's message for an invalid address."""
     addresses = []
     for part in filter(None, (each.strip() for each in text.split(","))):
         host, _, port = part.rpartition("://")[2].rpartition(":")

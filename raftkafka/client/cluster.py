@@ -1,12 +1,12 @@
-"""A client of a whole cluster for tools: one connection to each broker that is asked, retries where Kafka's own admin client retries.
+"""An admin client for the tools. It keeps one connection per broker, and retries where Apache Kafka's admin client retries.
 
     async with open_cluster("localhost:9092", client_id="topics") as cluster:
         response = await cluster.ask_controller(CreateTopicsRequest(...))
 
 Invariants
-- A request is sent again only when it certainly did not arrive, when it only reads, or when the answer says that it was not carried out.
-- Everything ends within `timeout_s`, also the search for a first broker.
-- An answer given by `ask_leaders` for a partition is that of its leader.
+- The client retries a request only if it certainly did not arrive, if it is read-only, or if the response says that it was not executed.
+- Every call ends within `timeout_s`, including the search for the first broker.
+- The response that `ask_leaders` returns for a partition comes from the leader of that partition.
 
 Sources: Kafka's admin client as its documentation describes it (default.api.timeout.ms, request.timeout.ms, retry.backoff.ms); KIP-699.
 """
@@ -39,11 +39,11 @@ DEFAULT_TIMEOUT_S = 60.0
 DEFAULT_REQUEST_TIMEOUT_S = 30.0
 BACKOFF_S = 0.1
 UNKNOWN_TOPIC_GRACE_S = 2.0
-"""How long a topic may be unknown to the brokers before it is taken for missing: a new one reaches them one by one."""
+"""How long the client retries an unknown topic before it reports it as missing. Brokers learn of a new topic at different times."""
 
 _METADATA_KEY = 3
 _BROKERS, _CONTROLLERS = 1, 2
-"""Types of endpoints in DescribeCluster."""
+"""The endpoint types of DescribeCluster."""
 
 _READS = ("ApiVersions", "Describe", "Fetch", "Find", "List", "Metadata", "OffsetFetch", "OffsetForLeaderEpoch", "ConsumerGroupDescribe")
 _CONTROLLER_MOVED = frozenset({ErrorCode.NOT_CONTROLLER, ErrorCode.BROKER_NOT_AVAILABLE})
@@ -65,11 +65,11 @@ _PATIENCE_S = {
     ErrorCode.TOPIC_AUTHORIZATION_FAILED: 0.0,
     ErrorCode.INVALID_TOPIC_EXCEPTION: 0.0,
 }
-"""How long a partition is waited for, by the reason why it has no leader; for any other reason as long as the client waits."""
+"""How long the client retries a partition after each of these errors. After any other error it retries until its own timeout."""
 
 
 class ClusterClient:
-    """The brokers of a cluster; made by `open_cluster`."""
+    """A client for all brokers of a cluster. Create it with `open_cluster`."""
 
     def __init__(
         self,
@@ -92,20 +92,20 @@ class ClusterClient:
         self._addresses: dict[int, tuple[str, int]] = {}
         self._versions: Mapping[int, tuple[int, int]] = {}
 
-    # --- what the cluster is
+    # --- cluster metadata
 
     def serves(self, api_key: int) -> bool:
-        """Whether the broker that answered first serves an API in a version that is known here."""
+        """Returns whether the first broker that responded supports an API in a version that this client knows."""
         low, high = self._versions.get(api_key, (0, -1))
         api = APIS[api_key]
         return max(low, api.min_version) <= min(high, api.max_version)
 
     def versions(self) -> Mapping[int, tuple[int, int]]:
-        """The APIs of the broker that answered first, with their first and last versions."""
+        """Returns the lowest and highest version of each API that the first broker that responded supports."""
         return self._versions
 
     async def metadata(self, topics: Sequence[str] | None = None, include_authorized: bool = False) -> MetadataResponse:
-        """The brokers and the topics of these names, all when it is None; no topic is created by asking."""
+        """Returns the metadata of the brokers and the given topics (all topics for None). It never auto-creates a topic."""
         request = MetadataRequest(
             topics=None if topics is None else [MetadataRequestTopic(name=name) for name in topics],
             allow_auto_topic_creation=False,
@@ -116,7 +116,7 @@ class ClusterClient:
         return response
 
     async def brokers(self) -> list[MetadataResponseBroker]:
-        """The brokers that are alive, in the order of their ids; the controllers, where a controller was connected to (KIP-919)."""
+        """Returns the live brokers sorted by id, or the controllers if the client is connected to a controller (KIP-919)."""
         if self._speaks_to_brokers:
             return sorted((await self.metadata([])).brokers, key=lambda broker: broker.node_id)
         nodes = sorted((await self.cluster()).brokers, key=lambda node: node.broker_id)
@@ -124,7 +124,7 @@ class ClusterClient:
         return [MetadataResponseBroker(node_id=node.broker_id, host=node.host, port=node.port, rack=node.rack) for node in nodes]
 
     async def cluster(self) -> DescribeClusterResponse:
-        """The id of the cluster, its controller and its brokers; its controllers, where a controller was connected to."""
+        """Returns the cluster id, the controller id and the brokers, or the controllers if the client is connected to a controller."""
         request = DescribeClusterRequest(endpoint_type=_BROKERS if self._speaks_to_brokers else _CONTROLLERS)
         response: DescribeClusterResponse = await self.ask(request)
         return response
@@ -133,7 +133,7 @@ class ClusterClient:
     def _speaks_to_brokers(self) -> bool:
         return _METADATA_KEY in self._versions
 
-    # --- asking
+    # --- requests
 
     async def ask(
         self,
@@ -144,9 +144,9 @@ class ClusterClient:
         max_version: int | None = None,
         once: bool = False,
     ) -> Any:
-        """The answer of that broker, of any when it is None, in no higher version than `max_version`.
+        """Sends a request to a broker (any broker for None) in a version up to `max_version`, and returns the response.
 
-        `Unsupported` when it lacks the API, `RequestFailed` when no answer came in time, with `once` also when the first attempt failed.
+        Raises `Unsupported` if the broker lacks the API, and `RequestFailed` if no response arrives in time. With `once` it does not retry.
         """
         api = api_of(message)
         deadline = trio.current_time() + (self._timeout_s if timeout_s is None else timeout_s)
@@ -166,7 +166,7 @@ class ClusterClient:
                 await trio.sleep(BACKOFF_S)
 
     async def ask_controller(self, message: object, timeout_s: float | None = None) -> Any:
-        """The answer of the active controller, through any broker; asked again while there is none."""
+        """Sends a request to the active controller through any broker, and retries while there is no controller."""
         return await self._ask_while(lambda: self.ask(message, timeout_s=timeout_s), _CONTROLLER_MOVED, timeout_s)
 
     async def ask_coordinator(
@@ -178,7 +178,7 @@ class ClusterClient:
         key_type: int = GROUP_COORDINATOR,
         max_version: int | None = None,
     ) -> Any:
-        """The answer of the coordinator of a group (or transactional id); found again and asked again while it moves or loads."""
+        """Sends a request to the coordinator of a group or a transactional id, and retries while the coordinator moves or loads."""
 
         deadline = trio.current_time() + (self._timeout_s if timeout_s is None else timeout_s)
 
@@ -188,7 +188,7 @@ class ClusterClient:
                 try:
                     return await self.ask(message, coordinator, timeout_s, max_version=max_version, once=True)
                 except RequestFailed as error:
-                    # A coordinator that is gone: another will be found.
+                    # The coordinator is down, so look it up again.
                     again = error.definite or api_of(message).name.startswith(_READS)
                     if not again or trio.current_time() + BACKOFF_S >= deadline:
                         raise
@@ -197,7 +197,7 @@ class ClusterClient:
         return await self._ask_while(ask_once, _COORDINATOR_MOVED, timeout_s)
 
     async def coordinator_id(self, key: str, key_type: int = GROUP_COORDINATOR, timeout_s: float | None = None) -> int:
-        """The broker that coordinates a group, or a transactional id; waits for one."""
+        """Returns the id of the broker that coordinates a group or a transactional id, and waits until there is one."""
         request = FindCoordinatorRequest(key=key, key_type=key_type, coordinator_keys=[key])
         response = await self._ask_while(lambda: self.ask(request, timeout_s=timeout_s), _COORDINATOR_MOVED, timeout_s)
         found = response.coordinators[0] if response.coordinators else response
@@ -213,10 +213,11 @@ class ClusterClient:
         build: Callable[[Sequence[TopicPartition]], object],
         timeout_s: float | None = None,
     ) -> list[tuple[Sequence[TopicPartition], Any]]:
-        """What the leaders answer: each answer with the partitions that it is final for. `build` makes the request for one leader's.
+        """Sends one request to each leader, and returns each response with the partitions for which it is final.
 
-        `PartitionsUnavailable` when a partition does not exist, or has no leader until the time is over. The response is searched for error
-        codes as most are made: `topics`, each with `partitions`, each with `partition_index` and `error_code`.
+        `build` creates the request for the partitions of one leader. Raises `PartitionsUnavailable` if a partition does not exist, or has
+        no leader before the timeout. The response must have the usual layout: `topics`, each with `partitions`, each with `partition_index`
+        and `error_code`.
         """
         started = trio.current_time()
         limit_s = self._timeout_s if timeout_s is None else timeout_s
@@ -232,7 +233,7 @@ class ClusterClient:
                 except RequestFailed as error:
                     if not (error.definite or api_of(request).name.startswith(_READS)):
                         raise
-                    # A leader that is gone: the metadata will name another.
+                    # The leader is down, and a metadata refresh will name the new one.
                     missing.update(dict.fromkeys(its_partitions, ErrorCode.LEADER_NOT_AVAILABLE))
                     continue
                 moved = _partitions_with(response, _LEADER_MOVED)
@@ -250,10 +251,10 @@ class ClusterClient:
                 await trio.sleep(BACKOFF_S)
         return answers
 
-    # --- how
+    # --- connections and retries
 
     async def open(self) -> None:
-        """Connects to the first broker of the bootstrap list that answers."""
+        """Connects to the first bootstrap server that responds."""
         await self._connection(None, trio.current_time() + self._timeout_s)
 
     async def close(self) -> None:
@@ -271,7 +272,7 @@ class ClusterClient:
     async def _leaders(
         self, partitions: Sequence[TopicPartition]
     ) -> tuple[dict[int, list[TopicPartition]], dict[TopicPartition, ErrorCode]]:
-        """The partitions by their leaders, in the order of the leaders' ids, and those that have none now."""
+        """Returns the partitions grouped by leader id in ascending order, and the error of each partition that has no leader."""
         metadata = await self.metadata(list(dict.fromkeys(partition.topic for partition in partitions)))
         leaders: dict[TopicPartition, tuple[int, int]] = {
             TopicPartition(topic.name or "", each.partition_index): (each.leader_id, each.error_code)
@@ -292,7 +293,10 @@ class ClusterClient:
         return dict(sorted(by_leader.items())), missing
 
     async def _connection(self, broker_id: int | None, deadline: float, *, once: bool = False) -> BrokerConnection:
-        """A connection to that broker, or to any; tries until the deadline, unless no host of the bootstrap list exists, or only `once`."""
+        """Returns a connection to the broker (any broker for None), and retries until the deadline.
+
+        It fails at once with `once`, or if every bootstrap server has an unknown host name or fails authentication.
+        """
         warned = False
         while True:
             reasons: list[RequestFailed] = []
@@ -348,9 +352,10 @@ async def open_cluster(
     on_unreachable: Callable[[str], None] | None = None,
     security: ClientSecurity = OPEN,
 ) -> AsyncIterator[ClusterClient]:
-    """A client of the cluster that `bootstrap` (`host:port,host:port`) names.
+    """Opens a client for the cluster at `bootstrap` (`host:port,host:port`).
 
-    `ValueError` when that is no such list, `Unreachable` when nobody answers; `on_unreachable` is told why it takes long.
+    Raises `ValueError` for an invalid address list, and `Unreachable` if no broker responds. While the client retries, it calls
+    `on_unreachable` with the reason.
     """
     client = ClusterClient(
         parse_bootstrap(bootstrap),
@@ -368,7 +373,7 @@ async def open_cluster(
 
 
 def _codes(response: Any) -> list[int]:
-    """The error codes at the top of a response and of the entries of its lists."""
+    """Returns the top-level error code of a response, and the error codes of the entries in its lists."""
     codes = [getattr(response, "error_code", 0)]
     for name in dir(type(response)):
         entries = None if name.startswith("_") else getattr(response, name)
@@ -378,7 +383,7 @@ def _codes(response: Any) -> list[int]:
 
 
 def _partitions_with(response: Any, codes: frozenset[ErrorCode]) -> dict[TopicPartition, ErrorCode]:
-    """The partitions of a response whose error is one of these."""
+    """Returns the partitions of a response that have one of these error codes."""
     return {
         TopicPartition(topic.name, partition.partition_index): ErrorCode(partition.error_code)
         for topic in getattr(response, "topics", ())

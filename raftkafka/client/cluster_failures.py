@@ -1,6 +1,6 @@
-"""Why a cluster did not answer a client: what a broker lacks, who cannot be reached, what is denied.
+"""The exceptions of the cluster client: an unsupported API, an unreachable cluster, a missing coordinator or leader.
 
-All but `Unsupported` are `RequestFailed`, and certain: nothing was carried out.
+All except `Unsupported` are subclasses of `RequestFailed` with `definite` set, which means that the request was not executed.
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ TRANSACTION_COORDINATOR = 1
 
 
 class Unsupported(PeerError):
-    """The broker does not serve an API that was asked for; `api_name` is its name in Kafka's protocol."""
+    """The broker does not support the requested API. `api_name` is its name in the Kafka protocol."""
 
     def __init__(self, api_name: str) -> None:
         super().__init__(f"The broker does not support {api_name}.")
@@ -25,14 +25,14 @@ class Unsupported(PeerError):
 
 
 class Unreachable(RequestFailed):
-    """No broker could be connected to."""
+    """The client could not connect to any broker."""
 
     def __init__(self, message: str) -> None:
         super().__init__(message, definite=True)
 
 
 class CoordinatorRefused(RequestFailed):
-    """No coordinator may be asked for, or none will be found: `code` says why, the text is what Kafka's own client says."""
+    """FindCoordinator failed, for example in authorization. `code` is the error code; the message matches that of the Java client."""
 
     def __init__(self, key: str, key_type: int, code: int, message: str | None) -> None:
         if code in (ErrorCode.GROUP_AUTHORIZATION_FAILED, ErrorCode.TRANSACTIONAL_ID_AUTHORIZATION_FAILED):
@@ -44,7 +44,7 @@ class CoordinatorRefused(RequestFailed):
 
 
 class PartitionsUnavailable(RequestFailed):
-    """Some partitions have no leader, or do not exist; `partitions` says why for each, `answers` has what the other leaders answered."""
+    """Some partitions have no leader or do not exist. `partitions` has the error of each, and `answers` the other leaders' responses."""
 
     def __init__(self, partitions: Mapping[TopicPartition, ErrorCode], answers: Sequence[tuple[Sequence[TopicPartition], Any]]) -> None:
         named = ", ".join(f"{partition} ({code.name})" for partition, code in partitions.items())

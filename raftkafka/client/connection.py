@@ -1,10 +1,11 @@
-"""One connection to a broker from the outside: requests in the highest version that both sides know, each with a deadline.
+"""One client connection to a broker. Each request has a deadline and uses the highest API version that both sides support.
 
 Invariants
-- One request is under way at a time; an answer that is late, wrong or cut short breaks the connection, so none is ever taken for another's.
-- `RequestFailed.definite` is true only when the request certainly did not reach the broker.
+- Only one request is in flight. A late, invalid or truncated response marks the connection as broken, so a response is never matched to the
+  wrong request.
+- `RequestFailed.definite` is true only if the request certainly did not reach the broker.
 
-Sources: KIP-511 (ApiVersions first, its fallback to version 0 when the broker does not know ours).
+Sources: KIP-511 (ApiVersions comes first, and falls back to version 0 if the broker does not support our version).
 """
 
 from __future__ import annotations
@@ -34,7 +35,7 @@ _API_BY_NAME = {api.name: api for api in APIS.values()}
 
 
 class RequestFailed(Exception):
-    """No answer came: no connection, a closed one, or the deadline passed. `definite` when the request was certainly not carried out."""
+    """No response arrived: the connection failed or closed, or the request timed out. `definite` means it was certainly not executed."""
 
     def __init__(self, message: str, *, definite: bool) -> None:
         super().__init__(message)
@@ -42,25 +43,25 @@ class RequestFailed(Exception):
 
 
 class ConnectionBroke(RequestFailed):
-    """The peer closed the connection before it answered."""
+    """The peer closed the connection before it responded."""
 
 
 class UnknownHost(RequestFailed):
-    """The name of the host has no address, so trying again soon is of no use."""
+    """The host name cannot be resolved, so an immediate retry is useless."""
 
     def __init__(self, host: str) -> None:
         super().__init__(f"the host name {host} cannot be resolved", definite=True)
 
 
 class NotLetIn(RequestFailed):
-    """The broker wants to know who is asking, and does not take the answer: trying again is of no use."""
+    """The TLS handshake or the SASL authentication failed, so a retry is useless."""
 
     def __init__(self, message: str) -> None:
         super().__init__(message, definite=True)
 
 
 class BrokerConnection:
-    """A negotiated connection; made by `connect`."""
+    """A connection on which the API versions have been negotiated. Create it with `connect`."""
 
     def __init__(self, stream: trio.abc.Stream, *, address: str, client_id: str, timeout_s: float) -> None:
         self.address = address
@@ -73,7 +74,7 @@ class BrokerConnection:
         self._broken = False
 
     async def log_in(self, security: ClientSecurity) -> None:
-        """Says who is asking; raises `RequestFailed` when the broker does not let it in."""
+        """Authenticates with SASL. Raises `RequestFailed` if the authentication fails or times out."""
 
         async def ask(frame: bytes) -> bytes:
             await self._stream.send_all(frame)
@@ -93,7 +94,7 @@ class BrokerConnection:
             raise NotLetIn(f"{self.address} does not let us in: {refusal}") from None
 
     async def negotiate(self) -> None:
-        """Learns which versions the broker speaks."""
+        """Requests the API versions that the broker supports."""
         api = APIS[_API_VERSIONS_KEY]
         request = ApiVersionsRequest(client_software_name="raftkafka", client_software_version="0.1")
         for version in (api.max_version, 0):
@@ -108,13 +109,13 @@ class BrokerConnection:
         raise PeerError(f"{self.address} answers ApiVersions with {ErrorCode(response.error_code).name}")
 
     def offered(self, api: Api) -> tuple[int, int]:
-        """The first and the last version that the broker advertises, none being (0, -1); a private API is never advertised, only tried."""
+        """Returns the version range that the broker advertises, or (0, -1). Private APIs are never advertised, so we assume support."""
         if api.key >= FIRST_PRIVATE_KEY:
             return api.min_version, api.max_version
         return self.broker_versions.get(api.key, (0, -1))
 
     def version_of(self, api: Api) -> int:
-        """The highest version of an API that both sides know; `PeerError` when there is none."""
+        """Returns the highest version of an API that both sides support. Raises `PeerError` if there is none."""
         low, high = self.offered(api)
         version = min(high, api.max_version)
         if version < max(low, api.min_version):
@@ -122,7 +123,7 @@ class BrokerConnection:
         return version
 
     async def request(self, message: object, *, version: int | None = None, timeout_s: float | None = None) -> Any:
-        """Sends a request message and returns its response message; the API follows from the message's class."""
+        """Sends a request and returns its response. The class of the request determines the API."""
         api = api_of(message)
         chosen = self.version_of(api) if version is None else version
         return await self._exchange(api, message, chosen, timeout_s)
@@ -168,7 +169,7 @@ class BrokerConnection:
 async def connect(
     host: str, port: int, *, client_id: str = "raftkafka", timeout_s: float = DEFAULT_TIMEOUT_S, security: ClientSecurity = OPEN
 ) -> AsyncIterator[BrokerConnection]:
-    """A negotiated connection, closed on leaving; `RequestFailed` when nobody listens there, `UnknownHost` when there is no such host."""
+    """Opens a connection and closes it on exit. Raises `RequestFailed` if it cannot connect, or `UnknownHost` for an unknown host."""
     address = f"{host}:{port}"
     try:
         with trio.fail_after(timeout_s):
@@ -206,7 +207,7 @@ async def _encrypted(stream: trio.SocketStream, security: ClientSecurity, host: 
 
 
 def api_of(message: object) -> Api:
-    """The API of a request message: it follows from its class."""
+    """Returns the API of a request, based on the name of its class."""
     return _API_BY_NAME[type(message).__name__.removesuffix("Request")]
 
 

@@ -59,7 +59,7 @@ def fetch(request: urllib.request.Request | str, *, max_bytes: int, timeout_s: f
 
 
 def is_loopback(host: str) -> bool:
-    """Whether a host name or address means this machine, which a proxy would take to mean its own."""
+    """Returns whether a host name or address means this machine. A proxy would resolve it to the proxy's own machine."""
     try:
         address = ipaddress.ip_address(host)
     except ValueError:
@@ -75,7 +75,7 @@ class _Budget:
 
 
 class _LimitedReader(io.RawIOBase):
-    """A socket's timeout applies to each read, so without this a server could send one byte at a time for ever."""
+    """Enforces the size and time limits. A socket timeout applies to each read, so a server could send one byte at a time forever."""
 
     def __init__(self, raw: io.RawIOBase, budget: _Budget) -> None:
         self._raw = raw

@@ -1,4 +1,4 @@
-"""Logging in with SASL at a broker, before anything else is asked of it; by the tools, and by nodes at other nodes."""
+"""The client side of SASL authentication, which precedes all other requests. The tools use it, and so do nodes with each other."""
 
 from __future__ import annotations
 
@@ -14,14 +14,14 @@ from raftkafka.security.exchange import ClientExchange, LoginRefused
 
 _HANDSHAKE, _AUTHENTICATE = 17, 36
 _VERSION = 1
-"""Of both: every broker that Kafka's clients still know has it."""
+"""The version of SaslHandshake and SaslAuthenticate. Every broker that current Kafka clients can use supports it."""
 
 Ask = Callable[[bytes], Awaitable[bytes]]
-"""Sends a frame, and gives the answer without its length."""
+"""A function that sends a frame and returns the response without its length prefix."""
 
 
 async def log_in(ask: Ask, *, mechanism: str, exchange: ClientExchange, client_id: str) -> None:
-    """Raises `LoginRefused` with the broker's words, or this side's."""
+    """Runs the SASL exchange. If it fails, the exception contains the broker's error message or a local one."""
 
     async def exchanged(number: int, api_key: int, message: object) -> Any:
         answer = memoryview(await ask(encode_request(api_key, _VERSION, number, client_id, message)))

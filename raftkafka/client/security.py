@@ -62,7 +62,7 @@ class ClientSecurity:
 
 
 OPEN = ClientSecurity()
-"""PLAINTEXT."""
+"""The settings of a PLAINTEXT client."""
 
 
 def _with_sasl(security: ClientSecurity, keys: Mapping[str, str]) -> ClientSecurity:

@@ -1,6 +1,6 @@
-"""kafka-acls: who may do what to which topics, groups, transactional ids and to the cluster; rules are added, removed and listed.
+"""kafka-acls: adds, removes and lists ACLs for topics, groups, transactional ids and the cluster.
 
-Rules are printed in the order in which they were made; Apache's tool prints them in the order of a hash table.
+ACLs are printed in creation order. Apache Kafka's tool prints them in hash table order.
 
 Sources: kafka-acls of Apache Kafka 4.3.1; KIP-140, KIP-290.
 """
@@ -56,7 +56,7 @@ OPERATIONS: Mapping[AclResource, tuple[Operation, ...]] = {
     AclResource.DELEGATION_TOKEN: (Operation.ALL, Operation.DESCRIBE),
     AclResource.USER: (Operation.ALL, Operation.CREATE_TOKENS, Operation.DESCRIBE_TOKENS),
 }
-"""What there is to allow of each resource, in the order in which Apache's tool names it."""
+"""The valid operations of each resource type, in the order in which Apache Kafka's tool lists them."""
 _NO_RESOURCE = (
     "You must provide at least one resource: --topic <topic> or --cluster or --group <group> or --delegation-token <Delegation Token ID>"
 )
@@ -99,7 +99,7 @@ PARSER = OptionParser(
 
 @attrs.frozen
 class Resource:
-    """What a rule is about, as Apache's tool prints it."""
+    """The resource pattern of an ACL, formatted like Apache Kafka's."""
 
     kind: AclResource
     name: str
@@ -111,7 +111,7 @@ class Resource:
 
 @attrs.frozen
 class Entry:
-    """Who may or may not do what."""
+    """An access control entry, which allows or denies an operation to a principal that connects from a host."""
 
     principal: str
     host: str
@@ -141,7 +141,7 @@ def main(arguments: Sequence[str]) -> int:
 
 
 def _check(options: Options) -> None:
-    """Refuses what makes no sense, in the words of Apache's tool."""
+    """Rejects invalid option combinations with the messages of Apache Kafka's tool."""
     if options.has("bootstrap-server") == options.has("bootstrap-controller"):
         raise UsageError("Only one of --bootstrap-server or --bootstrap-controller must be specified")
     if options.has("bootstrap-controller"):
@@ -186,7 +186,7 @@ def _resources(options: Options, pattern: Pattern) -> Iterable[Resource]:
                 yield Resource(kind, each.strip(), pattern if is_pattern else Pattern.LITERAL)
 
 
-# --- the rules that the options make
+# --- building ACLs from the options
 
 
 def _wanted(options: Options, resources: Sequence[Resource]) -> Rules:
@@ -221,7 +221,7 @@ def _wanted(options: Options, resources: Sequence[Resource]) -> Rules:
 
 
 def _operation(text: str) -> Operation | None:
-    """The operation of a name such as `DescribeConfigs`, in any case."""
+    """Returns the operation with a name such as `DescribeConfigs`, ignoring case."""
     wanted = text.strip().replace("_", "").lower()
     return next((each for each in Operation if each.name.replace("_", "").lower() == wanted and each > Operation.ANY), None)
 
@@ -244,7 +244,7 @@ def _principals(options: Options, name: str) -> list[str]:
     return principals
 
 
-# --- what is done
+# --- actions
 
 
 async def _add(cluster: ClusterClient, options: Options, resources: Sequence[Resource]) -> None:

@@ -1,9 +1,9 @@
-"""How a tool asks a cluster: `run_admin` opens it, does the work, closes it; the settings are those of --command-config.
+"""Connects a tool to a cluster. `run_admin` opens a client, runs the tool's function, and closes the client.
 
     topics = run_admin("localhost:9092", read_properties(path), list_topics)
 
-Of Java's client settings these act: `client.id`, `default.api.timeout.ms` (how long to try), `request.timeout.ms` (how long to wait for one
-answer), `security.protocol` and what belongs to it (`client.security`).
+These Java client configs from --command-config have an effect: `client.id`, `default.api.timeout.ms` (the limit for a call with its
+retries), `request.timeout.ms` (the limit for one response), and `security.protocol` with its related configs (see `client.security`).
 """
 
 from __future__ import annotations
@@ -28,9 +28,9 @@ DEFAULT_REQUEST_TIMEOUT_MS = 30_000
 
 
 def run_admin(bootstrap: str, settings: Mapping[str, str] | None, work: Callable[[ClusterClient], Awaitable[T]]) -> T:
-    """Runs `work` with a client of the cluster; `settings` as read from --command-config.
+    """Runs `work` with a client of the cluster. `settings` are the configs from --command-config.
 
-    While no broker can be reached it tries on, and says so once on stderr.
+    While no broker is reachable the client retries, and prints one warning to stderr.
     """
     given = resolved(settings or {})
     try:
@@ -54,7 +54,7 @@ def run_admin(bootstrap: str, settings: Mapping[str, str] | None, work: Callable
 
 
 def command_config(path: str | None) -> dict[str, str]:
-    """The settings of a --command-config file; none without one."""
+    """Returns the configs in a --command-config file, or none if `path` is None."""
     return {} if path is None else read_properties(path)
 
 

@@ -1,4 +1,4 @@
-"""The APIs that Apache Kafka 4.3.1's client knows: name, first and last version of each.
+"""The APIs that the client of Apache Kafka 4.3.1 supports, each with its name and its lowest and highest version.
 
 Source: kafka-broker-api-versions of Apache Kafka 4.3.1 on a broker of its own version.
 """

@@ -1,4 +1,4 @@
-"""kafka-broker-api-versions: which APIs each broker serves, in which versions, and which of them Apache Kafka 4.3.1's client would use.
+"""kafka-broker-api-versions: prints the API versions that each broker supports, and the version that a Kafka 4.3.1 client would use.
 
 Sources: kafka-broker-api-versions of Apache Kafka 4.3.1.
 """
@@ -36,7 +36,7 @@ def main(arguments: Sequence[str]) -> int:
 
 
 async def _print_versions(cluster: ClusterClient) -> None:
-    """One paragraph for each broker that is alive, in the order of their ids (Apache's tool: in any order)."""
+    """Prints one block per live broker, sorted by id. Apache Kafka's tool uses no fixed order."""
     for broker in await cluster.brokers():
         name = f"{broker.host}:{broker.port} (id: {broker.node_id} rack: {broker.rack or 'null'} isFenced: false)"
         request = ApiVersionsRequest(client_software_name="raftkafka", client_software_version="0.1")
@@ -54,7 +54,7 @@ async def _print_versions(cluster: ClusterClient) -> None:
 
 
 def _lines(served: Mapping[int, tuple[int, int]]) -> list[str]:
-    """A line for each API that is served, or that a client knows."""
+    """Returns one line for each API that the broker or the client supports."""
     lines = []
     for key in sorted({*served, *CLIENT_APIS}):
         name, low, high = CLIENT_APIS.get(key, ("UNKNOWN", 0, -1))

@@ -1,8 +1,8 @@
-"""Producers and consumers of confluent-kafka that behave as Java's with the same settings, and tell of their troubles in one line.
+"""Creates confluent-kafka producers and consumers that behave like Java clients with the same configs, and log errors in one line.
 
-Settings are Java's (`bootstrap.servers`, `linger.ms`, `fetch.max.wait.ms` ...); what librdkafka calls otherwise is translated. Where its
-defaults differ from Java's, Java's count: keys go to the partition where Java puts them, a producer is idempotent unless its settings
-forbid it, a consumer reads uncommitted records and may create topics.
+The configs use Java's names (`bootstrap.servers`, `linger.ms`, `fetch.max.wait.ms` ...) and are translated for librdkafka. Java's defaults
+replace librdkafka's: keys map to the same partitions as in Java, a producer is idempotent unless its configs prevent it, and a consumer
+reads uncommitted records and may auto-create topics.
 
 Sources: the configuration references of Apache Kafka 4.3 and of librdkafka 2.16; KIP-679 (idempotence by default).
 """
@@ -36,7 +36,7 @@ DELIVERY_TIMEOUT_MS = 120_000
 TRANSACTION_TIMEOUT_MS = 60_000
 STATISTICS_MS = 100
 QUEUED_RECORDS = 1_000_000
-"""So many records may wait in a producer; by bytes `buffer.memory` limits them."""
+"""The maximum number of records in a producer's queue. `buffer.memory` limits their total size."""
 
 ASK_TIMEOUT_MS = 5_000
 
@@ -66,7 +66,7 @@ _NO_CONSUMER_PROTOCOL = (
 
 
 def check_bootstrap(bootstrap: str) -> None:
-    """`UsageError` when this is no list of `host:port`, `ToolError` when none of the hosts has an address; both in Kafka's words."""
+    """Raises `UsageError` for an invalid `host:port` list, or `ToolError` if no host resolves, with Apache Kafka's messages."""
     try:
         addresses = parse_bootstrap(bootstrap)
     except ValueError:
@@ -78,7 +78,7 @@ def check_bootstrap(bootstrap: str) -> None:
 def open_producer(
     settings: Mapping[str, str], *, only_failures: bool = False, on_statistics: Callable[[str], None] | None = None
 ) -> Producer:
-    """A producer; `ToolError` in librdkafka's words when it does not accept a setting. With `only_failures` no delivery is told of."""
+    """Creates a producer. Raises `ToolError` for an invalid config. With `only_failures`, successful deliveries are not reported."""
     settings = resolved(settings)
     check_producer(settings)
     wanted = _wanted(settings, on_statistics)
@@ -87,7 +87,7 @@ def open_producer(
     wanted.setdefault("partitioner", "murmur2_random")
     wanted.setdefault("acks", "all")
     timeouts = [DELIVERY_TIMEOUT_MS]
-    if "transactional.id" in wanted:  # librdkafka does not let a record outlive its transaction
+    if "transactional.id" in wanted:  # librdkafka requires that a record times out no later than its transaction
         timeouts.append(int(wanted.get("transaction.timeout.ms", TRANSACTION_TIMEOUT_MS)))
     wanted.setdefault("delivery.timeout.ms", str(min(timeouts)))
     wanted.setdefault("queue.buffering.max.messages", str(QUEUED_RECORDS))
@@ -97,7 +97,7 @@ def open_producer(
 
 
 def open_consumer(settings: Mapping[str, str], *, on_statistics: Callable[[str], None] | None = None) -> Consumer:
-    """A consumer that remembers for a commit only what `store_offsets` is told; `ToolError` as in `open_producer`."""
+    """Creates a consumer that commits only the offsets passed to `store_offsets`. Raises `ToolError` for an invalid config."""
     settings = resolved(settings)
     check_values(settings)
     wanted = _wanted(settings, on_statistics)
@@ -110,7 +110,7 @@ def open_consumer(settings: Mapping[str, str], *, on_statistics: Callable[[str],
 
 
 def open_share_consumer(settings: Mapping[str, str], *, on_statistics: Callable[[str], None] | None = None) -> ShareConsumer:
-    """A member of a share group; `ToolError` as in `open_producer`."""
+    """Creates a share consumer. Raises `ToolError` for an invalid config."""
     settings = resolved(settings)
     check_values(settings)
     its_own = {key: settings[key] for key in ("share.acknowledgement.mode", "max.poll.records") if key in settings}
@@ -118,9 +118,9 @@ def open_share_consumer(settings: Mapping[str, str], *, on_statistics: Callable[
 
 
 def refusal(settings: Mapping[str, str], topic: str | None = None) -> str | None:
-    """Why a consumer with these settings would wait for ever, as Java prints the exception; None when it would not, as far as is known.
+    """Returns the exception text with which a Java consumer would fail at startup, or None if no such error is known.
 
-    librdkafka goes on asking where Java gives up: for a topic that cannot exist, and for a group protocol that the brokers do not know.
+    librdkafka retries forever in two cases where Java fails: an illegal topic name, and a group protocol that the brokers do not support.
     """
     if topic is not None and (not _LEGAL_TOPIC.fullmatch(topic) or topic in (".", "..")):
         return f"{PACKAGE}InvalidTopicException: Invalid topics: [{topic}]"
@@ -130,7 +130,7 @@ def refusal(settings: Mapping[str, str], topic: str | None = None) -> str | None
 
 
 def end_on_sigterm() -> None:
-    """Lets SIGTERM end the tool as an exception does, so that what was begun is finished; the exit code is that of a JVM."""
+    """Makes SIGTERM raise `SystemExit`, so that cleanup code runs. The exit code matches that of a JVM."""
 
     def end(number: int, frame: FrameType | None) -> None:
         raise SystemExit(128 + number)
@@ -139,7 +139,7 @@ def end_on_sigterm() -> None:
 
 
 def log(level: str, text: str, logger: str, error: str = "") -> None:
-    """Prints a line to stderr as Apache's tools log it; `error` goes on a line of its own, as an exception's."""
+    """Logs a line to stderr in the format of Apache Kafka's tools. `error` is printed on its own line, like a Java exception."""
     now = datetime.now().astimezone()
     print(f"[{now:%Y-%m-%d %H:%M:%S},{now.microsecond // 1000:03d}] {level} {text} ({logger})", file=sys.stderr)
     if error:
@@ -147,18 +147,18 @@ def log(level: str, text: str, logger: str, error: str = "") -> None:
 
 
 def java_error(error: KafkaError) -> str:
-    """An error of librdkafka as Java prints the exception: its class and its message."""
+    """Formats a librdkafka error like a Java exception, with a class name and a message."""
     code = error.code()
     if code >= 0:
         return f"{exception_name(code)}: {default_message(code)}"
     if code == KafkaError._FATAL and "ConsumerGroupHeartbeat" in error.str() and "not supported" in error.str():
-        return _NO_CONSUMER_PROTOCOL  # nothing but the text tells which request was refused
+        return _NO_CONSUMER_PROTOCOL  # Only the error text identifies the rejected request.
     name, message = _JAVA_NAMES.get(code, ("org.apache.kafka.common.KafkaException", error.str()))
     return f"{name}: {message}"
 
 
 def unreachable_warning(client_id: str) -> Callable[[KafkaError], None]:
-    """What to do with the errors of a client: each broker that cannot be reached is told of once."""
+    """Returns an error callback for a client that logs each distinct error, such as an unreachable broker, only once."""
     told: set[str] = set()
 
     def on_error(error: KafkaError) -> None:
@@ -175,14 +175,14 @@ def _wanted(settings: Mapping[str, str], on_statistics: Callable[[str], None] | 
     wanted: dict[str, Any] = librdkafka_settings(settings)
     for key in ("socket.send.buffer.bytes", "socket.receive.buffer.bytes"):
         if wanted.get(key) == "-1":
-            wanted[key] = "0"  # both mean that the system decides
+            wanted[key] = "0"  # Both values select the operating system's default.
     if on_statistics is not None:
         wanted |= {"stats_cb": on_statistics, "statistics.interval.ms": STATISTICS_MS}
     return wanted
 
 
 def _open(cls: Callable[[dict[str, Any]], C], settings: Mapping[str, Any]) -> C:
-    # What librdkafka would print in its own manner is told by the callback.
+    # librdkafka's own log is silenced, and the error callback reports errors in Java's format instead.
     wanted: dict[str, Any] = {**settings, "logger": _SILENT, "error_cb": unreachable_warning(settings.get("client.id", "rdkafka"))}
     try:
         return cls(wanted)
@@ -191,7 +191,7 @@ def _open(cls: Callable[[dict[str, Any]], C], settings: Mapping[str, Any]) -> C:
 
 
 def _serves(settings: Mapping[str, str], api_key: int) -> bool:
-    """Whether the brokers serve an API; true when they cannot be asked."""
+    """Returns whether the brokers support an API, or True if they cannot be reached."""
     from raftkafka.base.errors import PeerError
     from raftkafka.client.connection import RequestFailed
     from raftkafka.tools.admin import run_admin
@@ -213,5 +213,5 @@ def _resolves(host: str) -> bool:
 
 
 def _reason(text: str) -> str:
-    """librdkafka's text without the name of its thread and what it says of its state."""
+    """Returns a librdkafka message without the thread name and the connection state."""
     return text.partition(": ")[2].partition(" (after ")[0] or text

@@ -1,4 +1,4 @@
-"""kafka-cluster: the id and the endpoints of a cluster; forgetting a broker.
+"""kafka-cluster: prints the id and the endpoints of a cluster, and unregisters brokers.
 
 Sources: kafka-cluster of Apache Kafka 4.3.1; KIP-919 (controllers as endpoints), KIP-1073 (fenced brokers).
 """

@@ -1,7 +1,7 @@
-"""`kafka-console-share-consumer`: the records that a share group gives to one member, on standard output.
+"""`kafka-console-share-consumer`: joins a share group and prints the records that it receives to standard output.
 
-Each record is accepted when it is printed, or with --release or --reject given back or refused; what was fetched and not printed goes to
-others. Without --max-messages or --timeout-ms it goes on until it is interrupted.
+The tool accepts each record after printing it, or releases or rejects it with --release or --reject. Records that it fetched but did not
+print go to other members. It runs until it is interrupted unless --max-messages or --timeout-ms is given.
 """
 
 from __future__ import annotations
@@ -61,7 +61,7 @@ PARSER = OptionParser(
 
 
 def main(arguments: Sequence[str]) -> int:
-    """Consumes until it is enough; 1 when a record cannot be shown."""
+    """Consumes until a limit is reached. Returns 1 if a record cannot be formatted."""
     options = PARSER.parse(arguments)
     options.require("bootstrap-server")
     if not options.has("topic"):
@@ -93,7 +93,7 @@ def main(arguments: Sequence[str]) -> int:
 
 
 class _Run:
-    """One consumption, and how many records were processed."""
+    """The state of one run, including the number of processed records."""
 
     def __init__(self, options: Options, formatter: Formatter) -> None:
         timeout_ms, max_messages = options.number("timeout-ms", bits=64), options.number("max-messages")
@@ -108,7 +108,7 @@ class _Run:
         self._count = 0
 
     def to_the_end(self, consumer: ShareConsumer) -> int:
-        """Prints what comes; the exit code."""
+        """Prints records until a limit is reached, and returns the exit code."""
         heard = time.monotonic()
         while self._wants_more:
             for message in consumer.poll(WAKE_S):
@@ -130,14 +130,14 @@ class _Run:
         return self._max_messages is None or self._count < self._max_messages
 
     def _ends(self, error: KafkaError) -> bool:
-        """Whether nothing can come after it; then it is told."""
+        """Returns whether an error is fatal, and logs it if so."""
         if error.retriable() or not error.fatal():
             return False
         log("ERROR", _TERMINATING, _TOOL, java_error(error))
         return True
 
     def _print(self, consumer: ShareConsumer, message: Message) -> bool:
-        """Whether it may go on."""
+        """Prints and acknowledges a record. Returns False if the tool must stop."""
         self._count += 1
         try:
             sys.stdout.buffer.write(self._format(message))
@@ -153,7 +153,7 @@ class _Run:
         return True
 
     def tell_count(self) -> None:
-        """What is said at the end."""
+        """Prints the number of processed records."""
         print(f"Processed a total of {self._count} messages", file=sys.stderr)
         if self._systest_events:
             print("shutdown_complete")

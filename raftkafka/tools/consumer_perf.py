@@ -1,9 +1,9 @@
-"""`kafka-consumer-perf-test`: consumes records as fast as it can and tells the rate.
+"""`kafka-consumer-perf-test`: consumes records as fast as possible and reports the throughput.
 
-Records are taken from librdkafka in batches, and only their sizes are looked at. It ends at exactly --num-records, where Apache's tool
-counts the rest of its last batch too.
+The tool takes records from librdkafka in batches and reads only their sizes. It stops at exactly --num-records, whereas Apache Kafka's tool
+also counts the rest of its last batch.
 
-Not implemented: the metrics of a Java client (--print-metrics prints what librdkafka counts).
+Not implemented: the metrics of a Java client (--print-metrics prints librdkafka's counters).
 """
 
 from __future__ import annotations
@@ -69,7 +69,7 @@ PARSER = OptionParser(
 
 @attrs.frozen(kw_only=True)
 class Wishes:
-    """What was asked for. `settings` are the consumer's, in Java's names."""
+    """The parsed options. `settings` are Java consumer configs."""
 
     topic: str
     num_records: int
@@ -81,7 +81,7 @@ class Wishes:
 
 
 def main(arguments: Sequence[str]) -> int:
-    """Consumes until there are enough records, or none came for the time-out."""
+    """Consumes until the record count is reached, or no record arrives within the timeout."""
     options = PARSER.parse(arguments)
     wishes = _wishes(options)
     if not options.has("hide-header"):
@@ -111,7 +111,7 @@ def main(arguments: Sequence[str]) -> int:
 
 
 class _Run:
-    """One run: what was consumed, and how long joining the group took."""
+    """The state of one run: the records and bytes consumed, and the time spent in rebalances."""
 
     def __init__(self, wishes: Wishes) -> None:
         self._wishes = wishes
@@ -121,7 +121,7 @@ class _Run:
         self._joining_ms = self._round_joining_ms = 0
 
     def consume(self, consumer: Consumer, tell: Callable[[int], None]) -> None:
-        """Takes batches until it is enough; `tell` hears how many records there were so far."""
+        """Consumes until a limit is reached, and passes the running record count to the callback."""
         wishes = self._wishes
         self._started = self._reported = self._join_started = time.time()
         consumer.subscribe([wishes.topic], on_assign=self._on_assign, on_revoke=self._on_revoke)
@@ -144,7 +144,7 @@ class _Run:
             )
 
     def print_total(self) -> None:
-        """Prints the summary, unless each interval was told of."""
+        """Prints the summary, unless --show-detailed-stats printed each interval."""
         if self._wishes.detailed:
             return
         elapsed_ms = round((self._ended - self._started) * 1000)
@@ -156,7 +156,7 @@ class _Run:
         print(f"{times}, {rates}, {self._joining_ms}, {fetching_ms}, {fetching}")
 
     def _take(self, consumer: Consumer, wanted: int) -> list[Message]:
-        """What is there now, up to `wanted`; waits a little for the first record."""
+        """Returns up to `wanted` available records, after a short wait for the first one."""
         first = consumer.poll(POLL_S)
         if first is None:
             return []
@@ -194,7 +194,7 @@ class _Run:
 
 
 def _without_errors(batch: list[Message]) -> list[Message]:
-    """The records among these; `ToolError` for an error that does not pass by itself."""
+    """Removes error events from a batch. Raises `ToolError` for an error that is not transient."""
     for message in batch:
         error = message.error()
         if error is not None and error.code() not in _WAITED_FOR and not error.retriable():
@@ -247,7 +247,7 @@ _DATE_PARTS = re.compile(r"'[^']*'|([A-Za-z])\1*|[^A-Za-z']+")
 
 
 def date_format(pattern: str) -> Callable[[float], str]:
-    """How a time in seconds is shown by a pattern of java.text.SimpleDateFormat: its common letters, and text in quotes."""
+    """Returns a function that formats a time in seconds with a java.text.SimpleDateFormat pattern (common letters and quoted text)."""
     parts = [found.group() for found in _DATE_PARTS.finditer(pattern)]
     for part in parts:
         if part[0].isalpha() and part[0] not in _DATE_LETTERS and part[0] != "S":
@@ -272,7 +272,7 @@ def _date_part(part: str, moment: datetime) -> str:
 
 
 def _rate(amount: float, elapsed_ms: float) -> str:
-    """An amount per second as Java shows it, also over no time at all."""
+    """Formats a rate per second like Java, including NaN and Infinity for a zero duration."""
     if elapsed_ms == 0:
         return "NaN" if amount == 0 else "Infinity"
     return f"{1000.0 * amount / elapsed_ms:.4f}"

@@ -1,4 +1,4 @@
-"""What kafka-metadata-quorum add-controller reads of a controller's own properties and directory: its id, directory id and endpoints."""
+"""Reads a controller's id, directory id and endpoints from its properties and metadata directory, for kafka-metadata-quorum."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ _NO_CONTROLLER_FILE = "file. Is this a valid controller configuration file?"
 
 @attrs.frozen(kw_only=True)
 class Endpoint:
-    """Where a controller listens, under the name of its listener."""
+    """The name and address of a controller listener."""
 
     name: str
     host: str
@@ -36,7 +36,7 @@ class ControllerFile:
 
 
 def read_controller_file(settings: Mapping[str, str]) -> ControllerFile:
-    """The controller of these properties; `ToolError` when they are not a controller's, or its directory is not formatted."""
+    """Returns the controller that the configs describe. Raises `ToolError` if it is no controller or its directory is not formatted."""
     node_id = _node_id(settings)
     directory = settings.get("metadata.log.dir") or next(iter(split_paths(settings.get("log.dirs", ""))), "")
     if not directory:

@@ -1,8 +1,8 @@
-"""The records of `__consumer_offsets`, `__transaction_state` and `__share_group_state` as JSON: what their keys and values say.
+"""Converts the keys and values of `__consumer_offsets`, `__transaction_state` and `__share_group_state` to JSON.
 
-A key is its type (int16) and its fields, a value its version (int16) and its fields.
+A key starts with its record type (int16), and a value starts with its version (int16).
 
-Not implemented: the records of streams groups (types 17 to 23); they are of unknown type here.
+Not implemented: the records of streams groups (types 17 to 23), which are treated as unknown types.
 """
 
 from __future__ import annotations
@@ -42,22 +42,22 @@ KEY_CLASSES: Classes = {
     15: (share_group.ShareGroupStatePartitionMetadataKey, share_group.ShareGroupStatePartitionMetadataValue),
     16: (consumer_group.ConsumerGroupRegularExpressionKey, consumer_group.ConsumerGroupRegularExpressionValue),
 }
-"""The classes of key and value by the type that the key begins with, in `__consumer_offsets`."""
+"""The key and value classes of each record type in `__consumer_offsets`."""
 
 TRANSACTION_KEY_CLASSES: Classes = {0: (transaction.TransactionLogKey, transaction.TransactionLogValue)}
-"""The same in `__transaction_state`."""
+"""The key and value classes of each record type in `__transaction_state`."""
 
 SHARE_STATE_KEY_CLASSES: Classes = {
     0: (share_state.ShareSnapshotKey, share_state.ShareSnapshotValue),
     1: (share_state.ShareUpdateKey, share_state.ShareUpdateValue),
 }
-"""The same in `__share_group_state`."""
+"""The key and value classes of each record type in `__share_group_state`."""
 
 _TYPE = struct.Struct(">h")
 
 
 class UnknownRecordType(Exception):
-    """The key is of a type that is not known here."""
+    """The key has an unknown record type."""
 
     def __init__(self, number: int) -> None:
         super().__init__(f"unknown record type {number}")
@@ -65,7 +65,7 @@ class UnknownRecordType(Exception):
 
 
 def record_type(key: bytes) -> int:
-    """The type that a key begins with; `DecodeError` when it is too short to have one."""
+    """Returns the record type at the start of a key. Raises `DecodeError` if the key is too short."""
     if len(key) < _TYPE.size:
         raise DecodeError(f"a record key of {len(key)} bytes, shorter than its type")
     number: int = _TYPE.unpack_from(key)[0]
@@ -73,16 +73,16 @@ def record_type(key: bytes) -> int:
 
 
 def key_json(key: bytes, classes: Classes) -> dict[str, Any]:
-    """`{"type": ..., "data": ...}` of a key. Raises `DecodeError`, `UnknownRecordType`."""
+    """Converts a key to `{"type": ..., "data": ...}`. Raises `DecodeError` or `UnknownRecordType`."""
     number = record_type(key)
     message, _ = read_message(_classes(number, classes)[0], 0, key, _TYPE.size)
     return {"type": str(number), "data": to_json(message, 0)}
 
 
 def value_json(key: bytes, value: bytes, classes: Classes, *, embedded: bool = True) -> dict[str, Any]:
-    """`{"version": ..., "data": ...}` of the value that belongs to a key, with `embedded` also what consumers put into it.
+    """Converts a value to `{"version": ..., "data": ...}`. Raises `DecodeError` or `UnknownRecordType`.
 
-    Raises as `key_json`.
+    With `embedded` it also decodes the subscriptions and assignments of classic group members.
     """
     message, version = read_versioned(_classes(record_type(key), classes)[1], value)
     data = to_json(message, version)
@@ -101,7 +101,7 @@ def _classes(number: int, classes: Classes) -> tuple[type[Any], type[Any]]:
 
 
 def _open_embedded(member: dict[str, Any], name: str, cls: type[Any]) -> None:
-    """Puts what a member's bytes say in their place; they stay as they are where they cannot be read."""
+    """Replaces a member's encoded field with its decoded JSON, unless the bytes are invalid."""
     try:
         message, version = read_versioned(cls, base64.b64decode(member[name]))
     except DecodeError:

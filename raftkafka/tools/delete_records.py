@@ -1,6 +1,6 @@
 """kafka-delete-records: deletes the records before given offsets.
 
-Partitions are printed in the order in which Apache's tool prints them, which is that of a hash table.
+Partitions are printed in Java's hash table order, as in Apache Kafka's tool.
 
 Sources: kafka-delete-records of Apache Kafka 4.3.1; KIP-107 (offset -1 is the high watermark).
 """
@@ -42,7 +42,7 @@ PARSER = OptionParser(
 
 
 def main(arguments: Sequence[str]) -> int:
-    """Runs the tool. A partition that is refused is told of in its line; the exit code stays 0, as Apache's."""
+    """Runs the tool. As in Apache Kafka's tool, a partition error is printed in the partition's line and the exit code stays 0."""
     options = PARSER.parse(arguments)
     options.require("bootstrap-server", "offset-json-file")
     path = options.required("offset-json-file")
@@ -60,7 +60,7 @@ def main(arguments: Sequence[str]) -> int:
 
 
 def parse_offsets(text: str) -> dict[TopicPartition, int]:
-    """The partitions and offsets of a JSON file."""
+    """Parses the partitions and offsets of the JSON file."""
     try:
         parsed = parse_json(text)
     except ValueError as error:

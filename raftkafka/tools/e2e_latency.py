@@ -1,7 +1,7 @@
-"""`kafka-e2e-latency`: sends a record, waits until it is consumed, and so on; tells how long that takes.
+"""`kafka-e2e-latency`: produces one record at a time, waits until it is consumed, and reports the latency.
 
-The fetch waits at the broker for the record (long poll), where Apache's tool fetches again and again: the record leaves as soon as it is
-committed either way, and nobody spins.
+The consumer uses a long poll, whereas Apache Kafka's tool fetches in a busy loop. In both cases the broker returns the record as soon as it
+is committed.
 """
 
 from __future__ import annotations
@@ -44,12 +44,12 @@ PARSER = OptionParser(
 )
 
 _NAMES = ("bootstrap-server", "topic", "num-records", "producer-acks", "record-size", "command-config")
-"""The options in the order of the arguments that Kafka had before there were options."""
+"""The options in the order of the deprecated positional arguments."""
 
 
 @attrs.frozen(kw_only=True)
 class Wishes:
-    """What was asked for; sizes in bytes."""
+    """The parsed options. Sizes are in bytes."""
 
     bootstrap: str
     topic: str
@@ -84,7 +84,7 @@ def main(arguments: Sequence[str]) -> int:
 
 
 def _measure(producer: Producer, consumer: Consumer, wishes: Wishes) -> list[float]:
-    """The latency of each record in milliseconds."""
+    """Returns the latency of each record in milliseconds."""
     chance = random.Random(0)
     failures: list[KafkaError] = []
 
@@ -112,7 +112,7 @@ def _measure(producer: Producer, consumer: Consumer, wishes: Wishes) -> list[flo
 
 
 def _check_received(received: Message | None, payload: bytes, key: bytes | None, headers: Headers) -> None:
-    """`ToolError` when this is not the record that was sent."""
+    """Raises `ToolError` unless the received record equals the one that was sent."""
     if received is None:
         raise ToolError(f"poll() timed out before finding a result (timeout:[{POLL_TIMEOUT_S * 1000:.0f}ms])")
     error = received.error()
@@ -134,7 +134,7 @@ def _print_results(latencies: list[float]) -> None:
 
 
 def _partitions(consumer: Consumer, wishes: Wishes, settings: dict[str, str]) -> list[int]:
-    """The partitions of the topic, which is created when there is none of this name."""
+    """Returns the partitions of the topic, and creates the topic if it does not exist."""
     topics = consumer.list_topics(timeout=POLL_TIMEOUT_S).topics
     if wishes.topic not in topics:
         print(f'Topic "{wishes.topic}" does not exist. Will create topic with 1 partition(s) and replication factor = 1')
@@ -161,7 +161,7 @@ def _create_topic(topic: str, settings: dict[str, str]) -> None:
 
 
 def _assign_ends(consumer: Consumer, partitions: list[int], topic: str) -> None:
-    """Begins at the end of every partition: at offsets that are known before the first record is sent."""
+    """Assigns all partitions at their end offsets, which are resolved before the first record is sent."""
     ends = []
     for partition in partitions:
         at = TopicPartition(topic, partition, OFFSET_END)
@@ -181,7 +181,7 @@ def _headers(chance: random.Random, wishes: Wishes) -> Headers:
 
 
 def _letters(chance: random.Random, size: int) -> bytes:
-    """So many times one random letter."""
+    """Returns one random letter repeated `size` times."""
     return bytes([65 + chance.randrange(26)]) * size
 
 
@@ -190,7 +190,7 @@ def _text(data: bytes | str | None) -> str:
 
 
 def _named(arguments: Sequence[str]) -> list[str]:
-    """The arguments with options' names, also when they were given by position, as they were before Kafka 4.2."""
+    """Converts positional arguments, which Kafka used before 4.2, to named options."""
     if not arguments or arguments[0].startswith("--"):
         return list(arguments)
     if len(arguments) not in (5, 6):

@@ -1,15 +1,15 @@
-"""How a tool ends when it cannot do what is asked: one sentence for the person, an exit code for the script."""
+"""The exceptions with which a tool fails. Each has a message for the user and an exit code for scripts."""
 
 from __future__ import annotations
 
 
 def with_reason(sentence: str, error: Exception) -> str:
-    """A sentence of Apache's tool that leaves the reason open, and below it the reason."""
+    """Appends the cause, on a new line, to an Apache Kafka error message that does not give one."""
     return f"{sentence}\n{error}"
 
 
 class UsageError(Exception):
-    """The command line is wrong; the text says how. `run_tool` prints it and, with `hint`, where the help is."""
+    """The command line is invalid. `run_tool` prints the message and, if `hint` is set, a pointer to --help."""
 
     def __init__(self, text: str, *, exit_code: int = 1, hint: bool = True) -> None:
         super().__init__(text)
@@ -18,7 +18,7 @@ class UsageError(Exception):
 
 
 class ToolError(Exception):
-    """The tool could not do its work; the text is the whole message, printed to stderr (nothing is printed when it is empty)."""
+    """The tool failed. The message is printed to stderr as it is, and an empty message prints nothing."""
 
     def __init__(self, text: str, exit_code: int = 1) -> None:
         super().__init__(text)

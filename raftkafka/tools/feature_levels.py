@@ -1,4 +1,4 @@
-"""The features of a cluster and their levels: names of metadata versions, which levels a release has, what a level depends on.
+"""Feature levels: the names of metadata versions, the levels of each release, and the dependencies between levels.
 
 Sources: kafka-features version-mapping and feature-dependencies of Apache Kafka 4.3.1; KIP-584, KIP-1022.
 """
@@ -16,7 +16,7 @@ METADATA_VERSIONS: Sequence[str] = (
     *("3.7-IV4", "3.8-IV0", "3.9-IV0", "4.0-IV0", "4.0-IV1", "4.0-IV2", "4.0-IV3", "4.1-IV0", "4.1-IV1", "4.2-IV0", "4.2-IV1", "4.3-IV0"),
     "4.4-IV0",
 )
-"""Names of the levels of metadata.version, from `MINIMUM_LEVEL` on."""
+"""The names of the metadata.version levels, starting at `MINIMUM_LEVEL`."""
 LATEST_STABLE = "4.3-IV0"
 
 FIRST_METADATA_LEVELS: Mapping[str, Mapping[int, int]] = {
@@ -27,13 +27,13 @@ FIRST_METADATA_LEVELS: Mapping[str, Mapping[int, int]] = {
     "share.version": {1: 28},
     "streams.version": {1: 29},
 }
-"""For each feature and level: the level of metadata.version from which a release has it. In the order in which they are printed."""
+"""For each feature and level, the first metadata.version level that includes it. The features are in print order."""
 
 _DEPENDENCIES: Mapping[tuple[str, int], Mapping[str, int]] = {("eligible.leader.replicas.version", 1): {METADATA_VERSION: 23}}
 
 
 def level_text(feature: str, level: int) -> str:
-    """A level as people know it: the name of a metadata version, a number for every other feature."""
+    """Formats a level: a release name for metadata.version, a number for every other feature."""
     if feature != METADATA_VERSION:
         return str(level)
     index = level - MINIMUM_LEVEL
@@ -41,7 +41,7 @@ def level_text(feature: str, level: int) -> str:
 
 
 def metadata_level(release: str) -> int:
-    """The level of metadata.version that `4.3-IV0` or `4.3` (the last of that release) names."""
+    """Returns the metadata.version level for a name such as `4.3-IV0`. `4.3` means the last level of that release."""
     if release in METADATA_VERSIONS:
         return MINIMUM_LEVEL + METADATA_VERSIONS.index(release)
     known = [name for name in METADATA_VERSIONS[: METADATA_VERSIONS.index(LATEST_STABLE) + 1] if name.startswith(f"{release}-")]
@@ -51,7 +51,7 @@ def metadata_level(release: str) -> int:
 
 
 def levels_of_release(release: str) -> dict[str, int]:
-    """The level of every feature in a release, metadata.version first."""
+    """Returns the level of every feature in a release, starting with metadata.version."""
     metadata = metadata_level(release)
     levels = {METADATA_VERSION: metadata}
     for feature, first in FIRST_METADATA_LEVELS.items():
@@ -60,14 +60,14 @@ def levels_of_release(release: str) -> dict[str, int]:
 
 
 def print_version_mapping(release: str | None) -> None:
-    """Prints the levels of a release, of the latest stable one when none is named."""
+    """Prints the feature levels of a release, by default the latest stable one."""
     named = release or LATEST_STABLE
     for feature, level in levels_of_release(named).items():
         print(f"{feature}={level} ({named})" if feature == METADATA_VERSION else f"{feature}={level}")
 
 
 def print_dependencies(features: Sequence[str]) -> None:
-    """Prints what each `feature=level` depends on."""
+    """Prints the dependencies of each `feature=level`."""
     for text in features:
         feature, level = parse_level(text)
         if feature != METADATA_VERSION and feature not in FIRST_METADATA_LEVELS:
@@ -88,7 +88,7 @@ def print_dependencies(features: Sequence[str]) -> None:
 
 
 def parse_level(text: str) -> tuple[str, int]:
-    """The feature and the level of `feature=level`."""
+    """Parses `feature=level`."""
     name, equals, level = text.partition("=")
     if not equals:
         raise ToolError(f"Can't parse feature=level string {text}: equals sign not found.")

@@ -1,4 +1,4 @@
-"""kafka-features: the feature levels of a cluster, and changing them.
+"""kafka-features: describes and changes the feature levels of a cluster.
 
 Sources: kafka-features of Apache Kafka 4.3.1; KIP-584 (features), KIP-1022 (version-mapping, feature-dependencies).
 """
@@ -112,7 +112,7 @@ async def _describe(cluster: ClusterClient) -> None:
 
 
 def _updates(given: argparse.Namespace) -> dict[str, tuple[int, int]]:
-    """The new level and the kind of change for each feature."""
+    """Returns the new level and the upgrade type of each feature."""
     kind = UPGRADE if given.command == "upgrade" else UNSAFE_DOWNGRADE if given.unsafe else SAFE_DOWNGRADE
     levels: dict[str, int] = {}
     release = getattr(given, "release_version", None)

@@ -1,6 +1,6 @@
-"""kafka-get-offsets: the first, last, or another offset of each partition.
+"""kafka-get-offsets: prints the earliest or latest offset of each partition, or the offset for a timestamp.
 
-Partitions are printed in the order of `topic-partition` as text, as Apache's tool does: 10 before 2.
+As in Apache Kafka's tool, partitions are sorted by the text `topic-partition`, so 10 comes before 2.
 
 Sources: kafka-get-offsets of Apache Kafka 4.3.1; KIP-815 (filters), KIP-734 (max timestamp), KIP-405 (tiered offsets).
 """
@@ -35,7 +35,7 @@ _SPECIAL_TIMES = {
     "earliest-pending-upload": -6,
 }
 _NEEDED_VERSIONS = {-3: 7, -4: 8, -5: 9, -6: 11}
-"""The version of ListOffsets from which a special time is known."""
+"""The lowest ListOffsets version that supports each special timestamp."""
 _TIMES_TEXT = (
     "-1 or latest / -2 or earliest / -3 or max-timestamp / -4 or earliest-local / -5 or latest-tiered / -6 or earliest-pending-upload"
 )
@@ -70,7 +70,7 @@ PARSER = OptionParser(
 
 
 def main(arguments: Sequence[str]) -> int:
-    """Runs the tool; what fails is said after "Error occurred: ", as Apache's tool does."""
+    """Runs the tool. As in Apache Kafka's tool, error messages start with "Error occurred: "."""
     try:
         options = PARSER.parse(arguments)
     except UsageError as error:
@@ -114,7 +114,7 @@ async def _print_offsets(cluster: ClusterClient, options: Options, wanted: Wante
 
 
 async def _offsets_of(cluster: ClusterClient, partitions: Sequence[TopicPartition], timestamp: int) -> dict[TopicPartition, int]:
-    """The offset of each partition; what cannot be had is said on stderr and left out."""
+    """Returns the offset of each partition. Partitions with an error are reported on stderr and omitted."""
 
     def build(asked: Sequence[TopicPartition]) -> ListOffsetsRequest:
         topics: dict[str, list[ListOffsetsPartition]] = {}
@@ -157,7 +157,7 @@ def _parse_time(text: str) -> int:
 
 
 def _parse_filter(options: Options) -> Wanted:
-    """Which partitions the options mean."""
+    """Returns a predicate for the partitions that the options select."""
     rules = options.text("topic-partitions")
     if rules is not None:
         if options.has("topic") or options.has("partitions"):

@@ -1,4 +1,4 @@
-"""kafka-groups: the groups of every kind, with their types and protocols.
+"""kafka-groups: lists groups of all types, with their types and protocols.
 
 Sources: kafka-groups of Apache Kafka 4.3.1; KIP-1043.
 """

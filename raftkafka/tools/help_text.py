@@ -1,6 +1,6 @@
-"""How the help of a tool looks: examples first, one sentence of what it is for, then the options in two columns.
+"""Formats the help of a tool: examples first, then a summary, then the options in two columns.
 
-Text already broken into lines is kept as it is, so a help may hold a list or a piece of JSON.
+Explicit line breaks are preserved, so an option's help can contain a list or JSON.
 """
 
 from __future__ import annotations
@@ -13,7 +13,7 @@ _NAME_WIDTH = 34
 
 
 def help_text(*, summary: str, examples: Sequence[str], options: Sequence[tuple[str, str]]) -> str:
-    """The whole help; `options` are pairs of the option as it is typed and its explanation."""
+    """Returns the full help. Each item of `options` is an option as the user types it, and its description."""
     lines = [f"Example{'s' if len(examples) > 1 else ''}:", *(f"  {example}" for example in examples), "", summary, "", "Options:"]
     for name, explanation in options:
         lines.extend(_option_lines(name, explanation))

@@ -1,4 +1,4 @@
-"""The class and the sentence that Apache Kafka has for each error code.
+"""Apache Kafka's exception class and default message for each error code.
 
 Sources: the exception class and the message of every error code of Apache Kafka 4.3.1, as its client library prints them.
 """

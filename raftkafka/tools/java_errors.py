@@ -1,6 +1,6 @@
-"""Apache Kafka's names and sentences of the error codes, and the line that its tools log of an error.
+"""Reports errors with Apache Kafka's exception names, messages and log format.
 
-People and scripts know errors by these: `InvalidPartitionsException`, "This server does not host this topic-partition."
+Users and scripts recognize errors by these texts, such as `InvalidPartitionsException` or "This server does not host this topic-partition."
 
 Sources: `java_error_table`; the log lines of Apache Kafka 4.3.1's tools.
 """
@@ -21,7 +21,7 @@ ILLEGAL_ARGUMENT = "java.lang.IllegalArgumentException"
 
 
 class JavaError(ToolError):
-    """A failure under the name that Apache's tools give it; `str` is the sentence alone, `named` has the name before it."""
+    """An error with the class name of a Java exception. `str` returns only the message, and `named` adds the class name."""
 
     def __init__(self, name: str, message: str) -> None:
         super().__init__(message)
@@ -30,23 +30,23 @@ class JavaError(ToolError):
 
     @property
     def named(self) -> str:
-        """`org.apache.kafka.common.errors.TopicExistsException: Topic 'x' already exists.`"""
+        """The class name and the message, as in `org.apache.kafka.common.errors.TopicExistsException: Topic 'x' already exists.`"""
         return f"{self.name}: {self.message}"
 
 
 def refusal(code: int, message: str | None = None) -> JavaError:
-    """The error of an answer: its code, and its own sentence or else Kafka's."""
+    """Returns the exception for an error code, with the response's message or else Kafka's default message."""
     return JavaError(exception_name(code), message or default_message(code))
 
 
 def raise_refusal(code: int, message: str | None = None) -> None:
-    """Raises the error of an answer unless its code says that there is none."""
+    """Raises the exception for an error code unless the code is NONE."""
     if code != ErrorCode.NONE:
         raise refusal(code, message)
 
 
 def as_java_error(error: Exception) -> JavaError | None:
-    """An error of this program under the name that it would have in Apache's tools; None for a bug."""
+    """Converts an expected error to the exception that Apache Kafka's tools would report. Returns None for a bug."""
     from raftkafka.base.errors import PeerError
     from raftkafka.client.cluster import CoordinatorRefused, Unsupported
     from raftkafka.client.connection import RequestFailed
@@ -71,7 +71,7 @@ def as_java_error(error: Exception) -> JavaError | None:
 
 @contextlib.contextmanager
 def errors_by_name() -> Iterator[None]:
-    """Lets an error from outside end the tool under its Java name: the class, a colon and the sentence."""
+    """Converts request failures to a `ToolError` whose message starts with the Java class name."""
     from raftkafka.base.errors import PeerError
     from raftkafka.client.connection import RequestFailed
 
@@ -83,29 +83,29 @@ def errors_by_name() -> Iterator[None]:
 
 
 def exception_name(code: int) -> str:
-    """The full name of the Java class of an error code."""
+    """Returns the fully qualified Java class name for an error code."""
     name = _row(code)[0]
     return name if "." in name else PACKAGE + name
 
 
 def default_message(code: int) -> str:
-    """Kafka's sentence of an error code, for an answer that brings none of its own."""
+    """Returns Kafka's default message for an error code."""
     return _row(code)[1]
 
 
 def log_error(name: str, message: str, logger: str) -> None:
-    """Prints an error to stderr as Apache's tools log it, but without a stack trace: a time, the exception, the tool's Java class."""
+    """Logs an error to stderr like Apache Kafka's tools, with the time, the exception and the logger, but no stack trace."""
     print(f"{log_time()} ERROR {name}: {message}\n ({logger})", file=sys.stderr)
 
 
 def log_time() -> str:
-    """The time of a log line, `[2026-11-24 05:37:41,051]`."""
+    """Returns the timestamp of a log line, such as `[2026-11-24 05:37:41,051]`."""
     now = datetime.now().astimezone()
     return f"[{now:%Y-%m-%d %H:%M:%S},{now.microsecond // 1000:03d}]"
 
 
 def log_warning(message: str, logger: str) -> None:
-    """Prints a warning to stderr as Apache's tools log it: a time, the sentence, the tool's Java class."""
+    """Logs a warning to stderr like Apache Kafka's tools, with the time, the message and the logger."""
     now = datetime.now().astimezone()
     print(f"[{now:%Y-%m-%d %H:%M:%S},{now.microsecond // 1000:03d}] WARN {message} ({logger})", file=sys.stderr)
 

@@ -1,10 +1,10 @@
-"""Lists as Java's String.split reads them: empty items at the end fall away, an empty text is one empty item."""
+"""Splits lists like Java's String.split: trailing empty items are dropped, and an empty text gives one empty item."""
 
 from __future__ import annotations
 
 
 def split(text: str, separator: str = ",") -> list[str]:
-    """The items of `a,b,,`: `a` and `b`."""
+    """Splits a text, so that `a,b,,` gives `a` and `b`."""
     items = text.split(separator)
     while len(items) > 1 and not items[-1]:
         items.pop()

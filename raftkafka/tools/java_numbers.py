@@ -1,4 +1,4 @@
-"""Floating-point numbers as Java prints them (Double.toString): `1024.0`, `1.0E7`, `5.0E-4`."""
+"""Formats floating-point numbers like Java's Double.toString: `1024.0`, `1.0E7`, `5.0E-4`."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ from decimal import Decimal
 
 
 def double_text(number: float) -> str:
-    """The text of a double: plain from a thousandth to below ten million, in scientific notation otherwise."""
+    """Formats a double in plain notation from 0.001 to below 10,000,000, and in scientific notation otherwise."""
     if math.isnan(number):
         return "NaN"
     if math.isinf(number):

@@ -1,14 +1,14 @@
-"""The order in which Java's hash maps hand out their entries: Apache's tools print many things in it, and so do ours.
+"""Reproduces the iteration order of Java's HashMap, because Apache Kafka's tools print many things in that order.
 
     in_hash_map_order(["beta", "alpha"], string_hash)
 
-Java's HashMap keeps a table of buckets, a power of two, at least a third larger than its entries; an entry lies in the bucket that the
-lowest bits of its spread hash name; a bucket keeps the order of insertion, also when the table grows. So the order follows from the
-hashes, the number of entries and, inside a bucket, the order of insertion.
+The number of buckets in a HashMap is a power of two, and at least a third larger than the number of entries. The lowest bits of an entry's
+spread hash select its bucket. A bucket preserves insertion order, even when the table grows. The iteration order therefore depends only on
+the hashes, the number of entries and the insertion order.
 
 Not implemented: buckets of more than eight entries, which Java turns into trees.
 
-Sources: the documentation of java.util.HashMap, of String.hashCode, List.hashCode and Map.hashCode; transcripts of Apache's tools.
+Sources: the documentation of java.util.HashMap, String.hashCode, List.hashCode and Map.hashCode; transcripts of Apache Kafka's tools.
 """
 
 from __future__ import annotations
@@ -25,7 +25,7 @@ DEFAULT_CAPACITY = 16
 
 
 def string_hash(text: str) -> int:
-    """String.hashCode, as an unsigned number of 32 bits."""
+    """Returns Java's String.hashCode as an unsigned 32-bit number."""
     encoded = text.encode("utf-16-be", "surrogatepass")
     result = 0
     for index in range(0, len(encoded), 2):
@@ -34,27 +34,27 @@ def string_hash(text: str) -> int:
 
 
 def integer_hash(number: int) -> int:
-    """Integer.hashCode."""
+    """Returns Java's Integer.hashCode."""
     return number & _MASK
 
 
 def long_hash(number: int) -> int:
-    """Long.hashCode."""
+    """Returns Java's Long.hashCode."""
     return (number ^ number >> 32) & _MASK
 
 
 def partition_hash(partition: TopicPartition) -> int:
-    """TopicPartition.hashCode."""
+    """Returns Kafka's TopicPartition.hashCode."""
     return (31 * (31 + partition.partition) + string_hash(partition.topic)) & _MASK
 
 
 def string_map_hash(entries: Mapping[str, str | None]) -> int:
-    """Map.hashCode of a map of strings, where a value may be null."""
+    """Returns Java's Map.hashCode for a map of strings whose values may be null."""
     return sum(string_hash(key) ^ (0 if value is None else string_hash(value)) for key, value in entries.items()) & _MASK
 
 
 def in_hash_map_order(keys: Iterable[K], hash_of: Callable[[K], int], *, capacity: int = DEFAULT_CAPACITY) -> list[K]:
-    """The keys in the order of a HashMap of them; `capacity` is what the map was made with, `keys` in the order of insertion."""
+    """Sorts `keys`, given in insertion order, into the iteration order of a HashMap with this initial capacity."""
     inserted = list(dict.fromkeys(keys))
     size = 1 << max(0, capacity - 1).bit_length()
     while len(inserted) > size * 3 // 4:

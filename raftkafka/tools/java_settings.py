@@ -1,8 +1,8 @@
-"""What Java's clients refuse of their settings before they do anything, in their words: values of a wrong type, and some that do not agree.
+"""Validates client configs like the Java clients do at startup, with the same messages for wrong types and conflicting values.
 
-librdkafka would refuse other things, in other words, and some not at all.
+librdkafka's own validation has other messages and misses some of these errors.
 
-Sources: ProducerConfig and ConsumerConfig of Apache Kafka 4.3.1, by what its console tools answer; KIP-679 (idempotence by default).
+Sources: ProducerConfig and ConsumerConfig of Apache Kafka 4.3.1, as its console tools report them; KIP-679 (idempotence by default).
 """
 
 from __future__ import annotations
@@ -36,7 +36,7 @@ _BITS = {"INT": 32, "LONG": 64}
 
 
 def check_values(settings: Mapping[str, str]) -> None:
-    """`ToolError` for a value of the wrong type, or that is none of a few."""
+    """Raises `ToolError` for a value that has the wrong type or is not one of the allowed values."""
     for key, value in settings.items():
         kind = _TYPES.get(key)
         if kind is not None and not _fits(value, _BITS[kind]):
@@ -47,7 +47,7 @@ def check_values(settings: Mapping[str, str]) -> None:
 
 
 def check_producer(settings: Mapping[str, str]) -> None:
-    """`ToolError` for settings of a producer that do not agree."""
+    """Raises `ToolError` for invalid or conflicting producer configs."""
     check_values(settings)
     asked_for = settings.get("enable.idempotence", "").lower() == "true"
     if asked_for and settings.get("retries") == "0":
@@ -65,14 +65,14 @@ def check_producer(settings: Mapping[str, str]) -> None:
 
 
 def may_be_idempotent(settings: Mapping[str, str]) -> bool:
-    """Whether a producer numbers its records: unless it is told not to, or does not wait for all replicas, or never sends again."""
+    """Returns whether a producer is idempotent. It is, unless idempotence is disabled, `acks` is not all, or `retries` is 0."""
     if settings.get("enable.idempotence", "true").lower() != "true":
         return False
     return settings.get("acks", "all") in ("all", "-1") and settings.get("retries") != "0"
 
 
 def refusal(text: str) -> ToolError:
-    """The error that says this."""
+    """Returns a `ToolError` that looks like a Java ConfigException."""
     return ToolError(f"{CONFIG_EXCEPTION}: {text}")
 
 

@@ -1,4 +1,4 @@
-"""kafka-leader-election: elects the preferred replicas of partitions, or any replica at the cost of records.
+"""kafka-leader-election: triggers a preferred leader election, or an unclean election, which can lose records.
 
 Sources: the output of Apache Kafka 4.3.1's kafka-leader-election; KIP-460.
 """
@@ -77,7 +77,7 @@ def main(arguments: Sequence[str]) -> int:
 
 
 def _checked(options: Options) -> str:
-    """The election type in capitals; refuses what does not go together."""
+    """Validates the options and returns the election type in upper case."""
     missing = [name for name in ("bootstrap-server", "election-type") if not options.has(name)]
     if missing:
         raise ToolError(f"Missing required option(s): {', '.join(missing)}")
@@ -94,7 +94,7 @@ def _checked(options: Options) -> str:
 
 
 def _partitions(options: Options) -> list[TopicPartition] | None:
-    """The partitions that are named; None when all are meant."""
+    """Returns the selected partitions, or None for all partitions."""
     if options.has("topic"):
         return [TopicPartition(options.required("topic"), options.number("partition") or 0)]
     path = options.text("path-to-json-file")
@@ -102,7 +102,7 @@ def _partitions(options: Options) -> list[TopicPartition] | None:
 
 
 def read_partitions(path: str) -> list[TopicPartition]:
-    """The partitions of a JSON file; `ToolError` when it has none."""
+    """Reads the partitions from a JSON file. Raises `ToolError` if the file is invalid."""
     try:
         document = parse_json(read_text_file(path))
     except OSError:
@@ -134,7 +134,7 @@ def _partition(entry: object) -> TopicPartition:
 async def _elect(
     cluster: ClusterClient, election: str, partitions: Sequence[TopicPartition] | None
 ) -> dict[TopicPartition, JavaError | None]:
-    """How each election ended; None when a leader was elected."""
+    """Runs the elections and returns the error of each partition, or None if a leader was elected."""
     topics: dict[str, TopicPartitions] = {}
     for topic, number in partitions or ():
         topics.setdefault(topic, TopicPartitions(topic=topic, partitions=[])).partitions.append(number)

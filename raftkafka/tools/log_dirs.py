@@ -1,6 +1,6 @@
-"""kafka-log-dirs: what lies in the log directories of brokers, as one line of JSON.
+"""kafka-log-dirs: prints the replicas in the brokers' log directories as one line of JSON.
 
-Invariant: the JSON, also the order of its keys and entries, is that of Apache's tool.
+Invariant: the JSON matches that of Apache Kafka's tool, including the order of keys and entries.
 
 Sources: the output of Apache Kafka 4.3.1's kafka-log-dirs; KIP-113.
 """

@@ -1,6 +1,6 @@
-"""kafka-metadata-quorum: who votes on the metadata, who leads, who is how far behind; adding and removing controllers.
+"""kafka-metadata-quorum: describes the leader, voters and replication lag of the metadata quorum, and adds and removes controllers.
 
-Not implemented: --bootstrap-controller with our own controllers, whose listener speaks no Kafka protocol.
+Not implemented: --bootstrap-controller with raftkafka's controllers, whose listener does not use the Kafka protocol.
 
 Sources: the output of Apache Kafka 4.3.1's kafka-metadata-quorum; KIP-595, KIP-836, KIP-853.
 """
@@ -246,7 +246,7 @@ def _directory_id(text: str) -> bytes:
 
 
 def _change_voters(bootstrap: str, settings: dict[str, str], request: AddRaftVoterRequest | RemoveRaftVoterRequest) -> None:
-    """Asks for the change; `ToolError` with the name and sentence of the error when it is refused."""
+    """Sends the voter change. Raises `ToolError` with the Java exception name and message if the controller rejects it."""
 
     async def work(cluster: ClusterClient) -> None:
         response = await cluster.ask_controller(request)

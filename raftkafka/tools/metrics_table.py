@@ -1,4 +1,4 @@
-"""What librdkafka counts: the table of a client's metrics that Apache's perf tools print at the end, and whether a client is ready."""
+"""Reads librdkafka's statistics, to print the metrics table of the perf tools and to detect when a producer is ready."""
 
 from __future__ import annotations
 
@@ -16,11 +16,11 @@ _COUNTERS = (
     ("request-total", "tx"),
     ("response-total", "rx"),
 )
-"""Java's name of a counter, and librdkafka's."""
+"""Pairs of a Java metric name and the corresponding librdkafka counter."""
 
 
 class LastStatistics:
-    """Keeps the newest statistics of a client; its `keep` is the client's `stats_cb`."""
+    """Stores the latest statistics of a client. Pass `keep` as the client's `stats_cb`."""
 
     def __init__(self) -> None:
         self._text = "{}"
@@ -34,12 +34,12 @@ class LastStatistics:
         return found
 
     def may_send(self) -> bool:
-        """Whether a producer waits for nothing: it has its producer id, or needs none, or asks for it when a transaction begins."""
+        """Returns whether a producer is ready: it has a producer id, needs none, or will request one when it initializes transactions."""
         newest = self.newest
         return bool(newest) and newest.get("eos", {}).get("idemp_state", "Assigned") in ("Assigned", "Init")
 
     def print_table(self, group: str, client_id: str) -> None:
-        """Prints the counters as metrics of this group (`producer-metrics`)."""
+        """Prints the counters under a metric group such as `producer-metrics`."""
         newest = self.newest
         rows = {f"{group}:{name}:{{client-id={client_id}}}": newest[key] for name, key in _COUNTERS if newest.get(key)}
         width = max(map(len, rows), default=0)

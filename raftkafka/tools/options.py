@@ -1,24 +1,24 @@
-"""The command line of most tools: the options that Apache's tools take, read as joptsimple reads them.
+"""The option parser of most tools. It behaves like joptsimple, which Apache Kafka's tools use.
 
     PARSER = OptionParser(
         script="kafka-topics",
-        summary="Create, delete, describe, or change a topic.",
+        summary="Create, list, describe, alter and delete topics.",
         examples=("kafka-topics.sh --bootstrap-server localhost:9092 --list",),
         options=(
-            flag("list", "List all available topics."),
-            value("topic", "The topic to create, alter, describe or delete.", argument="topic"),
+            flag("list", "List the topics."),
+            value("topic", "The topic to act on.", argument="topic"),
             value("producer.config", "Old name of --command-config.", argument="file"),
         ),
     )
-    options = PARSER.parse(arguments)          # prints the help and raises SystemExit(1) for --help, as Apache's tools do
+    options = PARSER.parse(arguments)  # For --help, this prints the help and raises SystemExit(1), like Apache Kafka's tools.
     options.has("list"), options.text("topic"), options.number("partitions"), options.texts("config")
 
 Invariants
-- An option that takes a value takes whatever comes next, also when it begins with a dash; `--name=value` and `-name` work too.
-- Values are converted when they are read: a number that is none is reported then, in joptsimple's words.
-- Arguments that belong to no option are kept in `rest`; Apache's tools ignore them.
+- An option that needs a value consumes the next argument, even if that starts with a dash. `--name=value` and `-name` also work.
+- Values are converted on access, so an invalid number is reported only then, with joptsimple's message.
+- Arguments that belong to no option are kept in `rest`. Apache Kafka's tools ignore them.
 
-Sources: joptsimple 5.0 as Apache Kafka 4.3.1's tools show it: exit codes, the words of its errors, options without abbreviations.
+Sources: joptsimple 5.0 as Apache Kafka 4.3.1's tools use it: exit codes, error messages, and no abbreviated options.
 """
 
 from __future__ import annotations
@@ -35,23 +35,23 @@ from raftkafka.tools.help_text import help_text
 __all__ = ["Option", "OptionParser", "Options", "ToolError", "UsageError", "flag", "value"]
 
 KAFKA_VERSION = "4.3.1"
-"""What `--version` answers: the version whose tools these are like."""
+"""The output of `--version`: the Apache Kafka version whose tools these tools mirror."""
 
 T = TypeVar("T")
 
 
 @attrs.frozen(kw_only=True)
 class Option:
-    """One option: its names (the first is the one that is shown and asked for), and the word for its value; None for a flag."""
+    """One option. The first of `names` is its canonical name. `argument` is the placeholder for its value, or None for a flag."""
 
     names: tuple[str, ...]
     help: str
     argument: str | None = None
     default: str | None = None
     separator: str | None = None
-    """One value is split into several at this character."""
+    """The character at which a value is split into several values."""
     optional_argument: bool = False
-    """The value may be left out when the next argument is an option, or there is none."""
+    """Whether the value may be omitted at the end of the command line or before another option."""
 
     @property
     def name(self) -> str:
@@ -59,7 +59,7 @@ class Option:
 
 
 def flag(name: str, help: str, *aliases: str) -> Option:
-    """An option without a value."""
+    """Declares an option without a value."""
     return Option(names=(name, *aliases), help=help)
 
 
@@ -72,7 +72,7 @@ def value(
     separator: str | None = None,
     optional_argument: bool = False,
 ) -> Option:
-    """An option with a value; `argument` is the word for it in the help."""
+    """Declares an option with a value. `argument` is the placeholder in the help."""
     return Option(
         names=(name, *aliases),
         help=help,
@@ -85,40 +85,40 @@ def value(
 
 @attrs.frozen(kw_only=True)
 class Options:
-    """What was given. Each question names an option by its first name."""
+    """A parsed command line. Its methods take the canonical name of an option."""
 
     given: dict[str, list[str]]
     declared: dict[str, Option]
     rest: tuple[str, ...]
 
     def has(self, name: str) -> bool:
-        """Whether the option is on the command line (a default does not count)."""
+        """Returns whether the option is on the command line. A default does not count."""
         assert name in self.declared, f"--{name} is not declared"
         return name in self.given
 
     def texts(self, name: str) -> list[str]:
-        """All values of an option in order; its default, or nothing, when it is not given."""
+        """Returns all values of an option in order. If the option is absent, it returns the default, if there is one."""
         option = self.declared[name]
         if name in self.given:
             return self.given[name]
         return [] if option.default is None else [option.default]
 
     def text(self, name: str) -> str | None:
-        """The one value of an option; `UsageError` when it was given several times."""
+        """Returns the single value of an option. Raises `UsageError` if the option is repeated."""
         values = self.texts(name)
         if len(values) > 1:
             raise UsageError(f"Found multiple arguments for option {name}, but you asked for only one")
         return values[0] if values else None
 
     def required(self, name: str) -> str:
-        """The one value of an option that must be there."""
+        """Returns the single value of an option. Raises `UsageError` if the option is missing."""
         found = self.text(name)
         if found is None:
             raise UsageError(f'Missing required argument "[{name}]"')
         return found
 
     def number(self, name: str, *, bits: int = 32) -> int | None:
-        """The value as a signed integer of that many bits; `UsageError` in joptsimple's words when it is none."""
+        """Returns the value as a signed integer of `bits` bits. Raises `UsageError` with joptsimple's message if it is invalid."""
         return self._converted(name, lambda text: _integer(text, bits))
 
     def _converted(self, name: str, convert: Callable[[str], T]) -> T | None:
@@ -131,13 +131,13 @@ class Options:
             raise UsageError(f"Cannot parse argument '{text}' of option {name}") from None
 
     def require(self, *names: str) -> None:
-        """`UsageError` when one of the options is not given."""
+        """Raises `UsageError` if one of the options is missing."""
         for name in names:
             if not self.has(name):
                 raise UsageError(f'Missing required argument "[{name}]"')
 
     def refuse(self, used: str, *names: str) -> None:
-        """`UsageError` when `used` is given together with one of the others."""
+        """Raises `UsageError` if the option `used` is combined with one of `names`."""
         if self.has(used):
             for name in names:
                 if self.has(name):
@@ -146,17 +146,17 @@ class Options:
 
 @attrs.frozen(kw_only=True)
 class OptionParser:
-    """The options of one tool; `--help` and `--version` belong to every tool and need not be declared."""
+    """The options of one tool. `--help` and `--version` are added automatically."""
 
     script: str
     summary: str
     examples: tuple[str, ...]
     options: tuple[Option, ...]
     help_when_empty: bool = True
-    """Without any argument the tool prints its help and ends with 1, as most of Apache's do."""
+    """Whether an empty command line prints the help and exits with 1, as in most of Apache Kafka's tools."""
 
     def parse(self, arguments: Sequence[str]) -> Options:
-        """The options that are given; `UsageError` in joptsimple's words. Prints the help or the version and exits when asked to."""
+        """Parses a command line, or prints the help or the version and exits. Raises `UsageError` with joptsimple's messages."""
         options = self.read(arguments)
         if (self.help_when_empty and not arguments) or options.has("help"):
             print(self.help(), file=sys.stderr)
@@ -167,7 +167,7 @@ class OptionParser:
         return options
 
     def read(self, arguments: Sequence[str]) -> Options:
-        """As `parse`, but `--help` and `--version` are options like others."""
+        """Parses a command line like `parse`, but treats `--help` and `--version` as ordinary options."""
         declared = {option.name: option for option in (*self.options, _HELP, _VERSION)}
         by_name = {name: option for option in declared.values() for name in option.names}
         given: dict[str, list[str]] = {}
@@ -189,7 +189,7 @@ class OptionParser:
         return Options(given=given, declared=declared, rest=tuple(rest))
 
     def help(self) -> str:
-        """The help: an example first, then what the tool is for and its options."""
+        """Returns the help text."""
         return help_text(
             summary=self.summary,
             examples=self.examples,
@@ -202,7 +202,7 @@ _VERSION = flag("version", "Display Kafka version.")
 
 
 def _values_of(option: Option, name: str, attached: str, pending: list[str]) -> list[str]:
-    """The values that one occurrence of an option gives; takes the next argument when the option needs it."""
+    """Returns the values of one occurrence of an option, and consumes the next argument if the option needs it."""
     if option.argument is None:
         return []
     if not attached:

@@ -1,4 +1,4 @@
-"""How far long work is: on a terminal a bar on standard error, gone when the work is done; where output is piped, nothing."""
+"""Shows a temporary progress bar on standard error if that is a terminal."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ SHOWS_PER_SECOND = 5
 
 @contextmanager
 def progress(what: str, *, total: int, unit: str) -> Iterator[Callable[[int], None]]:
-    """Gives a function to be told how much of `total` is done."""
+    """Yields a function that takes the amount of `total` completed so far."""
     if not sys.stderr.isatty():
         yield lambda done: None
         return

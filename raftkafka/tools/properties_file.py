@@ -1,7 +1,7 @@
-"""Properties files of clients (`--command-config`, `--producer.config`, `--consumer.config`) and single settings (`--command-property`).
+"""Reads client configs from properties files (`--command-config`, `--producer.config`, `--consumer.config`) and `--command-property`.
 
-`librdkafka_settings` turns Java's client settings into those of confluent-kafka: most have the same name, some another, some only make
-sense in Java (serializers, interceptors, metrics), some librdkafka lacks; of the last a warning tells.
+`librdkafka_settings` translates Java client configs for confluent-kafka. Most keep their name, and some are renamed. Java-only configs
+(serializers, interceptors, metrics) are ignored silently. Other configs that librdkafka lacks are ignored with a warning.
 
 Sources: the configuration references of Apache Kafka 4.3 (clients) and of librdkafka 2.16 (CONFIGURATION.md).
 """
@@ -28,7 +28,7 @@ _RENAMED: Mapping[str, tuple[str, int]] = {
     "socket.connection.setup.timeout.ms": ("socket.connection.setup.timeout.ms", 1),
     "request.timeout.ms": ("request.timeout.ms", 1),
 }
-"""Java's key: librdkafka's key, and how many of Java's units are one of librdkafka's."""
+"""Maps a Java key to librdkafka's key and to the divisor that converts its unit."""
 
 _ONLY_JAVA = re.compile(
     r"(.*\.)?(serializer|deserializer)(\..*)?|interceptor\.classes|metrics?\..*|metric\.reporters|auto\.include\.jmx\.reporter|enable\.metrics\.push"
@@ -36,7 +36,7 @@ _ONLY_JAVA = re.compile(
     r"|exclude\.internal\.topics|throw\.on\.fetch\..*|internal\..*|max\.block\.ms|reconnect\.backoff\.max|metadata\.max\.idle\.ms"
     r"|transaction\.two\.phase\.commit\.enable|share\..*|line\.reader|bootstrap\.controllers"
 )
-"""Keys that act only inside a Java client: ignored in silence."""
+"""The keys that affect only a Java client, which are ignored without a warning."""
 
 _ASSIGNORS = {
     "RangeAssignor": "range",
@@ -98,7 +98,7 @@ def resolved(settings: Mapping[str, str]) -> dict[str, str]:
 
 
 def parse_settings(pairs: Iterable[str]) -> dict[str, str]:
-    """The settings of `key=value` arguments; a key alone is a key with an empty value, as for Apache's tools."""
+    """Parses `key=value` arguments. As in Apache Kafka's tools, a key without `=` gets an empty value."""
     settings = {}
     for pair in pairs:
         key, _, value = pair.partition("=")
@@ -143,5 +143,5 @@ def librdkafka_settings(settings: Mapping[str, str]) -> dict[str, Any]:
 
 
 def _lowered(key: str, value: str) -> str:
-    """librdkafka knows the values of some keys in lower case only."""
+    """Converts a value to lower case for the keys where librdkafka requires that."""
     return value.lower() if key in ("auto.offset.reset", "isolation.level", "compression.type", "group.protocol") else value

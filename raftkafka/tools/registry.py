@@ -1,6 +1,6 @@
-"""Every tool: its subcommand of `raftkafka`, its script under Apache's name in `bin/`, its module.
+"""The table of all tools, with the `raftkafka` subcommand, the script name in `bin/` and the module of each.
 
-A module is imported when its tool runs.
+A tool's module is imported only when the tool runs.
 """
 
 from __future__ import annotations
@@ -13,7 +13,7 @@ import attrs
 
 @attrs.frozen
 class ToolEntry:
-    """Where a tool is. Its module has `main(arguments: Sequence[str]) -> int`, which returns the exit code."""
+    """One tool. Its module defines `main(arguments: Sequence[str]) -> int`, which returns the exit code."""
 
     script: str
     module: str
@@ -71,7 +71,7 @@ TOOLS: Mapping[str, ToolEntry] = MappingProxyType(
         ),
     }
 )
-"""By subcommand, in alphabetical order. Each line is independent: add yours."""
+"""The tools by subcommand, in alphabetical order. A new tool needs only an entry here."""
 
 SCRIPTS: Mapping[str, str] = MappingProxyType({entry.script: subcommand for subcommand, entry in TOOLS.items()})
-"""The subcommand of each script. `raftkafka kafka-topics` is `raftkafka topics`; this is how the scripts in `bin/` call it."""
+"""The subcommand for each script name. The scripts in `bin/` call `raftkafka kafka-topics`, which equals `raftkafka topics`."""

@@ -1,6 +1,6 @@
-"""Runs a tool and turns every way it may fail into one sentence and an exit code; never a traceback.
+"""Runs a tool and converts every failure to a short message and an exit code, without a traceback.
 
-Sources: the exit codes of Apache Kafka 4.3.1's tools: 0 good, 1 everything else, 130 for Ctrl-C as of any program.
+Sources: the exit codes of Apache Kafka 4.3.1's tools: 0 on success, 1 on any failure, and the usual 130 after Ctrl-C.
 """
 
 from __future__ import annotations
@@ -15,11 +15,11 @@ from raftkafka.tools.registry import TOOLS
 
 INTERRUPTED = 130
 SHOW_BUGS = "RAFTKAFKA_TRACEBACK"
-"""The environment variable with which a bug of a tool is shown with its traceback."""
+"""The environment variable that enables the traceback of an unexpected exception."""
 
 
 def run_program(subcommand: str, arguments: Sequence[str]) -> int:
-    """As `run_tool`, for a program of its own: a bug is one sentence too."""
+    """Runs a tool like `run_tool`, but also reports an unexpected exception in one line."""
     try:
         return run_tool(subcommand, arguments)
     except Exception as bug:
@@ -30,13 +30,13 @@ def run_program(subcommand: str, arguments: Sequence[str]) -> int:
 
 
 def run_tool(subcommand: str, arguments: Sequence[str]) -> int:
-    """Runs the tool of that subcommand; returns its exit code. What is raised is a bug."""
+    """Runs the tool for a subcommand and returns its exit code. Any exception that escapes is a bug."""
     entry = TOOLS[subcommand]
     return exit_code_of(lambda: importlib.import_module(entry.module).main(list(arguments)), hint=f"Try {entry.script}.sh --help.")
 
 
 def exit_code_of(work: Callable[[], int], *, hint: str = "") -> int:
-    """What `work` returns, or the exit code of the way it failed, which is told in one sentence. What is raised is a bug."""
+    """Returns the exit code of `work`, and prints a message if it fails. Any exception that escapes is a bug."""
     try:
         try:
             code = work()
@@ -53,7 +53,7 @@ def exit_code_of(work: Callable[[], int], *, hint: str = "") -> int:
     except KeyboardInterrupt:
         return INTERRUPTED
     except BrokenPipeError:
-        _drop_output()  # Whoever read our output has seen enough.
+        _drop_output()  # The reader of our output has closed the pipe.
         return 0
     except OSError as error:
         if error.filename is None:
@@ -70,7 +70,7 @@ def exit_code_of(work: Callable[[], int], *, hint: str = "") -> int:
 
 
 def sentence_of(error: BaseException) -> str | None:
-    """What to tell a person of an error from outside this program; None for a bug."""
+    """Returns the message to print for an expected error, or None for a bug."""
     from raftkafka.base.errors import ApiError, DecodeError, PeerError
     from raftkafka.client.connection import RequestFailed
 
@@ -88,13 +88,13 @@ def sentence_of(error: BaseException) -> str | None:
 
 
 def _sentence_of_system(error: OSError) -> str:
-    """What the operating system refused, with the file if it was one; without one it was mostly our own output."""
+    """Describes an operating system error. An error without a file name usually comes from writing to stdout."""
     reason = (error.strerror or str(error)).lower()
     return f"{error.filename}: {reason}" if error.filename is not None else f"The output cannot be written: {reason}"
 
 
 def _drop_output() -> None:
-    """Makes stdout lead nowhere: the interpreter would flush what is left of it once more when it ends."""
+    """Redirects stdout to /dev/null, because the interpreter would try to flush it again at exit."""
     os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())
 
 

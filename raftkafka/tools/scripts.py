@@ -1,11 +1,11 @@
-"""Writes `bin/`: each tool under Apache's name, with and without `.sh`, so that a line of the documentation can be pasted.
+"""Writes a script for each tool to `bin/`, under Apache Kafka's name with and without `.sh`, so that commands from Kafka's docs work.
 
-What pip has installed is made findable from where it is: a checkout may be moved.
+It also makes the paths that pip installed relative, so that the checkout can be moved.
 
     python -m raftkafka.tools.scripts bin .venv/bin/raftkafka
 
-Nothing puts `bin/` on a PATH, so Apache's own tools are never shadowed by default. A file there that no tool has any more is removed
-if it was written by this module.
+`bin/` is never added to PATH automatically, so it does not shadow Apache Kafka's tools. A script that this module wrote is removed when its
+tool no longer exists.
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ _MARK = "# Written by raftkafka's set-up."
 
 
 def write_scripts(directory: Path, program: Path) -> None:
-    """Writes the scripts; `program` is the path of the program `raftkafka`."""
+    """Writes the scripts. `program` is the path of the `raftkafka` executable."""
     directory.mkdir(parents=True, exist_ok=True)
     relative = os.path.relpath(program.absolute(), directory.absolute())
     wanted = {f"{script}{ending}" for script in SCRIPTS for ending in ("", ".sh")}
@@ -40,7 +40,7 @@ def write_scripts(directory: Path, program: Path) -> None:
 
 
 def make_movable(program: Path) -> None:
-    """Rewrites the program `raftkafka` of a virtual environment, and its way to the package, without the places that pip wrote there."""
+    """Rewrites the `raftkafka` executable and the `.pth` file of a virtual environment so that they use relative paths."""
     program.write_text(
         f'#!/bin/sh\n{_MARK}\nself=$(readlink -f "$0" 2>/dev/null) || self=$0\n'
         'exec "$(dirname "$self")/python" -P -m raftkafka.cli.main "$@"\n'

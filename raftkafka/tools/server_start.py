@@ -20,7 +20,7 @@ _EXAMPLE = "Example:\n  kafka-server-start.sh config/server.properties --overrid
 
 
 def main(arguments: Sequence[str]) -> int:
-    """Runs the tool; in the foreground it returns when the node has stopped."""
+    """Runs the tool. Without -daemon it returns when the node has stopped."""
     if any(argument in ("--help", "-h") for argument in arguments):
         print(f"{_EXAMPLE}\n{USAGE}")
         return 0
@@ -43,7 +43,7 @@ def main(arguments: Sequence[str]) -> int:
 
 
 def parse_arguments(arguments: Sequence[str]) -> tuple[str, list[str]]:
-    """The path of the properties file and the overrides."""
+    """Returns the path of the properties file and the config overrides."""
     if not arguments or arguments[0].startswith("-"):
         raise UsageError(USAGE, hint=False)
     overrides: list[str] = []

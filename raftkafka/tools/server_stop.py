@@ -1,6 +1,6 @@
-"""kafka-server-stop: asks the nodes that run on this machine under this user to stop, all or those that are named.
+"""kafka-server-stop: sends SIGTERM to the current user's nodes on this machine, either all of them or the selected ones.
 
-Only processes whose command line is that of a node of ours are signalled: `raftkafka broker ...`, `kafka-server-start ...`.
+The tool signals only processes with the command line of a raftkafka node: `raftkafka broker ...` or `kafka-server-start ...`.
 
 Sources: kafka-server-stop.sh of Apache Kafka 4.3.1: SIGTERM, `--process-role` and `--node-id`, "No kafka server to stop".
 """
@@ -36,7 +36,7 @@ _NODE_COMMANDS = ("broker", "server-start", "kafka-server-start")
 
 @attrs.frozen(kw_only=True)
 class RunningNode:
-    """A process that runs a node; what its properties file does not say, or what cannot be read, is empty."""
+    """A node process. `node_id` and `roles` are empty if its properties file lacks them or cannot be read."""
 
     pid: int
     node_id: str
@@ -44,7 +44,7 @@ class RunningNode:
 
 
 def main(arguments: Sequence[str]) -> int:
-    """Runs the tool; 1 when there is nothing to stop."""
+    """Runs the tool, which fails with exit code 1 if no node matches."""
     options = PARSER.parse(arguments)
     node_id, roles = options.text("node-id"), options.text("process-role")
     chosen = [
@@ -61,7 +61,7 @@ def main(arguments: Sequence[str]) -> int:
 
 
 def running_nodes() -> list[RunningNode]:
-    """The nodes that run under this user."""
+    """Returns the running nodes of the current user."""
     nodes = []
     for process in psutil.process_iter():
         with contextlib.suppress(psutil.Error):  # the process has exited, or the system hides it
@@ -71,7 +71,7 @@ def running_nodes() -> list[RunningNode]:
 
 
 def _node_arguments(command: Sequence[str]) -> list[str]:
-    """The arguments of a command that runs a node, or an empty list for any other command."""
+    """Returns the arguments of a command that runs a node, or an empty list for any other command."""
     for index, word in enumerate(command[:-1]):
         if (word == "raftkafka.cli.main" or word.endswith("/raftkafka")) and command[index + 1] in _NODE_COMMANDS:
             return [argument for argument in command[index + 2 :] if argument]

@@ -1,6 +1,6 @@
-"""`kafka-share-consumer-perf-test`: consumes records as members of a share group, as fast as it can, and tells the rate.
+"""`kafka-share-consumer-perf-test`: consumes records in a share group as fast as possible and reports the throughput.
 
-Not implemented: the metrics of a Java client (--print-metrics prints what librdkafka counts).
+Not implemented: the metrics of a Java client (--print-metrics prints librdkafka's counters).
 """
 
 from __future__ import annotations
@@ -59,7 +59,7 @@ PARSER = OptionParser(
 
 
 class _Amount(NamedTuple):
-    """What was read."""
+    """A count of consumed records and bytes."""
 
     records: int = 0
     size_bytes: int = 0
@@ -70,7 +70,7 @@ NOTHING = _Amount()
 
 @attrs.define(eq=False)
 class _Reader:
-    """One share consumer, and what it has got."""
+    """One share consumer with its counters."""
 
     consumer: ShareConsumer
     number: int
@@ -80,7 +80,7 @@ class _Reader:
     reported: _Amount = NOTHING
 
     def take(self, batch: Sequence[Message]) -> bool:
-        """Counts the records of a poll; whether there were any."""
+        """Counts the records of one poll, and returns whether there were any."""
         for message in batch:
             error = message.error()
             if error is not None and error.fatal():
@@ -91,14 +91,14 @@ class _Reader:
         return bool(good)
 
     def report(self, now: float) -> None:
-        """Prints what has happened since the last report."""
+        """Prints the statistics since the previous report."""
         new = _Amount(self.amount.records - self.reported.records, self.amount.size_bytes - self.reported.size_bytes)
         print(f"{_row(self.show_time, self.reported_at, now, self.amount, new)} for share consumer {self.number}", flush=True)
         self.reported, self.reported_at = self.amount, now
 
 
 def main(arguments: Sequence[str]) -> int:
-    """Consumes until there are enough records, or none came for the time-out."""
+    """Consumes until the record count is reached, or no record arrives within the timeout."""
     options = PARSER.parse(arguments)
     if not options.has("topic"):
         raise UsageError('Missing required argument "[topic]"')
@@ -172,7 +172,7 @@ def _settings(options: Options) -> dict[str, str]:
 
 
 def _row(show_time: Callable[[float], str], start: float, end: float, total: _Amount, new: _Amount) -> str:
-    """`total` until the end, of which `new` came since the start."""
+    """Formats one report line. `total` counts the whole run up to `end`, and `new` counts the interval since `start`."""
     elapsed_s = max(end - start, 0.001)
     return (
         f"{show_time(start)}, {show_time(end)}, {total.size_bytes / _MEBIBYTE:.4f}, {new.size_bytes / _MEBIBYTE / elapsed_s:.4f},"

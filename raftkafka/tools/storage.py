@@ -1,9 +1,8 @@
-"""kafka-storage: gives the log directories of a node their identity, or shows it.
+"""kafka-storage: formats the log directories of a node, or prints their cluster, node and directory ids.
 
-A dynamic quorum begins with the voters that its controllers were formatted with (`broker.initial_voters`); one with
-controller.quorum.voters in its properties does not.
+A dynamic quorum starts with the voters that its controllers were formatted with. A static quorum uses controller.quorum.voters instead.
 
-The feature levels of our clusters are fixed, so `--release-version` and `--feature` accept only the ones that they have.
+The feature levels of raftkafka are fixed, so `--release-version` accepts only the current release, and `format` rejects `--feature`.
 
 Sources: kafka-storage of Apache Kafka 4.3.1; KIP-631, KIP-858 (directory ids), KIP-853 (initial voters).
 """
@@ -132,7 +131,7 @@ def _format(given: argparse.Namespace) -> int:
 
 
 def _initial_voters(given: argparse.Namespace, config: BrokerConfig) -> InitialVoters | None:
-    """What the node is to begin with; None where the properties name the voters."""
+    """Returns the node's initial voters, or None if it needs none because the quorum is static or the node is not a controller."""
     from raftkafka.base.ids import DirectoryId, random_id
     from raftkafka.broker.bootstrap.initial_voters import BadVoters, parse_initial_controllers, standalone, without_voters
 
@@ -153,7 +152,7 @@ def _kind(initial: InitialVoters | None) -> str:
 
 
 def _check_format(given: argparse.Namespace, config: BrokerConfig) -> None:
-    """Refuses what this cluster cannot do rather than leaving it out in silence."""
+    """Rejects unsupported and conflicting options instead of ignoring them silently."""
     if given.release_version is not None and metadata_level(given.release_version) != metadata_level(LATEST_STABLE):
         raise ToolError(
             f"--release-version {given.release_version} is not supported: the feature levels of raftkafka are those of {LATEST_STABLE}."
@@ -177,7 +176,7 @@ def _check_format(given: argparse.Namespace, config: BrokerConfig) -> None:
 
 
 def _info(path: str) -> int:
-    """Shows the directories; 1 when one is missing, not formatted, or does not belong to the others."""
+    """Prints the directories. Returns 1 if one is missing, is not formatted, or belongs to another cluster or node."""
     from raftkafka.base.ids import id_to_text
     from raftkafka.broker.bootstrap.formatting import FormatError, inspect_directories
 

@@ -1,14 +1,14 @@
-"""The command line of the tools that have commands of their own (kafka-cluster, kafka-storage, kafka-metadata-quorum ...).
+"""The option parser of the tools that have subcommands (kafka-cluster, kafka-storage, kafka-metadata-quorum ...).
 
-    parser = CommandParser(script="kafka-cluster", summary="The Kafka cluster tool.", examples=("kafka-cluster.sh cluster-id ...",))
+    parser = CommandParser(script="kafka-cluster", summary="Describe a cluster.", examples=("kafka-cluster.sh cluster-id ...",))
     commands = parser.commands()
-    cluster_id = commands.add("cluster-id", "Get information about the ID of a cluster.")
+    cluster_id = commands.add("cluster-id", "Print the cluster id.")
     cluster_id.add_argument("--bootstrap-server", "-b", metavar="HOST:PORT")
     given = parser.parse_args(arguments)       # given.command is the name of the command
 
-Apache's tools of this kind are built on argparse4j, which is like Python's argparse; wrong usage is a `UsageError` in its words.
+Apache Kafka builds these tools on argparse4j, which resembles Python's argparse. Usage errors raise `UsageError` with its messages.
 
-Sources: argparse4j 0.7 as Apache Kafka 4.3.1's tools show it.
+Sources: argparse4j 0.7 as Apache Kafka 4.3.1's tools use it.
 """
 
 from __future__ import annotations
@@ -27,9 +27,9 @@ _UNKNOWN = re.compile(r"unrecognized arguments: (?P<first>\S+)")
 
 
 class CommandParser(argparse.ArgumentParser):
-    """An argument parser that raises instead of exiting, and whose help leads with examples.
+    """An argument parser that raises `UsageError` instead of exiting, and whose help starts with examples.
 
-    `--help` exits with `help_exit_code`. With `bare_errors` a usage error has no name of the tool before it.
+    `--help` exits with `help_exit_code`. With `bare_errors`, usage errors are not prefixed with the tool's name.
     """
 
     def __init__(
@@ -52,7 +52,7 @@ class CommandParser(argparse.ArgumentParser):
         self.add_argument("-h", "--help", action="store_true", dest="help_wanted", help="show this help message and exit")
 
     def commands(self, *, dest: str = "command") -> Commands:
-        """The place for commands; `parse_args` refuses a command line without one."""
+        """Returns the container for subcommands. `parse_args` then requires a subcommand."""
         made = self.add_subparsers(dest=dest, metavar="command", parser_class=CommandParser)
         made.required = True
         return Commands(made, self)
@@ -62,7 +62,7 @@ class CommandParser(argparse.ArgumentParser):
         return (head if self.examples else "") + (f"{self.summary}\n\n" if self.summary else "") + super().format_help()
 
     def parse_args(self, args: Sequence[str] | None = None, namespace: Any = None) -> argparse.Namespace:  # type: ignore[override]
-        """The arguments that are given; `--help` anywhere prints the help of its command and exits."""
+        """Parses a command line. `--help` at any position prints the help of the selected subcommand and exits."""
         arguments = list(sys.argv[1:] if args is None else args)
         wanted = self._parser_of(arguments)
         if {"-h", "--help"} & set(arguments):
@@ -77,7 +77,7 @@ class CommandParser(argparse.ArgumentParser):
         raise UsageError(said if self.bare_errors else f"{self.prog.split(' ')[0]}: error: {said}")
 
     def _refuse_unknown(self, arguments: Sequence[str], command: CommandParser) -> None:
-        """As argparse4j, complains of an unknown option before it complains of what is missing, but first of an unknown command."""
+        """Reports errors in the order of argparse4j: an unknown command first, then an unknown option, then missing options."""
         if command is self and self._subparsers is not None and arguments and not arguments[0].startswith("-"):
             return
         known = [*self._option_string_actions, *command._option_string_actions]
@@ -87,7 +87,7 @@ class CommandParser(argparse.ArgumentParser):
                 self.error(f"unrecognized arguments: {name}")
 
     def _parser_of(self, arguments: Sequence[str]) -> CommandParser:
-        """The parser of the command that is named first, this one when none is."""
+        """Returns the parser of the first subcommand in the arguments, or this parser if there is none."""
         for action in self._actions:
             if isinstance(action, argparse._SubParsersAction):
                 for argument in arguments:
@@ -98,14 +98,14 @@ class CommandParser(argparse.ArgumentParser):
 
 
 class Commands:
-    """The commands of a tool."""
+    """The subcommands of a tool."""
 
     def __init__(self, made: Any, parent: CommandParser) -> None:
         self._made = made
         self._parent = parent
 
     def add(self, name: str, help: str, *, examples: Sequence[str] = ()) -> CommandParser:
-        """The parser of one more command, whose arguments are added to it."""
+        """Adds a subcommand and returns its parser."""
         parent = self._parent
         added: CommandParser = self._made.add_parser(
             name,
@@ -120,7 +120,7 @@ class Commands:
 
 
 def _as_argparse4j(message: str) -> str:
-    """Python's sentence in the words of argparse4j."""
+    """Translates an error message of argparse to the wording of argparse4j."""
     if required := _REQUIRED.fullmatch(message):
         first = required["names"].split(", ")[0]
         return "too few arguments" if first == "command" else f"argument {first} is required"

@@ -1,7 +1,7 @@
-"""Tables as Apache's tools print them: columns of one width, each cell padded on the right.
+"""Formats tables like Apache Kafka's tools, with left-aligned cells.
 
-Two shapes occur. `print_table` pads every column to its widest cell and puts `gap` between (kafka-cluster list-endpoints,
-kafka-transactions); `padded` pads to given widths (kafka-consumer-groups: `%-15s %-10s ...`). What is wider than its column is never cut.
+`print_table` pads each column to its widest cell and separates columns with `gap` (kafka-transactions). `padded` uses fixed widths
+(kafka-consumer-groups: `%-15s %-10s ...`). A cell that is wider than its column is never truncated.
 """
 
 from __future__ import annotations
@@ -10,13 +10,13 @@ from collections.abc import Sequence
 
 
 def padded(cells: Sequence[object], widths: Sequence[int], *, gap: str = " ") -> str:
-    """One line: each cell padded to its width, the last one too when it has a width."""
+    """Returns one line with each cell padded to its width. Cells beyond `widths` are not padded."""
     parts = [f"{cell!s:<{width}}" for cell, width in zip(cells, widths, strict=False)]
     return gap.join((*parts, *(str(cell) for cell in cells[len(widths) :])))
 
 
 def aligned(rows: Sequence[Sequence[object]], *, gap: str = " ", minimum: int = 0) -> list[str]:
-    """The lines of a table whose columns are as wide as their widest cell, at least `minimum`; the header is the first row."""
+    """Returns the lines of a table. Each column is as wide as its widest cell, and at least `minimum`."""
     widths = [max(minimum, *(len(str(cell)) for cell in column)) for column in zip(*rows, strict=True)]
     return [padded(row, widths, gap=gap) for row in rows]
 

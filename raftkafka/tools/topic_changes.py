@@ -1,6 +1,6 @@
-"""What kafka-topics changes: creating, growing and deleting topics.
+"""The kafka-topics actions that make changes: creating topics, adding partitions and deleting topics.
 
-Sources: KIP-195 (CreatePartitions), KIP-464 (the cluster's defaults); the sentences are those of kafka-topics of Apache Kafka 4.3.1.
+Sources: KIP-195 (CreatePartitions), KIP-464 (the cluster's defaults); the messages of kafka-topics of Apache Kafka 4.3.1.
 """
 
 from __future__ import annotations
@@ -32,7 +32,7 @@ _COLLISION_WARNING = (
 
 
 def new_topic(options: Options) -> CreatableTopic:
-    """The topic that the options describe; refuses values that can be seen to be wrong without asking a broker."""
+    """Returns the topic that the options describe. It rejects values that are invalid regardless of the cluster."""
     partitions = options.number("partitions")
     replication_factor = options.number("replication-factor")
     assignment = parse_replica_assignment(options.text("replica-assignment") or "")
@@ -47,7 +47,7 @@ def new_topic(options: Options) -> CreatableTopic:
 
 
 async def create_topic(cluster: ClusterClient, topic: CreatableTopic, options: Options) -> None:
-    """Creates a topic and says so; with `--if-not-exists` one that exists is left as it is, in silence."""
+    """Creates a topic and prints a confirmation. With `--if-not-exists`, an existing topic is silently left unchanged."""
     if any(mark in topic.name for mark in "._"):
         print(_COLLISION_WARNING)
     replication_factor, partitions = options.number("replication-factor"), options.number("partitions")
@@ -66,7 +66,7 @@ async def create_topic(cluster: ClusterClient, topic: CreatableTopic, options: O
 
 
 async def alter_topics(cluster: ClusterClient, options: Options, wanted: CreatableTopic) -> None:
-    """Gives topics more partitions; nothing is printed."""
+    """Adds partitions to topics, and prints nothing."""
     topics = await matching_topics(cluster, options)
     if not topics:
         return
@@ -87,7 +87,7 @@ async def alter_topics(cluster: ClusterClient, options: Options, wanted: Creatab
 
 
 async def delete_topics(cluster: ClusterClient, options: Options) -> None:
-    """Deletes topics; nothing is printed."""
+    """Deletes topics, and prints nothing."""
     topics = await matching_topics(cluster, options)
     if not topics:
         return
@@ -100,7 +100,7 @@ async def delete_topics(cluster: ClusterClient, options: Options) -> None:
 
 
 def parse_replica_assignment(text: str) -> list[list[int]]:
-    """The brokers of each partition of `1:2,2:3`; empty for an empty text."""
+    """Parses an assignment such as `1:2,2:3` into the broker ids of each partition."""
     partitions: list[list[int]] = []
     for index, part in enumerate(split(text) if text else ()):
         brokers = [_broker_id(each.strip()) for each in split(part, ":")]
@@ -131,7 +131,7 @@ def _new_assignments(assignments: Sequence[list[int]], *, skip: int) -> list[Cre
 
 
 def _parse_configs(pairs: Sequence[str]) -> list[CreatableTopicConfig]:
-    """The settings of `--config name=value`, checked as a broker would check them."""
+    """Parses the `--config name=value` options and validates them as a broker would."""
     configs: dict[str, str] = {}
     for pair in pairs:
         name, equals, text = pair.partition("=")

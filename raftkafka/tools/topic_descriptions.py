@@ -1,8 +1,8 @@
-"""What kafka-topics shows: the list of topics, and their partitions with leaders, replicas, ISR and ELR.
+"""The kafka-topics actions that only read: listing topics, and describing partitions with their leaders, replicas, ISR and ELR.
 
-Topics, and the settings of a topic, are shown in the order in which Apache's tool shows them, which is that of a hash table.
+Descriptions list topics and configs in Java's hash table order, as Apache Kafka's tool does.
 
-Sources: KIP-966 (DescribeTopicPartitions, ELR); KIP-455 (reassignments); the lines are those of kafka-topics of Apache Kafka 4.3.1.
+Sources: KIP-966 (DescribeTopicPartitions, ELR); KIP-455 (reassignments); the output of kafka-topics of Apache Kafka 4.3.1.
 """
 
 from __future__ import annotations
@@ -35,7 +35,7 @@ _REPORTS = ("under-replicated-partitions", "under-min-isr-partitions", "at-min-i
 
 @attrs.frozen(kw_only=True)
 class PartitionDescription:
-    """One partition. `leader_id` is None without a leader, `elr` and `last_known_elr` None when the broker does not tell them."""
+    """One partition. `leader_id` is None if it has no leader. `elr` and `last_known_elr` are None if the broker does not report them."""
 
     partition: int
     leader_id: int | None
@@ -55,13 +55,13 @@ class TopicDescription:
 
 
 async def topic_names(cluster: ClusterClient, *, exclude_internal: bool = False) -> list[str]:
-    """The names of all topics, sorted."""
+    """Returns the sorted names of all topics."""
     metadata = await cluster.metadata()
     return sorted(topic.name or "" for topic in metadata.topics if not (exclude_internal and topic.name in INTERNAL_TOPICS))
 
 
 async def matching_topics(cluster: ClusterClient, options: Options) -> list[str]:
-    """The topics that `--topic` means, all without it; refuses when there is none, unless `--if-exists` is given."""
+    """Returns the topics that match `--topic`, or all topics. No match is an error, except with `--if-exists` or `--list`."""
     exclude_internal = options.has("exclude-internal")
     names = await topic_names(cluster, exclude_internal=exclude_internal)
     expression = options.text("topic")
@@ -75,12 +75,12 @@ async def matching_topics(cluster: ClusterClient, options: Options) -> list[str]
 
 
 async def list_topics(cluster: ClusterClient, options: Options) -> None:
-    """Prints the names, one a line; an empty line when there is none."""
+    """Prints one topic name per line, or an empty line if there is no topic."""
     print("\n".join(await matching_topics(cluster, options)))
 
 
 async def describe_topics(cluster: ClusterClient, options: Options) -> None:
-    """Prints a line for each topic and one for each of its partitions, or only those that a report asks for."""
+    """Prints one line per topic and per partition, or only the partitions that a filter such as --unavailable-partitions selects."""
     limit = options.number("partition-size-limit-per-response") or DEFAULT_PARTITION_LIMIT
     topics = await descriptions_of(cluster, await _topics_to_describe(cluster, options), partition_limit=limit)
     configs = await _configs_of(cluster, [topic.name for topic in topics])
@@ -105,7 +105,7 @@ async def describe_topics(cluster: ClusterClient, options: Options) -> None:
 async def descriptions_of(
     cluster: ClusterClient, topics: Sequence[str], *, partition_limit: int = DEFAULT_PARTITION_LIMIT
 ) -> list[TopicDescription]:
-    """The topics of these names in their order; a refusal when one is gone."""
+    """Returns the descriptions of the topics in the given order. Raises `JavaError` if a topic no longer exists."""
     if not topics:
         return []
     if not cluster.serves(_DESCRIBE_TOPIC_PARTITIONS_KEY):
@@ -191,7 +191,7 @@ def _in_order(configs: Sequence[DescribeConfigsResourceResult]) -> list[Describe
 async def _reassignments_of(
     cluster: ClusterClient, topics: Sequence[TopicDescription]
 ) -> dict[TopicPartition, OngoingPartitionReassignment]:
-    """The partitions that are being moved; none when the broker cannot tell."""
+    """Returns the reassignments in progress, or none if the API is unsupported or the client is not authorized."""
     request = ListPartitionReassignmentsRequest(
         topics=[
             ListPartitionReassignmentsTopics(name=topic.name, partition_indexes=[each.partition for each in topic.partitions])
@@ -246,7 +246,7 @@ def _ids(ids: Sequence[int] | None) -> str:
 def _is_reported(
     options: Options, partition: PartitionDescription, move: OngoingPartitionReassignment | None, min_isr: int, live: set[int]
 ) -> bool:
-    """Whether a report that is asked for shows the partition."""
+    """Returns whether one of the requested filters selects the partition."""
     in_sync = len(partition.isr)
     return (
         (options.has("under-replicated-partitions") and _replication_factor(partition, move) > in_sync)
@@ -257,7 +257,7 @@ def _is_reported(
 
 
 def _replication_factor(partition: PartitionDescription, move: OngoingPartitionReassignment | None) -> int:
-    """The number of replicas; while they move, the number that there will be without those being added."""
+    """Returns the replication factor. Replicas that a reassignment is adding do not count."""
     if move is None or not set(partition.replicas) & {*move.adding_replicas, *move.removing_replicas}:
         return len(partition.replicas)
     return len(move.replicas) - len(move.adding_replicas)

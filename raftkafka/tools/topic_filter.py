@@ -1,8 +1,8 @@
-"""Which topics a regular expression means, as `--topic` and `--include` of Apache's tools read it.
+"""Matches topics against a regular expression, like `--topic` and `--include` in Apache Kafka's tools.
 
-Commas mean "or", blanks count for nothing, quotes around the whole fall away, and the expression must match the whole name.
+A comma means "or", spaces and enclosing quotes are ignored, and the expression must match the whole name.
 
-Sources: the behaviour of `--topic` and `--include` in Apache Kafka 4.3.1. Java's expressions and Python's agree in what topics need.
+Sources: the behaviour of `--topic` and `--include` in Apache Kafka 4.3.1. Java's and Python's syntax agree as far as topic names need.
 """
 
 from __future__ import annotations
@@ -15,7 +15,7 @@ INTERNAL_TOPICS = frozenset({"__consumer_offsets", "__transaction_state", "__sha
 
 
 class TopicFilter:
-    """Says of a topic whether it is meant."""
+    """A filter that selects topics by a regular expression."""
 
     def __init__(self, expression: str) -> None:
         text = expression.strip().replace(",", "|").replace(" ", "").strip("\"'")
@@ -25,5 +25,5 @@ class TopicFilter:
             raise JavaError("java.lang.RuntimeException", f"{text} is an invalid regex.") from None
 
     def allows(self, topic: str, *, exclude_internal: bool = False) -> bool:
-        """Whether the topic matches, and is not internal when these are excluded."""
+        """Returns whether the topic matches. With `exclude_internal`, internal topics never match."""
         return self._pattern.fullmatch(topic) is not None and not (exclude_internal and topic in INTERNAL_TOPICS)

@@ -1,7 +1,7 @@
-r"""Java's regular expressions for topics in the dialect that librdkafka understands: POSIX extended, which lacks `\d`, `(?:...)` and more.
+r"""Translates a Java topic pattern to the POSIX extended syntax of librdkafka, which lacks `\d`, `(?:...)` and other features.
 
-What has a meaning there is translated; of what has none `UsageError` tells, rather than matching something else. A pattern matches a
-whole name, as in Java, so that lazy and possessive quantifiers mean the same as plain ones.
+A construct without an equivalent raises `UsageError` instead of matching the wrong topics. As in Java, a pattern must match the whole name,
+so lazy and possessive quantifiers are treated as plain ones.
 
 Sources: java.util.regex.Pattern; POSIX.1, 9.4 (extended regular expressions).
 """
@@ -27,7 +27,7 @@ _TOKEN = re.compile(
 
 
 def subscription_of(pattern: str) -> str:
-    """What to subscribe to for the topics whose whole name matches a pattern of Java; `UsageError` when it cannot be said."""
+    """Returns the librdkafka subscription for a Java pattern. Raises `UsageError` if the pattern cannot be translated."""
     subscription = f"^({''.join(_translated(token) for token in _TOKEN.finditer(pattern))})$"
     try:
         re.compile(subscription)

@@ -1,5 +1,5 @@
-"""What `raftkafka balance` asks and shows: who carries how much, what the controller would move, and why.
+"""The implementation of `raftkafka balance`, which shows broker load and the moves that the controller plans.
 
-`asking` asks the active controller (or, where nobody knows the request, the metadata), `pages` makes sections of rows of what it says,
-`printing` prints them: aligned plain lines in a pipe, a coloured page on a terminal.
+Read `asking.py` first: it queries the active controller, or falls back to metadata if the cluster does not support the request. `pages.py`
+turns the response into tables, and `printing.py` prints them as plain text in a pipe or in colour on a terminal.
 """

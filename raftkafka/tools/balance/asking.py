@@ -1,6 +1,6 @@
-"""Asks a cluster how its load is spread. BalanceCluster is this project's own API; Apache Kafka closes the connection at it.
+"""Requests the load report of a cluster. BalanceCluster is raftkafka's own API; Apache Kafka closes the connection when it receives it.
 
-Invariant: a request to execute is sent once; whether it was carried out is never guessed.
+Invariant: a request with `execute` is sent only once, and the tool never guesses whether it was executed.
 """
 
 from __future__ import annotations
@@ -17,12 +17,12 @@ from raftkafka.tools.errors import ToolError
 
 
 class NotServed(Exception):
-    """The brokers answer, but do not know BalanceCluster."""
+    """The brokers are reachable but do not support BalanceCluster."""
 
 
 @attrs.frozen(kw_only=True)
 class LeaderCounts:
-    """What metadata alone says of one broker: partitions that it leads, that it should lead (is the first replica of), that it has."""
+    """The number of partitions that a broker leads, is the preferred leader of, and has a replica of, according to the metadata."""
 
     broker_id: int
     leaders: int
@@ -31,10 +31,10 @@ class LeaderCounts:
 
 
 async def ask_balance(cluster: ClusterClient, *, execute: bool, timeout_ms: int) -> BalanceClusterResponse:
-    """The state and the plan of the active controller; with `execute` what it moved, and how things will be then.
+    """Returns the load report and the plan of the active controller. With `execute`, the controller also makes the moves.
 
-    `NotServed` where the brokers do not know the request: that is found out by one that changes nothing. `ToolError` where the controller
-    refuses.
+    Raises `NotServed` if the brokers do not support the request, which a read-only request detects first. Raises `ToolError` if the
+    controller rejects it.
     """
     if execute:
         await ask_balance(cluster, execute=False, timeout_ms=timeout_ms)
@@ -54,7 +54,7 @@ async def _ask(cluster: ClusterClient, request: BalanceClusterRequest) -> Balanc
 
 
 async def _ask_twice(cluster: ClusterClient, request: BalanceClusterRequest) -> BalanceClusterResponse:
-    """One broken connection may be a broker that stops; two in a row, of a cluster that answers, are that it knows no such request."""
+    """Retries once after a closed connection, since a broker may be stopping. A second one in a live cluster means no support."""
     try:
         return await _ask(cluster, request)
     except ConnectionBroke:
@@ -67,7 +67,7 @@ async def _ask_twice(cluster: ClusterClient, request: BalanceClusterRequest) -> 
 
 
 async def count_leaders(cluster: ClusterClient) -> list[LeaderCounts]:
-    """What metadata alone shows of each live broker."""
+    """Counts the leaders and replicas of each live broker from the metadata."""
     metadata = await cluster.metadata()
     leaders: Counter[int] = Counter()
     preferred: Counter[int] = Counter()

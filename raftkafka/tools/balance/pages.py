@@ -1,6 +1,6 @@
-"""The answer of BalanceCluster as sections of rows, for whichever way of printing.
+"""Converts a BalanceCluster response to sections with tables, independently of the output format.
 
-Sentences and headings are the same on a terminal and in a pipe, so that what a person saw can be searched for.
+The text is the same on a terminal and in a pipe, so that a user can grep for what the terminal showed.
 """
 
 from __future__ import annotations
@@ -20,15 +20,15 @@ from raftkafka.tools.balance.asking import LeaderCounts
 
 BAR_WIDTH = 24
 WARM, HOT = 1.1, 1.3
-"""From so many times the mean on a broker is shown as warm, or hot."""
+"""A broker is shown as warm or hot above these multiples of the mean load."""
 LEADER = "leader"
 HOW_TO_MOVE = " (--execute makes them now)"
-"""What a terminal is told of moves that were only planned."""
+"""The hint that follows moves that are only planned."""
 
 
 @attrs.frozen(kw_only=True)
 class Bar:
-    """A length, and where on it the mean is, both as parts of the whole width; `heat` is the load as a multiple of the mean."""
+    """A load bar. `filled` and `mean` are fractions of the full width, and `heat` is the load as a multiple of the mean."""
 
     filled: float
     mean: float
@@ -40,7 +40,7 @@ Cell = str | Bar
 
 @attrs.frozen(kw_only=True)
 class Section:
-    """A sentence, perhaps with a table under it. Numbers are the columns with a heading in `right`."""
+    """A sentence with an optional table below it. The columns whose headings are in `right` are right-aligned."""
 
     sentence: str
     headings: tuple[str, ...] = ()
@@ -49,7 +49,7 @@ class Section:
 
 
 def balance_page(response: BalanceClusterResponse, *, executed: bool, partitions_shown: int) -> list[Section]:
-    """Brokers, moves with their reasons, the verdict, the busiest partitions, and what was moved lately."""
+    """Returns the sections of the report: brokers, moves with their reasons, the busiest partitions, and recent moves."""
     sections = [_brokers(response), _moves(response, executed=executed)]
     if response.partitions and partitions_shown:
         sections.append(_partitions(response.partitions[:partitions_shown], of=len(response.partitions)))
@@ -59,7 +59,7 @@ def balance_page(response: BalanceClusterResponse, *, executed: bool, partitions
 
 
 def metadata_page(counts: Sequence[LeaderCounts]) -> list[Section]:
-    """What can be shown of a cluster that does not know BalanceCluster."""
+    """Returns the reduced report for a cluster that does not support BalanceCluster."""
     away = sum(max(0, each.preferred - each.leaders) for each in counts)
     rows = tuple((str(each.broker_id), str(each.leaders), str(each.preferred), str(each.replicas)) for each in counts)
     if away:
@@ -80,12 +80,12 @@ def metadata_page(counts: Sequence[LeaderCounts]) -> list[Section]:
 
 
 def rate(bytes_per_second: float) -> str:
-    """Bytes a second, in three digits."""
+    """Formats a rate in bytes per second with three digits."""
     return f"{amount(bytes_per_second)}/s"
 
 
 def amount(size_bytes: float) -> str:
-    """Bytes, in three digits with a unit of powers of ten."""
+    """Formats a size with three digits and a decimal unit such as kB."""
     value, unit = float(size_bytes), "B"
     for larger in ("kB", "MB", "GB", "TB"):
         if abs(value) < 999.5:

@@ -1,4 +1,4 @@
-"""Sections as text: plain aligned lines, stable for scripts, or a coloured page for a terminal, which may be drawn again and again."""
+"""Renders sections as plain aligned text that scripts can parse, or as a coloured page that a terminal can redraw."""
 
 from __future__ import annotations
 
@@ -12,12 +12,12 @@ if TYPE_CHECKING:
 
 
 def plain_text(sections: Sequence[Section]) -> str:
-    """The sections with a blank line between, each table aligned, two blanks between columns."""
+    """Returns the sections as plain text, with a blank line between sections and two spaces between columns."""
     return "\n\n".join("\n".join([section.sentence, *_plain_table(section)]) for section in sections)
 
 
 def rich_page(sections: Sequence[Section]) -> RenderableType:
-    """The same for rich."""
+    """Returns the sections as a renderable of the `rich` library."""
     from rich.console import Group
     from rich.table import Table
     from rich.text import Text

@@ -1,12 +1,14 @@
-"""kafka-configs: describes and changes the settings of topics, brokers, groups, client metrics and loggers, and the quotas and SCRAM
+"""kafka-configs: describes and alters the configs of topics, brokers, groups, client metrics and loggers, and the quotas and SCRAM
 credentials of users, clients and IP addresses.
 
-Invariants
-- What is printed is Apache's, byte for byte; an error is two lines on stderr: the command line, and the name and sentence of the error.
-  Secrets are left out of errors.
-- Only what is named is changed: settings are set and deleted one by one (IncrementalAlterConfigs), never replaced as a whole.
+Read `options.py`, `entities.py` and `settings_text.py` for the command line, then `resources.py`, `quotas.py` and `user_credentials.py`.
 
-Not implemented: --bootstrap-controller with our own controllers, whose listener speaks no Kafka protocol.
+Invariants
+- The output matches Apache Kafka's byte for byte. An error is two lines on stderr: the command line, then the exception. Errors omit
+  secrets.
+- Only the named configs change. The tool uses IncrementalAlterConfigs and never replaces the whole config set.
+
+Not implemented: --bootstrap-controller with raftkafka's controllers, whose listener does not use the Kafka protocol.
 
 Sources: the output of Apache Kafka 4.3.1's kafka-configs for every entity; KIP-248, KIP-339, KIP-546, KIP-554, KIP-714, KIP-848, KIP-1142.
 """

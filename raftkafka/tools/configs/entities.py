@@ -1,7 +1,7 @@
-"""Which entities a command line of kafka-configs means.
+"""Determines the entities that a kafka-configs command line selects.
 
-`--topic t` is short for `--entity-type topics --entity-name t`, `--broker-defaults` for `--entity-type brokers --entity-default`. The name
-of a default entity is the empty string.
+`--topic t` is short for `--entity-type topics --entity-name t`, and `--broker-defaults` for `--entity-type brokers --entity-default`. The
+name of a default entity is the empty string.
 """
 
 from __future__ import annotations
@@ -32,7 +32,7 @@ DEFAULT_FLAGS = {"client-defaults": CLIENTS, "user-defaults": USERS, "broker-def
 
 @attrs.frozen(kw_only=True)
 class Entities:
-    """The entity types of a command line, and the names that belong to the first of them; fewer names than types mean all of a type."""
+    """The entity types of a command line and their names, matched by position. A type without a name selects all of its entities."""
 
     types: tuple[str, ...]
     names: tuple[str, ...]
@@ -43,7 +43,7 @@ class Entities:
 
 
 def named_entities(arguments: Sequence[str], options: Options) -> Entities:
-    """The entities in the order in which Apache's tool takes them: --entity-... as they stand, then the short options."""
+    """Returns the entities in the order of Apache Kafka's tool: the --entity-... options as given, then the short options."""
     names = iter(options.texts("entity-name"))
     spelled = [argument.lstrip("-").partition("=")[0] for argument in arguments if argument.startswith("-")]
     in_order = [next(names, "") if each == "entity-name" else "" for each in spelled if each in ("entity-name", "entity-default")]

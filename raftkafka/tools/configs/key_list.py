@@ -1,4 +1,4 @@
-"""The keys that kafka-configs can set, for its help: of each entity type those that brokers know."""
+"""Lists the config keys of each entity type for the help of kafka-configs."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ _WIDTH = 100
 
 
 def settable_keys() -> dict[str, list[str]]:
-    """The keys of each entity type, sorted."""
+    """Returns the sorted config keys of each entity type."""
     from raftkafka.metadata.config_defs import BROKER_DEFS, CLIENT_METRICS_DEFS, DYNAMIC_ONLY_DEFS, GROUP_DEFS, TOPIC_DEFS, DynamicMode
 
     dynamic = [name for name, key in BROKER_DEFS.items() if key.mode is not DynamicMode.READ_ONLY and not key.internal]
@@ -28,7 +28,7 @@ def settable_keys() -> dict[str, list[str]]:
 
 
 def key_list() -> str:
-    """The text that follows the options in the help."""
+    """Returns the text that follows the options in the help."""
     lines = ["", "Configs that --add-config and --delete-config take:"]
     for entity_type, names in settable_keys().items():
         lines.append(f"  {entity_type}:")

@@ -1,4 +1,4 @@
-"""The options of kafka-configs, and which of them go together."""
+"""The options of kafka-configs and their valid combinations."""
 
 from __future__ import annotations
 
@@ -69,7 +69,7 @@ _WITH_DEFAULTS = (USERS, CLIENTS, BROKERS, IPS)
 
 
 def check(options: Options, entities: Entities) -> None:
-    """`UsageError` or `ToolError`, as Apache's tool shows its help or not, when the options do not go together."""
+    """Rejects invalid option combinations. It raises `UsageError` where Apache Kafka's tool prints its help, else `ToolError`."""
     if options.has("alter") == options.has("describe"):
         raise UsageError("Command must include exactly one action: --describe, --alter")
     options.refuse("describe", "add-config", "delete-config")

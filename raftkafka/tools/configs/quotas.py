@@ -1,4 +1,4 @@
-"""Quotas of users, clients and IP addresses, and of clients of users."""
+"""Describes and alters the quotas of users, clients, user and client pairs, and IP addresses."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ _EXACT, _DEFAULT, _ANY = 0, 1, 2
 
 @attrs.frozen(kw_only=True)
 class Quotas:
-    """The quotas of one entity: for each of its quota types the name, None for the default."""
+    """The quotas of one entity. `entity` maps each entity type to a name, or to None for the default entity."""
 
     entity: Mapping[str, str | None]
     values: Mapping[str, float]
@@ -43,7 +43,7 @@ async def describe_quotas(cluster: ClusterClient, entities: Entities) -> None:
 
 
 async def alter_quotas(cluster: ClusterClient, entities: Entities, change: Change) -> None:
-    """Sets and deletes quotas of one entity; `ToolError` when one that is to be deleted is not there."""
+    """Sets and deletes quotas of one entity. Raises `ToolError` if a quota to delete does not exist."""
     matching = await _matching(cluster, entities)
     present = matching[0].values if matching else {}
     unknown = [key for key in change.deleted if key not in present]
@@ -74,7 +74,7 @@ def _number(key: str, text: str) -> float:
 
 
 async def _matching(cluster: ClusterClient, entities: Entities) -> Sequence[Quotas]:
-    """The entities that have exactly these types, in the order in which Apache's tool shows them."""
+    """Returns the quotas of the entities that have exactly these types, in the order of Apache Kafka's tool."""
     if len(entities.names) > len(entities.types):
         raise ToolError("More entity names specified than entity types")
     components = []

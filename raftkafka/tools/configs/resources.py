@@ -1,4 +1,4 @@
-"""Settings of topics, brokers, groups, client metrics and loggers: shown with where each value comes from, set and deleted."""
+"""Describes and alters the configs of topics, brokers, groups, client metrics and loggers."""
 
 from __future__ import annotations
 
@@ -34,7 +34,7 @@ _SET, _DELETE = 0, 1
 
 
 async def describe_resources(cluster: ClusterClient, entities: Entities, *, with_all: bool) -> None:
-    """Prints the settings of the named entity, or of all of its type: those that were set dynamically, or all."""
+    """Prints the configs of the named entity, or of all entities of the type. Without `with_all` it prints only dynamic configs."""
     entity_type = entities.first_type
     if not entities.names:
         names = await _all_names(cluster, entity_type)
@@ -53,7 +53,7 @@ async def describe_resources(cluster: ClusterClient, entities: Entities, *, with
 
 
 async def alter_resource(cluster: ClusterClient, entity_type: str, name: str, change: Change) -> None:
-    """Sets and deletes settings of one entity."""
+    """Sets and deletes configs of one entity."""
     if entity_type == BROKER_LOGGERS:
         await _check_loggers(cluster, name, change)
     configs = [AlterableConfig(name=key, config_operation=_SET, value=value) for key, value in change.added.items()]
@@ -87,12 +87,12 @@ def _source(number: int) -> str:
 
 
 def _broker_of(entity_type: str, name: str) -> int | None:
-    """The broker that alone knows and checks these settings; None when any does."""
+    """Returns the id of the only broker that can describe and validate these configs, or None if any broker can."""
     return int(name) if name and entity_type in (BROKERS, BROKER_LOGGERS) else None
 
 
 async def settings_of(cluster: ClusterClient, entity_type: str, name: str, *, with_all: bool) -> list[DescribeConfigsResourceResult]:
-    """What is set dynamically for an entity, or everything that holds for it, in the order of the names."""
+    """Returns the dynamic configs of an entity, or with `with_all` all its effective configs, sorted by name."""
     resource = DescribeConfigsResource(resource_type=_RESOURCE_TYPES[entity_type], resource_name=name, configuration_keys=None)
     request = DescribeConfigsRequest(resources=[resource], include_synonyms=True)
     response = await cluster.ask(request, _broker_of(entity_type, name))
@@ -113,7 +113,7 @@ async def _check_loggers(cluster: ClusterClient, name: str, change: Change) -> N
         raise ToolError(f"Invalid broker logger(s): {','.join(unknown)}")
 
 
-# --- which there are
+# --- listing entities
 
 
 async def _exists(cluster: ClusterClient, entity_type: str, name: str) -> bool:
@@ -154,7 +154,7 @@ async def _groups(cluster: ClusterClient) -> list[str]:
 
 
 async def _configured(cluster: ClusterClient, entity_type: str) -> list[str]:
-    """The entities that have dynamic settings, by the cluster's own list; none where a broker does not have such a list."""
+    """Returns the entities that have dynamic configs. For groups it returns none if the broker lacks ListConfigResources."""
     try:
         response = await cluster.ask(ListConfigResourcesRequest(resource_types=[_RESOURCE_TYPES[entity_type]]))
     except Unsupported:

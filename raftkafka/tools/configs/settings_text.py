@@ -1,6 +1,6 @@
-"""The changes that --add-config, --add-config-file and --delete-config ask for.
+"""Parses --add-config, --add-config-file and --delete-config.
 
-`k1=v1,k2=[v1,v2],k3=` sets three keys, the last one to an empty value; square brackets keep the commas of a value.
+`k1=v1,k2=[v1,v2],k3=` sets three keys, the last one to an empty value. Square brackets enclose a value that contains commas.
 """
 
 from __future__ import annotations
@@ -19,14 +19,14 @@ _KEY = re.compile(r"[$a-zA-Z0-9._-]*", re.ASCII)
 
 @attrs.frozen(kw_only=True)
 class Change:
-    """What is set, and what is deleted."""
+    """The configs to set and the keys to delete."""
 
     added: dict[str, str]
     deleted: tuple[str, ...]
 
 
 def change_of(options: Options) -> Change:
-    """What the options ask for; `ToolError` when a pair or a key is not one."""
+    """Returns the change that the options request. Raises `ToolError` for an invalid pair or key."""
     added: dict[str, str] = {}
     path = options.text("add-config-file")
     if path is not None:
@@ -41,7 +41,7 @@ def change_of(options: Options) -> Change:
 
 
 def parse_pairs(text: str) -> dict[str, str]:
-    """The settings of --add-config."""
+    """Parses the value of --add-config."""
     pairs = _split_outside_brackets(text, ",")
     while pairs and not pairs[-1]:
         pairs.pop()

@@ -1,6 +1,6 @@
-"""SCRAM credentials of users: which a user has, and new ones.
+"""Describes and alters the SCRAM credentials of users.
 
-Invariant: a password never leaves this process; what is sent is salted and hashed as often as the credential says.
+Invariant: a password never leaves this process. The tool sends only the salted password, hashed with the requested number of iterations.
 
 Sources: RFC 5802 (Hi is PBKDF2 with HMAC), KIP-554.
 """
@@ -34,7 +34,7 @@ _IP_QUOTAS = ("connection_creation_rate",)
 
 
 def changes_credentials(entities: Entities, change: Change) -> bool:
-    """Whether a change of users is one of credentials; `ToolError` when something in it is neither quota nor credential."""
+    """Returns whether a change affects credentials rather than quotas. Raises `ToolError` for an unknown key, or a mix of both."""
     if entities.first_type == IPS:
         unknown = [key for key in (*change.added, *change.deleted) if key not in _IP_QUOTAS]
         if unknown:
@@ -65,7 +65,7 @@ def changes_credentials(entities: Entities, change: Change) -> bool:
 
 
 async def describe_credentials(cluster: ClusterClient, names: Sequence[str]) -> None:
-    """Prints the mechanisms for which the users have credentials; all users when none is named."""
+    """Prints the SCRAM mechanisms for which each user has credentials. If `names` is empty, it prints all users."""
     users = [UserName(name=name) for name in names] if names else None
     response = await cluster.ask(DescribeUserScramCredentialsRequest(users=users))
     raise_refusal(response.error_code, response.error_message)

@@ -1,11 +1,11 @@
-"""`kafka-console-consumer`: the records of topics on standard output.
+"""`kafka-console-consumer`: consumes topics and prints their records to standard output.
 
-As Apache's tool: without --max-messages or --timeout-ms it goes on until it is interrupted; however it ends, it says how many records it
-has processed. A group commits what was printed, and nothing more.
+Like Apache Kafka's tool, it runs until it is interrupted unless --max-messages or --timeout-ms is given, and it always prints the number of
+processed records at the end. `command_line.py` parses the options, and `formatters.py` formats the records.
 
 Invariants
-- Only records that were printed, or skipped on purpose, are counted and committed.
-- Signals are acted on within `WAKE_S`: librdkafka holds them back while it waits.
+- The tool counts and commits only records that it printed or deliberately skipped.
+- The tool handles a signal within `WAKE_S`. librdkafka defers signals while it polls.
 """
 
 from __future__ import annotations
@@ -39,11 +39,11 @@ _WAITED_FOR = frozenset(
         KafkaError._TRANSPORT,
     }
 )
-"""Java waits for these to pass."""
+"""The Java consumer treats these errors as transient."""
 
 
 def main(arguments: Sequence[str]) -> int:
-    """Consumes until it is enough; 1 when a record cannot be shown."""
+    """Consumes until a limit is reached. Returns 1 if a record cannot be formatted."""
     command = read_command_line(PARSER.parse(arguments))
     try:
         formatter = make_formatter(command.formatter, command.formatter_properties)
@@ -69,7 +69,7 @@ def main(arguments: Sequence[str]) -> int:
 
 
 class _Run:
-    """One consumption: the consumer, and how many records were processed."""
+    """The state of one run: the consumer and the number of processed records."""
 
     def __init__(self, consumer: Consumer, command: CommandLine, formatter: Formatter) -> None:
         self.count = 0
@@ -80,7 +80,7 @@ class _Run:
         self._told: set[str] = set()
 
     def to_the_end(self) -> int:
-        """Prints what comes; the exit code."""
+        """Prints records until a limit is reached, and returns the exit code."""
         self._start()
         left = self._command.max_messages
         while left is None or self.count < left:
@@ -107,7 +107,7 @@ class _Run:
             self._consumer.assign([TopicPartition(command.topic or "", command.partition, command.offset)])
 
     def _next_batch(self, limit: int) -> list[Message] | None:
-        """The next records, at least one; None when none came in time, or none can come."""
+        """Returns at least one record, or None after a timeout or a fatal error."""
         timeout_ms = self._command.timeout_ms
         deadline = None if timeout_ms is None else time.monotonic() + timeout_ms / 1000
         while True:
@@ -125,7 +125,7 @@ class _Run:
                 return None
 
     def _goes_on(self, error: KafkaError) -> bool:
-        """Tells an error, once; False when nothing can come after it."""
+        """Logs an error once, and returns False if it is fatal."""
         if error.code() not in _WAITED_FOR and not error.retriable():
             self._tell_end(java_error(error))
             return False
@@ -148,7 +148,7 @@ class _Run:
         self._remember(batch)
 
     def _print_singly(self, batch: list[Message]) -> None:
-        """Prints up to a record that cannot be shown, which is skipped or ends it all."""
+        """Prints the records one at a time. A record that cannot be formatted is skipped or stops the tool, as the options say."""
         for message in batch:
             self.count += 1
             try:
@@ -162,7 +162,7 @@ class _Run:
         sys.stdout.buffer.flush()
 
     def _remember(self, batch: Iterable[Message]) -> None:
-        """What is printed may be committed."""
+        """Stores the offsets of printed records for the next auto-commit."""
         if self._command.settings.get("enable.auto.commit", "true") != "true":
             return
         last = {(message.topic(), message.partition()): message for message in batch}
@@ -175,14 +175,14 @@ class _Run:
         except KafkaException as error:
             if error.args[0].code() not in (KafkaError._STATE, KafkaError._UNKNOWN_PARTITION):
                 raise
-            # The partition has just been taken from this consumer.
+            # The partition has just been revoked from this consumer.
 
     def _tell_end(self, error: str) -> None:
         log("ERROR", _TERMINATING, _TOOL, error)
 
 
 def _joiner(command: CommandLine, formatter: Formatter) -> Callable[[list[Message]], bytes]:
-    """What is printed of a batch, with a short way for plain values."""
+    """Returns a function that formats a batch, with a fast path for unformatted values."""
     separator = shows_only_values(command.formatter, command.formatter_properties)
     if separator is None:
         return lambda batch: b"".join(map(formatter, batch))

@@ -1,4 +1,4 @@
-"""The options of `kafka-console-consumer`, old names included, and what they make of the consumer's and the formatter's settings."""
+"""Parses the options of `kafka-console-consumer`, including deprecated ones, into consumer configs and formatter properties."""
 
 from __future__ import annotations
 
@@ -64,7 +64,7 @@ _OFFSETS = {"earliest": OFFSET_BEGINNING, "latest": OFFSET_END}
 
 @attrs.frozen(kw_only=True)
 class CommandLine:
-    """What was asked for: either `topic`, perhaps one `partition` of it, or `include`. `settings` are the consumer's, in Java's names."""
+    """The parsed options. Either `topic` (optionally with `partition`) or `include` is set. `settings` are Java consumer configs."""
 
     topic: str | None
     include: str | None
@@ -80,7 +80,7 @@ class CommandLine:
 
 
 def read_command_line(options: Options) -> CommandLine:
-    """Checks the options in the order of Apache's tool, and warns of old names, as it does: on stdout."""
+    """Validates the options in the same order as Apache Kafka's tool. Like that tool, it prints deprecation warnings to stdout."""
     partition = options.number("partition")
     _check_combinations(options)
     options.require("bootstrap-server")
@@ -140,7 +140,7 @@ def _consumer_settings(options: Options) -> dict[str, str]:
 
 
 def _group(options: Options, from_file: dict[str, str], given: dict[str, str]) -> str | None:
-    """The group that was named; the same wherever it was named."""
+    """Returns the group id, if any. Raises `UsageError` if the options and the configs name different groups."""
     named = [options.text("group"), from_file.get("group.id"), given.get("group.id")]
     groups = sorted({group for group in named if group is not None})
     if len(groups) > 1:
@@ -164,7 +164,7 @@ def _set_offset_reset(options: Options, settings: dict[str, str]) -> None:
 
 
 def _offset(options: Options) -> int:
-    """Where to begin, as librdkafka says it."""
+    """Returns the start offset in librdkafka's representation."""
     if not options.has("offset"):
         return OFFSET_BEGINNING if options.has("from-beginning") else OFFSET_END
     text = options.text("offset") or ""

@@ -1,6 +1,6 @@
-"""Kafka's deserializers by their class names, each giving the text that Java shows of the value.
+"""Kafka's deserializers by class name. Each returns the text that Java prints for the value.
 
-Sources: org.apache.kafka.common.serialization of Apache Kafka 4.3 (big-endian numbers of a fixed size; what a wrong size is answered with).
+Sources: org.apache.kafka.common.serialization of Apache Kafka 4.3 (fixed-size big-endian numbers; the errors for a wrong size).
 """
 
 from __future__ import annotations
@@ -15,11 +15,11 @@ Deserializer = Callable[[bytes], bytes]
 
 
 class SerializationError(Exception):
-    """The bytes are not what the deserializer expects; the text is Kafka's."""
+    """The bytes are invalid for the deserializer. The message matches Apache Kafka's."""
 
 
 def deserializer(class_name: str) -> Deserializer | None:
-    """The deserializer of that class; None when it is not one of Kafka's."""
+    """Returns the deserializer for a class name, or None if it is not a built-in Kafka deserializer."""
     return _DESERIALIZERS.get(class_name.removeprefix(PACKAGE))
 
 
@@ -50,7 +50,7 @@ def _real(name: str, format: str, digits: int) -> Deserializer:
 
 
 def _java_real(value: float, digits: int) -> str:
-    """A floating-point number as Java writes it: plain from a thousandth to ten millions, else with an exponent."""
+    """Formats a floating-point number like Java: in plain notation from 0.001 to 10,000,000, otherwise with an exponent."""
     if value != value or value in (float("inf"), float("-inf")):
         return {"nan": "NaN", "inf": "Infinity", "-inf": "-Infinity"}[str(value)]
     if value == 0 or 1e-3 <= abs(value) < 1e7:
@@ -69,7 +69,7 @@ def _scientific(value: float) -> str:
 
 
 def _shortest(value: float, kind: str) -> str:
-    """The shortest decimal that gives the same number of 32 bits."""
+    """Returns the shortest decimal text that parses to the same 32-bit float."""
     for digits in range(1, 10):
         text = f"{value:.{digits}{kind}}"
         if struct.pack(">f", float(text)) == struct.pack(">f", value):

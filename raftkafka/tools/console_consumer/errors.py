@@ -1,7 +1,7 @@
-"""What may be wrong with a record that is to be printed."""
+"""The exception of the console consumer's formatters."""
 
 from __future__ import annotations
 
 
 class FormatError(Exception):
-    """A record cannot be shown; the text is an exception's class and message, as Java prints them."""
+    """A record cannot be formatted. The message has the form of a Java exception, with a class name."""

@@ -1,10 +1,10 @@
-"""What is printed of a record: Kafka's message formatters by their class names.
+"""Kafka's message formatters by class name. A formatter returns the bytes to print for one record.
 
-A formatter gives the bytes for a batch of records, so that nothing is done per record that a plain value does not need.
+`shows_only_values` lets the caller skip the formatter when only unformatted values are printed.
 
-Sources: the formatters' properties as `kafka-console-consumer --help` of Apache Kafka 4.3.1 tells them, and their output as it prints it.
+Sources: the formatter properties that `kafka-console-consumer --help` of Apache Kafka 4.3.1 lists, and the output of that tool.
 
-Not implemented: formatters of the user's own. Byte arrays are shown as their bytes, where Java shows an object's address.
+Not implemented: custom formatters. Byte arrays are printed as their bytes, where Java prints an object's address.
 """
 
 from __future__ import annotations
@@ -29,7 +29,7 @@ _COLUMNS = ("timestamp", "partition", "offset", "delivery", "epoch", "headers", 
 
 
 def make_formatter(class_name: str, properties: Mapping[str, str]) -> Formatter:
-    """The formatter of that class, also by the names that it had before Kafka 4; `KeyError` when it is not one of Kafka's."""
+    """Returns the formatter for a class name, including names from before Kafka 4. Raises `KeyError` for an unknown class."""
     name = class_name
     for package in (PACKAGE, *_OLD_PACKAGES):
         name = name.removeprefix(package)
@@ -46,7 +46,7 @@ def make_formatter(class_name: str, properties: Mapping[str, str]) -> Formatter:
 
 
 def shows_only_values(class_name: str, properties: Mapping[str, str]) -> bytes | None:
-    """The line separator, when the formatter prints values as they are and nothing else; such records need no work at all."""
+    """Returns the line separator if the formatter prints only unformatted values, else None."""
     if not class_name.endswith(("DefaultMessageFormatter", "LoggingMessageFormatter")):
         return None
     plain = _columns_shown(properties) == ["value"] and "value.deserializer" not in properties
@@ -54,12 +54,12 @@ def shows_only_values(class_name: str, properties: Mapping[str, str]) -> bytes |
 
 
 def null_literal(properties: Mapping[str, str]) -> bytes:
-    """What is shown in place of null."""
+    """Returns the text that is printed for null."""
     return _text(properties, "null.literal", "null")
 
 
 def _default(properties: Mapping[str, str]) -> Formatter:
-    """Cells with the key separator between them, and the line separator at the end."""
+    """Returns the default formatter, which joins the columns with the key separator and appends the line separator."""
     makers: Mapping[str, Callable[[], Formatter]] = {
         "timestamp": lambda: _timestamp,
         "partition": lambda: lambda message: b"Partition:%d" % (message.partition() or 0),
@@ -76,7 +76,7 @@ def _default(properties: Mapping[str, str]) -> Formatter:
 
 
 def _columns_shown(properties: Mapping[str, str]) -> list[str]:
-    """The names of the columns, in the order in which they are printed."""
+    """Returns the names of the enabled columns in print order."""
     wanted = {"print.value": "true", **properties}
     return [name for name in _COLUMNS if wanted.get(f"print.{name}", "").strip().lower() == "true"]
 
@@ -104,7 +104,7 @@ def _headers(properties: Mapping[str, str]) -> Formatter:
 
 
 def _field(field: Callable[[Message], bytes | str | None], properties: Mapping[str, str], name: str) -> Formatter:
-    """The key or the value; Java gives the word for null to the deserializer too."""
+    """Returns a formatter for the key or the value. Like Java, it also passes the null literal to the deserializer."""
     null, decode = null_literal(properties), _wanted(properties, name)
     return lambda message: _shown(field(message), null, decode)
 

@@ -1,6 +1,6 @@
-"""The records of internal topics as JSON: Kafka's formatters for offsets, groups and transactions.
+"""Kafka's JSON formatters for the records of internal topics: offsets, groups and transactions.
 
-As in Kafka nothing stands between two records, not even the end of a line.
+As in Apache Kafka, there is no separator between records, not even a newline.
 """
 
 from __future__ import annotations
@@ -27,11 +27,11 @@ _SHOWN: Mapping[str, tuple[Classes, frozenset[int]]] = {
     "GroupMetadataMessageFormatter": (KEY_CLASSES, frozenset({2})),
     "TransactionLogMessageFormatter": (TRANSACTION_KEY_CLASSES, frozenset({0})),
 }
-"""What each formatter shows: records of the topic with these classes, of these types."""
+"""For each formatter, the record classes of its topic and the record types that it prints."""
 
 
 def internal_topic_formatter(name: str) -> Callable[[Message], bytes]:
-    """The formatter of that name; records of other types than its own are passed over."""
+    """Returns the formatter with this name. It skips records of other types."""
     classes, types = _SHOWN[name]
 
     def format(message: Message) -> bytes:

@@ -1,9 +1,10 @@
-"""`kafka-console-producer`: every line of standard input becomes a record.
+"""`kafka-console-producer`: produces one record for each line of standard input.
 
-As Apache's tool: on a terminal each line is asked for with `>`; a record that cannot be delivered is told of and the tool goes on, but with
---sync it ends there with exit code 1; a line that cannot be understood ends it with exit code 1, after the lines before it were sent.
+Like Apache Kafka's tool, it prompts with `>` on a terminal. It logs a failed delivery and continues, except with --sync, where it exits
+with code 1. If it cannot parse a line, it sends the earlier lines and exits with code 1. `command_line.py` parses the options, and
+`line_reader.py` parses the input.
 
-Not implemented: readers of the user's own (--line-reader).
+Not implemented: custom readers (--line-reader).
 """
 
 from __future__ import annotations
@@ -48,7 +49,7 @@ def main(arguments: Sequence[str]) -> int:
 
 
 def _send(producer: Producer, command: CommandLine, records: Iterable[LineRecord]) -> None:
-    """Sends without waiting; what fails is told of."""
+    """Sends the records asynchronously and logs each failure."""
     known = False
     for record in records:
         if not known:
@@ -61,7 +62,7 @@ def _send(producer: Producer, command: CommandLine, records: Iterable[LineRecord
 
 
 def _send_one_by_one(producer: Producer, command: CommandLine, records: Iterable[LineRecord]) -> None:
-    """Sends each record when the one before is acknowledged; the first failure is the end."""
+    """Sends each record after the previous one is acknowledged, and stops at the first failure."""
     failures: list[KafkaError] = []
 
     def on_delivery(error: KafkaError | None, _: Message) -> None:
@@ -97,14 +98,14 @@ def _on_delivery(error: KafkaError | None, message: Message) -> None:
 
 
 def _has_partitions(producer: Producer, command: CommandLine) -> bool:
-    """Waits for the topic's partitions, up to `max.block.ms`: an unknown topic is created by the brokers, if they may."""
+    """Waits up to `max.block.ms` for the topic's metadata. The brokers create an unknown topic if auto-creation is enabled."""
     deadline = time.monotonic() + int(command.settings["max.block.ms"]) / 1000
     pause_s = _FIRST_LOOK_S
     while (left_s := deadline - time.monotonic()) > 0:
         try:
             topic = producer.list_topics(command.topic, timeout=min(left_s, _LONGEST_LOOK_S)).topics[command.topic]
         except KafkaException:
-            pass  # no broker answered; the producer's own callback tells of it
+            pass  # No broker responded. The producer's error callback logs that.
         else:
             if topic.error is None:
                 return True
@@ -136,7 +137,7 @@ def _kafka_exception(error: ReaderError) -> ToolError:
 
 
 def _lines() -> Iterator[str]:
-    """The lines of standard input, each asked for when a person types them."""
+    """Yields the lines of standard input, with a prompt on a terminal."""
     lines = io.TextIOWrapper(sys.stdin.buffer, encoding="utf-8", errors="replace", newline=None)
     if not (sys.stdin.isatty() and sys.stdout.isatty()):
         yield from lines

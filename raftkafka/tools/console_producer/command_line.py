@@ -1,4 +1,4 @@
-"""The options of `kafka-console-producer`, old names included, and what they make of the producer's settings."""
+"""Parses the options of `kafka-console-producer`, including deprecated ones, into producer configs and reader properties."""
 
 from __future__ import annotations
 
@@ -78,7 +78,7 @@ _MERGED = (
     ("metadata.max.age.ms", "metadata-expiry-ms", 64),
     ("max.block.ms", "max-block-ms", 64),
 )
-"""Setting, option, bits of its number. An option counts when it is given, its default when the setting is not."""
+"""Triples of config, option and integer width. An explicit option overrides the config, which overrides the option's default."""
 
 _RENAMED = (
     ("command-config", "producer.config"),
@@ -89,7 +89,7 @@ _RENAMED = (
 
 @attrs.frozen(kw_only=True)
 class CommandLine:
-    """What was asked for. `settings` are the producer's, in Java's names."""
+    """The parsed options. `settings` are Java producer configs."""
 
     topic: str
     bootstrap: str
@@ -100,7 +100,7 @@ class CommandLine:
 
 
 def read_command_line(options: Options) -> CommandLine:
-    """Checks the options and warns of old names, as Apache's tool does: on stdout."""
+    """Validates the options. Like Apache Kafka's tool, it prints deprecation warnings to stdout."""
     options.require("topic")
     bootstrap = options.text("bootstrap-server")
     if bootstrap is None:

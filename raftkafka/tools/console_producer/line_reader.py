@@ -1,6 +1,6 @@
-"""Lines of text as records, as Kafka's LineMessageReader reads them: headers, key and value, divided by strings that can be chosen.
+"""Parses text lines into headers, key and value with configurable separators, like Kafka's LineMessageReader.
 
-Sources: the reader's properties as `kafka-console-producer --help` of Apache Kafka 4.3.1 tells them, and its errors as it prints them.
+Sources: the reader properties that `kafka-console-producer --help` of Apache Kafka 4.3.1 lists, and the error messages of that tool.
 """
 
 from __future__ import annotations
@@ -14,7 +14,7 @@ Headers = list[tuple[str, str | bytes | None]]
 
 
 class ReaderError(Exception):
-    """A line, or the reader's properties, cannot be understood."""
+    """An input line or a reader property is invalid."""
 
 
 @attrs.frozen(kw_only=True)
@@ -26,7 +26,7 @@ class LineRecord:
 
 @attrs.frozen(kw_only=True)
 class LineReader:
-    """The properties of a reader; made by `line_reader`."""
+    """A line parser with its properties. Create it with `line_reader`."""
 
     parse_key: bool = False
     parse_headers: bool = False
@@ -38,7 +38,7 @@ class LineReader:
     null_marker: str | None = None
 
     def read(self, lines: Iterable[str]) -> Iterator[LineRecord]:
-        """A record for every line; `ReaderError` for one that lacks what it should have."""
+        """Yields one record per line. Raises `ReaderError` for a line that lacks a required separator."""
         if not self.parse_key and not self.parse_headers:
             for line in lines:
                 yield LineRecord(key=None, value=self._bytes(_without_end(line)), headers=[])
@@ -58,7 +58,7 @@ class LineReader:
         )
 
     def _part(self, wanted: bool, line: str, position: int, separator: str, missing: str) -> tuple[str | None, int]:
-        """What stands before the next separator, and the position behind it."""
+        """Returns the text before the next separator, and the position after that separator."""
         if not wanted:
             return None, position
         end = line.find(separator, position)
@@ -89,7 +89,7 @@ class LineReader:
 
 
 def line_reader(properties: Mapping[str, str]) -> LineReader:
-    """The reader with these properties; others than its own are ignored. `ReaderError` when two separators could not be told apart."""
+    """Creates a reader and ignores unknown properties. Raises `ReaderError` if two separators that must differ are equal."""
     reader = LineReader(
         parse_key=_is_true(properties, "parse.key"),
         parse_headers=_is_true(properties, "parse.headers"),

@@ -1,8 +1,10 @@
-"""kafka-consumer-groups: lists, describes and deletes groups, resets and deletes their offsets.
+"""kafka-consumer-groups: lists, describes and deletes groups, and resets and deletes their offsets.
+
+Read `options.py` and `groups.py` first. Each action has its own module, which `_run` calls.
 
 Invariants
-- Tables, plans and their order are Apache's, byte for byte.
-- A command that fails says why on stdout and ends with 0, as Apache's tool does; wrong usage goes to stderr and ends with 1.
+- Tables, plans and their order match Apache Kafka's byte for byte.
+- As in Apache Kafka's tool, a failed command prints the reason to stdout and exits with 0. A usage error goes to stderr and exits with 1.
 - Offsets are reset only when the group has no members, and only with --execute.
 
 Sources: the output of Apache Kafka 4.3.1's kafka-consumer-groups for every option; KIP-222, KIP-496, KIP-518, KIP-848, KIP-1099.

@@ -1,4 +1,4 @@
-"""--delete and --delete-offsets: whole groups, or what they have committed for some topics."""
+"""--delete and --delete-offsets: delete consumer groups, or their committed offsets for some topics."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ _OF_PARTITIONS = (ErrorCode.GROUP_SUBSCRIBED_TO_TOPIC, ErrorCode.TOPIC_AUTHORIZA
 
 
 async def delete_groups(cluster: ClusterClient, options: Options) -> None:
-    """Deletes the groups, and says of each whether it was."""
+    """Deletes the groups and prints the result for each."""
     if options.has("all-groups"):
         names = [group.group_id for group in await listed_groups(cluster)]
     else:
@@ -55,7 +55,7 @@ async def delete_groups(cluster: ClusterClient, options: Options) -> None:
 
 
 async def delete_offsets(cluster: ClusterClient, options: Options) -> None:
-    """Deletes what a group has committed for the topics, and says of each partition whether it was."""
+    """Deletes a group's committed offsets for the topics, and prints the result for each partition."""
     group_id = options.required("group")
     partitions, topics = split_topics(options.texts("topic"))
     errors: dict[tuple[str, str], str] = {}

@@ -1,4 +1,4 @@
-"""--describe: what a group has read and has left to read, its members, or its state."""
+"""--describe: prints the offsets and lag of a group, its members, or its state."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ _REBALANCING = ("PreparingRebalance", "CompletingRebalance", "Assigning", "Recon
 
 @attrs.frozen(kw_only=True)
 class OffsetRow:
-    """One partition of a group: where its reader is, and where the partition ends. None where it is not known."""
+    """One partition of a group, with its committed offset, log end offset and assigned member. Unknown values are None."""
 
     partition: TopicPartition
     committed: Committed | None
@@ -35,12 +35,12 @@ class OffsetRow:
 
     @property
     def lag(self) -> int | None:
-        """How many records are left to read."""
+        """The number of offsets between the committed offset and the log end offset."""
         return None if self.committed is None or self.end_offset is None else self.end_offset - self.committed.offset
 
 
 async def describe(cluster: ClusterClient, options: Options) -> None:
-    """Prints the groups that the options name, in the order of their names."""
+    """Prints the selected groups, sorted by name."""
     if options.has("all-groups"):
         names = [group.group_id for group in await listed_groups(cluster)]
     else:
@@ -64,7 +64,7 @@ async def describe(cluster: ClusterClient, options: Options) -> None:
 
 
 def _warn(group: Group) -> bool:
-    """Says when the group has no members or is changing; False when there is nothing to show of it."""
+    """Warns if the group is empty or rebalancing. Returns False if the group does not exist."""
     sys.stdout.flush()
     if group.state == DEAD:
         print_error(f"Consumer group '{group.group_id}' does not exist.")
@@ -80,7 +80,7 @@ def _warn(group: Group) -> bool:
 
 
 async def offset_rows(cluster: ClusterClient, group: Group) -> list[OffsetRow]:
-    """The partitions of a group: those with most partitions first, then what nobody reads now."""
+    """Returns one row per partition. Members with the most partitions come first, and unassigned partitions come last."""
     committed = await committed_offsets(cluster, group.group_id)
     members = sorted((member for member in group.members if member.assignment), key=lambda member: -len(member.assignment))
     assigned = dict.fromkeys(partition for member in members for partition in member.assignment)
@@ -99,7 +99,7 @@ async def offset_rows(cluster: ClusterClient, group: Group) -> list[OffsetRow]:
 
 
 def print_offsets(group: Group, rows: Sequence[OffsetRow], *, verbose: bool) -> None:
-    """Prints a table of the group's partitions; with their leader epochs when it is verbose."""
+    """Prints a table of the group's partitions. `verbose` adds their leader epochs."""
     header = ["GROUP", "TOPIC", "PARTITION", "LEADER-EPOCH", "CURRENT-OFFSET", "LOG-END-OFFSET", "LAG", "CONSUMER-ID", "HOST", "CLIENT-ID"]
     cells = [
         [
@@ -124,7 +124,7 @@ def print_offsets(group: Group, rows: Sequence[OffsetRow], *, verbose: bool) -> 
 
 
 def print_members(group: Group, *, verbose: bool) -> None:
-    """Prints a table of the group's members; with their partitions when it is verbose."""
+    """Prints a table of the group's members. `verbose` adds their assignments."""
     header = ["GROUP", "CONSUMER-ID", "GROUP-INSTANCE-ID", "HOST", "CLIENT-ID", "#PARTITIONS"]
     header += ["CURRENT-EPOCH", "CURRENT-ASSIGNMENT", "TARGET-EPOCH", "TARGET-ASSIGNMENT", "UPGRADED"]
     cells = [
@@ -169,7 +169,7 @@ def print_members(group: Group, *, verbose: bool) -> None:
 
 
 def _assignment_text(partitions: Sequence[TopicPartition]) -> str:
-    """`topic-a:0,1;topic-b:2`; `-` when there is none."""
+    """Formats an assignment as `topic-a:0,1;topic-b:2`, or as `-` if it is empty."""
     by_topic: dict[str, list[int]] = {}
     for partition in sorted(partitions):
         by_topic.setdefault(partition.topic, []).append(partition.partition)
@@ -188,7 +188,7 @@ async def _coordinator(cluster: ClusterClient, group_id: str) -> str:
 
 
 def print_state(group: Group, coordinator: str, *, verbose: bool) -> None:
-    """Prints the group's state in a table of one row; with its epochs when it is verbose."""
+    """Prints the group's state as a table with one row. `verbose` adds its epochs."""
     header = ["GROUP", "COORDINATOR (ID)", "ASSIGNMENT-STRATEGY", "STATE", "GROUP-EPOCH", "TARGET-ASSIGNMENT-EPOCH", "#MEMBERS"]
     cells = [
         group.group_id,

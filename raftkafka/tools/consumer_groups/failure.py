@@ -1,4 +1,4 @@
-"""How kafka-consumer-groups says that something went wrong: a line on stdout that begins with `Error:`, and exit code 0."""
+"""Error reporting of kafka-consumer-groups: it prints a line that starts with `Error:` to stdout, and exits with 0."""
 
 from __future__ import annotations
 
@@ -6,24 +6,24 @@ from raftkafka.base.errors import ErrorCode
 from raftkafka.tools.java_errors import refusal
 
 WRAPPED = "java.util.concurrent.ExecutionException: "
-"""What stands before an error that Apache's tool found while it waited for an answer."""
+"""The prefix of an error that Apache Kafka's tool gets from a future."""
 
 
 class CommandFailed(Exception):
-    """The command cannot go on; the text is what Apache's tool gives as the reason."""
+    """The command failed. The message is the reason that Apache Kafka's tool prints."""
 
 
 def refused(code: int, message: str | None = None, *, wrapped: bool = False) -> CommandFailed:
-    """The failure of a request that was answered with an error."""
+    """Returns the exception for an error code in a response."""
     return CommandFailed((WRAPPED if wrapped else "") + refusal(code, message).named)
 
 
 def raise_for(code: int, message: str | None = None, *, wrapped: bool = False) -> None:
-    """Raises when the code says that a request was refused."""
+    """Raises `CommandFailed` unless the error code is NONE."""
     if code != ErrorCode.NONE:
         raise refused(code, message, wrapped=wrapped)
 
 
 def print_error(text: str) -> None:
-    """Prints an error where Apache's tool prints it."""
+    """Prints an error to stdout, as Apache Kafka's tool does."""
     print(f"\nError: {text}")

@@ -1,6 +1,7 @@
-"""What a cluster knows of its consumer groups: which there are, who is in them, what they have committed.
+"""Queries a cluster for its consumer groups, their members and their committed offsets.
 
-Invariant: a group of the new protocol (KIP-848) is asked for as such first, and as a classic one when the coordinator says that it is none.
+Invariant: the tool tries ConsumerGroupDescribe (KIP-848) first, and falls back to DescribeGroups if the coordinator has no such consumer
+group.
 """
 
 from __future__ import annotations
@@ -36,7 +37,7 @@ _NOT_MODERN = frozenset({ErrorCode.GROUP_ID_NOT_FOUND, ErrorCode.UNSUPPORTED_VER
 
 @attrs.frozen(kw_only=True)
 class Member:
-    """A member of a group; epochs and the target assignment only in the new protocol."""
+    """A member of a group. The epochs and the target assignment exist only in the consumer protocol (KIP-848)."""
 
     member_id: str
     instance_id: str
@@ -47,7 +48,7 @@ class Member:
     epoch: int | None = None
     target_epoch: int | None = None
     is_upgraded: bool | None = None
-    """Whether the member speaks the new protocol; None where it is not known or there is no choice."""
+    """Whether the member uses the consumer protocol (KIP-848). None if this is unknown or the group is a classic group."""
 
 
 @attrs.frozen(kw_only=True)
@@ -64,20 +65,20 @@ class Group:
 
 @attrs.frozen(kw_only=True)
 class Committed:
-    """An offset that a group has committed; the leader epoch when one was committed with it."""
+    """A committed offset, with its leader epoch if the commit included one."""
 
     offset: int
     leader_epoch: int | None
 
 
 async def listed_groups(cluster: ClusterClient, *, states: Sequence[str] = (), types: Sequence[str] = ()) -> list[ListedGroup]:
-    """The consumer groups of all coordinators, in the order in which Apache's tools show them."""
+    """Returns the consumer groups of all coordinators, in the order of Apache Kafka's tools."""
     found = await all_groups(cluster, states=states, types=types or ("Classic", "Consumer"))
     return [group for group in found if group.protocol_type in ("", "consumer")]
 
 
 async def all_groups(cluster: ClusterClient, *, states: Sequence[str] = (), types: Sequence[str] = ()) -> list[ListedGroup]:
-    """The groups of every kind, in that order."""
+    """Returns the groups of all types, in the order of Apache Kafka's tools."""
     found: dict[str, ListedGroup] = {}
     request = ListGroupsRequest(states_filter=list(states), types_filter=list(types))
     for broker in await cluster.brokers():
@@ -93,11 +94,11 @@ async def all_groups(cluster: ClusterClient, *, states: Sequence[str] = (), type
 
 
 async def described_group(cluster: ClusterClient, group_id: str) -> Group | None:
-    """A group; None when there is no such one. Raises what its coordinator refuses otherwise."""
+    """Returns a group, or None if it does not exist. Raises `CommandFailed` for any other error from the coordinator."""
     if cluster.serves(_CONSUMER_GROUP_DESCRIBE):
         try:
             response = await cluster.ask_coordinator(group_id, ConsumerGroupDescribeRequest(group_ids=[group_id]))
-        except Unsupported:  # another broker than the first one, of an older version
+        except Unsupported:  # The coordinator is older than the bootstrap broker.
             return await _classic_group(cluster, group_id)
         modern: ModernGroup = response.groups[0]
         if modern.error_code not in _NOT_MODERN:
@@ -107,7 +108,7 @@ async def described_group(cluster: ClusterClient, group_id: str) -> Group | None
 
 
 async def required_group(cluster: ClusterClient, group_id: str) -> Group:
-    """A group that must be there."""
+    """Returns a group. Raises `CommandFailed` if it does not exist."""
     group = await described_group(cluster, group_id)
     if group is None:
         raise refused(ErrorCode.GROUP_ID_NOT_FOUND, f"Group {group_id} not found.")
@@ -115,7 +116,7 @@ async def required_group(cluster: ClusterClient, group_id: str) -> Group:
 
 
 async def committed_offsets(cluster: ClusterClient, group_id: str) -> dict[TopicPartition, Committed]:
-    """All offsets that a group has committed, in the order in which Apache's tools keep them."""
+    """Returns all committed offsets of a group, in the order of the response."""
     request = OffsetFetchRequest(group_id=group_id, topics=None, groups=[OffsetFetchRequestGroup(group_id=group_id, topics=None)])
     response = await cluster.ask_coordinator(group_id, request, max_version=_LAST_OFFSET_FETCH_WITH_NAMES)
     answer = response.groups[0] if response.groups else response
@@ -158,7 +159,7 @@ async def _classic_group(cluster: ClusterClient, group_id: str) -> Group | None:
 
 
 def _classic_assignment(encoded: bytes) -> tuple[TopicPartition, ...]:
-    """The partitions that a leader gave to a member; none while the group rebalances, or when they cannot be read."""
+    """Decodes a classic member's assignment. The result is empty during a rebalance, or if the bytes are invalid."""
     if not encoded:
         return ()
     try:

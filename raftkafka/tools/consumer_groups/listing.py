@@ -1,4 +1,4 @@
-"""--list: the names of the groups, or a table of their types and states, of all groups or of some."""
+"""--list: prints the names of groups, or a table with their types and states, optionally filtered."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ _NAME_WIDTH, _NAME_ROOM, _COLUMN_WIDTH = 15, 10, 20
 
 @attrs.frozen(kw_only=True)
 class Wanted:
-    """Which groups are listed, and what of them is shown besides the name."""
+    """The filters of --list, and the columns to print besides the name."""
 
     states: tuple[str, ...]
     types: tuple[str, ...]
@@ -26,7 +26,7 @@ class Wanted:
 
 
 def wanted_groups(options: Options) -> Wanted:
-    """What the options ask for; `UsageError` when a state or type is none."""
+    """Parses the options of --list. Raises `UsageError` for an unknown state or type."""
     return Wanted(
         states=_chosen(options.text("state"), _STATES, "state list"),
         types=_chosen(options.text("type"), _TYPES, "types list"),

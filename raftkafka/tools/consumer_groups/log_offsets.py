@@ -1,4 +1,4 @@
-"""Where partitions begin and end, and where a time falls in them (ListOffsets), for kafka-consumer-groups."""
+"""Looks up earliest offsets, latest offsets and offsets by timestamp (ListOffsets) for kafka-consumer-groups."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ _ANY_REPLICA = -1
 
 
 def offsets_request(partitions: Sequence[TopicPartition], timestamp_ms: int) -> ListOffsetsRequest:
-    """Asks a leader for the offset of each of its partitions at a time, or at `EARLIEST` or `LATEST`."""
+    """Builds a ListOffsets request for a timestamp, `EARLIEST` or `LATEST`."""
     topics: dict[str, ListOffsetsTopic] = {}
     for topic, number in partitions:
         entry = topics.setdefault(topic, ListOffsetsTopic(name=topic, partitions=[]))
@@ -27,7 +27,7 @@ def offsets_request(partitions: Sequence[TopicPartition], timestamp_ms: int) -> 
 
 
 async def log_offsets(cluster: ClusterClient, partitions: Sequence[TopicPartition], timestamp_ms: int) -> dict[TopicPartition, int | None]:
-    """The offset of each partition at a time, or at `EARLIEST` or `LATEST`; None where no record is as young as that."""
+    """Returns the offset of each partition for a timestamp, `EARLIEST` or `LATEST`. It is None if all records are older."""
     if not partitions:
         return {}
 
@@ -48,7 +48,7 @@ async def log_offsets(cluster: ClusterClient, partitions: Sequence[TopicPartitio
 
 
 async def leaderless_partitions(cluster: ClusterClient, partitions: Sequence[TopicPartition]) -> list[TopicPartition]:
-    """Those of the partitions that exist and have no leader now."""
+    """Returns the given partitions that exist but currently have no leader."""
     topics = list(dict.fromkeys(partition.topic for partition in partitions))
     if not topics:
         return []

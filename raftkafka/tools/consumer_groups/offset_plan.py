@@ -1,9 +1,9 @@
-"""A plan of new offsets, and its form as CSV: `topic,partition,offset` for one group, `group,topic,partition,offset` for several.
+"""An offset reset plan and its CSV format: `topic,partition,offset` for one group, `group,topic,partition,offset` for several.
 
-Spreadsheets and the like write semicolons where the comma is the decimal sign, empty cells at the end of a line, whole numbers as `7.0`,
-and a first line with the names of the columns: all of that is read.
+The parser also accepts what spreadsheets write: semicolons as separators, empty cells at the end of a line, integers written as `7.0`, and
+a header line.
 
-Sources: RFC 4180; the quoting of Apache's tool: a text longer than 24 characters, or with a blank, comma or quote in it, is quoted.
+Sources: RFC 4180; Apache Kafka's tool, which quotes a text that is longer than 24 characters or contains a space, a comma or a quote.
 """
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ _COLUMNS = ("topic", "partition", "offset")
 
 
 def plan_as_csv(plans: Mapping[str, Plan], *, with_group: bool) -> str:
-    """One line for each partition, each with its line end; with a column for the group when there are several."""
+    """Formats plans as CSV with one line per partition. `with_group` adds the group column."""
     lines: list[str] = []
     for group_id, plan in plans.items():
         prefix = f"{_quoted(group_id)}," if with_group else ""
@@ -33,7 +33,7 @@ def plan_as_csv(plans: Mapping[str, Plan], *, with_group: bool) -> str:
 
 
 def read_plan(path: str) -> str:
-    """The text of a file of --from-file."""
+    """Reads the file of --from-file."""
     try:
         return read_text_file(path)
     except OSError:
@@ -43,7 +43,7 @@ def read_plan(path: str) -> str:
 
 
 def plan_from_csv(text: str, *, group_id: str | None) -> dict[str, Plan]:
-    """The plans of a file by group; `group_id` is the group of lines that name none. `CommandFailed` when a line is no plan."""
+    """Parses CSV into one plan per group. Lines without a group belong to `group_id`. Raises `CommandFailed` for an invalid line."""
     plans: dict[str, Plan] = {}
     for line in text.split("\n"):
         row = next(csv.reader([line], delimiter=_delimiter(line)), [])
@@ -65,7 +65,7 @@ def plan_from_csv(text: str, *, group_id: str | None) -> dict[str, Plan]:
 
 
 def _delimiter(line: str) -> str:
-    """The comma, unless only another one gives enough cells."""
+    """Returns the delimiter of a line: a comma, unless only a semicolon or a tab gives enough cells."""
     return next((each for each in ",;\t" if line.count(each) >= 2), ",")
 
 

@@ -1,4 +1,4 @@
-"""The options of kafka-consumer-groups, and which of them go together."""
+"""The options of kafka-consumer-groups and their valid combinations."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from raftkafka.tools.options import OptionParser, Options, flag, value
 
 ACTIONS = ("list", "describe", "delete", "reset-offsets", "delete-offsets", "validate-regex")
 SCENARIOS = ("shift-by", "to-offset", "to-earliest", "to-current", "to-latest", "by-duration", "to-datetime", "from-file")
-"""The ways to choose new offsets, in the order in which the tool names them."""
+"""The reset strategies, in the order in which error messages list them."""
 
 PARSER = OptionParser(
     script="kafka-consumer-groups",
@@ -89,7 +89,7 @@ _NO_EXECUTE = (
 
 
 def check(options: Options) -> None:
-    """`UsageError` when the options do not go together; warns when --reset-offsets will only show its plan."""
+    """Raises `UsageError` for an invalid option combination. Warns if --reset-offsets defaults to a dry run."""
     _check_availability(options)
     if options.has("validate-regex"):
         return
@@ -112,7 +112,7 @@ def check(options: Options) -> None:
 
 
 def long_value(options: Options, name: str) -> int:
-    """The number that an option has; `CommandFailed` when it is none, since Apache's tool reads it only when it needs it."""
+    """Returns an option's 64-bit value. An invalid one raises `CommandFailed`, because Apache Kafka's tool parses it only on use."""
     try:
         return options.number(name, bits=64) or 0
     except UsageError as error:

@@ -1,9 +1,9 @@
-"""--validate-regex: whether a broker that speaks RE2 would take a regular expression, and if not, RE2's reason.
+"""--validate-regex: checks whether a regular expression is valid in RE2 syntax, and gives RE2's error message if not.
 
-Python's parser decides; what it allows and RE2 does not (references to groups, looking ahead and behind, possessive and atomic
-groups) is refused too.
+The check uses Python's parser, and also rejects the features that RE2 lacks: backreferences, lookahead, lookbehind, possessive quantifiers
+and atomic groups.
 
-Sources: the syntax of RE2; the words of its errors as Apache Kafka 4.3.1's tool prints them.
+Sources: the syntax of RE2; its error messages as Apache Kafka 4.3.1's tool prints them.
 """
 
 from __future__ import annotations
@@ -32,7 +32,7 @@ _REASONS = (
 
 
 def describe_regex(expression: str) -> str:
-    """Whether the expression is valid, in the words of the tool."""
+    """Returns the message that says whether the expression is valid."""
     fault = _fault(expression)
     if fault is None:
         return f"The regular expression `{expression}` is valid."

@@ -1,6 +1,6 @@
-"""--reset-offsets: the plan, and its execution.
+"""--reset-offsets: computes and commits new offsets.
 
-A group without members, or one that does not exist yet, gets new offsets; for one with members an error is printed and the plan is empty.
+The group must be empty or not exist yet. For a group with members the tool prints an error, and the plan is empty.
 """
 
 from __future__ import annotations
@@ -34,7 +34,7 @@ _COORDINATOR_MOVES = (ErrorCode.NOT_COORDINATOR, ErrorCode.COORDINATOR_NOT_AVAIL
 
 
 async def reset_offsets(cluster: ClusterClient, options: Options) -> None:
-    """Prints the plan; carries it out first with --execute."""
+    """Prints the plan. With --execute it commits the new offsets first."""
     if options.has("all-groups"):
         names = [group.group_id for group in await listed_groups(cluster)]
     else:
@@ -57,7 +57,7 @@ async def reset_offsets(cluster: ClusterClient, options: Options) -> None:
 
 
 async def planned_offsets(cluster: ClusterClient, options: Options, group_id: str) -> Plan:
-    """The new offsets of a group, in the order in which Apache's tool shows them."""
+    """Returns the new offsets of a group, in the order of Apache Kafka's tool."""
     plan = await _offsets(cluster, options, group_id)
     return {partition: plan[partition] for partition in in_hash_map_order(plan, partition_hash)}
 
@@ -89,7 +89,7 @@ async def _offsets(cluster: ClusterClient, options: Options, group_id: str) -> P
 
 
 async def _scope(cluster: ClusterClient, options: Options, group_id: str) -> Sequence[TopicPartition]:
-    """The partitions whose offsets are reset."""
+    """Returns the partitions whose offsets are reset."""
     if options.has("all-topics"):
         return list(await committed_offsets(cluster, group_id))
     if options.has("topic"):
@@ -114,7 +114,7 @@ def _committed(committed: Mapping[TopicPartition, Committed], partition: TopicPa
 
 
 async def _at_time(cluster: ClusterClient, partitions: Sequence[TopicPartition], at_ms: int) -> Plan:
-    """The first record at or after a time; the end of the partition where there is none."""
+    """Returns the offset of the first record at or after a timestamp, or the log end offset if there is none."""
     found = await log_offsets(cluster, _ordered(partitions), at_ms)
     without = [partition for partition, offset in found.items() if offset is None]
     for partition in _ordered(without):
@@ -123,7 +123,7 @@ async def _at_time(cluster: ClusterClient, partitions: Sequence[TopicPartition],
 
 
 async def _current(cluster: ClusterClient, partitions: Sequence[TopicPartition], committed: Mapping[TopicPartition, Committed]) -> Plan:
-    """What is committed; the end of the partition where nothing is."""
+    """Returns the committed offsets, or the log end offset for a partition that has none."""
     without = [partition for partition in partitions if partition not in committed]
     with_offset = {partition: committed[partition].offset for partition in partitions if partition in committed}
     return with_offset | _known(await log_offsets(cluster, without, LATEST))
@@ -139,7 +139,7 @@ async def _from_file(cluster: ClusterClient, options: Options, group_id: str) ->
 
 
 async def _in_range(cluster: ClusterClient, wanted: Plan) -> Plan:
-    """The offsets, but none before the start or behind the end of its partition; says which were moved."""
+    """Clamps each offset to the range between the earliest and the latest offset, and warns about each change."""
     partitions = _ordered(list(wanted))
     starts = await log_offsets(cluster, partitions, EARLIEST)
     ends = await log_offsets(cluster, partitions, LATEST)
@@ -161,7 +161,7 @@ def _warn(text: str) -> None:
 
 
 async def commit_offsets(cluster: ClusterClient, group_id: str, plan: Plan) -> None:
-    """Commits the offsets as nobody's, which a coordinator allows while the group has no members."""
+    """Commits offsets without a member id, which the coordinator allows only while the group is empty."""
     if not plan:
         return
     topics: dict[str, OffsetCommitRequestTopic] = {}

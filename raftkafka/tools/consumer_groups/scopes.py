@@ -1,4 +1,4 @@
-"""The partitions that --topic names: `topic`, or `topic:0,1,2`."""
+"""Resolves --topic arguments (`topic` or `topic:0,1,2`) to partitions."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from raftkafka.tools.java_errors import default_message
 
 
 def split_topics(arguments: Sequence[str]) -> tuple[list[TopicPartition], list[str]]:
-    """The partitions that are named one by one, and the topics that are meant as a whole; `UsageError` when a partition is none."""
+    """Returns the explicitly listed partitions, and the topics given without partitions. Raises `UsageError` for an invalid argument."""
     partitions: list[TopicPartition] = []
     topics: list[str] = []
     for argument in arguments:
@@ -32,14 +32,14 @@ def split_topics(arguments: Sequence[str]) -> tuple[list[TopicPartition], list[s
 
 
 async def known_topics(cluster: ClusterClient, names: Sequence[str]) -> dict[str, MetadataResponseTopic]:
-    """The topics of these names as brokers describe them, also those that do not exist (`error_code` says so)."""
+    """Returns the metadata of the topics. A topic that does not exist has an `error_code`."""
     if not names:
         return {}
     return {topic.name or "": topic for topic in (await cluster.metadata(list(dict.fromkeys(names)))).topics}
 
 
 async def named_partitions(cluster: ClusterClient, arguments: Sequence[str]) -> list[TopicPartition]:
-    """The partitions of all --topic options; `CommandFailed` when a topic does not exist."""
+    """Returns the partitions of all --topic options. Raises `CommandFailed` if a topic does not exist."""
     partitions, topics = split_topics(arguments)
     if "" in topics:
         raise CommandFailed("The given topic name '' cannot be represented in a request.")
@@ -53,7 +53,7 @@ async def named_partitions(cluster: ClusterClient, arguments: Sequence[str]) -> 
 
 
 async def check_partitions(cluster: ClusterClient, partitions: Sequence[TopicPartition]) -> None:
-    """`CommandFailed` when some of the partitions do not exist or have no leader."""
+    """Raises `CommandFailed` if a partition does not exist or has no leader."""
     known = await known_topics(cluster, [partition.topic for partition in partitions])
     for topic in known.values():
         raise_for(topic.error_code, wrapped=True)

@@ -1,4 +1,4 @@
-"""The times of --to-datetime and --by-duration, as Java reads them.
+"""Parses the values of --to-datetime and --by-duration like Java.
 
 Source: the format `yyyy-MM-dd'T'HH:mm:ss.SSS`, in UTC unless an offset follows it.
 """
@@ -16,7 +16,7 @@ _DATETIME = re.compile(r"(\d+)-(\d{1,2})-(\d{1,2})T(\d{1,2}):(\d{1,2}):(\d{1,2})
 
 
 def timestamp_ms(text: str) -> int:
-    """Milliseconds since 1970 of a date and time; `CommandFailed` in Java's words when it is none."""
+    """Converts a date and time to milliseconds since 1970. Raises `CommandFailed` with Java's message if it is invalid."""
     date, _, time_of_day = text.partition("T")
     if not date or not time_of_day:
         raise CommandFailed(f"{_PARSE_ERROR}Error parsing timestamp. It does not contain a 'T' according to ISO8601 format")
@@ -36,7 +36,7 @@ def timestamp_ms(text: str) -> int:
 
 
 def duration_ms(text: str) -> int:
-    """Milliseconds of an ISO 8601 duration of days or less (`P1DT2H`, `PT-5M`); `CommandFailed` in Java's words when it is none."""
+    """Converts an ISO 8601 duration such as `P1DT2H` or `PT-5M` to milliseconds. Raises `CommandFailed` if it is invalid."""
     try:
         return durations.duration_ms(text)
     except ValueError:

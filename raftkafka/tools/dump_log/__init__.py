@@ -1,10 +1,12 @@
-"""`kafka-dump-log`: what is in the files of a log directory (segments, indexes, producer snapshots) and of the metadata log.
+"""`kafka-dump-log`: prints the contents of log segments, indexes, producer snapshots and the metadata log.
 
-Where Apache's tool ends with a stack trace, this one ends with its sentence. Two outputs are our own: the files of our metadata log
-(`raft_files`), and `DefaultDecoder`, which shows bytes as hexadecimal digits instead of a Java object's address.
+Start with `dump.py`, which selects `segments.py`, `indexes.py` or `raft_files.py` by file name.
 
-Not implemented: --remote-log-metadata-decoder and --share-group-state-decoder (neither topic exists here); decoders of the user's own; what
-the records of Apache Kafka's metadata log say (their type and version are shown); batches older than format version 2.
+Where Apache Kafka's tool prints a stack trace, this tool prints only the message. Two outputs differ from Apache Kafka's: the files of our
+metadata log, and `DefaultDecoder`, which prints bytes in hexadecimal instead of a Java object's address.
+
+Not implemented: --remote-log-metadata-decoder (the topic does not exist here); custom decoders; the fields of Apache Kafka's metadata
+records (their type and version are printed); batches older than format version 2.
 """
 
 from __future__ import annotations
@@ -81,7 +83,7 @@ _DECODER_OPTIONS = (
 
 
 def main(arguments: Sequence[str]) -> int:
-    """Dumps files; 1 when one of them cannot be read."""
+    """Dumps the files. The tool fails with exit code 1 if a file cannot be read."""
     options = PARSER.parse(arguments)
     options.require("files")
     if options.has("remote-log-metadata-decoder"):

@@ -1,4 +1,4 @@
-"""What control records say, as text: the ends of transactions, and those of a metadata log of Apache Kafka."""
+"""Formats control records: transaction markers, and the control records of Apache Kafka's metadata log."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ _KRAFT: Mapping[int, tuple[str, type[Any]]] = {
 
 
 def control_text(record: Record) -> str:
-    """What a control record says; `CorruptRecord` when it does not say it whole."""
+    """Formats a control record. Raises `CorruptRecord` if it is truncated or invalid."""
     key, value = record.key or b"", record.value or b""
     if len(key) < _VERSION_BYTES + _TYPE.size:
         raise CorruptRecord(f"The control record at offset {record.offset} does not say its type.")

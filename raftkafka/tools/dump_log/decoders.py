@@ -1,6 +1,6 @@
-"""What keys and values mean, as text: strings and numbers, or the records of an internal topic as JSON.
+"""Decoders that format keys and values as strings or numbers, or as JSON for the records of internal topics.
 
-A decoder gives the texts of a record's key and value; None leaves one out. It raises `CorruptRecord` where Apache's tool gives up.
+A decoder returns the texts of a record's key and value, where None omits one. It raises `CorruptRecord` where Apache Kafka's tool fails.
 """
 
 from __future__ import annotations
@@ -25,18 +25,18 @@ FieldDecoder = Callable[[bytes], str]
 
 DEFAULT_DECODER = "org.apache.kafka.tools.api.StringDecoder"
 _PACKAGES = ("org.apache.kafka.tools.api.", "kafka.serializer.")
-"""Where Kafka's decoders are, and where they were before Kafka 4."""
+"""The Java package of Kafka's decoders, and their package before Kafka 4."""
 
 
 def field_decoder(class_name: str) -> FieldDecoder:
-    """The decoder that one of Kafka's class names stands for; `KeyError` when it is none of them."""
+    """Returns the decoder for a Kafka class name. Raises `KeyError` for an unknown class."""
     for package in _PACKAGES:
         class_name = class_name.removeprefix(package)
     return _FIELD_DECODERS[class_name]
 
 
 def plain_decoder(key_decoder: FieldDecoder, value_decoder: FieldDecoder) -> RecordDecoder:
-    """Decodes keys and values each by itself."""
+    """Returns a record decoder that decodes the key and the value independently."""
 
     def decode(record: Record) -> tuple[str | None, str | None]:
         key = None if record.key is None else key_decoder(record.key)
@@ -46,22 +46,22 @@ def plain_decoder(key_decoder: FieldDecoder, value_decoder: FieldDecoder) -> Rec
 
 
 def decode_offsets(record: Record) -> tuple[str | None, str | None]:
-    """A record of `__consumer_offsets`."""
+    """Decodes a record of `__consumer_offsets`."""
     return _decode_coordinator_record(record, KEY_CLASSES)
 
 
 def decode_transaction(record: Record) -> tuple[str | None, str | None]:
-    """A record of `__transaction_state`."""
+    """Decodes a record of `__transaction_state`."""
     return _decode_coordinator_record(record, TRANSACTION_KEY_CLASSES)
 
 
 def decode_share_state(record: Record) -> tuple[str | None, str | None]:
-    """A record of `__share_group_state`."""
+    """Decodes a record of `__share_group_state`."""
     return _decode_coordinator_record(record, SHARE_STATE_KEY_CLASSES)
 
 
 def decode_kraft_metadata(record: Record) -> tuple[str | None, str | None]:
-    """A record of a metadata log that Apache Kafka wrote: its type and version; what it says is left as hexadecimal digits."""
+    """Decodes the type and version of a record in Apache Kafka's metadata log. Its fields are printed in hexadecimal."""
     try:
         frame_version, position = _unsigned_varint(record.value or b"", 0, "frame version")
         if frame_version != 1:
@@ -111,7 +111,7 @@ _FIELD_DECODERS: Mapping[str, FieldDecoder] = {
 
 
 DECODER_NAMES = tuple(_FIELD_DECODERS)
-"""The decoders of keys and values, without their package."""
+"""The class names of the key and value decoders, without their package."""
 
 
 def _unsigned_varint(data: bytes, position: int, what: str) -> tuple[int, int]:

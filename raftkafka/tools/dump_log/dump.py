@@ -1,4 +1,4 @@
-"""Dumps the files that are named on the command line, each as its name says."""
+"""Dumps the files on the command line, and selects the format of each by its name."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ DEFAULT_MAX_MESSAGE_BYTES = 5 * 1024 * 1024
 
 @attrs.frozen(kw_only=True)
 class DumpPlan:
-    """What to show of which files."""
+    """The options that control the dump."""
 
     view: SegmentView
     sanity_only: bool = False
@@ -28,7 +28,7 @@ class DumpPlan:
 
 
 def dump_files(paths: Sequence[str], plan: DumpPlan) -> None:
-    """Prints the files, and at the end what is wrong in them. `OSError`, `CorruptRecord` and `DecodeError` end the dump."""
+    """Prints the files, then the inconsistencies found in them. `OSError`, `CorruptRecord` and `DecodeError` abort the dump."""
     findings = Findings()
     out = sys.stdout
     for text in paths:

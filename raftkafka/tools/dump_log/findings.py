@@ -1,4 +1,4 @@
-"""What is wrong in the files that were dumped: collected while they are read, told at the end, as Apache's tool does."""
+"""Collects the inconsistencies in the dumped files. Like Apache Kafka's tool, the dump reports them at the end."""
 
 from __future__ import annotations
 
@@ -12,21 +12,21 @@ Pairs = dict[Path, list[tuple[int, int]]]
 
 @attrs.frozen(kw_only=True)
 class Findings:
-    """By file, pairs of numbers in the order found."""
+    """The inconsistencies of each file, as pairs of numbers in the order in which they were found."""
 
     index_mismatches: Pairs = attrs.Factory(dict)
-    """Offset of an index entry, last offset of the batch at its position."""
+    """The offset of an index entry, and the last offset of the batch at its position."""
     time_mismatches: Pairs = attrs.Factory(dict)
-    """Timestamp of an index entry, greatest timestamp of the batch that ends with its offset."""
+    """The timestamp of an index entry, and the largest timestamp of the batch that ends at its offset."""
     times_out_of_order: Pairs = attrs.Factory(dict)
-    """Timestamp of an index entry, timestamp of the entry before."""
+    """The timestamp of an index entry, and that of the previous entry."""
     offsets_not_found: Pairs = attrs.Factory(dict)
-    """Offset of an index entry, last offset of the batch that contains it; -1 when there is none."""
+    """The offset of an index entry, and the last offset of the batch that contains it (-1 if there is none)."""
     gaps: Pairs = attrs.Factory(dict)
-    """Offsets of neighbouring records that do not follow each other."""
+    """The offsets of two adjacent records that are not consecutive."""
 
     def lines(self) -> Iterator[str]:
-        """The report. Kafka tells mismatches of the offset index with the last one first, all others in order."""
+        """Yields the report. As in Apache Kafka, offset index mismatches are listed in reverse order."""
         for path, pairs in self.index_mismatches.items():
             yield f"Mismatches in :{path}"
             yield from (f"  Index offset: {first}, log offset: {second}" for first, second in reversed(pairs))
@@ -45,5 +45,5 @@ class Findings:
 
 
 def note(pairs: Pairs, path: Path, first: int, second: int) -> None:
-    """Adds a pair to what was found in a file."""
+    """Records an inconsistency in a file."""
     pairs.setdefault(path.absolute(), []).append((first, second))

@@ -1,11 +1,11 @@
-"""The files beside a segment as lines: offset index, time index, aborted transactions, producer snapshot.
+"""Dumps the files that accompany a segment: the offset index, the time index, the transaction index and producer snapshots.
 
-The entries of the two indexes are held against the segment, and what does not fit is noted in the findings.
+The entries of the offset and time indexes are verified against the segment, and mismatches are recorded in `Findings`.
 
 Invariants
-- A tail of zeros (a preallocated file, or one that a crash left) is no entry.
+- Trailing zeros, from preallocation or a crash, are not treated as entries.
 
-Sources: the format of Apache Kafka's files; KIP-33; transcripts of Apache's tool.
+Sources: the format of Apache Kafka's files; KIP-33; transcripts of Apache Kafka's tool.
 """
 
 from __future__ import annotations
@@ -38,7 +38,7 @@ class _TimeEntry(NamedTuple):
 
 
 def dump_offset_index(path: Path, findings: Findings, *, sanity_only: bool, verify_only: bool, max_message_size: int) -> Iterator[str]:
-    """The entries, checked against the batches of the segment. `max_message_size` is how far an entry is followed into the segment."""
+    """Yields the index entries and verifies them against the segment. It reads at most `max_message_size` bytes per entry."""
     base_offset = base_offset_of(path)
     log_path = path.with_name(path.name.split(".")[0] + ".log")
     log = memoryview(map_file(log_path))
@@ -68,7 +68,7 @@ def dump_offset_index(path: Path, findings: Findings, *, sanity_only: bool, veri
 
 
 def dump_time_index(path: Path, findings: Findings, *, sanity_only: bool, verify_only: bool) -> Iterator[str]:
-    """The entries, checked against the records of the segment, which are found by way of its offset index."""
+    """Yields the index entries and verifies them against the segment's records, which it locates through the offset index."""
     base_offset = base_offset_of(path)
     log_path = path.with_name(path.name.split(".")[0] + ".log")
     log = map_file(log_path)
@@ -98,7 +98,7 @@ def dump_time_index(path: Path, findings: Findings, *, sanity_only: bool, verify
 
 
 def dump_transaction_index(path: Path) -> Iterator[str]:
-    """The aborted transactions; a torn last entry is left out."""
+    """Yields the aborted transactions. A partially written last entry is ignored."""
     data = path.read_bytes()
     for version, *numbers in _ABORTED_ENTRY.iter_unpack(data[: len(data) - len(data) % _ABORTED_ENTRY.size]):
         if version != 0:
@@ -111,7 +111,7 @@ def dump_transaction_index(path: Path) -> Iterator[str]:
 
 
 def dump_producer_snapshot(path: Path) -> Iterator[str]:
-    """What a log knew of its producers. `CorruptRecord` when the file is damaged."""
+    """Yields the producer states in a snapshot. Raises `CorruptRecord` if the file is corrupt."""
     producers = ProducerStates()
     producers.load(path.read_bytes(), 0)
     yield from (_producer_line(entry) for entry in producers.entries)
@@ -163,12 +163,12 @@ def _time_entries(data: bytes, base_offset: int) -> Iterator[_TimeEntry]:
 
 
 def base_offset_of(path: Path) -> int:
-    """The offset that a file of a log is named after; `CorruptRecord` when it is not named so."""
+    """Returns the base offset in a file name. Raises `CorruptRecord` if the name has none."""
     return number_of(path, path.name.split(".")[0])
 
 
 def number_of(path: Path, text: str) -> int:
-    """A number in the name of a file."""
+    """Parses a number that is part of a file name."""
     if not text.isdecimal():
         raise CorruptRecord(f'{path} is not named after an offset: For input string: "{text}"')
     return int(text)

@@ -1,8 +1,7 @@
-"""The files of the metadata log as lines: segments of entries, the snapshot, the vote, the voters that formatting named.
+"""Dumps the files of our metadata log: segments, the snapshot, the vote, and the initial voters.
 
-Unlike Apache Kafka's metadata log they are not made of record batches, so the lines are our own, in the manner of the segment's: one for
-every batch (a frame), and below it one for every record, as JSON with the type named as KRaft names it. The records of one entry are one
-decision: they take effect together.
+Unlike Apache Kafka's metadata log, these files do not contain record batches, so the output format is our own. It resembles a segment dump:
+one line per frame, followed by one line of JSON per record, with KRaft's type names. The records of one Raft entry take effect atomically.
 
 Sources: `raft.store` and `raft.frames` (the layout), `metadata.records`.
 """
@@ -33,13 +32,14 @@ _WORD = re.compile(r"(?<=[a-z])(?=[A-Z])")
 
 
 def is_raft_file(path: Path) -> bool:
-    """Whether a file of this name belongs to the metadata log."""
+    """Returns whether a file with this name belongs to the metadata log."""
     return path.name in _NAMES or _SEGMENT.fullmatch(path.name) is not None
 
 
 def dump_raft_file(path: Path, *, contents: bool) -> Iterator[str]:
-    """The lines of a file of the metadata log; with `contents` also what its records say. `CorruptRecord` when it is damaged as a whole,
-    `NewerFormat` when only a newer version can read it.
+    """Yields the lines for a file of the metadata log, and with `contents` also its records.
+
+    Raises `CorruptRecord` if the whole file is corrupt, or `NewerFormat` if only a newer version can read it.
     """
     data = path.read_bytes()
     if path.name == "vote":
@@ -54,7 +54,7 @@ def dump_raft_file(path: Path, *, contents: bool) -> Iterator[str]:
 
 
 def record_json(record: Record) -> dict[str, Any]:
-    """A metadata record as JSON in KRaft's manner."""
+    """Converts a metadata record to JSON in KRaft's style."""
     fields = {attribute.name: _plain(getattr(record, attribute.name)) for attribute in attrs.fields(type(record))}
     type_name = _WORD.sub("_", type(record).__name__).upper()
     return {"type": type_name, "version": 0, "data": {camel_case(name): value for name, value in fields.items()}}
@@ -111,7 +111,7 @@ def _dump_snapshot(fields: list[Any], *, contents: bool) -> Iterator[str]:
 
 
 def _voters(data: bytes) -> str:
-    """A set of voters as JSON; what is wrong with it, when it is none."""
+    """Formats a voter set as JSON, or returns an error text if it cannot be decoded."""
     try:
         voters = decode_voters(data)
     except DecodeError as error:

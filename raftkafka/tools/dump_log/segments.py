@@ -1,11 +1,12 @@
-"""A segment's file as lines: one for every batch and, with `deep`, one for every record.
+"""Dumps a log segment: one line per batch and, with `deep`, one line per record.
 
 Invariants
-- Batches are read where they lie (the file is mapped), and only the CRC looks into one whose records are not asked for.
-- A gap before the first record is told of too, as Apache's tool does: it takes the offset before it for -1.
-- A damaged batch is shown with `isvalid: false`; what cannot be a batch ends the dump, and bytes behind the last whole batch are counted.
+- The file is memory-mapped. Unless records are requested, only the CRC check reads the body of a batch.
+- Like Apache Kafka's tool, the dump assumes that offset -1 precedes the first record, so it also reports a gap before that record.
+- A corrupt batch is printed with `isvalid: false`. An invalid batch header aborts the dump. Bytes after the last complete batch are
+  counted.
 
-Sources: the format of Apache Kafka's files and transcripts of Apache's tool.
+Sources: the format of Apache Kafka's files and transcripts of Apache Kafka's tool.
 """
 
 from __future__ import annotations
@@ -38,12 +39,12 @@ from raftkafka.tools.dump_log.findings import Findings, note
 
 NO_LIMIT = 2**31 - 1
 _SMALLEST_RECORD_BYTES = 14
-"""What the oldest formats need: a smaller size cannot be that of a batch."""
+"""The minimum record size of the oldest message format. No batch can be smaller."""
 
 
 @attrs.frozen(kw_only=True)
 class SegmentView:
-    """What to show of a segment. `max_bytes` limits what is read of the file."""
+    """The options of a segment dump. `max_bytes` limits how much of the file is read."""
 
     deep: bool = False
     contents: bool = False
@@ -53,7 +54,7 @@ class SegmentView:
 
 
 def map_file(path: Path) -> Buffer:
-    """The content of a file, which is not read before it is looked at. `FileNotFoundError` and its kin."""
+    """Memory-maps a file for reading. Raises `OSError`."""
     with path.open("rb") as file:
         if not path.stat().st_size:
             return b""
@@ -61,7 +62,7 @@ def map_file(path: Path) -> Buffer:
 
 
 def whole_batches(data: Buffer, path: Path, position: int = 0) -> Iterator[tuple[int, BatchHeader]]:
-    """The position and header of every batch from `position` that lies in the data as a whole; `CorruptRecord` for what cannot be one."""
+    """Yields the position and header of each complete batch from `position` on. Raises `CorruptRecord` for an invalid header."""
     while position + HEADER_SIZE <= len(data):
         header = read_header(data, position)
         size_bytes = header.batch_length
@@ -80,7 +81,7 @@ def whole_batches(data: Buffer, path: Path, position: int = 0) -> Iterator[tuple
 
 
 def dump_segment(path: Path, view: SegmentView, findings: Findings) -> Iterator[str]:
-    """The lines of a file of batches."""
+    """Yields the lines for a file of record batches."""
     whole = map_file(path)
     data = memoryview(whole)[: view.max_bytes]
     end = 0
@@ -113,7 +114,7 @@ def _batch_line(data: Buffer, header: BatchHeader, position: int) -> str:
 
 
 def _record_line(record: Record, header: BatchHeader, view: SegmentView) -> Iterator[str]:
-    """The line of a record; what can be said of one whose content cannot be decoded is said before the error."""
+    """Yields the line for a record. If its contents cannot be decoded, it yields the record's metadata before it raises the error."""
     words: list[str] = []
     if not view.skip_record_metadata:
         names = ",".join(name for name, _ in record.headers)

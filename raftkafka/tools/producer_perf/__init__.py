@@ -1,9 +1,10 @@
-"""`kafka-producer-perf-test`: produces records as fast as it can, or at a given rate, and tells rate and latencies.
+"""`kafka-producer-perf-test`: produces records at a given rate or as fast as possible, and reports throughput and latency.
 
-Records are handed to librdkafka in batches, and a record's latency is taken by librdkafka: from the hand-over to the acknowledgement.
-Payloads of --record-size are taken in turn from a pool of random ones, where Apache's tool makes each one anew.
+The tool passes records to librdkafka in batches. librdkafka measures each latency from that call to the acknowledgement. With --record-size
+the tool cycles through a pool of random payloads, whereas Apache Kafka's tool generates each payload. `command_line.py` parses the options,
+and `stats.py` prints the results.
 
-Not implemented: the metrics of a Java client (--print-metrics prints what librdkafka counts).
+Not implemented: the metrics of a Java client (--print-metrics prints librdkafka's counters).
 """
 
 from __future__ import annotations
@@ -25,19 +26,19 @@ from raftkafka.tools.producer_perf.stats import Stats
 
 BATCH_RECORDS = 1000
 BATCHES_A_SECOND = 100
-"""At a given rate records are handed over in so many portions."""
+"""The number of batches per second that the tool passes to librdkafka when the rate is limited."""
 POOL_BYTES = 4 << 20
 READY_WITHIN_S = 1.0
 INIT_TIMEOUT_S = 60.0
 MAX_WAITING_RECORDS = 200_000
 MAX_WAITING_BYTES = 32 << 20
-"""Java's `buffer.memory`: more than that does not wait in the client."""
+"""The limit for unacknowledged bytes in the client, equal to Java's default `buffer.memory`."""
 
 _LETTERS = bytes(65 + number % 26 for number in range(256))
 
 
 def main(arguments: Sequence[str]) -> int:
-    """Runs the test; records that could not be delivered do not change the exit code, as with Apache's tool."""
+    """Runs the test. As in Apache Kafka's tool, failed deliveries do not change the exit code."""
     parser = make_parser()
     if not arguments:
         print(parser.format_help(), end="")
@@ -61,14 +62,14 @@ def main(arguments: Sequence[str]) -> int:
 
 
 def _wait_until_ready(producer: Producer, statistics: LastStatistics) -> None:
-    """librdkafka asks for its producer id half a second after its start; that is not what is measured."""
+    """Waits for the producer id. librdkafka requests it half a second after startup, and that delay must not be measured."""
     deadline = time.monotonic() + READY_WITHIN_S
     while not statistics.may_send() and time.monotonic() < deadline:
         producer.poll(0.05)
 
 
 class _Test:
-    """One run: hands batches over, takes acknowledgements, counts."""
+    """The state of one run, which sends batches and counts the acknowledgements."""
 
     def __init__(self, producer: Producer, workload: Workload) -> None:
         self.failures = 0
@@ -111,7 +112,7 @@ class _Test:
             self._steady.print_total()
 
     def _send(self, payloads: list[bytes]) -> None:
-        """Hands a batch over, after there is room for it."""
+        """Waits for room in the producer's queue, then sends a batch."""
         size_bytes = sum(map(len, payloads))
         while (waiting := len(self._producer)) > MAX_WAITING_RECORDS or (
             waiting and self._sent_bytes + size_bytes - self._acknowledged_bytes > MAX_WAITING_BYTES
@@ -126,7 +127,7 @@ class _Test:
             self._poll(0.01 if payloads else 0)
 
     def _refused(self, messages: list[dict[str, Any]]) -> list[bytes]:
-        """The payloads for which there was no room; what was refused for another reason has failed."""
+        """Returns the payloads to retry because the queue was full. Payloads with any other error count as failed."""
         again = []
         for message in messages:
             error = message.get("_error")
@@ -138,7 +139,7 @@ class _Test:
         return again
 
     def _on_delivery(self, error: KafkaError | None, message: Message) -> None:
-        """Called for every record, so it does next to nothing."""
+        """The delivery callback. It runs for every record, so it must be cheap."""
         if error is None:
             self._delivered.append(message)
         else:
@@ -155,7 +156,7 @@ class _Test:
         self._count()
 
     def _count(self) -> None:
-        """Gives what was acknowledged to the statistics."""
+        """Adds the acknowledged records to the statistics."""
         if not self._delivered:
             return
         latencies = [int(1000 * (latency or 0)) for latency in map(Message.latency, self._delivered)]
@@ -176,7 +177,7 @@ class _Test:
         self._count()
 
     def _keep_to_rate(self, started: float) -> None:
-        """Sleeps while more was sent than the rate allows."""
+        """Sleeps while the producer is ahead of the target rate."""
         rate = self._workload.throughput
         if rate < 0:
             return
@@ -186,7 +187,7 @@ class _Test:
 
 
 def _portion(workload: Workload) -> int:
-    """How many records are handed over together."""
+    """Returns the number of records to pass to librdkafka at once."""
     return BATCH_RECORDS if workload.throughput < 0 else max(1, min(BATCH_RECORDS, int(workload.throughput / BATCHES_A_SECOND)))
 
 

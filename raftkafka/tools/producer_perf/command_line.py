@@ -1,4 +1,4 @@
-"""The options of `kafka-producer-perf-test`, old names included, and the payloads and settings that follow from them."""
+"""Parses the options of `kafka-producer-perf-test`, including deprecated ones, into payloads and producer configs."""
 
 from __future__ import annotations
 
@@ -21,10 +21,10 @@ DEFAULT_TRANSACTION_MS = 3000
 
 @attrs.frozen(kw_only=True)
 class Workload:
-    """What was asked for: either `record_size`, `payloads` from a file, or `monotonic`.
+    """The parsed options. Exactly one of `record_size`, `payloads` (from a file) and `monotonic` is set.
 
-    `throughput` is in records a second, below 0 unlimited. `transaction_ms` is how long a transaction lasts; None: no transactions.
-    `settings` are the producer's, in Java's names.
+    `throughput` is in records per second, and a negative value means unlimited. `transaction_ms` is the duration of a transaction, or None
+    without transactions. `settings` are Java producer configs.
     """
 
     topic: str
@@ -41,7 +41,7 @@ class Workload:
 
 
 def make_parser() -> CommandParser:
-    """The parser of the command line."""
+    """Returns the command-line parser."""
     parser = CommandParser(
         script=SCRIPT,
         summary=(
@@ -78,7 +78,7 @@ def make_parser() -> CommandParser:
 
 
 def read_command_line(parser: CommandParser, arguments: Sequence[str]) -> Workload:
-    """Checks the options in the order of Apache's tool."""
+    """Validates the options in the same order as Apache Kafka's tool."""
     given = parser.parse_args(arguments)
     _check(given)
     payloads = () if given.payload_file is None else _read_payloads(given.payload_file, given.payload_delimiter)

@@ -1,8 +1,8 @@
-"""Latencies of a run of records, and the lines that kafka-producer-perf-test prints of them.
+"""Collects the latencies of kafka-producer-perf-test and prints its reports.
 
 Invariants
-- Latencies are whole milliseconds, as Java measures them.
-- At most `MAX_SAMPLES` of them are kept for the percentiles, evenly spread over the run.
+- Latencies are whole milliseconds, as in Java.
+- The percentiles use about `MAX_SAMPLES` latencies at most, sampled evenly over the run.
 """
 
 from __future__ import annotations
@@ -15,7 +15,7 @@ _MEBIBYTE = 1024.0 * 1024.0
 
 
 class Stats:
-    """Counts records from now on; `title` is put before "records sent" in the summary."""
+    """Statistics that start when the object is created. The summary prints `title` before "records sent"."""
 
     def __init__(self, *, expected_records: int, interval_ms: int | None, title: str = "") -> None:
         self.count = 0
@@ -30,10 +30,10 @@ class Stats:
         self._window: list[int] = []
         self._window_bytes = 0
         self.heading: str | None = None
-        """A line to be printed before the next window's."""
+        """A line to print before the next interval report."""
 
     def add(self, latencies_ms: Sequence[int], size_bytes: int) -> None:
-        """More records, in the order in which they were acknowledged; prints a line when a window has passed."""
+        """Adds records in acknowledgement order, and prints a report if an interval has passed."""
         if not latencies_ms:
             return
         self._samples += latencies_ms[-self.count % self._sampling :: self._sampling]

@@ -1,10 +1,12 @@
-"""kafka-reassign-partitions: proposes, starts, watches, cancels and lists moves of replicas between brokers and log directories.
+"""kafka-reassign-partitions: generates, executes, verifies, cancels and lists replica moves between brokers and log directories.
+
+Read `options.py`, `plan_json.py` and `cluster_state.py` first. `_ACTIONS` names the function of each action.
 
 Invariants
-- What is printed is Apache's, byte for byte; everything goes to stdout, also errors, and they end with 1.
-- A throttle that was set is removed by --verify when everything has moved, and by --cancel, unless --preserve-throttles says otherwise.
+- The output matches Apache Kafka's byte for byte. Errors also go to stdout, with exit code 1.
+- --cancel removes the throttles, and so does --verify once all moves are complete, unless --preserve-throttles is given.
 
-Not implemented: --bootstrap-controller with our own controllers, whose listener speaks no Kafka protocol.
+Not implemented: --bootstrap-controller with raftkafka's controllers, whose listener does not use the Kafka protocol.
 
 Sources: the output of Apache Kafka 4.3.1's kafka-reassign-partitions; KIP-73, KIP-113, KIP-455, KIP-860, KIP-1120.
 """

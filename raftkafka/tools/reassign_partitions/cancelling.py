@@ -1,4 +1,4 @@
-"""--cancel: stops the moves of a plan; replicas stay where they were."""
+"""--cancel: cancels the reassignments of a plan, so that the replicas stay on their original brokers and directories."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from raftkafka.tools.reassign_partitions.throttles import clear_throttles
 
 
 async def cancel(cluster: ClusterClient, options: Options) -> None:
-    """Cancels the moves of --reassignment-json-file that are under way."""
+    """Cancels the reassignments in --reassignment-json-file that are in progress."""
     timeout_ms = long_value(options, "timeout")
     plan = parse_plan(read_json_file(options.required("reassignment-json-file")))
     await _cancel_between_brokers(cluster, plan)

@@ -1,4 +1,4 @@
-"""What kafka-reassign-partitions asks a cluster: moves under way, replicas, brokers, and where replicas lie."""
+"""The queries of kafka-reassign-partitions: reassignments in progress, replica assignments, live brokers and log directories."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ from raftkafka.tools.reassign_partitions.plan_json import Replica
 
 @attrs.frozen(kw_only=True)
 class Moving:
-    """A partition whose replicas change: all of them, and which come and go."""
+    """A reassignment in progress: all current replicas of the partition, and those being added and removed."""
 
     replicas: tuple[int, ...]
     adding: tuple[int, ...]
@@ -27,14 +27,14 @@ class Moving:
 
 @attrs.frozen(kw_only=True)
 class Place:
-    """The log directory of a replica, and the one to which it moves; None where there is none."""
+    """The current and the future log directory of a replica. Each is None if it does not exist."""
 
     current: str | None = None
     future: str | None = None
 
 
 async def partition_reassignments(cluster: ClusterClient) -> dict[TopicPartition, Moving]:
-    """All moves between brokers that are under way."""
+    """Returns all reassignments between brokers that are in progress."""
     response = await cluster.ask_controller(ListPartitionReassignmentsRequest(topics=None))
     raise_refusal(response.error_code, response.error_message)
     return {
@@ -47,7 +47,7 @@ async def partition_reassignments(cluster: ClusterClient) -> dict[TopicPartition
 
 
 async def known_replicas(cluster: ClusterClient, topics: Iterable[str]) -> dict[str, dict[TopicPartition, tuple[int, ...]]]:
-    """The replicas of the partitions of each topic that exists."""
+    """Returns the replica assignment of each given topic that exists."""
     names = list(dict.fromkeys(topics))
     if not names:
         return {}
@@ -62,7 +62,7 @@ async def known_replicas(cluster: ClusterClient, topics: Iterable[str]) -> dict[
 
 
 async def replicas_of_topics(cluster: ClusterClient, topics: Sequence[str]) -> dict[TopicPartition, tuple[int, ...]]:
-    """The replicas of all partitions of topics that must exist."""
+    """Returns the replicas of all partitions of the topics. Raises `JavaError` if a topic does not exist."""
     known = await known_replicas(cluster, topics)
     for topic in topics:
         if topic not in known:
@@ -71,7 +71,7 @@ async def replicas_of_topics(cluster: ClusterClient, topics: Sequence[str]) -> d
 
 
 async def replicas_of_partitions(cluster: ClusterClient, partitions: Sequence[TopicPartition]) -> dict[TopicPartition, tuple[int, ...]]:
-    """The replicas of partitions that must exist."""
+    """Returns the replicas of the partitions. Raises `JavaError` if a partition does not exist."""
     known = await replicas_of_topics(cluster, list(dict.fromkeys(partition.topic for partition in partitions)))
     missing = [partition for partition in partitions if partition not in known]
     if missing:
@@ -81,12 +81,12 @@ async def replicas_of_partitions(cluster: ClusterClient, partitions: Sequence[To
 
 
 async def live_brokers(cluster: ClusterClient) -> list[int]:
-    """The ids of the brokers that are alive."""
+    """Returns the ids of the live brokers."""
     return [broker.node_id for broker in await cluster.brokers()]
 
 
 async def places(cluster: ClusterClient, replicas: Iterable[Replica]) -> dict[Replica, Place]:
-    """Where replicas lie, as their brokers say; a replica of a broker that is not alive lies nowhere."""
+    """Returns the log directories of replicas, as their brokers report them. A replica on a broker that is down has none."""
     by_broker: dict[int, list[Replica]] = {}
     for replica in replicas:
         by_broker.setdefault(replica.broker_id, []).append(replica)
@@ -108,7 +108,7 @@ async def places(cluster: ClusterClient, replicas: Iterable[Replica]) -> dict[Re
 
 
 async def current_directories(cluster: ClusterClient, replicas: Iterable[Replica]) -> dict[Replica, str]:
-    """The log directories of replicas, of those that have one."""
+    """Returns the current log directory of each replica that has one."""
     return {replica: place.current for replica, place in (await places(cluster, replicas)).items() if place.current is not None}
 
 

@@ -1,4 +1,4 @@
-"""Moves of replicas between the log directories of their broker: started, and how far they are."""
+"""Starts and monitors moves of replicas between the log directories of a broker."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ _RETRY_S = 0.1
 
 
 class Progress(enum.Enum):
-    """How far a move is."""
+    """The state of a move between log directories."""
 
     NOT_FOUND = "the replica lies in no directory that works"
     ACTIVE = "a copy is being made"
@@ -29,7 +29,7 @@ class Progress(enum.Enum):
 
 @attrs.frozen(kw_only=True)
 class DirectoryMove:
-    """A replica, where it should lie, and where it lies."""
+    """A replica with its target log directory and its actual location."""
 
     replica: Replica
     target: str
@@ -45,11 +45,11 @@ class DirectoryMove:
 
     @property
     def is_done(self) -> bool:
-        """Whether nothing more will happen."""
+        """Whether the replica exists and is no longer moving."""
         return self.progress in (Progress.COMPLETED, Progress.NOT_MOVING)
 
     def describe(self) -> str:
-        """One sentence for a person."""
+        """Returns the status line that --verify prints."""
         name = f"Partition {self.replica.topic}-{self.replica.partition}"
         broker_id = self.replica.broker_id
         match self.progress:
@@ -69,13 +69,13 @@ class DirectoryMove:
 
 
 async def directory_moves(cluster: ClusterClient, targets: Mapping[Replica, str]) -> list[DirectoryMove]:
-    """How far the moves to these directories are, by broker, topic and partition."""
+    """Returns the state of the moves to these directories, sorted by broker, topic and partition."""
     found = await places(cluster, targets)
     return [DirectoryMove(replica=replica, target=targets[replica], place=found[replica]) for replica in sorted(targets)]
 
 
 async def start_directory_moves(cluster: ClusterClient, targets: Mapping[Replica, str], *, timeout_ms: int) -> None:
-    """Starts the moves; a replica that its broker does not have yet is tried again until the time is over."""
+    """Starts the moves. If a broker does not have a replica yet, the tool retries until the timeout."""
     deadline = trio.current_time() + timeout_ms / 1000
     pending = dict(targets)
     while True:
@@ -94,7 +94,7 @@ async def start_directory_moves(cluster: ClusterClient, targets: Mapping[Replica
 
 
 async def _start(cluster: ClusterClient, targets: Mapping[Replica, str]) -> list[Replica]:
-    """The replicas whose moves have started; `Failed` when a broker refuses one for good."""
+    """Returns the replicas whose moves have started. Raises `Failed` for an error that is not retriable."""
     by_broker: dict[int, dict[str, AlterReplicaLogDir]] = {}
     for replica, path in targets.items():
         directory = by_broker.setdefault(replica.broker_id, {}).setdefault(path, AlterReplicaLogDir(path=path, topics=[]))

@@ -1,4 +1,4 @@
-"""--execute: starts the moves of a plan, throttled if asked for."""
+"""--execute: starts the reassignments of a plan, optionally with a throttle."""
 
 from __future__ import annotations
 
@@ -37,7 +37,7 @@ _TIMEOUT_MS = 60_000
 
 
 async def execute(cluster: ClusterClient, options: Options) -> None:
-    """Starts the moves of --reassignment-json-file; prints first how to go back."""
+    """Prints the current assignment for a rollback, then starts the reassignments in --reassignment-json-file."""
     text = read_json_file(options.required("reassignment-json-file"))
     between_brokers, between_directories, timeout_ms = (
         long_value(options, name) for name in ("throttle", "replica-alter-log-dirs-throttle", "timeout")
@@ -63,7 +63,7 @@ async def execute(cluster: ClusterClient, options: Options) -> None:
 async def alter_reassignments(
     cluster: ClusterClient, targets: Mapping[TopicPartition, Sequence[int] | None], *, may_change_factor: bool = True
 ) -> dict[TopicPartition, str]:
-    """Asks for these replicas; None cancels a move. The reasons of those that were refused."""
+    """Requests these replica sets, where None cancels a reassignment. Returns the error message of each rejected partition."""
     topics: dict[str, ReassignableTopic] = {}
     for (topic, number), replicas in targets.items():
         entry = topics.setdefault(topic, ReassignableTopic(name=topic, partitions=[]))

@@ -1,11 +1,11 @@
-"""The two ways in which kafka-reassign-partitions says that it cannot go on; both on stdout, both with exit code 1."""
+"""The two exceptions of kafka-reassign-partitions. Both are printed to stdout, and both give exit code 1."""
 
 from __future__ import annotations
 
 
 class Failed(Exception):
-    """An error, printed with `Error: ` before it."""
+    """An error that is printed with the prefix `Error: `."""
 
 
 class Terse(Exception):
-    """A refusal that is printed as it is."""
+    """An error that is printed without a prefix, like Apache Kafka's TerseException."""

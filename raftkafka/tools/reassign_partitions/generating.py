@@ -1,4 +1,4 @@
-"""--generate: new replicas for topics, placed over the brokers as a controller places those of new topics."""
+"""--generate: proposes a replica assignment with the placement algorithm that the controller uses for new topics."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ from raftkafka.tools.reassign_partitions.plan_json import Replica, parse_brokers
 
 
 async def generate(cluster: ClusterClient, options: Options) -> None:
-    """Prints the replicas of the topics as they are, to go back to, and as they could be."""
+    """Prints the current assignment of the topics, for a rollback, and the proposed one."""
     text = read_json_file(options.required("topics-to-move-json-file"))
     chosen = parse_brokers(options.required("broker-list"))
     topics = parse_topics(text)

@@ -1,4 +1,4 @@
-"""--list: the moves between brokers that are under way."""
+"""--list: prints the reassignments between brokers that are in progress."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from raftkafka.tools.reassign_partitions.cluster_state import partition_reassign
 
 
 async def list_reassignments(cluster: ClusterClient, _: Options) -> None:
-    """Prints the moves that are under way."""
+    """Prints the reassignments in progress."""
     moving = await partition_reassignments(cluster)
     if not moving:
         print("No partition reassignments found.")

@@ -1,4 +1,4 @@
-"""The options of kafka-reassign-partitions, and which of them belong to which action."""
+"""The options of kafka-reassign-partitions, and the options that each action requires or permits."""
 
 from __future__ import annotations
 
@@ -89,7 +89,7 @@ _PERMITTED = {
 
 
 def check(options: Options) -> str:
-    """The action; `UsageError` when the options do not go together."""
+    """Returns the action. Raises `UsageError` for an invalid option combination."""
     actions = [action for action in ACTIONS if options.has(action)]
     if len(actions) != 1:
         raise UsageError(f"Command must include exactly one action: {', '.join(f'--{action}' for action in ACTIONS)}")
@@ -106,7 +106,7 @@ def check(options: Options) -> str:
 
 
 def long_value(options: Options, name: str) -> int:
-    """The number that an option has; `Failed` when it is none, since Apache's tool reads it only when it needs it."""
+    """Returns an option's 64-bit value. An invalid one raises `Failed`, because Apache Kafka's tool parses it only on use."""
     try:
         number = options.number(name, bits=64)
     except UsageError as error:

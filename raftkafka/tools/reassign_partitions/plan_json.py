@@ -1,4 +1,4 @@
-"""The JSON of kafka-reassign-partitions: which replicas partitions shall have, and which topics are to be moved.
+"""Reads and writes the JSON files of kafka-reassign-partitions: the reassignment plan, and the list of topics to move.
 
 `{"version":1,"partitions":[{"topic":"foo","partition":0,"replicas":[1,2],"log_dirs":["any","/data"]}]}`
 `{"version":1,"topics":[{"topic":"foo"}]}`
@@ -24,7 +24,7 @@ _VERSION = 1
 
 
 class Replica(NamedTuple):
-    """A replica; sorted as Apache's tool sorts them, by broker first."""
+    """A replica. As in Apache Kafka's tool, replicas sort by broker first."""
 
     broker_id: int
     topic: str
@@ -36,14 +36,14 @@ class Replica(NamedTuple):
 
 @attrs.frozen(kw_only=True)
 class Plan:
-    """What a file asks for: the replicas of each partition as often as it is named, and the log directory of some replicas."""
+    """A parsed plan: the target replicas of each partition entry, including duplicates, and the requested log directories."""
 
     partitions: tuple[tuple[TopicPartition, tuple[int, ...]], ...]
     log_dirs: Mapping[Replica, str]
 
 
 def read_json_file(path: str) -> str:
-    """The text of a file."""
+    """Returns the text of a file. Raises `Failed` if it cannot be read."""
     try:
         return read_text_file(path)
     except OSError:
@@ -53,7 +53,7 @@ def read_json_file(path: str) -> str:
 
 
 def parse_plan(text: str) -> Plan:
-    """The plan of a text; partitions may be named twice, which only --execute minds."""
+    """Parses a plan. Duplicate partitions are allowed here, and only --execute rejects them."""
     document = _document(text, "The reassignment is not valid JSON")
     partitions = []
     log_dirs: dict[Replica, str] = {}
@@ -74,7 +74,7 @@ def parse_plan(text: str) -> Plan:
 
 
 def check_executable(plan: Plan) -> dict[TopicPartition, tuple[int, ...]]:
-    """The replicas of each partition; `Failed` when a partition has none, or something is named twice."""
+    """Returns the target replicas of each partition. Raises `Failed` for an empty list, or a duplicate partition or replica."""
     if not plan.partitions:
         raise Failed("Partition reassignment list cannot be empty")
     if any(not replicas for _, replicas in plan.partitions):
@@ -94,7 +94,7 @@ def check_executable(plan: Plan) -> dict[TopicPartition, tuple[int, ...]]:
 
 
 def parse_topics(text: str) -> list[str]:
-    """The topics of --topics-to-move-json-file."""
+    """Parses the contents of --topics-to-move-json-file."""
     document = _document(text, None)
     topics = [_field(entry, "topic", str) for entry in _entries(document, "topics")]
     named_twice = repeated(topics)
@@ -105,7 +105,7 @@ def parse_topics(text: str) -> list[str]:
 
 
 def parse_brokers(text: str) -> list[int]:
-    """The brokers of --broker-list."""
+    """Parses the value of --broker-list."""
     brokers = []
     for part in text.split(","):
         try:
@@ -119,7 +119,7 @@ def parse_brokers(text: str) -> list[int]:
 
 
 def plan_as_json(replicas: Mapping[TopicPartition, Sequence[int]], log_dirs: Mapping[Replica, str]) -> str:
-    """A plan as a file for --reassignment-json-file has it."""
+    """Formats a plan in the JSON format of --reassignment-json-file."""
     partitions = [
         {
             "topic": each.topic,

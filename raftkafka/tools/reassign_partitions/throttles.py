@@ -1,4 +1,4 @@
-"""How fast replicas may move: settings of the brokers and topics that take part, set by --execute and removed when all is done.
+"""Replication throttles. --execute sets them as broker and topic configs, and --verify or --cancel removes them.
 
 Sources: KIP-73; the keys of Apache Kafka 4.3.
 """
@@ -26,7 +26,7 @@ _SET, _DELETE = 0, 1
 
 @attrs.frozen(kw_only=True)
 class Move:
-    """From which brokers a partition is copied, and to which."""
+    """The source and destination brokers of a partition's reassignment."""
 
     sources: tuple[int, ...]
     destinations: tuple[int, ...]
@@ -37,7 +37,7 @@ def proposed_moves(
     proposed: Mapping[TopicPartition, Sequence[int]],
     current: Mapping[TopicPartition, Sequence[int]],
 ) -> dict[TopicPartition, Move]:
-    """All moves that will be under way when the proposed ones have begun."""
+    """Returns all moves that will be in progress once the proposed ones have started."""
     moves = {
         partition: Move(sources=tuple(each for each in state.replicas if each not in state.adding), destinations=state.adding)
         for partition, state in moving.items()
@@ -49,7 +49,7 @@ def proposed_moves(
 
 
 async def throttle_moves(cluster: ClusterClient, moves: Mapping[TopicPartition, Move], bytes_per_second: int) -> None:
-    """Throttles the replicas that are copied, on the brokers that take part."""
+    """Throttles the replicas that are copied, on their source and destination brokers."""
     leaders: dict[str, list[str]] = {}
     followers: dict[str, list[str]] = {}
     for (topic, partition), move in moves.items():
@@ -75,7 +75,7 @@ async def throttle_log_dirs(cluster: ClusterClient, brokers: Iterable[int], byte
 
 
 async def clear_throttles(cluster: ClusterClient, partitions: Sequence[tuple[TopicPartition, Sequence[int]]]) -> None:
-    """Removes every throttle of every broker that is alive or named, and of the topics that are named."""
+    """Removes all throttles from the live brokers, and from the brokers and topics in the plan."""
     named = [broker_id for _, replicas in partitions for broker_id in replicas]
     brokers = in_hash_map_order([*await live_brokers(cluster), *named], integer_hash)
     print(f"Clearing broker-level throttles on broker{_plural(brokers)} {','.join(map(str, brokers))}")
@@ -91,7 +91,7 @@ def _plural(values: Sequence[object]) -> str:
 
 
 async def _change_brokers(cluster: ClusterClient, brokers: Sequence[int], values: Mapping[str, str | None]) -> None:
-    """Each broker is told itself, since only it may check its settings."""
+    """Sends the change to each broker directly, because only that broker can validate its configs."""
     alive = await live_brokers(cluster)
     for broker_id in brokers:
         if broker_id not in alive:

@@ -1,4 +1,4 @@
-"""--verify: whether the moves of a plan are done; when nothing moves any more, the throttles are removed."""
+"""--verify: reports the progress of a plan, and removes the throttles once no reassignment is in progress."""
 
 from __future__ import annotations
 

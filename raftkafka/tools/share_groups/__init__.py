@@ -1,8 +1,10 @@
-"""kafka-share-groups: lists, describes and deletes share groups, resets and deletes their offsets.
+"""kafka-share-groups: lists, describes and deletes share groups, and resets and deletes their offsets.
+
+Read `options.py` and `groups.py` first. `main` calls the function of each action.
 
 Invariants
-- Tables and their order are Apache's, byte for byte.
-- A command that fails says why on stdout and ends with 0, as Apache's tool does; wrong usage goes to stderr and ends with 1.
+- Tables and their order match Apache Kafka's byte for byte.
+- As in Apache Kafka's tool, a failed command prints the reason to stdout and exits with 0. A usage error goes to stderr and exits with 1.
 - Offsets are changed only while the group has no members, and reset only with --execute.
 
 Sources: the output of Apache Kafka 4.3.1's kafka-share-groups; KIP-932, KIP-1226.

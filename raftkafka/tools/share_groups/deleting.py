@@ -1,4 +1,4 @@
-"""--delete and --delete-offsets: whole share groups, or where they are in some topics."""
+"""--delete and --delete-offsets: delete share groups, or their offsets for some topics."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from raftkafka.tools.tables import padded
 
 
 async def delete_groups(cluster: ClusterClient, options: Options) -> None:
-    """Deletes the groups, and says of each whether it was."""
+    """Deletes the groups and prints the result for each."""
     known = {group.group_id: group for group in await share_groups(cluster)}
     names = list(known) if options.has("all-groups") else list(dict.fromkeys(options.texts("group")))
     failed: dict[str, str] = {}
@@ -41,7 +41,7 @@ async def delete_groups(cluster: ClusterClient, options: Options) -> None:
 
 
 async def delete_offsets(cluster: ClusterClient, options: Options) -> None:
-    """Forgets where a group is in the topics, and says of each whether that was done."""
+    """Deletes a group's offsets for the topics, and prints the result for each topic."""
     group_id, topics = options.required("group"), list(dict.fromkeys(options.texts("topic")))
     request = DeleteShareGroupOffsetsRequest(
         group_id=group_id, topics=[DeleteShareGroupOffsetsRequestTopic(topic_name=topic) for topic in topics]

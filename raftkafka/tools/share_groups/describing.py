@@ -1,4 +1,4 @@
-"""--describe: where share groups are and how much is left, their members, or their state."""
+"""--describe: prints the start offsets and lag of share groups, their members, or their state."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ _COORDINATOR_WIDTH = 25
 
 
 async def describe(cluster: ClusterClient, options: Options) -> None:
-    """Prints the groups that the options name, in the order of their names."""
+    """Prints the selected groups, sorted by name."""
     names = [group.group_id for group in await share_groups(cluster)] if options.has("all-groups") else options.texts("group")
     groups = [await described_group(cluster, name) for name in sorted(dict.fromkeys(names))]
     verbose = options.has("verbose")
@@ -40,7 +40,7 @@ async def describe(cluster: ClusterClient, options: Options) -> None:
 
 
 async def group_offsets(cluster: ClusterClient, group_id: str) -> DescribeShareGroupOffsetsResponseGroup:
-    """Where a group begins in each partition that it has read."""
+    """Returns the group's start offset in each partition for which it has state."""
     asked = DescribeShareGroupOffsetsRequestGroup(group_id=group_id, topics=None)
     response = await cluster.ask_coordinator(group_id, DescribeShareGroupOffsetsRequest(groups=[asked]))
     found: DescribeShareGroupOffsetsResponseGroup = response.groups[0]
@@ -49,7 +49,7 @@ async def group_offsets(cluster: ClusterClient, group_id: str) -> DescribeShareG
 
 
 def _has_members(group: DescribedGroup) -> bool:
-    """Says when it has none."""
+    """Returns whether the group has members, and prints a warning if it has none."""
     if group.group_state == EMPTY:
         sys.stdout.flush()
         print(f"\nShare group '{group.group_id}' has no active members.", file=sys.stderr)

@@ -1,4 +1,4 @@
-"""What a cluster knows of its share groups, and --list."""
+"""Queries a cluster for its share groups, and implements --list."""
 
 from __future__ import annotations
 
@@ -19,12 +19,12 @@ WIDTH = 15
 
 
 async def share_groups(cluster: ClusterClient, *, states: Sequence[str] = ()) -> list[ListedGroup]:
-    """The share groups of all coordinators, in the order in which Apache's tools show them."""
+    """Returns the share groups of all coordinators, in the order of Apache Kafka's tools."""
     return await all_groups(cluster, states=states, types=("Share",))
 
 
 async def described_group(cluster: ClusterClient, group_id: str) -> DescribedGroup:
-    """A group with its members; raises what its coordinator refuses."""
+    """Returns a group with its members. Raises `CommandFailed` if the coordinator returns an error."""
     response = await cluster.ask_coordinator(group_id, ShareGroupDescribeRequest(group_ids=[group_id]))
     group: DescribedGroup = response.groups[0]
     raise_for(group.error_code, group.error_message)
@@ -32,7 +32,7 @@ async def described_group(cluster: ClusterClient, group_id: str) -> DescribedGro
 
 
 def wanted_states(options: Options) -> list[str]:
-    """The states that --list asks for; `UsageError` when one is none."""
+    """Returns the state filter of --list. Raises `UsageError` for an unknown state."""
     text = options.text("state") if options.has("list") else None
     by_lower = {state.lower(): state for state in STATES}
     given = [part.strip().lower() for part in text.split(",")] if text else []

@@ -1,4 +1,4 @@
-"""The options of kafka-share-groups, and which of them go together."""
+"""The options of kafka-share-groups and their valid combinations."""
 
 from __future__ import annotations
 
@@ -57,7 +57,7 @@ PARSER = OptionParser(
 
 
 def check(options: Options) -> None:
-    """`UsageError` when the options do not go together."""
+    """Raises `UsageError` for an invalid option combination."""
     for name in ("members", "offsets", "state", "verbose"):
         if options.has(name) and not options.has("describe") and not (name == "state" and options.has("list")):
             raise UsageError(f"Option(s) [{name}] are unavailable given other options on the command line")

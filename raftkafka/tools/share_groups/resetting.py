@@ -1,4 +1,4 @@
-"""--reset-offsets: the plan, and its execution."""
+"""--reset-offsets: computes and sets new start offsets for a share group."""
 
 from __future__ import annotations
 
@@ -24,11 +24,11 @@ from raftkafka.tools.tables import padded
 
 
 class GroupHasMembers(Exception):
-    """The offsets of a group are changed only while nobody is in it."""
+    """The group has members, so its offsets cannot be changed."""
 
 
 async def reset_offsets(cluster: ClusterClient, options: Options) -> None:
-    """Prints the plan; carries it out first with --execute."""
+    """Prints the plan. With --execute it sets the new offsets first."""
     group_id = options.required("group")
     known = {group.group_id: group for group in await share_groups(cluster)}
     if group_id in known and known[group_id].group_state != EMPTY:

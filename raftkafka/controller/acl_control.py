@@ -41,7 +41,7 @@ def matches(wanted: AclFilter, acl: Acl) -> bool:
     """Returns whether the filter matches the ACL. The pattern type MATCH finds every ACL that applies to the resource name."""
     return (
         wanted.resource_type_filter in (AclResource.ANY, acl.resource_type)
-        and _names(wanted, acl)
+        and _matches_name(wanted, acl)
         and wanted.principal_filter in (None, acl.principal)
         and wanted.host_filter in (None, acl.host)
         and wanted.operation in (Operation.ANY, acl.operation)
@@ -80,7 +80,7 @@ def decide_create_acls(image: MetadataImage, request: CreateAclsRequest) -> Deci
         if acl not in image.acls.rules:
             records.append(AclRecord(acl=acl))
     records = list(dict.fromkeys(records))
-    return Decision(reply=CreateAclsResponse(results=results), records=records, observed=[_told(each) for each in records])
+    return Decision(reply=CreateAclsResponse(results=results), records=records, observed=[_event(each) for each in records])
 
 
 def decide_delete_acls(image: MetadataImage, request: DeleteAclsRequest) -> Decision:
@@ -98,7 +98,7 @@ def decide_delete_acls(image: MetadataImage, request: DeleteAclsRequest) -> Deci
     if len(removed) > MAX_REMOVED:
         raise ApiError(ErrorCode.INVALID_REQUEST, f"Cannot remove more than {MAX_REMOVED} acls in a single delete operation.")
     records = [AclRecord(acl=acl, present=False) for acl in removed]
-    return Decision(reply=DeleteAclsResponse(filter_results=results), records=records, observed=[_told(each) for each in records])
+    return Decision(reply=DeleteAclsResponse(filter_results=results), records=records, observed=[_event(each) for each in records])
 
 
 def acl_text(acl: Acl) -> str:
@@ -110,11 +110,11 @@ def acl_text(acl: Acl) -> str:
     return f"{acl.principal} {verb} {Operation(acl.operation).name} {what}{where}"
 
 
-def _told(record: AclRecord) -> Observed:
+def _event(record: AclRecord) -> Observed:
     return observed("acl-changed", rule=acl_text(record.acl), change="added" if record.present else "removed")
 
 
-def _names(wanted: AclFilter, acl: Acl) -> bool:
+def _matches_name(wanted: AclFilter, acl: Acl) -> bool:
     name, pattern = wanted.resource_name_filter, wanted.pattern_type_filter
     if pattern not in (Pattern.ANY, Pattern.MATCH, acl.pattern):
         return False
@@ -128,27 +128,27 @@ def _names(wanted: AclFilter, acl: Acl) -> bool:
 def _checked(creation: AclCreation) -> Acl:
     kind, name, pattern = creation.resource_type, creation.resource_name, creation.resource_pattern_type
     if kind not in set(AclResource) or kind <= AclResource.ANY:
-        raise _refused(f"Invalid resourceType {kind}")
+        raise _error(f"Invalid resourceType {kind}")
     if pattern not in (Pattern.LITERAL, Pattern.PREFIXED):
-        raise _refused(f"Invalid patternType {Pattern(pattern).name if pattern in set(Pattern) else pattern}")
+        raise _error(f"Invalid patternType {Pattern(pattern).name if pattern in set(Pattern) else pattern}")
     if creation.operation not in set(Operation) or creation.operation <= Operation.ANY:
-        raise _refused(f"Invalid operation {creation.operation}")
+        raise _error(f"Invalid operation {creation.operation}")
     if creation.permission_type not in (Permission.DENY, Permission.ALLOW):
-        raise _refused(f"Invalid permissionType {creation.permission_type}")
+        raise _error(f"Invalid permissionType {creation.permission_type}")
     if not name:
-        raise _refused("Resource name should not be empty")
+        raise _error("Resource name should not be empty")
     if kind == AclResource.CLUSTER and name != CLUSTER_NAME:
-        raise _refused(f"The only valid name for the CLUSTER resource is {CLUSTER_NAME}")
+        raise _error(f"The only valid name for the CLUSTER resource is {CLUSTER_NAME}")
     if ":" not in creation.principal:
-        raise _refused(
+        raise _error(
             f"Could not parse principal from `{creation.principal}` (no colon is present separating the principal type from the name)"
         )
     if not creation.host:
-        raise _refused("Host should not be empty")
+        raise _error("Host should not be empty")
     return Acl(kind, name, pattern, creation.principal, creation.host, creation.operation, creation.permission_type)
 
 
-def _refused(reason: str) -> ApiError:
+def _error(reason: str) -> ApiError:
     return ApiError(ErrorCode.INVALID_REQUEST, reason)
 
 

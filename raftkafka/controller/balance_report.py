@@ -47,7 +47,7 @@ def _response(view: LoadView, plan: BalanceRound, balancer: Balancer, now_ms: in
         error_code=0,
         error_message=None,
         strategy=balancer.strategy.value,
-        settled=view.is_settled,
+        settled=view.has_enough_reports,
         verdict=plan.verdict,
         brokers=_brokers(view, plan),
         moves=[_move(each) for each in plan.moves],

@@ -21,9 +21,9 @@ from collections.abc import Mapping, Sequence
 import attrs
 
 from raftkafka.base.ids import NodeId, PartitionKey
-from raftkafka.controller.leader_balance import AwayLeader
+from raftkafka.controller.auto_reassignment import throttle_conflict, why_no_move
 from raftkafka.controller.load_balance import (
-    WAVER,
+    HYSTERESIS,
     BalanceLimits,
     LeaderMove,
     LoadedPartition,
@@ -31,12 +31,12 @@ from raftkafka.controller.load_balance import (
     mean_load,
     plan_leaders,
 )
-from raftkafka.controller.load_view import UNMOVED_TOPICS, LoadView
-from raftkafka.controller.own_moves import why_no_move, why_not_this
-from raftkafka.controller.replica_cooling import cool
+from raftkafka.controller.load_view import PINNED_TOPICS, LoadView
+from raftkafka.controller.preferred_leaders import DisplacedLeader
+from raftkafka.controller.replica_offloading import plan_offloading
 from raftkafka.controller.replica_plan import PlacedBroker, PlacedPartition, ReplicaMove
 
-MAX_HOME = 1_000
+MAX_PREFERRED_ELECTIONS = 1_000
 """The maximum number of preferred leader elections for idle partitions in one decision."""
 REPLICA_MIN_GAIN = 0.10
 """A replica move copies data, so it must lower the higher of the two brokers' loads by at least this fraction of the mean."""
@@ -74,35 +74,35 @@ class BalanceRound:
     after: Mapping[NodeId, float]
     verdict: str
     shifting: frozenset[PartitionKey] = frozenset()
-    more_go_home: bool = False
+    has_more_elections: bool = False
     """Whether the limit per decision was reached, so that more preferred leader elections may be pending."""
     replica_move: ReplicaMove | None = None
     """The replica move, if there is one. A round with a replica move has no other moves."""
 
 
-def plan_home(view: LoadView, away: Sequence[AwayLeader]) -> BalanceRound:
+def plan_preferred_elections(view: LoadView, away: Sequence[DisplacedLeader]) -> BalanceRound:
     """Plans preferred leader elections for these partitions regardless of load, up to the limit per decision."""
     loads = broker_loads(view.brokers, view.partitions, view.rest)
-    left_over, away = away[MAX_HOME:], away[:MAX_HOME]
-    moves = tuple(_home_move(view, each, "") for each in away)
-    targets = {each.key: each.home for each in away}
+    left_over, away = away[MAX_PREFERRED_ELECTIONS:], away[:MAX_PREFERRED_ELECTIONS]
+    moves = tuple(_preferred_move(view, each, "") for each in away)
+    targets = {each.key: each.preferred for each in away}
     after = broker_loads(view.brokers, _led_by(view.partitions, targets), view.rest)
     verdict = "every partition that should is led by its first replica" if not moves else "the first replicas of these can lead again"
-    return BalanceRound(moves=moves, before=loads, after=after, verdict=verdict, more_go_home=bool(left_over))
+    return BalanceRound(moves=moves, before=loads, after=after, verdict=verdict, has_more_elections=bool(left_over))
 
 
-def plan_round(view: LoadView, away: Sequence[AwayLeader], limits: BalanceLimits, *, spreads: bool = True) -> BalanceRound:
+def plan_round(view: LoadView, away: Sequence[DisplacedLeader], limits: BalanceLimits, *, spreads: bool = True) -> BalanceRound:
     """Moves leadership back to preferred replicas where the load allows it. Then, if `spreads` is set, moves leaders to even
     out the load.
     """
     before = broker_loads(view.brokers, view.partitions, view.rest)
     loads = dict(before)
-    homes = _homes_within(view, away, limits, loads)
-    targets = {each.key: each.home for each in away if each.key in homes}
-    shifting = [each.key for each in view.partitions if each.key in homes]
+    returning = _preferred_within_limits(view, away, limits, loads)
+    targets = {each.key: each.preferred for each in away if each.key in returning}
+    shifting = [each.key for each in view.partitions if each.key in returning]
     left = attrs.evolve(limits, max_moves=max(limits.max_moves - len(shifting), 0) if spreads else 0)
     plan = plan_leaders(view.brokers, _led_by(view.partitions, targets), left, fixed=view.rest, racks=view.racks)
-    moves = [_home_move(view, each, homes[each.key]) for each in away if each.key in homes]
+    moves = [_preferred_move(view, each, returning[each.key]) for each in away if each.key in returning]
     moves += [_load_move(view, each, before) for each in plan.moves]
     return BalanceRound(
         moves=tuple(moves),
@@ -110,7 +110,7 @@ def plan_round(view: LoadView, away: Sequence[AwayLeader], limits: BalanceLimits
         after=plan.after,
         verdict=plan.verdict,
         shifting=frozenset((*shifting, *(each.key for each in plan.moves))),
-        more_go_home=len(homes) >= MAX_HOME,
+        has_more_elections=len(returning) >= MAX_PREFERRED_ELECTIONS,
     )
 
 
@@ -135,15 +135,15 @@ def plan_replica(view: LoadView, plan: BalanceRound, limits: BalanceLimits) -> B
             leader=each.leader,
             size=view.size_of(each.key),
             load=each.load,
-            resting=each.resting or view.topic_name(each.key) in UNMOVED_TOPICS,
+            pinned=each.pinned or view.topic_name(each.key) in PINNED_TOPICS,
         )
         for each in view.partitions
     ]
-    cooled = cool(brokers, partitions, attrs.evolve(limits, min_gain=max(limits.min_gain, REPLICA_MIN_GAIN)))
-    if not cooled.moves:
-        return without(cooled.verdict)
-    move = cooled.moves[0]
-    refused = why_not_this(view.image, move)
+    offloading = plan_offloading(brokers, partitions, attrs.evolve(limits, min_gain=max(limits.min_gain, REPLICA_MIN_GAIN)))
+    if not offloading.moves:
+        return without(offloading.verdict)
+    move = offloading.moves[0]
+    refused = throttle_conflict(view.image, move)
     if refused:
         return without(refused)
     planned = PlannedMove(
@@ -155,60 +155,62 @@ def plan_replica(view: LoadView, plan: BalanceRound, limits: BalanceLimits) -> B
         replicas_after=move.new_replicas,
         why=f"{plan.verdict}; {move.why}",
     )
-    after = {node_id: cooled.after[node_id].load + view.rest[node_id] for node_id in view.brokers}
-    return attrs.evolve(plan, moves=(planned,), after=after, shifting=frozenset((move.key,)), verdict=cooled.verdict, replica_move=move)
+    after = {node_id: offloading.after[node_id].load + view.rest[node_id] for node_id in view.brokers}
+    return attrs.evolve(plan, moves=(planned,), after=after, shifting=frozenset((move.key,)), verdict=offloading.verdict, replica_move=move)
 
 
-def away_under_load(view: LoadView) -> list[AwayLeader]:
+def displaced_with_traffic(view: LoadView) -> list[DisplacedLeader]:
     """Returns the partitions with traffic that could return to their preferred leader now."""
     found = []
     for each in view.partitions:
-        if each.leader != each.replicas[0] and each.replicas[0] in each.candidates and not each.resting:
+        if each.leader != each.replicas[0] and each.replicas[0] in each.candidates and not each.pinned:
             partition = view.image.partition(each.key)
             assert partition is not None
-            found.append(AwayLeader(key=each.key, partition=partition))
+            found.append(DisplacedLeader(key=each.key, partition=partition))
     return found
 
 
-def _homes_within(view: LoadView, away: Sequence[AwayLeader], limits: BalanceLimits, loads: dict[NodeId, float]) -> dict[PartitionKey, str]:
+def _preferred_within_limits(
+    view: LoadView, away: Sequence[DisplacedLeader], limits: BalanceLimits, loads: dict[NodeId, float]
+) -> dict[PartitionKey, str]:
     """Returns the partitions that may return to their preferred leader, each with a note on the resulting load, and updates `loads`.
 
     Idle partitions may always return.
     """
     loaded = {each.key: each for each in view.partitions}
-    homes = {each.key: "" for each in [each for each in away if each.key not in loaded][:MAX_HOME]}
-    going = [loaded[each.key] for each in away if each.key in loaded and not loaded[each.key].resting]
-    if not going:
-        return homes
+    returning = {each.key: "" for each in [each for each in away if each.key not in loaded][:MAX_PREFERRED_ELECTIONS]}
+    moving = [loaded[each.key] for each in away if each.key in loaded and not loaded[each.key].pinned]
+    if not moving:
+        return returning
     mean = mean_load(loads)
     allowed = max(mean * (1 + limits.tolerance / 2), limits.negligible_load / 2)
     room = limits.max_moves
-    for partition in sorted(going, key=lambda each: (-each.shift, each.key)):
-        home, source = partition.replicas[0], partition.leader
-        then = loads[home] + partition.shift
-        if room and (then <= allowed or _stays_home(loads, partition, limits.min_gain * mean)):
+    for partition in sorted(moving, key=lambda each: (-each.shift, each.key)):
+        preferred, source = partition.replicas[0], partition.leader
+        then = loads[preferred] + partition.shift
+        if room and (then <= allowed or _stays_on_preferred(loads, partition, limits.min_gain * mean)):
             room -= 1
             loads[source] -= partition.shift
-            loads[home] = then
-            homes[partition.key] = f"; then it carries {rate(then)} and broker {source} {rate(loads[source])}"
-    return homes
+            loads[preferred] = then
+            returning[partition.key] = f"; then it carries {rate(then)} and broker {source} {rate(loads[source])}"
+    return returning
 
 
-def _stays_home(loads: Mapping[NodeId, float], partition: LoadedPartition, min_gain: float) -> bool:
+def _stays_on_preferred(loads: Mapping[NodeId, float], partition: LoadedPartition, min_gain: float) -> bool:
     """Returns whether the preferred leader would end up with so little load that normal fluctuation cannot move the
     partition away again.
     """
-    at_home, elsewhere = loads[partition.replicas[0]], loads[partition.leader] - partition.shift
-    return at_home <= elsewhere and at_home * (1 + WAVER) <= elsewhere * (1 - WAVER) + min_gain
+    on_preferred, elsewhere = loads[partition.replicas[0]], loads[partition.leader] - partition.shift
+    return on_preferred <= elsewhere and on_preferred * (1 + HYSTERESIS) <= elsewhere * (1 - HYSTERESIS) + min_gain
 
 
 def _led_by(partitions: Sequence[LoadedPartition], targets: Mapping[PartitionKey, NodeId]) -> list[LoadedPartition]:
-    return [attrs.evolve(each, leader=targets[each.key], resting=True) if each.key in targets else each for each in partitions]
+    return [attrs.evolve(each, leader=targets[each.key], pinned=True) if each.key in targets else each for each in partitions]
 
 
-def _home_move(view: LoadView, away: AwayLeader, of_load: str) -> PlannedMove:
-    why = f"broker {away.home} is its first replica and in sync{of_load}"
-    return PlannedMove(key=away.key, topic=view.topic_name(away.key), source=away.partition.leader, target=away.home, why=why)
+def _preferred_move(view: LoadView, away: DisplacedLeader, load_note: str) -> PlannedMove:
+    why = f"broker {away.preferred} is its first replica and in sync{load_note}"
+    return PlannedMove(key=away.key, topic=view.topic_name(away.key), source=away.partition.leader, target=away.preferred, why=why)
 
 
 def _load_move(view: LoadView, move: LeaderMove, before: Mapping[NodeId, float]) -> PlannedMove:

@@ -23,10 +23,10 @@ from raftkafka.base.errors import ApiError, ErrorCode
 from raftkafka.base.ids import ZERO_ID, NodeId
 from raftkafka.base.observed import observed
 from raftkafka.base.rules import Rule
+from raftkafka.controller.correlated_failures import decide_correlated_failure
 from raftkafka.controller.decision import Decision
 from raftkafka.controller.directory_control import decide_failed_directories
 from raftkafka.controller.leader_changes import changes_with, changes_without, observe_changes
-from raftkafka.controller.leaving_together import decide_leaving
 from raftkafka.controller.sessions import BrokerSessions
 from raftkafka.controller.settings import ControllerSettings
 from raftkafka.metadata.brokers import BrokerRegistration
@@ -51,7 +51,7 @@ def decide_register(
     image: MetadataImage, request: RegisterBroker, sessions: BrokerSessions, settings: ControllerSettings, now_ms: int
 ) -> Decision:
     """Registers a broker. A `broker_epoch` of -1 in the reply is a placeholder, which the controller replaces with the entry's offset."""
-    _refuse_registration(image, request)
+    _validate_registration(image, request)
     old = image.brokers.get(request.node_id)
     if old is not None and old.incarnation_id == request.incarnation_id:
         record = _registration_record(request, broker_epoch=old.broker_epoch, fenced=old.fenced)
@@ -75,7 +75,7 @@ def decide_register(
     unclean = unclean and settings.applies(Rule.EXCLUDE_UNCLEAN_FROM_ELR)
     before = Decision()
     if old is not None and old.is_active and not unclean:
-        image, before = decide_leaving(image, request.node_id, sessions, settings, now_ms)
+        image, before = decide_correlated_failure(image, request.node_id, sessions, settings, now_ms)
     changes = changes_without(image, settings, request.node_id, unclean=unclean)
     return Decision(
         reply=RegisterBrokerReply(),
@@ -88,7 +88,7 @@ def decide_register(
     )
 
 
-def _refuse_registration(image: MetadataImage, request: RegisterBroker) -> None:
+def _validate_registration(image: MetadataImage, request: RegisterBroker) -> None:
     if request.cluster_id != image.cluster_id:
         reason = f"Expected cluster ID {image.cluster_id}, but got cluster ID {request.cluster_id}"
         raise ApiError(ErrorCode.INCONSISTENT_CLUSTER_ID, reason)
@@ -135,19 +135,21 @@ def decide_heartbeat(
         if request.want_fence or not caught_up:
             return Decision(reply=BrokerHeartbeatReply(is_caught_up=caught_up, is_fenced=True))
         return _decide_unfence(image, broker, settings)
-    if request.want_fence and not _successors_are_unheard(image, broker, sessions):
+    if request.want_fence and not _has_unconfirmed_brokers(image, broker, sessions):
         fence = decide_fence(image, request.node_id, settings, why="asked for it")
         return Decision(reply=BrokerHeartbeatReply(is_caught_up=caught_up, is_fenced=True), records=fence.records, observed=fence.observed)
     return Decision(reply=BrokerHeartbeatReply(is_caught_up=caught_up, is_fenced=False))
 
 
-def _successors_are_unheard(image: MetadataImage, broker: BrokerRegistration, sessions: BrokerSessions) -> bool:
+def _has_unconfirmed_brokers(image: MetadataImage, broker: BrokerRegistration, sessions: BrokerSessions) -> bool:
     """Returns whether another active broker is currently out of contact with this controller.
 
     That broker may have restarted with an empty disk and not registered yet. A broker that certainly has the records must not hand its
     partitions over to it.
     """
-    return any(other.is_active and sessions.is_away(node_id) for node_id, other in image.brokers.items() if node_id != broker.node_id)
+    return any(
+        other.is_active and sessions.is_presumed_down(node_id) for node_id, other in image.brokers.items() if node_id != broker.node_id
+    )
 
 
 def _decide_unfence(image: MetadataImage, broker: BrokerRegistration, settings: ControllerSettings) -> Decision:
@@ -198,7 +200,7 @@ def decide_fence(image: MetadataImage, node_id: NodeId, settings: ControllerSett
     )
 
 
-def decide_late_moves(image: MetadataImage, settings: ControllerSettings) -> Decision:
+def unsafe_decide_delayed_moves(image: MetadataImage, settings: ControllerSettings) -> Decision:
     """Removes a fenced broker from its leaderships and ISRs after the fact. Used only when FENCE_AND_MOVE_TOGETHER is turned off."""
     for node_id, broker in image.brokers.items():
         if broker.fenced and (changes := changes_without(image, settings, node_id, unclean=False)):

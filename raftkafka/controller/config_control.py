@@ -20,7 +20,7 @@ from raftkafka.controller.decision import Decision
 from raftkafka.controller.leader_changes import changes_of_policy, observe_changes
 from raftkafka.controller.policy import MIN_INSYNC_REPLICAS, UNCLEAN_LEADER_ELECTION
 from raftkafka.controller.settings import ControllerSettings
-from raftkafka.controller.topic_control import refuse_topic_name
+from raftkafka.controller.topic_control import validate_topic_name
 from raftkafka.metadata.config_checks import (
     check_broker_configs,
     check_client_metrics_configs,
@@ -77,13 +77,13 @@ def decide_incremental_alter_configs(
     responses = []
     for resource in request.resources:
         changes = [ConfigChange(name=config.name, operation=config.config_operation, value=config.value) for config in resource.configs]
-        refusal = alteration.add(resource.resource_type, resource.resource_name, changes)
+        error = alteration.add(resource.resource_type, resource.resource_name, changes)
         responses.append(
             AlterConfigsResourceResponse(
                 resource_type=resource.resource_type,
                 resource_name=resource.resource_name,
-                error_code=ErrorCode.NONE if refusal is None else refusal.code,
-                error_message=None if refusal is None else refusal.message,
+                error_code=ErrorCode.NONE if error is None else error.code,
+                error_message=None if error is None else error.message,
             )
         )
     return alteration.decision(IncrementalAlterConfigsResponse(responses=responses), settings, validate_only=request.validate_only)
@@ -99,13 +99,13 @@ def decide_alter_configs(image: MetadataImage, request: AlterConfigsRequest, set
         for name in image.configs.get(resource.resource_type, resource.resource_name):
             if name not in given and not _must_stay(resource.resource_type, resource.resource_name, name):
                 changes.append(ConfigChange(name=name, operation=Operation.DELETE, value=None))
-        refusal = alteration.add(resource.resource_type, resource.resource_name, changes)
+        error = alteration.add(resource.resource_type, resource.resource_name, changes)
         responses.append(
             LegacyResourceResponse(
                 resource_type=resource.resource_type,
                 resource_name=resource.resource_name,
-                error_code=ErrorCode.NONE if refusal is None else refusal.code,
-                error_message=None if refusal is None else refusal.message,
+                error_code=ErrorCode.NONE if error is None else error.code,
+                error_message=None if error is None else error.message,
             )
         )
     return alteration.decision(AlterConfigsResponse(responses=responses), settings, validate_only=request.validate_only)
@@ -126,7 +126,7 @@ class _Alteration:
             if resource in self._seen:
                 raise ApiError(ErrorCode.INVALID_REQUEST, "Duplicate resource.")
             self._seen.add(resource)
-            _refuse_resource(self._image, resource_type, resource_name)
+            _validate_resource(self._image, resource_type, resource_name)
             self._records += _records_of(self._image, resource_type, resource_name, changes)
         except ApiError as refusal:
             return refusal
@@ -152,13 +152,13 @@ class _Alteration:
         return Decision(reply=reply, records=records, observed=observations)
 
 
-def _refuse_resource(image: MetadataImage, resource_type: int, resource_name: str) -> None:
+def _validate_resource(image: MetadataImage, resource_type: int, resource_name: str) -> None:
     match resource_type:
         case ResourceType.TOPIC:
             if not resource_name:
                 raise ApiError(ErrorCode.INVALID_REQUEST, "Default topic resources are not allowed.")
             if resource_name not in image.topics.by_name:
-                refuse_topic_name(resource_name)
+                validate_topic_name(resource_name)
                 raise ApiError(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, f"The topic '{resource_name}' does not exist.")
         case ResourceType.BROKER:
             if resource_name != CLUSTER_DEFAULT and not resource_name.isdecimal():
@@ -179,7 +179,7 @@ def _records_of(image: MetadataImage, resource_type: int, resource_name: str, ch
     current = image.configs.get(resource_type, resource_name)
     after = changed_configs(resource_type, current, changes)
     for change in changes:
-        _refuse_min_isr(resource_type, resource_name, change.name, after.get(change.name))
+        _validate_min_isr(resource_type, resource_name, change.name, after.get(change.name))
     check_configs(resource_type, resource_name, after)
     return [
         ConfigRecord(resource_type=resource_type, resource_name=resource_name, name=name, value=after.get(name))
@@ -202,12 +202,12 @@ def changed_configs(resource_type: int, current: Mapping[str, str], changes: Ite
         if value is None:
             after.pop(change.name, None)
         else:
-            _require_known_if_of_security(resource_type, change.name)
+            _reject_unknown_security_config(resource_type, change.name)
             after[change.name] = value
     return after
 
 
-def _require_known_if_of_security(resource_type: int, name: str) -> None:
+def _reject_unknown_security_config(resource_type: int, name: str) -> None:
     """Rejects an unknown security config. Only new values are checked, so a stored typo blocks nothing and can be deleted."""
     problem = refusal_of_security_key(name) if resource_type == ResourceType.BROKER and is_security_key(name) else None
     if problem is not None and dynamic_broker_def(name) is None:
@@ -275,7 +275,7 @@ def _must_stay(resource_type: int, resource_name: str, name: str) -> bool:
     return resource_type == ResourceType.BROKER and resource_name == CLUSTER_DEFAULT and name == MIN_INSYNC_REPLICAS
 
 
-def _refuse_min_isr(resource_type: int, resource_name: str, name: str, value: str | None) -> None:
+def _validate_min_isr(resource_type: int, resource_name: str, name: str, value: str | None) -> None:
     if resource_type != ResourceType.BROKER or name != MIN_INSYNC_REPLICAS:
         return
     if resource_name != CLUSTER_DEFAULT:

@@ -35,30 +35,30 @@ from raftkafka.controller.cluster_control import (
     current_registration,
     decide_fence,
     decide_heartbeat,
-    decide_late_moves,
     decide_register,
     unregister_records,
+    unsafe_decide_delayed_moves,
 )
 from raftkafka.controller.config_control import decide_alter_configs, decide_incremental_alter_configs
 from raftkafka.controller.decision import Decision
 from raftkafka.controller.directory_control import decide_assign_replicas
+from raftkafka.controller.elect_leaders import decide_elect_leaders
 from raftkafka.controller.election_counts import ElectionCounts
 from raftkafka.controller.feature_control import decide_update_features
 from raftkafka.controller.isr_control import decide_alter_partition
-from raftkafka.controller.leader_changes import without_epoch_bumps
-from raftkafka.controller.leader_elections import decide_elect_leaders
+from raftkafka.controller.leader_changes import unsafe_without_epoch_bumps
 from raftkafka.controller.load_reports import LoadReports
+from raftkafka.controller.pending_responses import PendingResponse, PendingResponses
 from raftkafka.controller.policy import MIN_INSYNC_REPLICAS
 from raftkafka.controller.producer_ids import decide_allocate_producer_ids
 from raftkafka.controller.quota_control import decide_alter_client_quotas
 from raftkafka.controller.reassignment import decide_alter_reassignments, list_reassignments
-from raftkafka.controller.requests import ControllerReply, ControllerRequest, refusal_reply
+from raftkafka.controller.requests import ControllerReply, ControllerRequest, error_reply
 from raftkafka.controller.scram_control import decide_alter_scram, decide_decoy_key
 from raftkafka.controller.sessions import FAR_FUTURE_MS, BrokerSessions
 from raftkafka.controller.settings import ControllerSettings
 from raftkafka.controller.topic_control import decide_create_partitions, decide_create_topics
 from raftkafka.controller.topic_deletion import decide_delete_topics
-from raftkafka.controller.waiting import Answer, WaitingAnswers
 from raftkafka.metadata.configs import CLUSTER_DEFAULT, ResourceType
 from raftkafka.metadata.control_messages import (
     AllocateProducerIds,
@@ -88,7 +88,7 @@ from raftkafka.protocol.messages.list_partition_reassignments import ListPartiti
 from raftkafka.protocol.messages.unregister_broker import UnregisterBrokerRequest, UnregisterBrokerResponse
 from raftkafka.protocol.messages.update_features import UpdateFeaturesRequest
 
-LATE_MOVES_MS = 200
+UNSAFE_MOVE_DELAY_MS = 200
 """The delay between fencing a broker and moving its leaderships when FENCE_AND_MOVE_TOGETHER is turned off."""
 
 
@@ -144,16 +144,16 @@ class QuorumController:
         self.elections = ElectionCounts()
         self._load_reports = LoadReports()
         self._balancer = Balancer(settings, self._load_reports)
-        self._waiting = WaitingAnswers()
+        self._responses = PendingResponses()
         self._lost: dict[NodeId, tuple[bytes, int]] = {}
         """The brokers that exited before this controller became active, each with its incarnation id and the time of detection."""
         self._unreachable: dict[NodeId, bytes] = {}
         """The incarnation ids of the processes that refuse connections and have none to this node."""
         self._observed: list[Observed] = []
-        self._answers_early = not settings.applies(Rule.ANSWER_AFTER_COMMIT)
+        self._unsafe_respond_before_commit = not settings.applies(Rule.ANSWER_AFTER_COMMIT)
         self._bumps_leader_epochs = settings.applies(Rule.BUMP_LEADER_EPOCH)
-        self._moves_late = not settings.applies(Rule.FENCE_AND_MOVE_TOGETHER)
-        self._next_late_moves_ms = FAR_FUTURE_MS
+        self._unsafe_delay_leader_moves = not settings.applies(Rule.FENCE_AND_MOVE_TOGETHER)
+        self._unsafe_delayed_moves_ms = FAR_FUTURE_MS
 
     @property
     def active(self) -> bool:
@@ -178,9 +178,9 @@ class QuorumController:
         self._balancer.begin(image, now_ms)
         self._observed.append(observed("controller-active", node=self._node_id, epoch=epoch, offset=image.offset))
         if not image.features:
-            self._carry_out(_bootstrap(self._settings), now_ms)
+            self._append_decision(_bootstrap(self._settings), now_ms)
         if self._pending.scram.users:
-            self._carry_out(decide_decoy_key(self._pending, self._rng), now_ms)
+            self._append_decision(decide_decoy_key(self._pending, self._rng), now_ms)
         lost, self._lost = self._lost, {}
         for node_id, (incarnation_id, lost_ms) in lost.items():
             if now_ms < lost_ms + self._settings.broker_session_timeout_ms:
@@ -202,7 +202,7 @@ class QuorumController:
         self._active = False
         self._pending = self._committed
         self._observed.append(observed("controller-resigned", node=self._node_id, epoch=self._epoch))
-        self._waiting.refuse_all()
+        self._responses.complete_all_as_deposed()
 
     def committed(self, image: MetadataImage, offset: int, now_ms: int) -> None:
         """Records that the log is committed up to and including `offset`, and sends the responses that waited for it."""
@@ -213,7 +213,7 @@ class QuorumController:
             self._pending = image
             self._appended_offset = offset
         self._sessions.committed(offset, now_ms)
-        self._waiting.release_committed(offset)
+        self._responses.release_committed(offset)
         self._release_applied(now_ms)
 
     # --- reports from brokers
@@ -270,13 +270,13 @@ class QuorumController:
             refusal = (
                 error if isinstance(error, ApiError) else self._failures.refusal(error, part="controller", request=type(request).__name__)
             )
-            self._answer(request, Decision(reply=refusal_reply(request, refusal)), self._appended_offset, done, now_ms)
+            self._respond(request, Decision(reply=error_reply(request, refusal)), self._appended_offset, done, now_ms)
             return
         self._observed.extend(decision.observed)
         if isinstance(request, BrokerHeartbeat) and not decision.records and self._is_plain_renewal(request):
             offset = self._committed.offset
         decision = self._after_append(request, decision, offset, now_ms)
-        self._answer(request, decision, offset, done, now_ms)
+        self._respond(request, decision, offset, done, now_ms)
 
     def _decide(self, request: ControllerRequest, now_ms: int) -> Decision:
         image, settings = self._pending, self._settings
@@ -284,7 +284,7 @@ class QuorumController:
             case AlterPartition():
                 current_registration(image, request.node_id, request.broker_epoch)
                 decision = decide_alter_partition(image, request, settings)
-                self._balancer.homecomings.isr_changed(image, decision.records, now_ms)
+                self._balancer.preferred_elections.isr_changed(image, decision.records, now_ms)
                 return decision
             case BrokerHeartbeat():
                 current_registration(image, request.node_id, request.broker_epoch)
@@ -296,7 +296,7 @@ class QuorumController:
                 self._release_applied(now_ms)
                 return decide_heartbeat(self._pending, request, self._sessions, settings, now_ms)
             case RegisterBroker():
-                self._sessions.returned(request.node_id, request.incarnation_id, image)
+                self._sessions.registration_attempted(request.node_id, request.incarnation_id, image)
                 return decide_register(image, request, self._sessions, settings, now_ms)
             case AllocateProducerIds():
                 current_registration(image, request.node_id, request.broker_epoch)
@@ -388,34 +388,36 @@ class QuorumController:
                 pass
         return decision
 
-    def _answer(
+    def _respond(
         self, request: ControllerRequest, decision: Decision, offset: int, done: Callable[[ControllerReply], None], now_ms: int
     ) -> None:
         """Sends the response now if it can, and otherwise queues it (see `pending_responses`)."""
-        if not self._active or self._answers_early or (decision.applied_by_ms is None and offset <= self._committed.offset):
+        if not self._active or self._unsafe_respond_before_commit or (decision.applied_by_ms is None and offset <= self._committed.offset):
             done(decision.reply)
             return
-        self._waiting.add(
-            Answer(
+        self._responses.add(
+            PendingResponse(
                 offset=offset,
                 release=done,
                 reply=decision.reply,
-                refuse=lambda: refusal_reply(request, ApiError(ErrorCode.NOT_CONTROLLER, "this node is no longer the active controller")),
+                deposed_reply=lambda: error_reply(
+                    request, ApiError(ErrorCode.NOT_CONTROLLER, "this node is no longer the active controller")
+                ),
                 applied_by_ms=decision.applied_by_ms,
                 late_reply=decision.late_reply,
                 stops=request.node_id if isinstance(request, BrokerHeartbeat) and request.want_shutdown else None,
-                is_promise=isinstance(request, CreateAclsRequest | DeleteAclsRequest),
+                guarantees_applied=isinstance(request, CreateAclsRequest | DeleteAclsRequest),
             )
         )
         if offset <= self._committed.offset:
-            self._waiting.release_committed(self._committed.offset)
+            self._responses.release_committed(self._committed.offset)
             self._release_applied(now_ms)
 
     def _release_applied(self, now_ms: int) -> None:
         """Sends the responses that all live brokers have applied. Also fences brokers that may now shut down, so clients
         stop using them.
         """
-        for node_id in self._waiting.release_applied(self._all_applied, now_ms):
+        for node_id in self._responses.release_applied(self._all_applied, now_ms):
             self._fence(node_id, "it shut down", now_ms)
 
     def _all_applied(self, offset: int, except_node: NodeId | None) -> bool:
@@ -431,7 +433,7 @@ class QuorumController:
         """Replays a decision, appends it as one entry and returns its offset. Without records, returns the last appended offset."""
         if records:
             if not self._bumps_leader_epochs:
-                records = without_epoch_bumps(self._pending, records)
+                records = unsafe_without_epoch_bumps(self._pending, records)
             expected = self._appended_offset + 1
             pending, _ = self._pending.apply(records, expected, self._epoch)
             offset = self._log.append([encode_batch(records)], now_ms)
@@ -441,18 +443,18 @@ class QuorumController:
             self._pending, self._appended_offset = pending, offset
         return self._appended_offset
 
-    def _carry_out(self, decision: Decision, now_ms: int) -> None:
+    def _append_decision(self, decision: Decision, now_ms: int) -> None:
         """Appends a decision that the controller made on its own, without a request."""
         try:
             self._append(decision.records, now_ms)
         except ApiError:
             return  # This node was deposed and is about to be notified. The next controller will decide again.
         self._observed.extend(decision.observed)
-        if self._moves_late:
-            self._next_late_moves_ms = min(self._next_late_moves_ms, now_ms + LATE_MOVES_MS)
+        if self._unsafe_delay_leader_moves:
+            self._unsafe_delayed_moves_ms = min(self._unsafe_delayed_moves_ms, now_ms + UNSAFE_MOVE_DELAY_MS)
 
     def _fence(self, node_id: NodeId, why: str, now_ms: int) -> None:
-        self._carry_out(decide_fence(self._pending, node_id, self._settings, why=why), now_ms)
+        self._append_decision(decide_fence(self._pending, node_id, self._settings, why=why), now_ms)
         self._sessions.fencing_changed(node_id, self._appended_offset)
         self._load_reports.forget(node_id)
 
@@ -472,9 +474,9 @@ class QuorumController:
         for node_id in self._sessions.expired(self._unfenced(), now_ms):
             self._fence(node_id, "its session timed out", now_ms)
         self._release_applied(now_ms)
-        if now_ms >= self._next_late_moves_ms:
-            self._next_late_moves_ms = FAR_FUTURE_MS
-            self._carry_out(decide_late_moves(self._pending, self._settings), now_ms)
+        if now_ms >= self._unsafe_delayed_moves_ms:
+            self._unsafe_delayed_moves_ms = FAR_FUTURE_MS
+            self._append_decision(unsafe_decide_delayed_moves(self._pending, self._settings), now_ms)
         if now_ms >= self._balancer.next_deadline_ms():
             try:
                 decision = self._balancer.decide(self._pending, now_ms)
@@ -482,7 +484,7 @@ class QuorumController:
                 self._failures.refusal(error, part="balancer")
                 self._balancer.begin(self._pending, now_ms)  # Reset the balancer, whose state may be inconsistent.
             else:
-                self._carry_out(decision, now_ms)
+                self._append_decision(decision, now_ms)
 
     def next_deadline_ms(self) -> int:
         """Returns the time at which `tick` must be called next."""
@@ -490,9 +492,9 @@ class QuorumController:
             return FAR_FUTURE_MS
         return min(
             self._sessions.next_deadline_ms(self._unfenced()),
-            self._waiting.next_deadline_ms(),
+            self._responses.next_deadline_ms(),
             self._balancer.next_deadline_ms(),
-            self._next_late_moves_ms,
+            self._unsafe_delayed_moves_ms,
         )
 
     def drain(self) -> list[Observed]:

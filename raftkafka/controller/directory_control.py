@@ -72,8 +72,8 @@ def decide_assign_replicas(image: MetadataImage, request: AssignReplicas, settin
         change = assignment.change(replica)
         if change is not None:
             changes.append(change)
-    told = [observed("replicas-assigned", node=broker.node_id, count=len(changes))] if changes else []
-    return Decision(reply=AssignReplicasReply(), records=[*records, *changes], observed=[*told, *observe_changes(image, changes)])
+    events = [observed("replicas-assigned", node=broker.node_id, count=len(changes))] if changes else []
+    return Decision(reply=AssignReplicasReply(), records=[*records, *changes], observed=[*events, *observe_changes(image, changes)])
 
 
 class _Assignment:

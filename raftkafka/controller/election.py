@@ -72,9 +72,9 @@ def change_partition(
     change = _Change.begin(partition, target, disabled_rules)
     change.complete_reassignment()
     change.update_elr(min_isr, target.unclean_shutdown)
-    change.pass_over(target.emptied)
+    change.skip_empty_last_known_leader(target.emptied)
     change.elect(election, may_lead)
-    change.forget_elr_of_whole_isr(min_isr)
+    change.clear_elr_at_min_isr(min_isr)
     return change.to_record(key)
 
 
@@ -116,8 +116,8 @@ class _Change:
             return
         staying = tuple(replica for replica in self.replicas if replica not in self.removing)
         isr = tuple(replica for replica in self.isr if replica not in self.removing)
-        may_lack_some = Rule.CATCH_UP_BEFORE_REMOVING in self.disabled_rules
-        if not isr or not (may_lack_some or set(isr).issuperset(staying)):
+        unsafe_skip_catch_up = Rule.CATCH_UP_BEFORE_REMOVING in self.disabled_rules
+        if not isr or not (unsafe_skip_catch_up or set(isr).issuperset(staying)):
             return
         self.replicas = staying
         self.isr = isr
@@ -133,7 +133,7 @@ class _Change:
             replica for replica in candidates if replica not in self.isr and replica not in unclean_shutdown and replica in self.replicas
         )
 
-    def pass_over(self, emptied: NodeId | None) -> None:
+    def skip_empty_last_known_leader(self, emptied: NodeId | None) -> None:
         """Replaces the last known leader with the next replica if it has lost its log (rule 3)."""
         if emptied is not None and self.last_known_elr == (emptied,):
             self.last_known_elr = (self.replicas[(self.replicas.index(emptied) + 1) % len(self.replicas)],)
@@ -159,7 +159,7 @@ class _Change:
         elif leader not in self.isr:
             self.isr = (leader, *self.isr)  # Reached only if ELECT_FROM_ISR is turned off.
 
-    def forget_elr_of_whole_isr(self, min_isr: int) -> None:
+    def clear_elr_at_min_isr(self, min_isr: int) -> None:
         """Clears the ELR if the election restored the minimum ISR size, because the high watermark can then advance again (rule 2)."""
         if len(self.isr) >= min(min_isr, len(self.replicas)):
             self.elr = ()
@@ -167,10 +167,10 @@ class _Change:
     def _winner(self, election: Election, may_lead: Callable[[NodeId], bool]) -> tuple[NodeId, bool]:
         """Returns the leader (`NO_NODE` if there is none) and whether it may lack committed records."""
 
-        anybody = Rule.ELECT_FROM_ISR in self.disabled_rules
+        unsafe_ignore_isr = Rule.ELECT_FROM_ISR in self.disabled_rules
 
         def is_valid(replica: NodeId) -> bool:
-            return (anybody or replica in self.isr or (not self.isr and replica in self.elr)) and may_lead(replica)
+            return (unsafe_ignore_isr or replica in self.isr or (not self.isr and replica in self.elr)) and may_lead(replica)
 
         wanted = self.replicas[0] if self.wanted_leader is None else self.wanted_leader
         if election is Election.PREFERRED and wanted in self.replicas and is_valid(wanted):

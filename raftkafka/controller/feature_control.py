@@ -54,7 +54,7 @@ def decide_update_features(image: MetadataImage, request: UpdateFeaturesRequest,
     if len(set(names)) < len(names):
         raise ApiError(ErrorCode.INVALID_REQUEST, "A feature is named more than once.")
     for update in request.feature_updates:
-        reason = _refusal(image, update)
+        reason = _rejection_reason(image, update)
         if reason is not None:
             raise ApiError(
                 ErrorCode.INVALID_UPDATE_VERSION,
@@ -77,13 +77,13 @@ def decide_update_features(image: MetadataImage, request: UpdateFeaturesRequest,
     )
 
 
-def refuse_update_features(request: UpdateFeaturesRequest, code: ErrorCode, message: str | None) -> UpdateFeaturesResponse:
+def update_features_error(request: UpdateFeaturesRequest, code: ErrorCode, message: str | None) -> UpdateFeaturesResponse:
     """Returns a response with the error at the top level and on each feature, where clients before version 2 look for it."""
     results = [UpdatableFeatureResult(feature=each.feature, error_code=code, error_message=message) for each in request.feature_updates]
     return UpdateFeaturesResponse(error_code=code, error_message=message, results=results)
 
 
-def _refusal(image: MetadataImage, update: FeatureUpdateKey) -> str | None:
+def _rejection_reason(image: MetadataImage, update: FeatureUpdateKey) -> str | None:
     """Returns the reason why the feature cannot be set to the requested level, or None if it can."""
     name, level = update.feature, update.max_version_level
     if name not in SUPPORTED_FEATURES:

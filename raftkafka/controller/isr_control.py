@@ -62,10 +62,10 @@ def _decide_one(
     partition = topic.partitions.get(item.partition)
     if partition is None:
         raise ApiError(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)
-    _refuse_newer_epochs(partition, item)
+    _reject_newer_epochs(partition, item)
     if settings.applies(Rule.REFUSE_STALE_PROPOSALS):
-        _refuse_stale(partition, sender, item)
-    _refuse_wrong_isr(image, partition, sender, item, settings.disabled_rules)
+        _reject_stale_proposal(partition, sender, item)
+    _validate_isr(image, partition, sender, item, settings.disabled_rules)
     change = change_partition(
         PartitionKey(item.topic_id, item.partition),
         partition,
@@ -98,14 +98,14 @@ def _result(item: AlterPartitionItem, partition: PartitionRegistration) -> Alter
     )
 
 
-def _refuse_newer_epochs(partition: PartitionRegistration, item: AlterPartitionItem) -> None:
+def _reject_newer_epochs(partition: PartitionRegistration, item: AlterPartitionItem) -> None:
     if item.leader_epoch > partition.leader_epoch:
         raise ApiError(ErrorCode.NOT_CONTROLLER, f"leader epoch {item.leader_epoch} is newer than ours, {partition.leader_epoch}")
     if item.partition_epoch > partition.partition_epoch:
         raise ApiError(ErrorCode.NOT_CONTROLLER, f"partition epoch {item.partition_epoch} is newer than ours, {partition.partition_epoch}")
 
 
-def _refuse_stale(partition: PartitionRegistration, sender: NodeId, item: AlterPartitionItem) -> None:
+def _reject_stale_proposal(partition: PartitionRegistration, sender: NodeId, item: AlterPartitionItem) -> None:
     if item.leader_epoch < partition.leader_epoch:
         raise ApiError(ErrorCode.FENCED_LEADER_EPOCH, f"leader epoch {item.leader_epoch}, the current one is {partition.leader_epoch}")
     if sender != partition.leader:
@@ -115,7 +115,7 @@ def _refuse_stale(partition: PartitionRegistration, sender: NodeId, item: AlterP
         raise ApiError(ErrorCode.INVALID_UPDATE_VERSION, reason)
 
 
-def _refuse_wrong_isr(
+def _validate_isr(
     image: MetadataImage, partition: PartitionRegistration, sender: NodeId, item: AlterPartitionItem, disabled_rules: Rules
 ) -> None:
     members = [member.node_id for member in item.new_isr]
@@ -152,17 +152,17 @@ def why_ineligible(image: MetadataImage, member: IsrMember, disabled_rules: Rule
 
 def _observe_isr_changes(image: MetadataImage, changes: list[PartitionChangeRecord]) -> list[Observed]:
     """Returns one event for each ISR shrink or expansion, and one for each completed reassignment."""
-    lines = []
+    events = []
     for change in changes:
         topic = image.topics.by_id[change.topic_id]
         old = topic.partitions[change.partition]
         if change.adding_replicas == () or change.removing_replicas == ():
             replicas = old.replicas if change.replicas is None else change.replicas
-            lines.append(observed("reassignment-completed", partition=f"{topic.name}-{change.partition}", replicas=list(replicas)))
+            events.append(observed("reassignment-completed", partition=f"{topic.name}-{change.partition}", replicas=list(replicas)))
         if change.isr is None:
             continue
         kind = "isr-shrunk" if len(change.isr) < len(old.isr) else "isr-expanded"
         elr = old.elr if change.elr is None else change.elr
         name = f"{topic.name}-{change.partition}"
-        lines.append(observed(kind, partition=name, old_isr=list(old.isr), isr=list(change.isr), elr=list(elr)))
-    return lines
+        events.append(observed(kind, partition=name, old_isr=list(old.isr), isr=list(change.isr), elr=list(elr)))
+    return events

@@ -18,7 +18,7 @@ from raftkafka.metadata.image import MetadataImage
 from raftkafka.metadata.records import NO_LEADER_CHANGE, PartitionChangeRecord, Record
 from raftkafka.metadata.topics import PartitionRegistration, TopicImage
 
-MAX_LINES = 50
+MAX_LEADER_EVENTS = 50
 """The maximum number of leader changes that are logged individually for one decision."""
 
 
@@ -53,7 +53,7 @@ def changes_without(image: MetadataImage, settings: ControllerSettings, node_id:
     return _changes(image, settings, concerns, target, live=active_brokers(image) - {node_id})
 
 
-def changes_of_all(image: MetadataImage, settings: ControllerSettings, leaving: frozenset[NodeId]) -> list[PartitionChangeRecord]:
+def changes_without_group(image: MetadataImage, settings: ControllerSettings, leaving: frozenset[NodeId]) -> list[PartitionChangeRecord]:
     """Returns the changes that empty each ISR whose members are all leaving. They all enter the ELR, instead of only the last one."""
 
     def concerns(partition: PartitionRegistration) -> bool:
@@ -131,7 +131,7 @@ def _changes(
     return changes
 
 
-def without_epoch_bumps(image: MetadataImage, records: Sequence[Record]) -> list[Record]:
+def unsafe_without_epoch_bumps(image: MetadataImage, records: Sequence[Record]) -> list[Record]:
     """Replaces leader changes with full partition records that keep the old leader epoch. Used only when BUMP_LEADER_EPOCH
     is turned off.
     """
@@ -148,9 +148,9 @@ def without_epoch_bumps(image: MetadataImage, records: Sequence[Record]) -> list
 
 
 def observe_changes(image: MetadataImage, changes: Sequence[PartitionChangeRecord]) -> Iterator[Observed]:
-    """Yields one event per leader change, up to `MAX_LINES`, and then one event with the number of remaining changes."""
+    """Yields one event per leader change, up to `MAX_LEADER_EVENTS`, and then one event with the number of remaining changes."""
     elected = [change for change in changes if change.leader != NO_LEADER_CHANGE]
-    for change in elected[:MAX_LINES]:
+    for change in elected[:MAX_LEADER_EVENTS]:
         topic = image.topics.by_id[change.topic_id]
         old = topic.partitions[change.partition]
         yield observed(
@@ -161,5 +161,5 @@ def observe_changes(image: MetadataImage, changes: Sequence[PartitionChangeRecor
             leader_epoch=old.leader_epoch + 1,
             isr=list(old.isr if change.isr is None else change.isr),
         )
-    if len(elected) > MAX_LINES:
-        yield observed("more-leaders-changed", count=len(elected) - MAX_LINES)
+    if len(elected) > MAX_LEADER_EVENTS:
+        yield observed("more-leaders-changed", count=len(elected) - MAX_LEADER_EVENTS)

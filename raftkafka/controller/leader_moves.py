@@ -40,7 +40,7 @@ def decide_leader_moves(image: MetadataImage, wanted: Sequence[WantedLeader], se
     if Rule.MOVE_INSIDE_ISR in disabled_rules:
         disabled_rules |= {Rule.ELECT_FROM_ISR}
     changes: list[PartitionChangeRecord] = []
-    lines: list[Observed] = []
+    events: list[Observed] = []
     for each in wanted:
         topic = image.topics.by_id[each.key.topic_id]
         partition = topic.partitions[each.key.partition]
@@ -56,7 +56,7 @@ def decide_leader_moves(image: MetadataImage, wanted: Sequence[WantedLeader], se
         if change is None or change.leader != each.target:
             continue
         changes.append(change)
-        lines.append(
+        events.append(
             observed(
                 "leader-moved",
                 partition=f"{topic.name}-{each.key.partition}",
@@ -66,4 +66,4 @@ def decide_leader_moves(image: MetadataImage, wanted: Sequence[WantedLeader], se
                 why=each.why,
             )
         )
-    return Decision(records=changes, observed=lines)
+    return Decision(records=changes, observed=events)

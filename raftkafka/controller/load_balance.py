@@ -42,7 +42,7 @@ REQUEST_COST_BYTES = 8 << 10
 NO_FIXED_LOAD: Mapping[NodeId, float] = MappingProxyType({})
 NO_RACKS: Mapping[NodeId, str | None] = MappingProxyType({})
 
-WAVER = 0.10
+HYSTERESIS = 0.10
 """Hysteresis: load changes below this fraction count as normal fluctuation, and must never make it worthwhile to undo a move."""
 
 SWAPPED_PARTITIONS = 64
@@ -78,7 +78,7 @@ class LoadedPartition:
     replicas: tuple[NodeId, ...]
     candidates: tuple[NodeId, ...]
     load: PartitionLoad
-    resting: bool = False
+    pinned: bool = False
     shift: float = attrs.field(init=False)
     """The load that moves with the leadership."""
 
@@ -145,28 +145,28 @@ def plan_leaders(
 ) -> BalancePlan:
     """Plans one round. The plan has no moves if the load is balanced or negligible, or if leader moves cannot lower it."""
     before = broker_loads(brokers, partitions, fixed)
-    board = _Board(dict(before), partitions, racks)
+    state = _PlannerState(dict(before), partitions, racks)
     moves: list[LeaderMove] = []
     while True:
-        verdict = why_at_rest(board.loads, limits, limits.tolerance / 2 if moves else limits.tolerance)
+        verdict = why_balanced(state.loads, limits, limits.tolerance / 2 if moves else limits.tolerance)
         if verdict:
             break
-        step = _best_step(board, limits)
+        step = _best_step(state, limits)
         if step is None:
-            verdict = _why_stuck(board, partitions)
+            verdict = _why_stuck(state, partitions)
             break
         if len(moves) + len(step) > limits.max_moves:
             verdict = MORE
             break
-        moves.extend(board.make(step))
-    return BalancePlan(moves=tuple(moves), before=before, after=board.loads, verdict=verdict)
+        moves.extend(state.make(step))
+    return BalancePlan(moves=tuple(moves), before=before, after=state.loads, verdict=verdict)
 
 
 Step = tuple[tuple[LoadedPartition, NodeId], ...]
 """One move or swap, as (partition, new leader) pairs. The first partition leaves the hottest broker, and an optional second joins it."""
 
 
-class _Board:
+class _PlannerState:
     """The planner's working state: the loads and leaders after the moves planned so far."""
 
     def __init__(self, loads: dict[NodeId, float], partitions: Sequence[LoadedPartition], racks: Mapping[NodeId, str | None]) -> None:
@@ -175,7 +175,7 @@ class _Board:
         self.led = {partition.key: partition.leader for partition in partitions}
         self._movable: dict[NodeId, list[LoadedPartition]] = {}
         for partition in sorted(partitions, key=lambda each: (each.shift, each.key)):
-            if not partition.resting and partition.shift > 0:
+            if not partition.pinned and partition.shift > 0:
                 self._movable.setdefault(partition.leader, []).append(partition)
 
     def movable(self, leader: NodeId) -> Sequence[LoadedPartition]:
@@ -190,7 +190,7 @@ class _Board:
             by_rack[rack] = by_rack.get(rack, 0.0) + load
         return {node_id: by_rack[self._racks.get(node_id)] for node_id in self.loads}
 
-    def could_cool(self, hot: NodeId) -> float:
+    def max_relief(self, hot: NodeId) -> float:
         """Returns an upper bound on the combined gain of all single moves away from this broker."""
         gap = self.loads[hot] - min(self.loads.values())
         return sum(max(min(each.shift, gap - each.shift), 0.0) for each in self.movable(hot) if len(each.candidates) > 1)
@@ -253,7 +253,7 @@ def mean_load(loads: Mapping[NodeId, float]) -> float:
     return sum(loads.values()) / len(loads)
 
 
-def why_at_rest(loads: Mapping[NodeId, float], limits: BalanceLimits, tolerance: float) -> str:
+def why_balanced(loads: Mapping[NodeId, float], limits: BalanceLimits, tolerance: float) -> str:
     """Returns the reason why no balancing is needed, or "" if it is needed."""
     if len(loads) < 2:
         return "there is no other live broker"
@@ -265,30 +265,30 @@ def why_at_rest(loads: Mapping[NodeId, float], limits: BalanceLimits, tolerance:
     return ""
 
 
-def _best_step(board: _Board, limits: BalanceLimits) -> Step | None:
+def _best_step(state: _PlannerState, limits: BalanceLimits) -> Step | None:
     """Returns the step that minimizes the higher load of its two brokers, or None if no step has enough gain.
 
     Once a broker is balanced, the tolerance absorbs its load fluctuations. A broker that cannot be balanced stays above the tolerance, so
     every fluctuation could trigger a move. When such a broker is near its lowest possible load, a step must therefore gain more than a
     fluctuation (`_survives_fluctuation`).
     """
-    hot = hottest(board.loads)
-    hot_load, mean = board.loads[hot], mean_load(board.loads)
+    hot = hottest(state.loads)
+    hot_load, mean = state.loads[hot], mean_load(state.loads)
     min_gain, rest = limits.min_gain * mean, mean * (1 + limits.tolerance / 2)
-    rack_loads = board.rack_loads()
-    adds_up, lowest = board.could_cool(hot) >= min_gain, board.lowest(hot)
-    can_cool = lowest <= rest or _is_apart(hot_load, lowest)
+    rack_loads = state.rack_loads()
+    adds_up, lowest = state.max_relief(hot) >= min_gain, state.lowest(hot)
+    can_relieve = lowest <= rest or _is_apart(hot_load, lowest)
     best: tuple[float, float, float, float, tuple[PartitionKey, ...]] | None = None
     best_step: Step | None = None
-    for step, shift in _steps(board, hot):
+    for step, shift in _steps(state, hot):
         target = step[0][1]
-        peak = max(hot_load - shift, board.loads[target] + shift)
+        peak = max(hot_load - shift, state.loads[target] + shift)
         moving = sum(partition.shift for partition, _ in step)
         if not _is_worth_it(gain=hot_load - peak, moving=moving, min_gain=min_gain, adds_up=adds_up):
             continue
-        if not can_cool and peak > rest and not _outlasts_waver(hot_load, board.loads[target], shift):
+        if not can_relieve and peak > rest and not _survives_fluctuation(hot_load, state.loads[target], shift):
             continue
-        rank = (peak, moving, board.loads[target], rack_loads[target], tuple(partition.key for partition, _ in step))
+        rank = (peak, moving, state.loads[target], rack_loads[target], tuple(partition.key for partition, _ in step))
         if best is None or rank < best:
             best, best_step = rank, step
     return best_step
@@ -300,34 +300,34 @@ def _is_worth_it(*, gain: float, moving: float, min_gain: float, adds_up: bool) 
     The gain must reach `min_gain` and exceed the fluctuation of the moved load. If many small partitions add up to `min_gain`, a gain of
     half the moved load is enough.
     """
-    return gain >= max(min_gain, WAVER * moving) or (adds_up and gain >= moving / 2)
+    return gain >= max(min_gain, HYSTERESIS * moving) or (adds_up and gain >= moving / 2)
 
 
-def _outlasts_waver(hot: float, target: float, shift: float) -> bool:
+def _survives_fluctuation(hot: float, target: float, shift: float) -> bool:
     """Returns whether load fluctuation on the two brokers cannot undo this step.
 
     That holds if the gain exceeds the hot broker's fluctuation. It also holds if the loads are too far apart for fluctuation to make them
     equal, and the hot broker remains the more loaded one.
     """
     gain = hot - max(hot - shift, target + shift)
-    return gain >= WAVER * hot or (_is_apart(hot, target) and hot - shift >= target + shift)
+    return gain >= HYSTERESIS * hot or (_is_apart(hot, target) and hot - shift >= target + shift)
 
 
 def _is_apart(higher: float, lower: float) -> bool:
     """Returns whether `higher` stays above `lower` even if both fluctuate."""
-    return higher * (1 - WAVER) > lower * (1 + WAVER)
+    return higher * (1 - HYSTERESIS) > lower * (1 + HYSTERESIS)
 
 
-def _steps(board: _Board, hot: NodeId) -> Iterator[tuple[Step, float]]:
+def _steps(state: _PlannerState, hot: NodeId) -> Iterator[tuple[Step, float]]:
     """Yields the most promising moves and swaps between the hottest broker and each other broker, with the net load that each shifts."""
-    for target in board.loads:
+    for target in state.loads:
         if target == hot:
             continue
-        wanted = (board.loads[hot] - board.loads[target]) / 2
-        offered = [each for each in board.movable(hot) if target in each.candidates]
+        wanted = (state.loads[hot] - state.loads[target]) / 2
+        offered = [each for each in state.movable(hot) if target in each.candidates]
         for partition in _nearest(offered, wanted):
             yield ((partition, target),), partition.shift
-        returned = [each for each in board.movable(target) if hot in each.candidates]
+        returned = [each for each in state.movable(target) if hot in each.candidates]
         for partition in offered[-SWAPPED_PARTITIONS:] if returned else ():
             for other in _nearest(returned, partition.shift - wanted):
                 if other.shift < partition.shift:
@@ -340,17 +340,17 @@ def _nearest(by_shift: Sequence[LoadedPartition], wanted: float) -> Sequence[Loa
     return by_shift[max(at - 1, 0) : at + 1]
 
 
-def _why_stuck(board: _Board, partitions: Sequence[LoadedPartition]) -> str:
-    hot = hottest(board.loads)
-    led = [partition for partition in partitions if board.led[partition.key] == hot]
+def _why_stuck(state: _PlannerState, partitions: Sequence[LoadedPartition]) -> str:
+    hot = hottest(state.loads)
+    led = [partition for partition in partitions if state.led[partition.key] == hot]
     if not led:
         return f"broker {hot} leads nothing; what it carries are followers"
     biggest = max(led, key=lambda partition: partition.shift)
-    share = biggest.load.of_leader(len(biggest.replicas)) / board.loads[hot]
+    share = biggest.load.of_leader(len(biggest.replicas)) / state.loads[hot]
     if share > 0.5:
         return f"{biggest.name} alone is {100 * share:.0f} % of the load of broker {hot}: split it into more partitions"
     if all(len(partition.candidates) < 2 for partition in led):
         return f"no partition of broker {hot} has another replica in sync that could lead it"
-    if any(partition.resting and len(partition.candidates) > 1 for partition in led):
+    if any(partition.pinned and len(partition.candidates) > 1 for partition in led):
         return f"what could move from broker {hot} has moved lately"
     return f"no move of leaders makes broker {hot} notably cooler"

@@ -28,25 +28,25 @@ from raftkafka.controller.load_balance import PartitionLoad
 from raftkafka.metadata.control_messages import PartitionTraffic
 
 HALF_LIFE_MS = 2_000
-LATELY_HALF_LIFE_MS = 500
+FAST_HALF_LIFE_MS = 500
 """The half-life of a second, faster average, which shows whether a broker's load has recently dropped."""
 STEADY_SHARE = 0.75
 """A fast average above this fraction of the slow average counts as noise, and not as a drop."""
-SETTLED_REPORTS = 3
+MIN_REPORTS = 3
 """The balancer waits for this many reports from each broker before it acts on them."""
 
 ORPHANED_MS = 2_000
 """How long a partition's load stays constant while its new leader has not reported it yet."""
 
 NEGLIGIBLE_BYTES_PER_SECOND, NEGLIGIBLE_REQUESTS_PER_SECOND = 1.0, 0.01
-NOTHING = PartitionLoad()
+NO_LOAD = PartitionLoad()
 
 
 @attrs.define(eq=False)
 class _Rates:
     """Smoothed rates, and the weight of the history that they cover."""
 
-    load: PartitionLoad = NOTHING
+    load: PartitionLoad = NO_LOAD
     weight: float = 0.0
 
     def add(self, counts: tuple[int, int, int], *, counted_ms: int, weighed_ms: int) -> None:
@@ -95,20 +95,20 @@ class _Reporter:
     reports: int = 0
     rest: _Rates = attrs.field(factory=_Rates)
     swept_ms: int = 0
-    lately: float = 0.0
-    usually: float = 0.0
+    fast_average: float = 0.0
+    slow_average: float = 0.0
     """The broker's total leader traffic in bytes per second, as a fast and a slow moving average."""
 
     def count_all(self, bytes_per_second: float, elapsed_ms: int) -> None:
         """Adds a report's total traffic to both averages."""
         if self.reports == 0:
-            self.lately = self.usually = bytes_per_second
-        self.lately += (bytes_per_second - self.lately) * (1.0 - math.exp2(-elapsed_ms / LATELY_HALF_LIFE_MS))
-        self.usually += (bytes_per_second - self.usually) * (1.0 - _left_after(elapsed_ms))
+            self.fast_average = self.slow_average = bytes_per_second
+        self.fast_average += (bytes_per_second - self.fast_average) * (1.0 - math.exp2(-elapsed_ms / FAST_HALF_LIFE_MS))
+        self.slow_average += (bytes_per_second - self.slow_average) * (1.0 - _left_after(elapsed_ms))
 
 
 @attrs.define(eq=False, kw_only=True)
-class _Known:
+class _TrackedPartition:
     """The load of one partition. `reporter` is the leader that last reported it, or None if that broker is no longer the leader."""
 
     rates: _Rates
@@ -125,7 +125,7 @@ class LoadReports:
 
     def __init__(self) -> None:
         self._reporters: dict[NodeId, _Reporter] = {}
-        self._known: dict[PartitionKey, _Known] = {}
+        self._known: dict[PartitionKey, _TrackedPartition] = {}
         self._now_ms = 0
 
     def begin(self, now_ms: int) -> None:
@@ -168,7 +168,7 @@ class LoadReports:
         before_ms = reporter.clock_ms - weighed_ms
         if known is None:
             idle = _Rates(weight=_weight_of(before_ms))
-            known = self._known[key] = _Known(rates=idle, leader_epoch=-1, reporter=node_id, at_ms=before_ms, size=0)
+            known = self._known[key] = _TrackedPartition(rates=idle, leader_epoch=-1, reporter=node_id, at_ms=before_ms, size=0)
         if known.reporter == node_id:
             known.rates.idle(before_ms - known.at_ms)
         else:
@@ -178,12 +178,12 @@ class LoadReports:
         known.rates.add(counts, counted_ms=traffic.led_ms, weighed_ms=weighed_ms)
         known.leader_epoch, known.at_ms, known.size = traffic.leader_epoch, reporter.clock_ms, traffic.size
 
-    def _orphan(self, known: _Known, idle_until_ms: int) -> None:
+    def _orphan(self, known: _TrackedPartition, idle_until_ms: int) -> None:
         """Marks a partition as having no reporter. The partition counts as idle until `idle_until_ms` on the old reporter's clock."""
         known.rates.idle(idle_until_ms - known.at_ms)
         known.reporter, known.at_ms = None, self._now_ms
 
-    def _load(self, known: _Known) -> PartitionLoad:
+    def _load(self, known: _TrackedPartition) -> PartitionLoad:
         if known.reporter is None:
             return known.rates.after_idle(self._now_ms - known.at_ms - ORPHANED_MS)
         return known.rates.after_idle(self._reporters[known.reporter].clock_ms - known.at_ms)
@@ -200,14 +200,14 @@ class LoadReports:
                 if known.reporter == node_id:
                     self._orphan(known, reporter.clock_ms)
 
-    def is_settled(self, brokers: Collection[NodeId]) -> bool:
+    def has_enough_reports(self, brokers: Collection[NodeId]) -> bool:
         """Returns whether each of these brokers has sent enough reports."""
-        return all(node_id in self._reporters and self._reporters[node_id].reports >= SETTLED_REPORTS for node_id in brokers)
+        return all(node_id in self._reporters and self._reporters[node_id].reports >= MIN_REPORTS for node_id in brokers)
 
     def load_of(self, key: PartitionKey) -> PartitionLoad:
         """Returns a partition's rates, which are zero if it is idle or unknown."""
         known = self._known.get(key)
-        return NOTHING if known is None else self._load(known)
+        return NO_LOAD if known is None else self._load(known)
 
     def size_of(self, key: PartitionKey) -> int:
         """Returns the last reported size of the partition's log in bytes, or 0 if it is unknown."""
@@ -218,17 +218,17 @@ class LoadReports:
         """Returns the partitions with traffic and their loads, in the order in which they were first reported."""
         return ((key, self._load(known)) for key, known in self._known.items())
 
-    def share_left(self, node_id: NodeId) -> float:
+    def remaining_fraction(self, node_id: NodeId) -> float:
         """Returns the fraction of the broker's smoothed load that is still present. This is 1 unless the load has recently dropped."""
         reporter = self._reporters.get(node_id)
-        if reporter is None or reporter.lately >= STEADY_SHARE * reporter.usually:
+        if reporter is None or reporter.fast_average >= STEADY_SHARE * reporter.slow_average:
             return 1.0
-        return reporter.lately / reporter.usually
+        return reporter.fast_average / reporter.slow_average
 
     def rest_of(self, node_id: NodeId) -> PartitionLoad:
         """Returns the combined load of the partitions that the broker leads but does not list individually in its reports."""
         reporter = self._reporters.get(node_id)
-        return NOTHING if reporter is None else reporter.rest.load
+        return NO_LOAD if reporter is None else reporter.rest.load
 
 
 def _counts(rest: tuple[int, ...]) -> tuple[int, int, int]:

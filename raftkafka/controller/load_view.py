@@ -13,14 +13,14 @@ from typing import Protocol
 
 from raftkafka.base.ids import NO_NODE, NodeId, PartitionKey
 from raftkafka.base.rules import NO_RULES, Rules
-from raftkafka.controller.leader_balance import candidates
 from raftkafka.controller.leader_changes import active_brokers, may_lead
 from raftkafka.controller.load_balance import LoadedPartition, PartitionLoad, broker_loads, hottest, mean_load
+from raftkafka.controller.preferred_leaders import candidates
 from raftkafka.controller.reassignment import is_reassigning
 from raftkafka.metadata.image import MetadataImage
 from raftkafka.metadata.topics import PartitionRegistration
 
-UNMOVED_TOPICS = frozenset({"__consumer_offsets"})
+PINNED_TOPICS = frozenset({"__consumer_offsets"})
 """These topics count toward the load but never move because of it, since the groups would have to find their new coordinator. They still
 take part in preferred leader elections.
 """
@@ -29,7 +29,7 @@ take part in preferred leader elections.
 class Loads(Protocol):
     """The interface to the reported loads (`controller.load_reports`)."""
 
-    def is_settled(self, brokers: Collection[NodeId]) -> bool: ...
+    def has_enough_reports(self, brokers: Collection[NodeId]) -> bool: ...
 
     def load_of(self, key: PartitionKey) -> PartitionLoad: ...
 
@@ -39,7 +39,7 @@ class Loads(Protocol):
 
     def rest_of(self, node_id: NodeId) -> PartitionLoad: ...
 
-    def share_left(self, node_id: NodeId) -> float: ...
+    def remaining_fraction(self, node_id: NodeId) -> float: ...
 
 
 class LoadView:
@@ -53,17 +53,17 @@ class LoadView:
         self.size_of = loads.size_of
         self.live = active_brokers(image)
         self.brokers = sorted(self.live)
-        self._takers = frozenset(node_id for node_id in self.brokers if image.brokers[node_id].takes_replicas)
+        self._eligible_targets = frozenset(node_id for node_id in self.brokers if image.brokers[node_id].takes_replicas)
         self.partitions: list[LoadedPartition] = []
         for key, load in loads.loaded():
             topic = image.topics.by_id.get(key.topic_id)
             partition = None if topic is None else topic.partitions.get(key.partition)
             if topic is None or partition is None:
                 continue
-            self.partitions.append(self._loaded(key, partition, load, rests=key in resting))
+            self.partitions.append(self._loaded(key, partition, load, in_cooldown=key in resting))
         self.rest = {node_id: loads.rest_of(node_id).of_leader(1) for node_id in self.brokers}
         self.racks = {node_id: image.brokers[node_id].rack for node_id in self.brokers}
-        self.is_settled = loads.is_settled(self.brokers)
+        self.has_enough_reports = loads.has_enough_reports(self.brokers)
 
     def still_exceeds(self, tolerance: float) -> bool:
         """Returns whether the hottest broker is still above the tolerance if a recent drop in its load is taken into account.
@@ -72,23 +72,25 @@ class LoadView:
         """
         loads = broker_loads(self.brokers, self.partitions, self.rest)
         hot = hottest(loads)
-        return loads[hot] * self._loads.share_left(hot) > mean_load(loads) * (1 + tolerance)
+        return loads[hot] * self._loads.remaining_fraction(hot) > mean_load(loads) * (1 + tolerance)
 
     def topic_name(self, key: PartitionKey) -> str:
         """Returns the name of the partition's topic."""
         return self.image.topics.by_id[key.topic_id].name
 
-    def _loaded(self, key: PartitionKey, partition: PartitionRegistration, load: PartitionLoad, *, rests: bool) -> LoadedPartition:
+    def _loaded(self, key: PartitionKey, partition: PartitionRegistration, load: PartitionLoad, *, in_cooldown: bool) -> LoadedPartition:
         """Returns the planner's view of a partition. A partition that is offline or being reassigned is pinned."""
         can_lead = may_lead(self.image, partition, self.live)
         topic = self.topic_name(key)
-        others = candidates(partition, self._disabled_rules) if topic not in UNMOVED_TOPICS else ()
+        others = candidates(partition, self._disabled_rules) if topic not in PINNED_TOPICS else ()
         return LoadedPartition(
             key=key,
             name=f"{topic}-{key.partition}",
             leader=partition.leader,
             replicas=partition.replicas,
-            candidates=tuple(other for other in others if can_lead(other) and (other == partition.leader or other in self._takers)),
+            candidates=tuple(
+                other for other in others if can_lead(other) and (other == partition.leader or other in self._eligible_targets)
+            ),
             load=load,
-            resting=rests or partition.leader == NO_NODE or is_reassigning(partition),
+            resting=in_cooldown or partition.leader == NO_NODE or is_reassigning(partition),
         )

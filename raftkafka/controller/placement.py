@@ -39,31 +39,31 @@ def place(
     few brokers.
     """
     if not any(broker.is_live for broker in brokers):
-        raise _refused(replication_factor, "All brokers are currently fenced, or have all their log directories cordoned.")
+        raise _error(replication_factor, "All brokers are currently fenced, or have all their log directories cordoned.")
     if replication_factor > len(brokers):
         reason = (
             f"The target replication factor of {replication_factor} cannot be reached because only {len(brokers)} broker(s) are registered "
             "or some brokers have all their log directories cordoned."
         )
-        raise _refused(replication_factor, reason)
+        raise _error(replication_factor, reason)
     ring: list[UsableBroker] = []
     spares: list[UsableBroker] = []
     placed = []
     for partition in range(partition_count):
         position = partition % len(ring) if ring else 0
         if position == 0:
-            ring = _deal([broker for broker in brokers if broker.is_live], rng)
-            spares = _deal([broker for broker in brokers if not broker.is_live], rng)
+            ring = _interleave_racks([broker for broker in brokers if broker.is_live], rng)
+            spares = _interleave_racks([broker for broker in brokers if not broker.is_live], rng)
         walk = [*ring[position:], *ring[:position]]
         placed.append(_choose(walk, spares, replication_factor))
     return placed
 
 
-def _refused(replication_factor: int, reason: str) -> ApiError:
+def _error(replication_factor: int, reason: str) -> ApiError:
     return ApiError(ErrorCode.INVALID_REPLICATION_FACTOR, f"Unable to replicate the partition {replication_factor} time(s): {reason}")
 
 
-def _deal(brokers: Sequence[UsableBroker], rng: random.Random) -> list[UsableBroker]:
+def _interleave_racks(brokers: Sequence[UsableBroker], rng: random.Random) -> list[UsableBroker]:
     """Shuffles each rack and takes one broker from each in turn. The largest racks go first, to keep their leftover run short."""
     by_rack: dict[str | None, list[UsableBroker]] = {}
     for broker in sorted(brokers, key=lambda broker: broker.node_id):

@@ -34,7 +34,7 @@ from raftkafka.controller.election import Election, PartitionTarget, change_part
 from raftkafka.controller.leader_changes import active_brokers, may_lead, observe_changes
 from raftkafka.controller.policy import TopicPolicy
 from raftkafka.controller.settings import ControllerSettings
-from raftkafka.controller.topic_control import refuse_replicas
+from raftkafka.controller.topic_control import validate_replicas
 from raftkafka.metadata.image import MetadataImage
 from raftkafka.metadata.records import NodeIds, PartitionChangeRecord
 from raftkafka.metadata.topics import PartitionRegistration, TopicImage
@@ -115,7 +115,7 @@ class _Alteration:
         self._change(topic, key, partition, target)
 
     def _reassigned(self, partition: PartitionRegistration, replicas: NodeIds) -> PartitionTarget:
-        refuse_replicas(self._image, replicas)
+        validate_replicas(self._image, replicas)
         if not self._may_change_count:
             count = len(partition.staying_replicas)
             if count != len(replicas):
@@ -189,10 +189,10 @@ def list_reassignments(image: MetadataImage, request: ListPartitionReassignments
     if request.topics is None:
         listed = [_ongoing(topic, topic.partitions) for topic in image.topics.by_id.values()]
     else:
-        for asked in request.topics:
-            topic = image.topics.by_name.get(asked.name)
+        for requested in request.topics:
+            topic = image.topics.by_name.get(requested.name)
             if topic is not None:
-                listed.append(_ongoing(topic, asked.partition_indexes))
+                listed.append(_ongoing(topic, requested.partition_indexes))
     topics = [topic for topic in listed if topic.partitions]
     return Decision(reply=ListPartitionReassignmentsResponse(error_code=0, error_message=None, topics=topics))
 

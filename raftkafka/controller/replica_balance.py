@@ -32,56 +32,56 @@ from raftkafka.controller.replica_plan import (
     Racks,
     ReplicaMove,
     ReplicaPlan,
+    eligible_targets,
     moved,
     replaced,
     shares_of,
-    takers,
 )
 from raftkafka.metadata.records import NodeIds
 
 
 def fair_share(brokers: Sequence[PlacedBroker], partitions: Sequence[PlacedPartition]) -> ReplicaPlan:
     """Returns the fewest moves that give each broker that accepts replicas an equal share of replicas and preferred leaderships."""
-    board = _Board(brokers, partitions, takers(brokers))
+    state = _PlannerState(brokers, partitions, eligible_targets(brokers))
     for partition in partitions:
-        if not partition.resting:
-            board.release(partition)
-    _level(board)
-    return _plan(board, brokers, partitions, lambda old, new: _why_shared(board, old, new))
+        if not partition.pinned:
+            state.release(partition)
+    _level(state)
+    return _plan(state, brokers, partitions, lambda old, new: _why_shared(state, old, new))
 
 
 def drain(node_id: NodeId, brokers: Sequence[PlacedBroker], partitions: Sequence[PlacedPartition]) -> ReplicaPlan:
     """Plans moving all replicas off a broker, spread evenly. Raises INVALID_REPLICATION_FACTOR if too few brokers would remain."""
-    board = _Board(brokers, partitions, [taker for taker in takers(brokers) if taker != node_id])
+    state = _PlannerState(brokers, partitions, [taker for taker in eligible_targets(brokers) if taker != node_id])
     for partition in partitions:
         if node_id in partition.replicas:
-            target = _target_of_drained(board, partition, node_id)
-            board.put(partition.key, node_id, target)
-            board.release(partition, only=target)
-    _level(board)
-    return _plan(board, brokers, partitions, lambda old, new: _why_drained(node_id, old, new))
+            target = _target_of_drained(state, partition, node_id)
+            state.put(partition.key, node_id, target)
+            state.release(partition, only=target)
+    _level(state)
+    return _plan(state, brokers, partitions, lambda old, new: _why_drained(node_id, old, new))
 
 
-def _target_of_drained(board: _Board, partition: PlacedPartition, node_id: NodeId) -> NodeId:
-    free = [taker for taker in board.takers if taker not in partition.replicas]
+def _target_of_drained(state: _PlannerState, partition: PlacedPartition, node_id: NodeId) -> NodeId:
+    free = [taker for taker in state.eligible_targets if taker not in partition.replicas]
     if not free:
-        left = f"{len(board.takers)} other live broker{'' if len(board.takers) == 1 else 's'}"
+        left = f"{len(state.eligible_targets)} other live broker{'' if len(state.eligible_targets) == 1 else 's'}"
         reason = f"{partition.name} has {len(partition.replicas)} replicas, and there would be only {left} for them."
         raise ApiError(ErrorCode.INVALID_REPLICATION_FACTOR, f"Broker {node_id} cannot be drained: {reason}")
 
     def rank(taker: NodeId) -> tuple[int, int, int, NodeId]:
-        racks = board.racks.count(replaced(partition.replicas, node_id, taker))
-        return -racks, board.count[taker], board.size[taker], taker
+        racks = state.racks.count(replaced(partition.replicas, node_id, taker))
+        return -racks, state.count[taker], state.size[taker], taker
 
     return min(free, key=rank)
 
 
-class _Board:
+class _PlannerState:
     """The planner's working state: the replica assignment after the moves planned so far."""
 
     def __init__(self, brokers: Sequence[PlacedBroker], partitions: Sequence[PlacedPartition], targets: Sequence[NodeId]) -> None:
         self.racks = Racks(brokers)
-        self.takers = list(targets)
+        self.eligible_targets = list(targets)
         self.replicas = {partition.key: partition.replicas for partition in partitions}
         self.sizes = {partition.key: partition.size for partition in partitions}
         self.original = dict(self.replicas)
@@ -172,11 +172,13 @@ Step = tuple[PartitionKey, NodeId, NodeId]
 """A partition, the source broker and the target broker."""
 
 
-def _level(board: _Board) -> None:
+def _level(state: _PlannerState) -> None:
     """Evens out the replica counts, and then the preferred leader counts."""
-    while any(_make(_replica_chain(board, donor), board.put) for donor in _by_count(board.takers, board.count, board.size)):
+    while any(_make(_replica_chain(state, donor), state.put) for donor in _by_count(state.eligible_targets, state.count, state.size)):
         pass
-    while any(_make(_leader_chain(board, donor), board.promote) for donor in _by_count(board.takers, board.preferred, board.count)):
+    while any(
+        _make(_leader_chain(state, donor), state.promote) for donor in _by_count(state.eligible_targets, state.preferred, state.count)
+    ):
         pass
 
 
@@ -184,12 +186,12 @@ def _by_count(nodes: Sequence[NodeId], count: dict[NodeId, int], then: dict[Node
     return sorted(nodes, key=lambda node_id: (-count[node_id], -then[node_id], node_id))
 
 
-def _replica_chain(board: _Board, donor: NodeId) -> list[Step]:
-    return _chain(donor, _by_count(board.takers, board.count, board.size)[::-1], board.count, board.movable)
+def _replica_chain(state: _PlannerState, donor: NodeId) -> list[Step]:
+    return _chain(donor, _by_count(state.eligible_targets, state.count, state.size)[::-1], state.count, state.movable)
 
 
-def _leader_chain(board: _Board, donor: NodeId) -> list[Step]:
-    return _chain(donor, _by_count(board.takers, board.preferred, board.count)[::-1], board.preferred, board.promotable)
+def _leader_chain(state: _PlannerState, donor: NodeId) -> list[Step]:
+    return _chain(donor, _by_count(state.eligible_targets, state.preferred, state.count)[::-1], state.preferred, state.promotable)
 
 
 def _chain(
@@ -239,7 +241,7 @@ def _make(chain: list[Step], make: Callable[[PartitionKey, NodeId, NodeId], None
 
 
 def _plan(
-    board: _Board,
+    state: _PlannerState,
     brokers: Sequence[PlacedBroker],
     partitions: Sequence[PlacedPartition],
     why: Callable[[NodeIds, NodeIds], str],
@@ -249,36 +251,36 @@ def _plan(
             key=each.key,
             name=each.name,
             old_replicas=each.replicas,
-            new_replicas=board.replicas[each.key],
+            new_replicas=state.replicas[each.key],
             size=each.size,
-            why=why(each.replicas, board.replicas[each.key]),
+            why=why(each.replicas, state.replicas[each.key]),
         )
         for each in partitions
-        if board.replicas[each.key] != each.replicas
+        if state.replicas[each.key] != each.replicas
     )
     after = shares_of(brokers, moved(partitions, moves))
-    return ReplicaPlan(moves=moves, before=shares_of(brokers, partitions), after=after, verdict=_verdict(board))
+    return ReplicaPlan(moves=moves, before=shares_of(brokers, partitions), after=after, verdict=_verdict(state))
 
 
-def _verdict(board: _Board) -> str:
-    if not board.takers:
+def _verdict(state: _PlannerState) -> str:
+    if not state.eligible_targets:
         return "no live broker takes replicas"
-    fewest, most = min(board.count.values()), max(board.count.values())
+    fewest, most = min(state.count.values()), max(state.count.values())
     if most - fewest <= 1:
         return f"every broker has {_between(fewest, most)} replicas"
-    poorest, richest = (min(board.takers, key=lambda each: (sign * board.count[each], each)) for sign in (1, -1))
+    poorest, richest = (min(state.eligible_targets, key=lambda each: (sign * state.count[each], each)) for sign in (1, -1))
     return (
         f"broker {richest} has {most} replicas and broker {poorest} {fewest}; no further one may move, because of racks or moves under way"
     )
 
 
-def _why_shared(board: _Board, old: NodeIds, new: NodeIds) -> str:
-    share = _share(sum(board.count.values()), len(board.takers))
+def _why_shared(state: _PlannerState, old: NodeIds, new: NodeIds) -> str:
+    share = _share(sum(state.count.values()), len(state.eligible_targets))
     added = [replica for replica in new if replica not in old]
     if added:
         removed = [replica for replica in old if replica not in new]
         return f"the share of each broker is {share} replicas: one less on broker {_ids(removed)}, one more on broker {_ids(added)}"
-    leaders = _share(sum(board.preferred.values()), len(board.takers))
+    leaders = _share(sum(state.preferred.values()), len(state.eligible_targets))
     return f"the share of each broker is to lead {leaders} partitions: broker {new[0]} instead of {old[0]}"
 
 

@@ -31,7 +31,7 @@ class PlacedPartition:
     leader: NodeId
     size: int = 0
     load: PartitionLoad = attrs.field(factory=PartitionLoad)
-    resting: bool = False
+    pinned: bool = False
 
     def load_on(self, replica: NodeId) -> float:
         """Returns the load that this partition puts on the given broker, in bytes per second."""
@@ -107,7 +107,7 @@ def moved(partitions: Sequence[PlacedPartition], moves: Sequence[ReplicaMove]) -
     return result
 
 
-def takers(brokers: Sequence[PlacedBroker]) -> list[NodeId]:
+def eligible_targets(brokers: Sequence[PlacedBroker]) -> list[NodeId]:
     """Returns the brokers that can receive replicas, sorted by id."""
     return sorted(broker.node_id for broker in brokers if broker.is_live and broker.takes_replicas)
 

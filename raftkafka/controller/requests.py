@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Any, assert_never
 
 from raftkafka.base.errors import ApiError
-from raftkafka.controller.feature_control import refuse_update_features
+from raftkafka.controller.feature_control import update_features_error
 from raftkafka.metadata.control_messages import (
     AllocateProducerIds,
     AllocateProducerIdsReply,
@@ -84,7 +84,7 @@ ControllerReply = Any
 """The reply or response message for a `ControllerRequest`."""
 
 
-def refusal_reply(request: ControllerRequest, refusal: ApiError) -> ControllerReply:
+def error_reply(request: ControllerRequest, refusal: ApiError) -> ControllerReply:
     """Returns a response that fails the whole request. APIs without a top-level error code get the error on each item."""
     code, message = refusal.code, refusal.message or None
     match request:
@@ -146,7 +146,7 @@ def refusal_reply(request: ControllerRequest, refusal: ApiError) -> ControllerRe
         case BalanceClusterRequest():
             return BalanceClusterResponse(error_code=code, error_message=message)
         case UpdateFeaturesRequest():
-            return refuse_update_features(request, code, message)
+            return update_features_error(request, code, message)
         case CreateAclsRequest():
             return CreateAclsResponse(results=[AclCreationResult(error_code=code, error_message=message) for _ in request.creations])
         case DeleteAclsRequest():

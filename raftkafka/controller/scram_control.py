@@ -54,10 +54,10 @@ def decide_alter_scram(image: MetadataImage, request: AlterUserScramCredentialsR
         except ApiError as refusal:
             code, message = refusal.code, refusal.message
         results[change.name] = AlterUserScramCredentialsResult(user=change.name, error_code=code, error_message=message)
-    told = [observed("scram-changed", user=each.name, mechanism=_MECHANISM_OF[each.mechanism]) for each in records]
+    events = [observed("scram-changed", user=each.name, mechanism=_MECHANISM_OF[each.mechanism]) for each in records]
     if records and not image.scram.decoy_key:
         records += decoy_key_records(rng.randbytes(32))
-    return Decision(reply=AlterUserScramCredentialsResponse(results=list(results.values())), records=records, observed=told)
+    return Decision(reply=AlterUserScramCredentialsResponse(results=list(results.values())), records=records, observed=events)
 
 
 def _check(name: str, mechanism: int) -> None:

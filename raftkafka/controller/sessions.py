@@ -48,7 +48,7 @@ class Session:
     """Whether the broker has been silent since its connection closed or this controller became active. A new process can then register
     without waiting for the session to expire.
     """
-    has_ended: bool = False
+    has_exited: bool = False
     """Whether a new process with the same broker id has tried to register, which means that this one has exited."""
 
 
@@ -179,21 +179,21 @@ class BrokerSessions:
         if session is not None:
             session.suspected = True
 
-    def returned(self, node_id: NodeId, incarnation_id: bytes, image: MetadataImage) -> None:
+    def registration_attempted(self, node_id: NodeId, incarnation_id: bytes, image: MetadataImage) -> None:
         """Handles a registration attempt. If it comes from a new process, marks the registered process as exited."""
         session, broker = self._sessions.get(node_id), image.brokers.get(node_id)
         if session is not None and broker is not None and broker.incarnation_id != incarnation_id:
-            session.has_ended = True
+            session.has_exited = True
 
-    def is_away(self, node_id: NodeId) -> bool:
+    def is_presumed_down(self, node_id: NodeId) -> bool:
         """Returns whether the broker's process has exited or is suspected of it."""
         session = self._sessions.get(node_id)
-        return session is None or session.has_ended or session.suspected
+        return session is None or session.has_exited or session.suspected
 
     def is_undecided(self, node_id: NodeId, now_ms: int) -> bool:
         """Returns whether a silent broker may simply not have had time to contact this newly active controller."""
         session = self._sessions.get(node_id)
-        return session is not None and session.suspected and not session.has_ended and now_ms < self._all_heard_by_ms
+        return session is not None and session.suspected and not session.has_exited and now_ms < self._all_heard_by_ms
 
     def is_valid(self, node_id: NodeId, now_ms: int) -> bool:
         """Returns whether the broker's session has not expired and the broker is not suspected."""

@@ -53,7 +53,7 @@ def decide_create_topics(
     creation = _Creation(image, settings, rng)
     named_twice = set(repeated([topic.name for topic in request.topics]))
     results = [
-        creation.result(topic) if name not in named_twice else _refused(name, ApiError(ErrorCode.INVALID_REQUEST, "Duplicate topic name."))
+        creation.result(topic) if name not in named_twice else _error(name, ApiError(ErrorCode.INVALID_REQUEST, "Duplicate topic name."))
         for name, topic in {topic.name: topic for topic in request.topics}.items()
     ]
     response = CreateTopicsResponse(topics=results)
@@ -84,10 +84,10 @@ class _Creation:
         try:
             return self._create(topic)
         except ApiError as refusal:
-            return _refused(topic.name, refusal)
+            return _error(topic.name, refusal)
 
     def _create(self, topic: CreatableTopic) -> CreatableTopicResult:
-        self._refuse_name(topic.name)
+        self._validate_name(topic.name)
         configs = _checked_configs(topic.configs)
         replica_sets = self._replica_sets(topic)
         self._partition_count += len(replica_sets)
@@ -119,10 +119,10 @@ class _Creation:
         cluster = self._image.configs.get(ResourceType.BROKER, CLUSTER_DEFAULT)
         return list(_described(tuple(overrides.items()), tuple(cluster.items()), tuple(self._settings.static.items())))
 
-    def _refuse_name(self, name: str) -> None:
+    def _validate_name(self, name: str) -> None:
         if name == "__cluster_metadata":
             raise ApiError(ErrorCode.INVALID_REQUEST, f"Creation of internal topic {name} is prohibited.")
-        refuse_topic_name(name)
+        validate_topic_name(name)
         if name in self._image.topics.by_name:
             raise ApiError(ErrorCode.TOPIC_ALREADY_EXISTS, f"Topic '{name}' already exists.")
         if "." in name or "_" in name:
@@ -145,11 +145,11 @@ class _Creation:
         return _placed(self._image, partition_count, replication_factor, self._rng)
 
 
-def _refused(name: str, refusal: ApiError) -> CreatableTopicResult:
+def _error(name: str, refusal: ApiError) -> CreatableTopicResult:
     return CreatableTopicResult(name=name, error_code=refusal.code, error_message=refusal.message or None, configs=[])
 
 
-def refuse_topic_name(name: str) -> None:
+def validate_topic_name(name: str) -> None:
     """Raises INVALID_TOPIC_EXCEPTION if the name is not a legal topic name."""
     reason = ""
     if not name:
@@ -229,7 +229,7 @@ def _checked_assignments(
     replica_sets = []
     for partition, brokers in enumerate(assignments, start=first_partition):
         replicas = tuple(NodeId(broker) for broker in brokers)
-        reason = _assignment_refusal(image, replicas, partition, replication_factor)
+        reason = _assignment_error(image, replicas, partition, replication_factor)
         if reason:
             raise ApiError(ErrorCode.INVALID_REPLICA_ASSIGNMENT, reason)
         replication_factor = len(replicas)
@@ -237,14 +237,14 @@ def _checked_assignments(
     return replica_sets
 
 
-def refuse_replicas(image: MetadataImage, replicas: NodeIds) -> None:
+def validate_replicas(image: MetadataImage, replicas: NodeIds) -> None:
     """Raises INVALID_REPLICA_ASSIGNMENT if the replica list is empty, or has a duplicate or unregistered broker."""
-    reason = _replicas_refusal(image, replicas)
+    reason = _replicas_error(image, replicas)
     if reason:
         raise ApiError(ErrorCode.INVALID_REPLICA_ASSIGNMENT, reason)
 
 
-def _replicas_refusal(image: MetadataImage, replicas: NodeIds) -> str:
+def _replicas_error(image: MetadataImage, replicas: NodeIds) -> str:
     if not replicas:
         return "The manual partition assignment includes an empty replica list."
     for replica in sorted(replicas):
@@ -255,8 +255,8 @@ def _replicas_refusal(image: MetadataImage, replicas: NodeIds) -> str:
     return ""
 
 
-def _assignment_refusal(image: MetadataImage, replicas: NodeIds, partition: int, replication_factor: int | None) -> str:
-    reason = _replicas_refusal(image, replicas)
+def _assignment_error(image: MetadataImage, replicas: NodeIds, partition: int, replication_factor: int | None) -> str:
+    reason = _replicas_error(image, replicas)
     if reason:
         return reason
     if replication_factor is not None and len(replicas) != replication_factor:

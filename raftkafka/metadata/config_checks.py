@@ -85,11 +85,11 @@ def check_broker_configs(configs: Mapping[str, str], *, per_broker: bool) -> Non
     """
     read_only = [name for name in configs if name in BROKER_DEFS and BROKER_DEFS[name].mode is DynamicMode.READ_ONLY]
     if read_only:
-        raise _broker_refusal(f"Cannot update these configs dynamically: [{', '.join(sorted(read_only))}]")
+        raise _broker_error(f"Cannot update these configs dynamically: [{', '.join(sorted(read_only))}]")
     bare = [name for name in configs if name in _PER_LISTENER_KEYS]
     if bare:
         reason = "These security configs can be dynamically updated only per-listener using the listener prefix"
-        raise _broker_refusal(f"{reason}: [{', '.join(sorted(bare))}]")
+        raise _broker_error(f"{reason}: [{', '.join(sorted(bare))}]")
     for name, text in configs.items():
         definition = dynamic_broker_def(name)
         if definition is not None:
@@ -100,7 +100,7 @@ def check_broker_configs(configs: Mapping[str, str], *, per_broker: bool) -> Non
         own = [name for name in configs if name.startswith(LISTENER_PREFIX) or _mode(name) is DynamicMode.PER_BROKER]
         if own:
             reason = "Cannot update these configs at default cluster level, broker id must be specified"
-            raise _broker_refusal(f"{reason}: [{', '.join(sorted(own))}]")
+            raise _broker_error(f"{reason}: [{', '.join(sorted(own))}]")
 
 
 def check_thread_counts(configs: Mapping[str, str], current: Callable[[str], int]) -> None:
@@ -110,17 +110,17 @@ def check_thread_counts(configs: Mapping[str, str], current: Callable[[str], int
             count, now = int(configs[name]), current(name)
             what = f"Dynamic thread count update validation failed for {name}={count}, value should"
             if count > 2 * now:
-                raise _dynamic_refusal(f"{what} not be greater than double the current value {now}")
+                raise _reconfiguration_error(f"{what} not be greater than double the current value {now}")
             if count < now // 2:
-                raise _dynamic_refusal(f"{what} be at least half the current value {now}")
+                raise _reconfiguration_error(f"{what} be at least half the current value {now}")
     if "log.cleaner.threads" in configs:
         count, now = int(configs["log.cleaner.threads"]), current("log.cleaner.threads")
         if count < 1:
-            raise _dynamic_refusal("Log cleaner threads should be at least 1")
+            raise _reconfiguration_error("Log cleaner threads should be at least 1")
         if count > 2 * now:
-            raise _dynamic_refusal(f"Log cleaner threads cannot be increased to more than double the current value {now}")
+            raise _reconfiguration_error(f"Log cleaner threads cannot be increased to more than double the current value {now}")
         if count < now // 2:
-            raise _dynamic_refusal(f"Log cleaner threads cannot be reduced to less than half the current value {now}")
+            raise _reconfiguration_error(f"Log cleaner threads cannot be reduced to less than half the current value {now}")
 
 
 def check_group_configs(configs: Mapping[str, str]) -> None:
@@ -191,17 +191,17 @@ def _mode(name: str) -> DynamicMode | None:
 def _check_broker_value(name: str, value: ConfigValue) -> None:
     """Checks the constraints that the config's type and allowed values do not express."""
     if name in ("log.retention.ms", "log.retention.minutes", "log.retention.hours") and value == 0:
-        raise _broker_refusal(f"requirement failed: {name} must be unlimited (-1) or, greater than or equal to 1")
+        raise _broker_error(f"requirement failed: {name} must be unlimited (-1) or, greater than or equal to 1")
     if name == "log.cleaner.dedupe.buffer.size" and cast(int, value) < 1 << 20:
-        raise _broker_refusal("requirement failed: log.cleaner.dedupe.buffer.size must be at least 1MB per cleaner thread.")
+        raise _broker_error("requirement failed: log.cleaner.dedupe.buffer.size must be at least 1MB per cleaner thread.")
     if name == "max.connections.per.ip.overrides":
         parse_connection_overrides(cast(str, value))
     definition = BROKER_DEFS.get(name)
     if definition is not None and definition.type is ConfigType.CLASS and value:
-        raise _broker_refusal(f"Invalid value {value} for configuration {name}: Class {value} could not be found.")
+        raise _broker_error(f"Invalid value {value} for configuration {name}: Class {value} could not be found.")
 
 
-def refusal_of_broker_value(name: str, text: str) -> str:
+def broker_value_error(name: str, text: str) -> str:
     """Returns the reason why a well-formed broker config value is invalid. Returns "" if the value is valid or cannot be parsed."""
     try:
         _check_broker_value(name, parse_value(BROKER_DEFS[name], text))
@@ -220,7 +220,7 @@ def _check_for_topics(name: str, text: str) -> None:
             try:
                 parse_value(definition, value_for_topics(definition, name, text))
             except InvalidValue as error:
-                raise _broker_refusal(str(error)) from None
+                raise _broker_error(str(error)) from None
 
 
 def parse_connection_overrides(text: str) -> dict[str, int]:
@@ -231,19 +231,19 @@ def parse_connection_overrides(text: str) -> dict[str, int]:
             host, colon, count = item.strip().rpartition(":")
             if not colon or not host or not count.strip().isdecimal():
                 reason = f"{item.strip()} is not of the form host:count"
-                raise _broker_refusal(f"Error parsing configuration property 'max.connections.per.ip.overrides': {reason}")
+                raise _broker_error(f"Error parsing configuration property 'max.connections.per.ip.overrides': {reason}")
             limits[host.strip()] = int(count)
     return limits
 
 
-def _broker_refusal(reason: str) -> ApiError:
+def _broker_error(reason: str) -> ApiError:
     return ApiError(ErrorCode.INVALID_REQUEST, reason)
 
 
-def _dynamic_refusal(reason: str) -> ApiError:
+def _reconfiguration_error(reason: str) -> ApiError:
     """Returns an error in the format that Apache Kafka uses when a running component rejects a reconfiguration."""
     exception = "org.apache.kafka.common.config.ConfigException"
-    return _broker_refusal(f"Invalid value {exception}: {reason} for configuration Invalid dynamic configuration")
+    return _broker_error(f"Invalid value {exception}: {reason} for configuration Invalid dynamic configuration")
 
 
 def _check_bounds(name: str, value: int, broker_value: Callable[[str], str]) -> None:

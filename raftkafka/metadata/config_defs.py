@@ -157,9 +157,9 @@ _INTEGER_RANGES = {
 def parse_value(definition: ConfigDef, text: str) -> ConfigValue:
     """Returns the typed value of `text`. Raises `InvalidValue` if it has the wrong type or is not allowed."""
     value = _parse_type(definition, text.strip())
-    reason = _refusal(definition, value, text.strip())
+    reason = _why_invalid(definition, value, text.strip())
     if reason:
-        raise _invalid(definition, _shown_in_refusal(definition, value, text), reason)
+        raise _invalid(definition, _format_for_error(definition, value, text), reason)
     return value
 
 
@@ -188,7 +188,7 @@ def _invalid(definition: ConfigDef, text: str, reason: str) -> InvalidValue:
     return InvalidValue(f"Invalid value {shown} for configuration {definition.name}: {reason}")
 
 
-def _shown_in_refusal(definition: ConfigDef, value: ConfigValue, text: str) -> str:
+def _format_for_error(definition: ConfigDef, value: ConfigValue, text: str) -> str:
     """Formats a parsed value as Apache Kafka does in its error messages."""
     if isinstance(value, tuple) and definition.allowed.startswith(_THROTTLED_REPLICAS):
         return f"[{', '.join(value)}]"
@@ -216,7 +216,7 @@ def _parse_type(definition: ConfigDef, text: str) -> ConfigValue:
             return text
 
 
-def _refusal(definition: ConfigDef, value: ConfigValue, text: str) -> str:
+def _why_invalid(definition: ConfigDef, value: ConfigValue, text: str) -> str:
     """Returns the reason why `value` is not allowed, or "" if it is. `allowed` uses the notation of `config_table`."""
     allowed = definition.allowed
     if not allowed or allowed == "non-null string":
@@ -224,15 +224,15 @@ def _refusal(definition: ConfigDef, value: ConfigValue, text: str) -> str:
     if allowed.startswith("non-empty"):
         return "" if text else "must not be empty"
     if allowed.startswith(_THROTTLED_REPLICAS):
-        return _throttle_refusal(definition.name, text)
+        return _throttle_error(definition.name, text)
     if isinstance(value, bool):
         return ""
     if isinstance(value, int | float):
-        return _range_refusal(allowed, value)
-    return _choice_refusal(allowed, value if isinstance(value, tuple) else (text,))
+        return _range_error(allowed, value)
+    return _choice_error(allowed, value if isinstance(value, tuple) else (text,))
 
 
-def _range_refusal(allowed: str, value: float) -> str:
+def _range_error(allowed: str, value: float) -> str:
     bounds, _, exception = allowed.partition(" or ")
     if exception and value == int(exception):
         return ""
@@ -247,7 +247,7 @@ def _range_refusal(allowed: str, value: float) -> str:
     return ""
 
 
-def _choice_refusal(allowed: str, items: tuple[str, ...]) -> str:
+def _choice_error(allowed: str, items: tuple[str, ...]) -> str:
     folded = allowed.startswith("(case insensitive)")
     choices = [choice.strip() for choice in allowed.removeprefix("(case insensitive)").strip(" []").split(",")]
     known = {choice.lower() for choice in choices} if folded else set(choices)
@@ -257,7 +257,7 @@ def _choice_refusal(allowed: str, items: tuple[str, ...]) -> str:
     return ""
 
 
-def _throttle_refusal(name: str, text: str) -> str:
+def _throttle_error(name: str, text: str) -> str:
     if text in ("", "*") or re.fullmatch(r"([0-9]+:[0-9]+)(,[0-9]+:[0-9]+)*", text):
         return ""
     wanted = "the literal '*' or a list of replicas in the following format: [partitionId]:[brokerId],[partitionId]:[brokerId],..."

@@ -163,7 +163,7 @@ def describe_group(
             synonyms = (ConfigSynonym(name, definition.default, ConfigSource.DEFAULT_CONFIG),)
         if name in overrides:
             synonyms = (ConfigSynonym(name, overrides[name], ConfigSource.GROUP_CONFIG), *synonyms)
-        described.append(_of_synonyms(definition, synonyms))
+        described.append(_describe_from_synonyms(definition, synonyms))
     return tuple(described)
 
 
@@ -174,11 +174,11 @@ def describe_client_metrics(overrides: Mapping[str, str], *, names: Collection[s
         if names and name not in names:
             continue
         own = (ConfigSynonym(name, overrides[name], ConfigSource.CLIENT_METRICS_CONFIG),) if name in overrides else ()
-        described.append(_of_synonyms(definition, own))
+        described.append(_describe_from_synonyms(definition, own))
     return tuple(described)
 
 
-def _of_synonyms(definition: ConfigDef, synonyms: tuple[ConfigSynonym, ...]) -> DescribedConfig:
+def _describe_from_synonyms(definition: ConfigDef, synonyms: tuple[ConfigSynonym, ...]) -> DescribedConfig:
     """Describes a config whose value is its first synonym, or its default if it has no synonyms."""
     return DescribedConfig(
         name=definition.name,

@@ -18,7 +18,7 @@ from collections.abc import Callable
 
 import attrs
 
-from raftkafka.controller.own_moves import own_move
+from raftkafka.controller.auto_reassignment import current_auto_move
 from raftkafka.controller.reassignment import is_reassigning
 from raftkafka.metadata.image import MetadataImage, PartitionRegistration
 from raftkafka.simulation.events import US_PER_MS
@@ -170,7 +170,9 @@ class Liveness:
                 found.append(f"{name} lacks {', '.join(missing) or 'a leader'} in its ISR: {_told(partition)}")
         if nodes == self.nodes:
             found += self._unmoved(image)
-            found += [f"the controller does not end its move of a replica: {own.text}"] if (own := own_move(image)) is not None else []
+            found += (
+                [f"the controller does not end its move of a replica: {own.text}"] if (own := current_auto_move(image)) is not None else []
+            )
             found += [f"{name} does not join the quorum" for name in without_vote(self.world)]
             found += [f"{name} has a vote with a disk that is gone" for name in lost_votes(self.world)]
         return [*found, *self.clients_stuck(since_us)]

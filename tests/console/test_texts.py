@@ -8,7 +8,9 @@ import re
 from collections.abc import Iterator
 from pathlib import Path
 
-from raftkafka.controller import balance_round, load_balance, own_moves, replica_cooling
+from raftkafka.controller import auto_reassignment as auto_reassignment
+from raftkafka.controller import balance_round, load_balance
+from raftkafka.controller import replica_offloading as replica_offloading
 from raftkafka.tools.balance.pages import HOW_TO_MOVE, balance_page
 from tests.tools.test_balance import ONE_MOVE
 
@@ -22,7 +24,7 @@ PARTS = {"role": "leading", "after": "7 and 7", "of_load": "", "carried": "in ex
 
 def reasons() -> Iterator[str]:
     """All sentences of the controller, for moves and for their absence, as its source has them."""
-    for module in (balance_round, load_balance, own_moves, replica_cooling):
+    for module in (balance_round, load_balance, auto_reassignment, replica_offloading):
         for node in ast.walk(ast.parse(Path(module.__file__).read_text(encoding="utf-8"))):
             if isinstance(node, ast.FunctionDef) and "why" in node.name:
                 yield from (text for each in ast.walk(node) if isinstance(each, ast.Return) for text in texts_in(each))

@@ -53,8 +53,8 @@ class BalanceWorld(World):
                 if node_id not in self.silent:
                     self.heartbeat(node_id, **({} if broker.fenced else self.report(node_id)))
             self._copy()
-        said = self.controller.drain()
-        self.observed += said
+        events = self.controller.drain()
+        self.observed += events
         return self.observed[before:]
 
     def report(self, node_id: int) -> dict[str, Any]:
@@ -80,9 +80,9 @@ class BalanceWorld(World):
                 )
         return {"interval_ms": HEARTBEAT_MS, "traffic": tuple(traffic)}
 
-    def moves(self, said: list[Observed]) -> list[Observed]:
+    def moves(self, events: list[Observed]) -> list[Observed]:
         """Returns the leader moves among these events."""
-        return [line for line in said if line.kind == "leader-moved"]
+        return [line for line in events if line.kind == "leader-moved"]
 
     def loads(self) -> dict[int, float]:
         """Returns each active broker's actual load, without smoothing."""
@@ -104,7 +104,7 @@ class BalanceWorld(World):
 
     def balance(self, *, execute: bool = False) -> BalanceClusterResponse:
         """Sends BalanceCluster, as `raftkafka balance` does, and returns the response."""
-        response: BalanceClusterResponse = self.ask(BalanceClusterRequest(execute=execute, timeout_ms=1_000))
+        response: BalanceClusterResponse = self.call(BalanceClusterRequest(execute=execute, timeout_ms=1_000))
         return response
 
     def join_isr(self, topic: str, partition: int, isr: Iterable[int]) -> None:
@@ -127,6 +127,6 @@ class BalanceWorld(World):
                     self.join_isr(topic.name, index, dict.fromkeys((*partition.isr, *partition.adding_replicas)))
 
 
-def wavering(rate: float, phase: int) -> Traffic:
+def fluctuating(rate: float, phase: int) -> Traffic:
     """Returns a rate that fluctuates by 10% in half-second steps. `phase` shifts the pattern."""
     return lambda now_ms: rate * (1.1 if (now_ms // 500 + 31 * phase) % 5 < 2 else 0.9)

@@ -10,7 +10,7 @@ from raftkafka.base.errors import ErrorCode
 from raftkafka.base.ids import NodeId
 from raftkafka.controller.settings import BalanceStrategy
 from raftkafka.metadata.control_messages import AssignReplicas
-from tests.controller.balance_world import MB, BalanceWorld, Traffic, wavering
+from tests.controller.balance_world import MB, BalanceWorld, Traffic, fluctuating
 from tests.controller.test_directories import directory, register
 
 ON_ONE = [[1, 2, 3]] * 24
@@ -36,10 +36,10 @@ def skewed(world: BalanceWorld) -> None:
 def test_leaders_on_one_broker_are_spread_within_seconds(world: BalanceWorld) -> None:
     skewed(world)
     assert world.excess() > 1.5
-    said = world.moves(world.pass_time(5_000))
+    events = world.moves(world.pass_time(5_000))
     assert world.excess() <= 1.1
-    assert all(line.fields["source"] == 1 for line in said)
-    assert "above the mean; then it carries" in said[0].fields["why"]
+    assert all(line.fields["source"] == 1 for line in events)
+    assert "above the mean; then it carries" in events[0].fields["why"]
     assert world.moves(world.pass_time(60_000)) == [], "a steady load has come to rest"
 
 
@@ -58,7 +58,7 @@ def test_balancer_follows_a_shifting_load(world: BalanceWorld) -> None:
 def test_ten_percent_fluctuation_moves_nothing(world: BalanceWorld) -> None:
     world.create("t", SPREAD)
     for index in range(24):
-        world.write("t", index, wavering(MB, index))
+        world.write("t", index, fluctuating(MB, index))
     assert world.moves(world.pass_time(60_000)) == []
 
 
@@ -213,9 +213,9 @@ def test_restarted_broker_regains_idle_leaderships_immediately(world: BalanceWor
     world.pass_time(2_000)
     world.join_isr("t", 0, [2, 3, 1])
     world.join_isr("t", 2, [3, 2, 1])
-    said = world.moves(world.pass_time(500))
-    assert [(line.fields["partition"], line.fields["target"]) for line in said] == [("t-0", 1), ("t-2", 1)]
-    assert said[0].fields["why"] == "broker 1 is its first replica and in sync"
+    events = world.moves(world.pass_time(500))
+    assert [(line.fields["partition"], line.fields["target"]) for line in events] == [("t-0", 1), ("t-2", 1)]
+    assert events[0].fields["why"] == "broker 1 is its first replica and in sync"
 
 
 def test_preferred_elections_wait_a_second_to_be_batched(world: BalanceWorld) -> None:
@@ -226,8 +226,8 @@ def test_preferred_elections_wait_a_second_to_be_batched(world: BalanceWorld) ->
     world.pass_time(2_000)
     world.join_isr("t", 0, [2, 3, 1])
     assert world.moves(world.pass_time(500)) == []
-    said = world.moves(world.pass_time(1_000))
-    assert [line.fields["partition"] for line in said] == ["t-0"]
+    events = world.moves(world.pass_time(1_000))
+    assert [line.fields["partition"] for line in events] == ["t-0"]
 
 
 def test_preferred_election_is_skipped_if_it_would_overload_the_broker(world: BalanceWorld) -> None:
@@ -256,18 +256,18 @@ def test_single_hot_partition_is_logged_once_as_the_reason(world: BalanceWorld) 
     world.write("t", 0, 40 * MB)
     for index in range(1, 24):
         world.write("t", index, MB / 100)
-    said = [line for line in world.pass_time(30_000) if line.kind == "balance-stuck"]
-    assert len(said) == 1
-    assert said[0].fields["why"].startswith("t-0 alone is ")
-    assert world.balance().verdict == said[0].fields["why"]
+    events = [line for line in world.pass_time(30_000) if line.kind == "balance-stuck"]
+    assert len(events) == 1
+    assert events[0].fields["why"].startswith("t-0 alone is ")
+    assert world.balance().verdict == events[0].fields["why"]
 
 
 def test_offsets_topic_moves_only_for_preferred_elections(world: BalanceWorld) -> None:
     world.create("__consumer_offsets", [[1, 2, 3]] * 4)
     for index in range(4):
         world.write("__consumer_offsets", index, 2 * MB)
-    said = world.pass_time(20_000)
-    assert world.moves(said) == []
+    events = world.pass_time(20_000)
+    assert world.moves(events) == []
     assert world.balance().verdict.startswith("no partition of broker 1 has another replica in sync that could lead it")
     world.kill(1)
     world.register(1)
@@ -283,7 +283,7 @@ def test_no_leadership_moves_to_a_cordoned_broker() -> None:
     world = BalanceWorld(brokers=2)
     register(world, 3, directories=1)
     world.heartbeat(3)
-    world.ask(AssignReplicas(node_id=NodeId(3), broker_epoch=world.epoch(3), cordoned=(directory(3, 1),)))
+    world.call(AssignReplicas(node_id=NodeId(3), broker_epoch=world.epoch(3), cordoned=(directory(3, 1),)))
     skewed(world)
-    said = world.moves(world.pass_time(10_000))
-    assert {line.fields["target"] for line in said} == {2}
+    events = world.moves(world.pass_time(10_000))
+    assert {line.fields["target"] for line in events} == {2}

@@ -7,7 +7,7 @@ from hypothesis import example, given, settings
 from hypothesis import strategies as st
 
 from raftkafka.base.observed import Observed
-from tests.controller.balance_world import MB, BalanceWorld, wavering
+from tests.controller.balance_world import MB, BalanceWorld, fluctuating
 
 COOLDOWN_MS = 4_000
 MAX_MOVES = 5
@@ -16,7 +16,7 @@ EXAMPLES = settings(max_examples=12, deadline=None)
 
 
 @attrs.frozen(kw_only=True)
-class Drawn:
+class GeneratedCluster:
     """A generated cluster and its produce rates before and after a load shift."""
 
     brokers: int
@@ -27,13 +27,13 @@ class Drawn:
 
 
 @st.composite
-def drawn_clusters(draw: st.DrawFn) -> Drawn:
+def generated_clusters(draw: st.DrawFn) -> GeneratedCluster:
     brokers = draw(st.integers(2, 5))
     count = draw(st.integers(1, 16))
     factor = draw(st.integers(1, min(3, brokers)))
     assignments = [draw(st.permutations(range(1, brokers + 1)))[:factor] for _ in range(count)]
     rates = st.lists(st.sampled_from([0.0, 0.05, 0.3, 1.0, 2.0, 5.0]), min_size=count, max_size=count)
-    return Drawn(
+    return GeneratedCluster(
         brokers=brokers,
         assignments=assignments,
         first=draw(rates),
@@ -42,15 +42,15 @@ def drawn_clusters(draw: st.DrawFn) -> Drawn:
     )
 
 
-def world_of(drawn: Drawn, *, moves_replicas: bool = False) -> BalanceWorld:
+def world_of(generated: GeneratedCluster, *, moves_replicas: bool = False) -> BalanceWorld:
     world = BalanceWorld(
-        brokers=drawn.brokers,
+        brokers=generated.brokers,
         balance={"cooldown_ms": COOLDOWN_MS, "max_moves": MAX_MOVES, "moves_replicas": moves_replicas},
         leader_imbalance_check_interval_ms=5_000,
         min_insync_replicas=1,
     )
-    world.create("t", drawn.assignments)
-    write(world, drawn.first)
+    world.create("t", generated.assignments)
+    write(world, generated.first)
     return world
 
 
@@ -63,7 +63,7 @@ FADED_MS = 60_000
 """After this time, earlier traffic no longer affects the smoothed loads."""
 
 
-def settle(world: BalanceWorld, *, at_most_ms: int = 90_000, quiet_for_ms: int = 3 * COOLDOWN_MS) -> list[Observed]:
+def run_until_stable(world: BalanceWorld, *, at_most_ms: int = 90_000, quiet_for_ms: int = 3 * COOLDOWN_MS) -> list[Observed]:
     """Runs until nothing has moved for `quiet_for_ms`, and returns the moves."""
     moves: list[Observed] = []
     quiet_ms = 0
@@ -77,41 +77,41 @@ def settle(world: BalanceWorld, *, at_most_ms: int = 90_000, quiet_for_ms: int =
 
 
 @EXAMPLES
-@given(drawn_clusters())
-def test_steady_load_converges_in_a_bounded_number_of_moves(drawn: Drawn) -> None:
-    world = world_of(drawn)
+@given(generated_clusters())
+def test_steady_load_converges_in_a_bounded_number_of_moves(generated: GeneratedCluster) -> None:
+    world = world_of(generated)
     hottest_before = max(world.loads().values())
-    moves = settle(world)
-    assert len(moves) <= 3 * len(drawn.assignments)
+    moves = run_until_stable(world)
+    assert len(moves) <= 3 * len(generated.assignments)
     assert max(world.loads().values()) <= hottest_before + 1.0, "the highest load falls, or nothing moves"
     assert world.moves(world.pass_time(30_000)) == []
 
 
 @EXAMPLES
-@given(drawn_clusters())
-def test_balancer_converges_after_load_shift_and_broker_restart(drawn: Drawn) -> None:
-    world = world_of(drawn)
-    settle(world)
-    write(world, drawn.then)
-    if drawn.dead is not None:
-        world.kill(drawn.dead)
-        settle(world)
-        world.register(drawn.dead)
+@given(generated_clusters())
+def test_balancer_converges_after_load_shift_and_broker_restart(generated: GeneratedCluster) -> None:
+    world = world_of(generated)
+    run_until_stable(world)
+    write(world, generated.then)
+    if generated.dead is not None:
+        world.kill(generated.dead)
+        run_until_stable(world)
+        world.register(generated.dead)
         world.pass_time(1_000)
-        for index in range(len(drawn.assignments)):
+        for index in range(len(generated.assignments)):
             partition = world.partition("t", index)
-            if drawn.dead in partition.replicas and drawn.dead not in partition.isr and partition.leader != -1:
-                world.join_isr("t", index, [*partition.isr, drawn.dead])
-    settle(world, quiet_for_ms=FADED_MS, at_most_ms=180_000)
+            if generated.dead in partition.replicas and generated.dead not in partition.isr and partition.leader != -1:
+                world.join_isr("t", index, [*partition.isr, generated.dead])
+    run_until_stable(world, quiet_for_ms=FADED_MS, at_most_ms=180_000)
     assert world.moves(world.pass_time(30_000)) == []
 
 
 @EXAMPLES
-@given(drawn_clusters())
-def test_moves_respect_isr_round_limit_and_cooldown(drawn: Drawn) -> None:
-    world = world_of(drawn)
-    if drawn.dead is not None:
-        world.kill(drawn.dead)
+@given(generated_clusters())
+def test_moves_respect_isr_round_limit_and_cooldown(generated: GeneratedCluster) -> None:
+    world = world_of(generated)
+    if generated.dead is not None:
+        world.kill(generated.dead)
     last_ms: dict[str, int] = {}
     for _ in range(20):
         before = world.image
@@ -130,7 +130,7 @@ def test_moves_respect_isr_round_limit_and_cooldown(drawn: Drawn) -> None:
 @EXAMPLES
 @example(
     # Regression: a partition oscillated, because its preferred leader became exactly as loaded as the previous leader had been.
-    Drawn(
+    GeneratedCluster(
         brokers=4,
         assignments=[[1, 2], [4, 2], [1, 2], [1, 3], [1, 3], [4, 2]],
         first=[0.3, 1.0, 0.0, 1.0, 1.0, 1.0],
@@ -141,7 +141,7 @@ def test_moves_respect_isr_round_limit_and_cooldown(drawn: Drawn) -> None:
 )
 @example(
     # Regression: two partitions of the same size were swapped back and forth for a gain of 3%.
-    Drawn(
+    GeneratedCluster(
         brokers=3,
         assignments=[[1, 2], [1, 2], [1, 2], [1, 2], [1, 2], [2, 3]],
         first=[0.0, 0.0, 0.3, 0.05, 0.3, 0.05],
@@ -150,27 +150,27 @@ def test_moves_respect_isr_round_limit_and_cooldown(drawn: Drawn) -> None:
     ),
     1,
 )
-@given(drawn_clusters(), st.integers(1, 97))
-def test_balancer_converges_under_ten_percent_fluctuation(drawn: Drawn, phase: int) -> None:
-    world = world_of(drawn)
-    settle(world)
-    for index, rate in enumerate(drawn.first):
-        world.write("t", index, wavering(rate * MB, phase * index))
-    settle(world)
+@given(generated_clusters(), st.integers(1, 97))
+def test_balancer_converges_under_ten_percent_fluctuation(generated: GeneratedCluster, phase: int) -> None:
+    world = world_of(generated)
+    run_until_stable(world)
+    for index, rate in enumerate(generated.first):
+        world.write("t", index, fluctuating(rate * MB, phase * index))
+    run_until_stable(world)
 
 
 @EXAMPLES
-@given(drawn_clusters())
-def test_leader_and_replica_moves_converge_and_leave_no_throttle(drawn: Drawn) -> None:
-    world = world_of(drawn, moves_replicas=True)
+@given(generated_clusters())
+def test_leader_and_replica_moves_converge_and_leave_no_throttle(generated: GeneratedCluster) -> None:
+    world = world_of(generated, moves_replicas=True)
     world.copy_ms = 1_000
     hottest_before = max(world.loads().values())
-    moves = settle(world, quiet_for_ms=20_000, at_most_ms=600_000)
-    assert len(moves) <= 6 * len(drawn.assignments)
+    moves = run_until_stable(world, quiet_for_ms=20_000, at_most_ms=600_000)
+    assert len(moves) <= 6 * len(generated.assignments)
     assert max(world.loads().values()) <= hottest_before + 1.0
-    for index, assigned in enumerate(drawn.assignments):
+    for index, assigned in enumerate(generated.assignments):
         partition = world.partition("t", index)
         assert len(set(partition.replicas)) == len(assigned), "no partition has more replicas, fewer, or two on one broker"
         assert not (partition.adding_replicas or partition.removing_replicas)
     assert not [configs for configs in world.image.configs.by_resource.values() if any("throttled" in name for name in configs)]
-    assert settle(world, quiet_for_ms=60_000) == []
+    assert run_until_stable(world, quiet_for_ms=60_000) == []

@@ -81,18 +81,18 @@ def test_repeated_registration_of_the_same_process_keeps_its_epoch() -> None:
 
 def test_registration_with_another_cluster_id_is_rejected(world: World) -> None:
     request = RegisterBroker(node_id=NodeId(4), cluster_id="other", incarnation_id=b"x" * 16, listeners=())
-    assert world.ask(request).error == ErrorCode.INCONSISTENT_CLUSTER_ID
+    assert world.call(request).error == ErrorCode.INCONSISTENT_CLUSTER_ID
 
 
 def test_registration_with_another_brokers_directory_is_rejected(world: World) -> None:
     request = RegisterBroker(node_id=NodeId(4), cluster_id=CLUSTER_ID, incarnation_id=b"x" * 16, listeners=(), directories=(b"d" * 16,))  # type: ignore[arg-type]
-    assert world.ask(request).error == ErrorCode.NONE
-    assert world.ask(attrs.evolve(request, node_id=NodeId(5))).error == ErrorCode.INVALID_REGISTRATION
+    assert world.call(request).error == ErrorCode.NONE
+    assert world.call(attrs.evolve(request, node_id=NodeId(5))).error == ErrorCode.INVALID_REGISTRATION
 
 
 def test_heartbeat_from_unregistered_broker_is_rejected(world: World) -> None:
     world.kill(3)
-    world.ask(UnregisterBrokerRequest(broker_id=3))
+    world.call(UnregisterBrokerRequest(broker_id=3))
     assert world.heartbeat(3, epoch=5).error == ErrorCode.BROKER_ID_NOT_REGISTERED
 
 
@@ -212,19 +212,19 @@ def test_repeated_registration_as_unclean_removes_broker_from_elr(world: World) 
 def test_unregistered_broker_leaves_isr_and_elr(world: World) -> None:
     world.create("t")
     world.kill(1)
-    response = world.ask(UnregisterBrokerRequest(broker_id=1))
+    response = world.call(UnregisterBrokerRequest(broker_id=1))
     assert response.error_code == 0
     assert NodeId(1) not in world.image.brokers
     assert 1 not in {*world.partition("t").isr, *world.partition("t").elr}
-    response = world.ask(UnregisterBrokerRequest(broker_id=1))
+    response = world.call(UnregisterBrokerRequest(broker_id=1))
     assert (response.error_code, response.error_message) == (ErrorCode.BROKER_ID_NOT_REGISTERED, "Broker ID 1 is not currently registered")
 
 
 def test_producer_id_blocks_never_overlap(world: World) -> None:
-    blocks = [world.ask(AllocateProducerIds(node_id=NodeId(n), broker_epoch=world.epoch(n))) for n in (1, 2, 1)]
+    blocks = [world.call(AllocateProducerIds(node_id=NodeId(n), broker_epoch=world.epoch(n))) for n in (1, 2, 1)]
     assert [(block.first_producer_id, block.count) for block in blocks] == [(0, 1_000), (1_000, 1_000), (2_000, 1_000)]
     assert world.image.next_producer_id == 3_000
-    assert world.ask(AllocateProducerIds(node_id=NodeId(1), broker_epoch=0)).error == ErrorCode.STALE_BROKER_EPOCH
+    assert world.call(AllocateProducerIds(node_id=NodeId(1), broker_epoch=0)).error == ErrorCode.STALE_BROKER_EPOCH
 
 
 def test_new_controller_fences_broker_that_exited_just_before_its_election(world: World) -> None:

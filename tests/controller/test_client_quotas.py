@@ -28,8 +28,8 @@ def entry(entity: Entity, *ops: tuple[str, float | None]) -> EntryData:
 
 
 def alter(world: World, *entries: EntryData, validate_only: bool = False) -> list[Any]:
-    answered: list[Any] = world.ask(AlterClientQuotasRequest(entries=list(entries), validate_only=validate_only)).entries
-    return answered
+    responses: list[Any] = world.call(AlterClientQuotasRequest(entries=list(entries), validate_only=validate_only)).entries
+    return responses
 
 
 def test_quotas_are_set_changed_and_removed(world: World) -> None:
@@ -43,8 +43,8 @@ def test_quotas_are_set_changed_and_removed(world: World) -> None:
 
 def test_order_of_entity_components_does_not_matter(world: World) -> None:
     for parts in ((("user", "a"), ("client-id", None)), (("client-id", None), ("user", "a"))):
-        (answered,) = alter(world, entry(parts, ("producer_byte_rate", 10.0)))
-        assert [(part.entity_type, part.entity_name) for part in answered.entity] == [("client-id", None), ("user", "a")]
+        (responses,) = alter(world, entry(parts, ("producer_byte_rate", 10.0)))
+        assert [(part.entity_type, part.entity_name) for part in responses.entity] == [("client-id", None), ("user", "a")]
     assert len(world.image.quotas.by_entity) == 1
 
 
@@ -89,17 +89,17 @@ def test_validate_only_and_unchanged_values_write_nothing(world: World) -> None:
 def test_invalid_quota_is_rejected(world: World, entity: Entity, key: str, value: float, message: str) -> None:
     before = len(world.log.entries)
     given = EntryData(entity=[EntityData(entity_type=kind, entity_name=name) for kind, name in entity], ops=[OpData(key=key, value=value)])
-    (answered,) = alter(world, given)
-    assert (answered.error_code, answered.error_message) == (ErrorCode.INVALID_REQUEST, message)
+    (responses,) = alter(world, given)
+    assert (responses.error_code, responses.error_message) == (ErrorCode.INVALID_REQUEST, message)
     assert len(world.log.entries) == before
 
 
 def test_invalid_entity_does_not_affect_the_others(world: World) -> None:
-    answered = alter(world, entry(USER_A, ("no.such", 1.0)), entry((("user", "b"),), ("producer_byte_rate", 1.0)))
-    assert [each.error_code for each in answered] == [ErrorCode.INVALID_REQUEST, 0]
+    responses = alter(world, entry(USER_A, ("no.such", 1.0)), entry((("user", "b"),), ("producer_byte_rate", 1.0)))
+    assert [each.error_code for each in responses] == [ErrorCode.INVALID_REQUEST, 0]
     assert list(world.image.quotas.by_entity) == [(("user", "b"),)]
 
 
 def test_duplicate_key_is_rejected(world: World) -> None:
-    (answered,) = alter(world, entry(USER_A, ("producer_byte_rate", 1.0), ("producer_byte_rate", 2.0)))
-    assert answered.error_message == "Ignoring duplicate entity ClientQuotaEntity(entries={user=a})"
+    (responses,) = alter(world, entry(USER_A, ("producer_byte_rate", 1.0), ("producer_byte_rate", 2.0)))
+    assert responses.error_message == "Ignoring duplicate entity ClientQuotaEntity(entries={user=a})"

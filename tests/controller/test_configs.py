@@ -27,7 +27,7 @@ def alter(world: World, kind: int, name: str, *changes: tuple[str, str | None, i
     configs = [incremental.AlterableConfig(name=key, value=value, config_operation=operation) for key, value, operation in changes]
     resource = incremental.AlterConfigsResource(resource_type=kind, resource_name=name, configs=configs)
     request = incremental.IncrementalAlterConfigsRequest(resources=[resource], validate_only=validate_only)
-    (result,) = world.ask(request).responses
+    (result,) = world.call(request).responses
     return result
 
 
@@ -128,7 +128,7 @@ def test_invalid_config_rejects_only_its_own_resource(world: World) -> None:
         return incremental.AlterConfigsResource(resource_type=kind, resource_name=name, configs=items)
 
     resources = [resource(TOPIC, "t", retention_ms="5", segment_ms="x"), resource(BROKER, "1", log_cleaner_threads="2")]
-    responses = world.ask(incremental.IncrementalAlterConfigsRequest(resources=[*resources, resources[1]])).responses
+    responses = world.call(incremental.IncrementalAlterConfigsRequest(resources=[*resources, resources[1]])).responses
     assert [r.error_code for r in responses] == [ErrorCode.INVALID_CONFIG, 0, ErrorCode.INVALID_REQUEST]
     assert world.image.configs.get(TOPIC, "t") == {}
     assert world.image.configs.get(BROKER, "1") == {"log.cleaner.threads": "2"}
@@ -138,7 +138,7 @@ def test_legacy_alter_replaces_all_configs_of_a_resource(world: World) -> None:
     alter(world, TOPIC, "t", ("retention.ms", "5", Operation.SET), ("segment.ms", "7", Operation.SET))
     configs = [legacy.AlterableConfig(name="retention.ms", value="6")]
     resource = legacy.AlterConfigsResource(resource_type=TOPIC, resource_name="t", configs=configs)
-    (result,) = world.ask(legacy.AlterConfigsRequest(resources=[resource])).responses
+    (result,) = world.call(legacy.AlterConfigsRequest(resources=[resource])).responses
     assert result.error_code == 0
     assert world.image.configs.get(TOPIC, "t") == {"retention.ms": "6"}
 

@@ -83,7 +83,7 @@ LIMITED = EntryData(entity=[EntityData(entity_type="user", entity_name="u")], op
 @pytest.mark.parametrize("request_", [IncrementalAlterConfigsRequest(resources=[ALTERED]), AlterClientQuotasRequest(entries=[LIMITED])])
 def test_config_and_quota_responses_wait_for_all_live_brokers(world: World, request_: object) -> None:
     """The client can then read its own write from any broker."""
-    world.ask(create_request("t"))
+    world.call(create_request("t"))
     replies = world.start(request_)
     world.commit()
     world.apply_everywhere(but=[3])
@@ -160,7 +160,7 @@ def test_deposed_controller_discards_pending_state_and_fails_requests(world: Wor
     assert world.controller.next_deadline_ms() > 2**60
     del world.log.entries[world.image.offset + 1 :]
     world.controller.gained_leadership(2, world.image, world.now_ms)
-    assert [topic.error_code for topic in world.ask(create_request("t")).topics] == [0]
+    assert [topic.error_code for topic in world.call(create_request("t")).topics] == [0]
 
 
 def test_request_fails_when_log_rejects_the_append(world: World) -> None:

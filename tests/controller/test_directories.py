@@ -20,7 +20,7 @@ def directory(node_id: int, number: int) -> DirectoryId:
 
 def register(world: World, node_id: int, *, directories: int = 2, previous_epoch: int = -1) -> None:
     world.incarnations += 1
-    reply = world.ask(
+    reply = world.call(
         RegisterBroker(
             node_id=NodeId(node_id),
             cluster_id=CLUSTER_ID,
@@ -39,7 +39,7 @@ def assign(
     topic_id = world.image.topics.by_name[name].topic_id
     replica = AssignedReplica(topic_id=topic_id, partition=0, directory=where, made_anew=made_anew)
     request = AssignReplicas(node_id=NodeId(node_id), broker_epoch=world.epoch(node_id), cordoned=cordoned, replicas=(replica,))
-    reply: AssignReplicasReply = world.ask(request)
+    reply: AssignReplicasReply = world.call(request)
     return reply.error
 
 
@@ -200,7 +200,7 @@ def test_broker_whose_directories_are_all_cordoned_gets_no_new_replicas(world: W
     assert world.image.brokers[NodeId(3)].cordoned == (directory(3, 1), directory(3, 2))
     assert from_snapshot(to_snapshot(world.image)) == world.image
     topic = CreatableTopic(name="u", num_partitions=1, replication_factor=3)
-    assert "cordoned" in (world.ask(CreateTopicsRequest(topics=[topic])).topics[0].error_message or "")
+    assert "cordoned" in (world.call(CreateTopicsRequest(topics=[topic])).topics[0].error_message or "")
     topic = CreatableTopic(name="u", num_partitions=1, replication_factor=2)
-    assert world.ask(CreateTopicsRequest(topics=[topic])).topics[0].error_code == 0
+    assert world.call(CreateTopicsRequest(topics=[topic])).topics[0].error_code == 0
     assert set(world.partition("u").replicas) == {1, 2}

@@ -19,7 +19,7 @@ def new_world(**settings: bool) -> World:
 def elect(world: World, election: int, topics: dict[str, list[int]] | None) -> dict[tuple[str, int], tuple[int, str | None]]:
     """Sends ElectLeaders and returns each partition's error code and message."""
     partitions = None if topics is None else [TopicPartitions(topic=name, partitions=indexes) for name, indexes in topics.items()]
-    reply: ElectLeadersResponse = world.ask(ElectLeadersRequest(election_type=election, topic_partitions=partitions))
+    reply: ElectLeadersResponse = world.call(ElectLeadersRequest(election_type=election, topic_partitions=partitions))
     assert reply.error_code == ErrorCode.NONE
     return {
         (topic.topic, each.partition_id): (each.error_code, each.error_message)
@@ -39,8 +39,8 @@ def move_leaders_from_1(world: World) -> None:
 def test_preferred_leader_is_elected_where_needed() -> None:
     world = new_world()
     move_leaders_from_1(world)
-    answer = elect(world, PREFERRED, {"t": [0, 1]})
-    assert answer == {
+    response = elect(world, PREFERRED, {"t": [0, 1]})
+    assert response == {
         ("t", 0): (ErrorCode.NONE, None),
         ("t", 1): (ErrorCode.ELECTION_NOT_NEEDED, "Leader election not needed for topic partition."),
     }
@@ -57,8 +57,8 @@ def test_request_for_all_partitions_omits_those_that_need_no_election() -> None:
 def test_a_preferred_leader_that_is_not_in_sync_is_not_elected() -> None:
     world = new_world()
     world.heartbeat(1, want_fence=True)
-    answer = elect(world, PREFERRED, {"t": [0]})
-    assert answer == {("t", 0): (ErrorCode.PREFERRED_LEADER_NOT_AVAILABLE, "The preferred leader was not available.")}
+    response = elect(world, PREFERRED, {"t": [0]})
+    assert response == {("t", 0): (ErrorCode.PREFERRED_LEADER_NOT_AVAILABLE, "The preferred leader was not available.")}
     assert world.partition("t").leader == 2
 
 
@@ -67,8 +67,8 @@ def test_requested_unclean_election_applies_only_to_offline_partitions() -> None
     assert elect(world, UNCLEAN, {"t": [0]})["t", 0][0] == ErrorCode.ELECTION_NOT_NEEDED
     world.heartbeat(1, want_fence=True)
     world.kill(2)
-    answer = elect(world, UNCLEAN, {"t": [0]})
-    assert answer == {("t", 0): (ErrorCode.ELIGIBLE_LEADERS_NOT_AVAILABLE, "Eligible topic partition leaders are not available.")}
+    response = elect(world, UNCLEAN, {"t": [0]})
+    assert response == {("t", 0): (ErrorCode.ELIGIBLE_LEADERS_NOT_AVAILABLE, "Eligible topic partition leaders are not available.")}
     world.heartbeat(1)
     assert world.partition("t").leader == -1
     assert elect(world, UNCLEAN, None) == {("t", 0): (ErrorCode.NONE, None)}
@@ -86,7 +86,7 @@ def test_unknown_topic_or_partition_is_rejected() -> None:
 
 
 def test_unknown_election_type_is_rejected() -> None:
-    reply = new_world().ask(ElectLeadersRequest(election_type=5, topic_partitions=[TopicPartitions(topic="t", partitions=[0])]))
+    reply = new_world().call(ElectLeadersRequest(election_type=5, topic_partitions=[TopicPartitions(topic="t", partitions=[0])]))
     result = reply.replica_election_results[0].partition_result[0]
     assert (reply.error_code, result.error_code, result.error_message) == (
         ErrorCode.INVALID_REQUEST,

@@ -19,7 +19,7 @@ def world() -> World:
 
 def update(world: World, *levels: tuple[str, int], kind: int = UPGRADE, validate_only: bool = False) -> UpdateFeaturesResponse:
     changes = [FeatureUpdateKey(feature=name, max_version_level=level, upgrade_type=kind) for name, level in levels]
-    response: UpdateFeaturesResponse = world.ask(UpdateFeaturesRequest(feature_updates=changes, validate_only=validate_only))
+    response: UpdateFeaturesResponse = world.call(UpdateFeaturesRequest(feature_updates=changes, validate_only=validate_only))
     return response
 
 
@@ -49,10 +49,10 @@ def test_dry_run_and_unchanged_level_write_nothing(world: World) -> None:
 )
 def test_one_invalid_level_fails_the_whole_request(world: World, feature: str, level: int, kind: int, reason: str) -> None:
     good = (TRANSACTIONS, 1) if feature != TRANSACTIONS else ("metadata.version", 30)
-    refused = update(world, (feature, level), *([good] if kind == SAFE_DOWNGRADE else []), kind=kind)
-    assert refused.error_code == ErrorCode.INVALID_UPDATE_VERSION
-    assert reason in (refused.error_message or "")
-    assert [result.error_code for result in refused.results] == [ErrorCode.INVALID_UPDATE_VERSION] * len(refused.results)
+    rejected = update(world, (feature, level), *([good] if kind == SAFE_DOWNGRADE else []), kind=kind)
+    assert rejected.error_code == ErrorCode.INVALID_UPDATE_VERSION
+    assert reason in (rejected.error_message or "")
+    assert [result.error_code for result in rejected.results] == [ErrorCode.INVALID_UPDATE_VERSION] * len(rejected.results)
     assert world.image.features[TRANSACTIONS] == 2
 
 
@@ -63,5 +63,5 @@ def test_a_level_cannot_be_raised_by_a_downgrade(world: World) -> None:
 
 def test_version_0_downgrades_with_allow_downgrade(world: World) -> None:
     lowered = FeatureUpdateKey(feature=TRANSACTIONS, max_version_level=1, allow_downgrade=True)
-    assert world.ask(UpdateFeaturesRequest(feature_updates=[lowered])).error_code == ErrorCode.NONE
+    assert world.call(UpdateFeaturesRequest(feature_updates=[lowered])).error_code == ErrorCode.NONE
     assert world.image.features[TRANSACTIONS] == 1

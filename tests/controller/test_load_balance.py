@@ -59,7 +59,7 @@ def clusters(draw: st.DrawFn) -> tuple[list[NodeId], list[LoadedPartition]]:
                 replicas=replicas,
                 candidates=in_sync,
                 load=load,
-                resting=draw(st.integers(0, 9)) == 0,
+                pinned=draw(st.integers(0, 9)) == 0,
             )
         )
     return brokers, partitions
@@ -89,7 +89,7 @@ def test_leadership_moves_only_within_isr_and_at_most_once(cluster: tuple[list[N
     for move in plan.moves:
         assert move.target in by_key[move.key].candidates
         assert move.source == by_key[move.key].leader != move.target
-        assert not by_key[move.key].resting
+        assert not by_key[move.key].pinned
 
 
 @given(clusters())

@@ -18,7 +18,7 @@ INTERVAL_MS = 500
 ONE, TWO = NodeId(1), NodeId(2)
 
 
-class Heard:
+class ReportsWithClock:
     """`LoadReports` with a clock. A rate is bytes in per second. Bytes out are twice that, and there is one request per 100 bytes in."""
 
     def __init__(self) -> None:
@@ -56,7 +56,7 @@ class Heard:
 
 
 def test_first_report_is_taken_at_face_value() -> None:
-    heard = Heard()
+    heard = ReportsWithClock()
     heard.beat(1, {0: 100_000})
     assert heard.reports.load_of(KEY) == PartitionLoad(bytes_in=100_000, bytes_out=200_000, requests=1_000)
     assert heard.reports.size_of(KEY) == 10
@@ -64,14 +64,14 @@ def test_first_report_is_taken_at_face_value() -> None:
 
 @pytest.mark.parametrize(("before", "after"), [(0, 100_000), (100_000, 10_000), (100_000, 0)])
 def test_rate_converges_within_three_half_lives(before: float, after: float) -> None:
-    heard = Heard()
+    heard = ReportsWithClock()
     heard.steady(1, {0: before, 1: 1} if before else {1: 1}, for_ms=20_000)
     heard.steady(1, {0: after, 1: 1} if after else {1: 1}, for_ms=3 * HALF_LIFE_MS)
     assert abs(heard.rate() - after) <= abs(before - after) / 8 + 1
 
 
 def test_idle_partition_is_dropped() -> None:
-    heard = Heard()
+    heard = ReportsWithClock()
     heard.steady(1, {0: 1_000, 1: 1_000}, for_ms=5_000)
     heard.steady(1, {1: 1_000}, for_ms=30_000)
     assert [key.partition for key, _ in heard.reports.loaded()] == [1]
@@ -80,7 +80,7 @@ def test_idle_partition_is_dropped() -> None:
 
 def test_a_pause_makes_no_spike() -> None:
     """The broker or the controller was paused for 5 s, so the next report is an average over that whole time."""
-    heard = Heard()
+    heard = ReportsWithClock()
     heard.steady(1, {0: 100_000}, for_ms=10_000)
     heard.beat(1, {0: 60_000}, over_ms=5_000, at=5_000)
     assert 60_000 <= heard.rate() <= 100_000
@@ -90,7 +90,7 @@ def test_a_pause_makes_no_spike() -> None:
 
 
 def test_report_resent_after_lost_response_counts_once() -> None:
-    heard, other = Heard(), Heard()
+    heard, other = ReportsWithClock(), ReportsWithClock()
     for each in (heard, other):
         each.steady(1, {0: 10_000}, for_ms=10_000)
     heard.beat(1, {0: 90_000}, at=500)
@@ -101,7 +101,7 @@ def test_report_resent_after_lost_response_counts_once() -> None:
 
 
 def test_the_load_moves_with_the_leadership() -> None:
-    heard = Heard()
+    heard = ReportsWithClock()
     for _ in range(20):
         heard.beat(1, {0: 100_000}, at=250)
         heard.beat(2, {1: 5_000}, at=250)
@@ -116,7 +116,7 @@ def test_the_load_moves_with_the_leadership() -> None:
 
 
 def test_load_of_lost_brokers_partitions_persists_then_decays() -> None:
-    heard = Heard()
+    heard = ReportsWithClock()
     heard.steady(1, {0: 100_000}, for_ms=5_000)
     heard.reports.forget(ONE)
     heard.steady(2, {1: 1_000}, for_ms=2_000)
@@ -126,21 +126,21 @@ def test_load_of_lost_brokers_partitions_persists_then_decays() -> None:
 
 
 def test_balancer_needs_three_reports_from_every_broker() -> None:
-    heard = Heard()
+    heard = ReportsWithClock()
     heard.steady(1, {}, for_ms=1_500)
-    assert heard.reports.is_settled([ONE])
-    assert not heard.reports.is_settled([ONE, TWO])
+    assert heard.reports.has_enough_reports([ONE])
+    assert not heard.reports.has_enough_reports([ONE, TWO])
     heard.steady(2, {}, for_ms=1_500)
-    assert heard.reports.is_settled([ONE, TWO])
+    assert heard.reports.has_enough_reports([ONE, TWO])
     heard.reports.forget(TWO)  # The broker has restarted.
     heard.beat(2, {}, over_ms=0)
-    assert not heard.reports.is_settled([ONE, TWO])
+    assert not heard.reports.has_enough_reports([ONE, TWO])
     heard.reports.begin(heard.now_ms)
-    assert not heard.reports.is_settled([ONE])
+    assert not heard.reports.has_enough_reports([ONE])
 
 
 def test_unlisted_partitions_are_reported_as_a_sum() -> None:
-    heard = Heard()
+    heard = ReportsWithClock()
     heard.reports.heard(ONE, interval_ms=500, traffic=(), rest=(1_000, 3_000, 5), now_ms=heard.now_ms)
     assert heard.reports.rest_of(ONE) == PartitionLoad(bytes_in=2_000, bytes_out=6_000, requests=10)
     assert heard.reports.rest_of(TWO) == PartitionLoad()
@@ -162,7 +162,7 @@ BEATS = st.lists(
 
 @given(BEATS)
 def test_a_rate_is_never_below_zero_nor_above_its_peak(beats: list[tuple[int, int, int, int | None, int, dict[int, int], bool]]) -> None:
-    heard = Heard()
+    heard = ReportsWithClock()
     peaks: dict[int, float] = {}
     for node_id, later_ms, over_ms, led_ms, epoch, rates, is_forgotten in beats:
         led = over_ms if led_ms is None else min(led_ms, over_ms)
@@ -179,7 +179,7 @@ def test_a_rate_is_never_below_zero_nor_above_its_peak(beats: list[tuple[int, in
 @given(st.lists(st.tuples(st.integers(1, 3), st.integers(0, 900)), min_size=1, max_size=30))
 def test_steady_rate_is_unaffected_by_leader_changes_and_report_timing(moves: list[tuple[int, int]]) -> None:
     """The leadership moves repeatedly. The old and the new leader report at different times and over different intervals."""
-    heard = Heard()
+    heard = ReportsWithClock()
     leader, epoch, led_since_ms = 1, 1, heard.now_ms
     last_ms = dict.fromkeys((1, 2, 3), heard.now_ms)
     heard.steady(1, {0: 1_000_000}, for_ms=3_000)

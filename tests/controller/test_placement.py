@@ -26,9 +26,9 @@ def test_placement_invariants(cluster: list[tuple[str | None, bool]], factor: in
     brokers = [broker(index, rack, live=live) for index, (rack, live) in enumerate(cluster)]
     live = {b.node_id for b in brokers if b.is_live}
     if not live or factor > len(brokers):
-        with pytest.raises(ApiError) as refusal:
+        with pytest.raises(ApiError) as error:
             place(brokers, partition_count=count, replication_factor=factor, rng=random.Random(seed))
-        assert refusal.value.code == ErrorCode.INVALID_REPLICATION_FACTOR
+        assert error.value.code == ErrorCode.INVALID_REPLICATION_FACTOR
         return
     placed = place(brokers, partition_count=count, replication_factor=factor, rng=random.Random(seed))
     assert len(placed) == count
@@ -62,8 +62,8 @@ def test_followers_of_a_leader_vary_from_turn_to_turn() -> None:
 
 
 def test_placement_fails_when_all_brokers_are_fenced() -> None:
-    with pytest.raises(ApiError) as refusal:
+    with pytest.raises(ApiError) as error:
         place([broker(1, live=False)], partition_count=1, replication_factor=1, rng=random.Random(0))
-    assert refusal.value.message == (
+    assert error.value.message == (
         "Unable to replicate the partition 1 time(s): All brokers are currently fenced, or have all their log directories cordoned."
     )

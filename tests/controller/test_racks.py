@@ -20,7 +20,7 @@ def six_in_three_racks(world: World) -> None:
         world.register(node_id, rack=rack)
         world.heartbeat(node_id)
     topic = CreatableTopic(name="t", num_partitions=PARTITIONS, replication_factor=3, assignments=[], configs=[])
-    assert world.ask(CreateTopicsRequest(topics=[topic], timeout_ms=1_000)).topics[0].error_code == 0
+    assert world.call(CreateTopicsRequest(topics=[topic], timeout_ms=1_000)).topics[0].error_code == 0
 
 
 def leaders(world: World) -> Counter[int]:
@@ -64,8 +64,8 @@ def test_balance_under_load_keeps_every_partition_in_its_racks() -> None:
         world.write("t", index, (4 if world.partition("t", index).leader in (1, 2) else 0.5) * MB)
     world.copy_ms = 1_000
     assert world.excess() > 1.5
-    said = world.pass_time(30_000)
-    assert world.moves(said)
+    events = world.pass_time(30_000)
+    assert world.moves(events)
     assert world.excess() <= 1.1
     for index in range(PARTITIONS):
         assert {RACK_OF[replica] for replica in world.partition("t", index).replicas} == {"a", "b", "c"}

@@ -40,10 +40,10 @@ def request(replicas: list[int] | None, *, topic: str = "t", partition: int = 0,
 def reassign(
     world: World, replicas: list[int] | None, *, topic: str = "t", partition: int = 0, may_change_count: bool = True
 ) -> ReassignablePartitionResponse:
-    reply = world.ask(request(replicas, topic=topic, partition=partition, may_change_count=may_change_count))
+    reply = world.call(request(replicas, topic=topic, partition=partition, may_change_count=may_change_count))
     assert reply.error_code == ErrorCode.NONE
-    answer: ReassignablePartitionResponse = reply.responses[0].partitions[0]
-    return answer
+    response: ReassignablePartitionResponse = reply.responses[0].partitions[0]
+    return response
 
 
 def fence(world: World, node_id: int) -> None:
@@ -136,8 +136,8 @@ def test_cancel_restores_original_replicas() -> None:
 
 
 def test_cancel_without_reassignment_is_rejected() -> None:
-    answer = reassign(new_world(1, 2), None)
-    assert (answer.error_code, answer.error_message) == (ErrorCode.NO_REASSIGNMENT_IN_PROGRESS, None)
+    response = reassign(new_world(1, 2), None)
+    assert (response.error_code, response.error_message) == (ErrorCode.NO_REASSIGNMENT_IN_PROGRESS, None)
 
 
 def test_cancel_keeps_added_replicas_until_original_ones_satisfy_min_isr() -> None:
@@ -157,8 +157,8 @@ def test_cancel_that_needs_unclean_election_is_rejected() -> None:
     world.propose_isr("t", [1, 2])
     fence(world, 1)
     assert sets(world.partition("t")) == ((2, 3, 1), (2,), (2, 3), (1,))
-    answer = reassign(world, None)
-    assert (answer.error_code, answer.error_message) == (
+    response = reassign(world, None)
+    assert (response.error_code, response.error_message) == (
         ErrorCode.INVALID_REPLICA_ASSIGNMENT,
         "Unable to revert partition assignment for t:0 because it would require an unclean leader election.",
     )
@@ -196,32 +196,32 @@ def test_reassignment_resumes_when_its_brokers_return() -> None:
     ],
 )
 def test_invalid_target_is_rejected(replicas: list[int], message: str) -> None:
-    answer = reassign(new_world(1, 2), replicas)
-    assert (answer.error_code, answer.error_message) == (ErrorCode.INVALID_REPLICA_ASSIGNMENT, message)
+    response = reassign(new_world(1, 2), replicas)
+    assert (response.error_code, response.error_message) == (ErrorCode.INVALID_REPLICA_ASSIGNMENT, message)
 
 
 def test_partitions_added_during_reassignment_use_target_replication_factor() -> None:
     world = new_world(1, 2, 3)
     assert reassign(world, [3, 4, 5]).error_code == 0
     added = CreatePartitionsTopic(name="t", count=2, assignments=None)
-    response = world.ask(CreatePartitionsRequest(topics=[added], timeout_ms=1_000))
+    response = world.call(CreatePartitionsRequest(topics=[added], timeout_ms=1_000))
     assert [each.error_code for each in response.results] == [0]
     assert (len(world.partition("t", 0).replicas), len(world.partition("t", 1).replicas)) == (5, 3)
 
 
 def test_unknown_topics_and_partitions_are_rejected() -> None:
     world = new_world(1, 2)
-    answer = reassign(world, [1], topic="u")
-    assert (answer.error_code, answer.error_message) == (ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, "Unable to find a topic named u.")
-    answer = reassign(world, [1], partition=7)
-    assert (answer.error_code, answer.error_message) == (ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, "Unable to find partition t:7.")
+    response = reassign(world, [1], topic="u")
+    assert (response.error_code, response.error_message) == (ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, "Unable to find a topic named u.")
+    response = reassign(world, [1], partition=7)
+    assert (response.error_code, response.error_message) == (ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, "Unable to find partition t:7.")
 
 
 def test_replication_factor_change_is_rejected_when_disallowed() -> None:
     """KIP-860: during a reassignment, the replication factor is that of the target."""
     world = new_world(1, 2)
-    answer = reassign(world, [1, 2, 3], may_change_count=False)
-    assert (answer.error_code, answer.error_message) == (
+    response = reassign(world, [1, 2, 3], may_change_count=False)
+    assert (response.error_code, response.error_message) == (
         ErrorCode.INVALID_REPLICATION_FACTOR,
         "The replication factor is changed from 2 to 3",
     )
@@ -239,7 +239,7 @@ def test_a_fenced_broker_may_be_a_target() -> None:
 def listed(
     world: World, topics: list[ListPartitionReassignmentsTopics] | None
 ) -> dict[tuple[str, int], tuple[list[int], list[int], list[int]]]:
-    reply = world.ask(ListPartitionReassignmentsRequest(topics=topics))
+    reply = world.call(ListPartitionReassignmentsRequest(topics=topics))
     return {
         (topic.name, each.partition_index): (each.replicas, each.adding_replicas, each.removing_replicas)
         for topic in reply.topics
@@ -255,8 +255,8 @@ def test_reassignments_in_progress_are_listed() -> None:
     reassign(world, [4, 3], topic="u", partition=1)
     expected = {("t", 0): ([3, 2, 1], [3], [1]), ("u", 1): ([4, 3, 2], [4], [2])}
     assert listed(world, None) == expected
-    asked = [ListPartitionReassignmentsTopics(name=name, partition_indexes=[0, 5]) for name in ("t", "u", "missing")]
-    assert listed(world, asked) == {("t", 0): expected["t", 0]}
+    requested = [ListPartitionReassignmentsTopics(name=name, partition_indexes=[0, 5]) for name in ("t", "u", "missing")]
+    assert listed(world, requested) == {("t", 0): expected["t", 0]}
 
 
 def test_response_waits_for_all_live_brokers() -> None:

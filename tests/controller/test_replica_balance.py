@@ -13,8 +13,8 @@ from raftkafka.base.errors import ApiError, ErrorCode
 from raftkafka.base.ids import NodeId, PartitionKey, TopicId
 from raftkafka.controller.load_balance import BalanceLimits, PartitionLoad
 from raftkafka.controller.replica_balance import drain, fair_share
-from raftkafka.controller.replica_cooling import cool
-from raftkafka.controller.replica_plan import PlacedBroker, PlacedPartition, Racks, ReplicaPlan, moved, shares_of, takers
+from raftkafka.controller.replica_offloading import plan_offloading
+from raftkafka.controller.replica_plan import PlacedBroker, PlacedPartition, Racks, ReplicaPlan, eligible_targets, moved, shares_of
 
 MB = 1_000_000
 
@@ -68,7 +68,7 @@ def require_valid(cluster: Cluster, plan: ReplicaPlan, *, drained: int | None = 
     """Checks the invariants that every plan must keep, and returns the partitions after its moves."""
     brokers, partitions = cluster
     racks = Racks(brokers)
-    may_take = [each for each in takers(brokers) if each != drained]
+    may_take = [each for each in eligible_targets(brokers) if each != drained]
     by_key = {each.key: each for each in partitions}
     assert len({move.key for move in plan.moves}) == len(plan.moves)
     for move in plan.moves:
@@ -99,11 +99,11 @@ def test_fair_share_is_valid_and_idempotent(cluster: Cluster) -> None:
 def test_without_racks_brokers_end_within_one_of_each_other_by_the_fewest_moves(cluster: Cluster) -> None:
     brokers, _ = cluster
     plan = fair_share(*cluster)
-    counts = [plan.before[each].replicas for each in takers(brokers)]
+    counts = [plan.before[each].replicas for each in eligible_targets(brokers)]
     if not counts:
         assert plan.moves == ()
         return
-    after = [plan.after[each].replicas for each in takers(brokers)]
+    after = [plan.after[each].replicas for each in eligible_targets(brokers)]
     assert max(after) - min(after) <= 1
     share, one_more = divmod(sum(counts), len(counts))
     wanted = [share + 1] * one_more + [share] * (len(counts) - one_more)
@@ -115,7 +115,7 @@ def test_preferred_leaderships_are_as_even_as_possible(cluster: Cluster) -> None
     brokers, partitions = cluster
     plan = fair_share(*cluster)
     after = moved(partitions, plan.moves)
-    may_lead = takers(brokers)
+    may_lead = eligible_targets(brokers)
     if not may_lead or len(after) > 5:
         return
     ours = [each.replicas[0] for each in after if each.replicas[0] in may_lead]
@@ -129,12 +129,12 @@ def test_preferred_leaderships_are_as_even_as_possible(cluster: Cluster) -> None
 def test_a_drained_broker_has_nothing_left_and_only_its_replicas_move(cluster: Cluster, data: st.DataObject) -> None:
     brokers, partitions = cluster
     node_id = data.draw(st.sampled_from([each.node_id for each in brokers]))
-    others = [each for each in takers(brokers) if each != node_id]
+    others = [each for each in eligible_targets(brokers) if each != node_id]
     stuck = any(node_id in each.replicas and all(other in each.replicas for other in others) for each in partitions)
     if stuck:
-        with pytest.raises(ApiError) as refusal:
+        with pytest.raises(ApiError) as error:
             drain(node_id, brokers, partitions)
-        assert refusal.value.code == ErrorCode.INVALID_REPLICATION_FACTOR
+        assert error.value.code == ErrorCode.INVALID_REPLICATION_FACTOR
         return
     plan = drain(node_id, brokers, partitions)
     after = require_valid(cluster, plan, drained=node_id)
@@ -200,7 +200,7 @@ LIMITS = BalanceLimits()
 @given(clusters())
 def test_offloading_lowers_the_highest_load_or_moves_nothing(cluster: Cluster) -> None:
     brokers, _ = cluster
-    plan = cool(*cluster, LIMITS, max_moves=3)
+    plan = plan_offloading(*cluster, LIMITS, max_moves=3)
     require_valid(cluster, plan)
     live = [each.node_id for each in brokers if each.is_live]
     if plan.moves:
@@ -212,7 +212,7 @@ def test_offloading_lowers_the_highest_load_or_moves_nothing(cluster: Cluster) -
 def test_offloading_converges(cluster: Cluster) -> None:
     brokers, partitions = cluster
     for _ in range(4 * len(partitions) + 1):
-        plan = cool(brokers, partitions, LIMITS)
+        plan = plan_offloading(brokers, partitions, LIMITS)
         if not plan.moves:
             return
         partitions = moved(partitions, plan.moves)
@@ -221,7 +221,7 @@ def test_offloading_converges(cluster: Cluster) -> None:
 
 def test_partitions_without_another_replica_are_spread_over_idle_brokers() -> None:
     busy = [partition(index, [1], bytes_in=5.0 * MB) for index in range(4)]
-    plan = cool([broker(1), broker(2)], busy, LIMITS, max_moves=4)
+    plan = plan_offloading([broker(1), broker(2)], busy, LIMITS, max_moves=4)
     assert [share.load for share in plan.after.values()] == [10.0 * MB, 10.0 * MB]
     assert plan.moves[0].why == (
         "broker 1 carries 20.0 MB/s and broker 2 0.0 MB/s; leading t0-0 is 5.0 MB/s of it; afterwards 15.0 MB/s and 5.0 MB/s"
@@ -230,13 +230,13 @@ def test_partitions_without_another_replica_are_spread_over_idle_brokers() -> No
 
 def test_least_loaded_target_wins_a_tie() -> None:
     busy = [partition(index, [1], bytes_in=MB) for index in range(6)] + [partition(9, [2], bytes_in=MB)]
-    plan = cool([broker(1), broker(2), broker(3)], busy, LIMITS, max_moves=2)
+    plan = plan_offloading([broker(1), broker(2), broker(3)], busy, LIMITS, max_moves=2)
     assert [move.added for move in plan.moves] == [(3,), (2,)]
 
 
 def test_smallest_partition_wins_a_tie() -> None:
     busy = [partition(index, [1], bytes_in=5.0 * MB, size=(9 - index) * MB) for index in range(4)]
-    assert [move.name for move in cool([broker(1), broker(2)], busy, LIMITS).moves] == ["t0-3"]
+    assert [move.name for move in plan_offloading([broker(1), broker(2)], busy, LIMITS).moves] == ["t0-3"]
 
 
 @pytest.mark.parametrize(
@@ -248,6 +248,6 @@ def test_smallest_partition_wins_a_tie() -> None:
     ],
 )
 def test_verdict_explains_why_no_replica_move_helps(partitions: list[PlacedPartition], verdict: str) -> None:
-    plan = cool([broker(1), broker(2)], partitions, BalanceLimits(min_gain=0.3))
+    plan = plan_offloading([broker(1), broker(2)], partitions, BalanceLimits(min_gain=0.3))
     assert plan.moves == ()
     assert plan.verdict.startswith(verdict)

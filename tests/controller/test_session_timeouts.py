@@ -58,7 +58,7 @@ def test_recorded_timeout_shrinks_only_when_the_longer_leases_have_run_out(world
 
 def test_unregistered_broker_leaves_no_timeout_behind(world: World) -> None:
     world.heartbeat(2, wanted_timeout_ms=4_000)
-    world.ask(UnregisterBrokerRequest(broker_id=2))
+    world.call(UnregisterBrokerRequest(broker_id=2))
     assert granted_timeout_ms(world.image.configs, TWO) == 0
 
 

@@ -29,7 +29,7 @@ def world() -> World:
 
 
 def create(world: World, *topics: CreatableTopic, validate_only: bool = False) -> list[CreatableTopicResult]:
-    results: list[CreatableTopicResult] = world.ask(CreateTopicsRequest(topics=list(topics), validate_only=validate_only)).topics
+    results: list[CreatableTopicResult] = world.call(CreateTopicsRequest(topics=list(topics), validate_only=validate_only)).topics
     return results
 
 
@@ -63,7 +63,7 @@ def test_minus_one_means_the_defaults(world: World) -> None:
     assert (result.num_partitions, result.replication_factor) == (2, 3)
 
 
-REFUSED: list[tuple[CreatableTopic, ErrorCode, str]] = [
+REJECTED: list[tuple[CreatableTopic, ErrorCode, str]] = [
     (topic("old"), ErrorCode.TOPIC_ALREADY_EXISTS, "Topic 'old' already exists."),
     (
         topic("bad name!"),
@@ -123,7 +123,7 @@ REFUSED: list[tuple[CreatableTopic, ErrorCode, str]] = [
 ]
 
 
-@pytest.mark.parametrize(("wanted", "code", "message"), REFUSED, ids=[message[:40] for _, _, message in REFUSED])
+@pytest.mark.parametrize(("wanted", "code", "message"), REJECTED, ids=[message[:40] for _, _, message in REJECTED])
 def test_errors_match_apache_kafka(world: World, wanted: CreatableTopic, code: ErrorCode, message: str) -> None:
     create(world, topic("old"), topic("a.b"))
     before = len(world.log.entries)
@@ -170,7 +170,7 @@ def test_fenced_broker_is_used_only_when_the_factor_needs_it(world: World) -> No
 def test_partitions_are_added_and_old_ones_stay(world: World) -> None:
     create(world, topic("t", partitions=2, factor=2))
     before = world.image.topics.by_name["t"].partitions
-    response = world.ask(CreatePartitionsRequest(topics=[CreatePartitionsTopic(name="t", count=5, assignments=None)]))
+    response = world.call(CreatePartitionsRequest(topics=[CreatePartitionsTopic(name="t", count=5, assignments=None)]))
     assert [(r.error_code, r.error_message) for r in response.results] == [(0, None)]
     after = world.image.topics.by_name["t"].partitions
     assert list(after) == [0, 1, 2, 3, 4]
@@ -201,21 +201,21 @@ def test_create_partitions_errors(world: World, wanted: tuple[str, int, list[lis
     create(world, topic("t", partitions=2, factor=2))
     name, count, lists = wanted
     assignments = None if lists is None else [CreatePartitionsAssignment(broker_ids=ids) for ids in lists]
-    response = world.ask(CreatePartitionsRequest(topics=[CreatePartitionsTopic(name=name, count=count, assignments=assignments)]))
+    response = world.call(CreatePartitionsRequest(topics=[CreatePartitionsTopic(name=name, count=count, assignments=assignments)]))
     assert [(r.error_code, r.error_message) for r in response.results] == [(code, message)]
 
 
 def test_duplicate_topic_in_create_partitions_is_rejected(world: World) -> None:
     create(world, topic("t"), topic("u"))
     wanted = [CreatePartitionsTopic(name=name, count=count, assignments=None) for name, count in (("t", 2), ("u", 2), ("t", 3))]
-    response = world.ask(CreatePartitionsRequest(topics=wanted))
+    response = world.call(CreatePartitionsRequest(topics=wanted))
     assert [(r.name, r.error_code) for r in response.results] == [("t", ErrorCode.INVALID_REQUEST), ("u", ErrorCode.NONE)]
     assert {name: len(each.partitions) for name, each in world.image.topics.by_name.items()} == {"t": 1, "u": 2}
 
 
 def test_deletion_removes_configs_and_recreated_topic_gets_new_id(world: World) -> None:
     (first,) = create(world, topic("t", retention_ms="5"))
-    response = world.ask(DeleteTopicsRequest(topic_names=["t", "none"]))
+    response = world.call(DeleteTopicsRequest(topic_names=["t", "none"]))
     assert [(r.name, r.error_code) for r in response.responses] == [("t", 0), ("none", ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)]
     assert response.responses[0].topic_id == first.topic_id
     assert not world.image.topics.by_name
@@ -231,7 +231,7 @@ def test_topics_are_deleted_by_id(world: World) -> None:
         DeleteTopicState(topic_id=b"?" * 16),
         DeleteTopicState(name="t", topic_id=b"?" * 16),
     ]
-    response = world.ask(DeleteTopicsRequest(topics=states))
+    response = world.call(DeleteTopicsRequest(topics=states))
     codes = [0, ErrorCode.UNKNOWN_TOPIC_ID, ErrorCode.INVALID_REQUEST]
     assert [r.error_code for r in response.responses] == codes
     assert response.responses[0].name == "t"
@@ -240,7 +240,7 @@ def test_topics_are_deleted_by_id(world: World) -> None:
 def test_deletion_can_be_disabled() -> None:
     world = World(delete_topic_enable=False).join(1, 2, 3)
     world.create("t")
-    response = world.ask(DeleteTopicsRequest(topic_names=["t"]))
+    response = world.call(DeleteTopicsRequest(topic_names=["t"]))
     assert response.responses[0].error_code == ErrorCode.TOPIC_DELETION_DISABLED
 
 
@@ -274,7 +274,7 @@ def test_new_partitions_get_replicas_on_a_stopped_broker(world: World, gone: boo
     assert world.image.brokers[NodeId(3)].fenced == gone
     (new,) = create(world, topic("new", partitions=6, factor=3))
     assert (new.error_code, new.error_message) == (0, None)
-    more = world.ask(CreatePartitionsRequest(topics=[CreatePartitionsTopic(name="old", count=4, assignments=None)]))
+    more = world.call(CreatePartitionsRequest(topics=[CreatePartitionsTopic(name="old", count=4, assignments=None)]))
     assert more.results[0].error_code == 0
     added = [partition for index, partition in world.image.topics.by_name["old"].partitions.items() if index > 0]
     for partition in (*world.image.topics.by_name["new"].partitions.values(), *added):

@@ -88,7 +88,7 @@ class World:
         self.controller.handle(request, replies.append, self.now_ms)
         return replies
 
-    def ask(self, request: Any) -> Any:
+    def call(self, request: Any) -> Any:
         replies = self.start(request)
         while len(self.log.entries) - 1 > self.image.offset:
             self.commit()
@@ -100,7 +100,7 @@ class World:
         self, node_id: int, *, previous_epoch: int = -1, rack: str | None = None, incarnation: bytes | None = None
     ) -> RegisterBrokerReply:
         self.incarnations += 1
-        reply: RegisterBrokerReply = self.ask(
+        reply: RegisterBrokerReply = self.call(
             RegisterBroker(
                 node_id=NodeId(node_id),
                 cluster_id=CLUSTER_ID,
@@ -113,7 +113,7 @@ class World:
         return reply
 
     def heartbeat(self, node_id: int, *, epoch: int | None = None, applied: int | None = None, **wants: Any) -> BrokerHeartbeatReply:
-        reply: BrokerHeartbeatReply = self.ask(self.heartbeat_request(node_id, epoch=epoch, applied=applied, **wants))
+        reply: BrokerHeartbeatReply = self.call(self.heartbeat_request(node_id, epoch=epoch, applied=applied, **wants))
         return reply
 
     def heartbeat_request(self, node_id: int, *, epoch: int | None = None, applied: int | None = None, **wants: Any) -> BrokerHeartbeat:
@@ -153,7 +153,7 @@ class World:
             assignments=[CreatableReplicaAssignment(partition_index=i, broker_ids=list(a)) for i, a in enumerate(assignments)],
             configs=[CreatableTopicConfig(name=key, value=value) for key, value in (configs or {}).items()],
         )
-        response: CreateTopicsResponse = self.ask(CreateTopicsRequest(topics=[topic]))
+        response: CreateTopicsResponse = self.call(CreateTopicsRequest(topics=[topic]))
         return response
 
     def key(self, topic: str, partition: int = 0) -> PartitionKey:
@@ -192,5 +192,5 @@ class World:
             broker_epoch=self.epoch(leader) if broker_epoch is None else broker_epoch,
             partitions=(AlterPartitionItem(**fields),),
         )
-        reply: AlterPartitionReply = self.ask(request)
+        reply: AlterPartitionReply = self.call(request)
         return reply

@@ -6,6 +6,7 @@ import pytest
 
 from raftkafka.base.errors import ApiError, ErrorCode
 from raftkafka.metadata.config_checks import (
+    broker_value_error,
     check_broker_configs,
     check_client_metrics_configs,
     check_group_bounds,
@@ -13,7 +14,6 @@ from raftkafka.metadata.config_checks import (
     check_thread_counts,
     check_topic_configs,
     parse_connection_overrides,
-    refusal_of_broker_value,
 )
 from raftkafka.metadata.config_defs import BROKER_DEFS, TOPIC_DEFS, ConfigType, canonical_text
 from raftkafka.metadata.config_layers import BrokerLayers
@@ -23,7 +23,7 @@ THROTTLED = "leader.replication.throttled.replicas"
 DYNAMIC = "Invalid value org.apache.kafka.common.config.ConfigException: {} for configuration Invalid dynamic configuration"
 
 
-def refusal(check: object, *given: object, **named: object) -> tuple[ErrorCode, str]:
+def error_of(check: object, *given: object, **named: object) -> tuple[ErrorCode, str]:
     with pytest.raises(ApiError) as refused:
         check(*given, **named)  # type: ignore[operator]
     return refused.value.code, refused.value.message
@@ -63,7 +63,7 @@ def refusal(check: object, *given: object, **named: object) -> tuple[ErrorCode, 
     ],
 )
 def test_invalid_topic_configs_are_rejected(configs: dict[str, str], message: str) -> None:
-    assert refusal(check_topic_configs, configs) == (ErrorCode.INVALID_CONFIG, message)
+    assert error_of(check_topic_configs, configs) == (ErrorCode.INVALID_CONFIG, message)
 
 
 @pytest.mark.parametrize("configs", [{"cleanup.policy": ""}, {THROTTLED: "*"}, {THROTTLED: "0:1,1:2"}, {"retention.ms": " 100 "}])
@@ -108,12 +108,12 @@ def test_whitespace_and_duplicates_are_removed() -> None:
     ],
 )
 def test_invalid_broker_configs_are_rejected(configs: dict[str, str], message: str) -> None:
-    assert refusal(check_broker_configs, configs, per_broker=True) == (ErrorCode.INVALID_REQUEST, message)
+    assert error_of(check_broker_configs, configs, per_broker=True) == (ErrorCode.INVALID_REQUEST, message)
 
 
 def test_per_broker_config_is_rejected_as_cluster_default() -> None:
     message = "Cannot update these configs at default cluster level, broker id must be specified: [listeners]"
-    assert refusal(check_broker_configs, {"listeners": "PLAINTEXT://:1"}, per_broker=False) == (ErrorCode.INVALID_REQUEST, message)
+    assert error_of(check_broker_configs, {"listeners": "PLAINTEXT://:1"}, per_broker=False) == (ErrorCode.INVALID_REQUEST, message)
 
 
 @pytest.mark.parametrize("name", ["no.such.key", "listener.name.plaintext.ssl.keystore.password", "listener.name.x.max.connections"])
@@ -129,7 +129,7 @@ def test_any_negative_broker_retention_becomes_minus_one_for_topics() -> None:
 def test_every_default_passes_its_own_checks() -> None:
     for name, definition in BROKER_DEFS.items():
         if definition.default and definition.type is not ConfigType.CLASS:
-            assert refusal_of_broker_value(name, definition.default) == ""
+            assert broker_value_error(name, definition.default) == ""
 
 
 @pytest.mark.parametrize(
@@ -152,7 +152,7 @@ def test_every_default_passes_its_own_checks() -> None:
     ],
 )
 def test_thread_count_may_at_most_double_or_halve(name: str, value: str, message: str) -> None:
-    assert refusal(check_thread_counts, {name: value}, lambda key: 8) == (ErrorCode.INVALID_REQUEST, message)
+    assert error_of(check_thread_counts, {name: value}, lambda key: 8) == (ErrorCode.INVALID_REQUEST, message)
     check_thread_counts({name: "16"}, lambda key: 8)
 
 
@@ -176,7 +176,7 @@ def broker_default(name: str) -> str:
     ],
 )
 def test_invalid_group_configs_are_rejected(configs: dict[str, str], message: str) -> None:
-    assert refusal(check_group_configs, configs) == (ErrorCode.INVALID_CONFIG, message)
+    assert error_of(check_group_configs, configs) == (ErrorCode.INVALID_CONFIG, message)
 
 
 @pytest.mark.parametrize(
@@ -194,7 +194,7 @@ def test_invalid_group_configs_are_rejected(configs: dict[str, str], message: st
 )
 def test_group_configs_must_be_within_the_brokers_limits(configs: dict[str, str], message: str) -> None:
     check_group_configs(configs)
-    assert refusal(check_group_bounds, configs, broker_default) == (ErrorCode.INVALID_CONFIG, message)
+    assert error_of(check_group_bounds, configs, broker_default) == (ErrorCode.INVALID_CONFIG, message)
     check_group_bounds({"consumer.session.timeout.ms": "50000", "consumer.heartbeat.interval.ms": "10000"}, broker_default)
 
 
@@ -213,9 +213,9 @@ def test_group_configs_must_be_within_the_brokers_limits(configs: dict[str, str]
     ],
 )
 def test_invalid_client_metrics_configs_are_rejected(configs: dict[str, str], code: ErrorCode, message: str) -> None:
-    assert refusal(check_client_metrics_configs, configs) == (code, message)
+    assert error_of(check_client_metrics_configs, configs) == (code, message)
 
 
 def test_connection_overrides_are_parsed_as_host_count_pairs() -> None:
     assert parse_connection_overrides("10.0.0.1:5, ::1:7") == {"10.0.0.1": 5, "::1": 7}
-    assert refusal(parse_connection_overrides, "foo")[0] is ErrorCode.INVALID_REQUEST
+    assert error_of(parse_connection_overrides, "foo")[0] is ErrorCode.INVALID_REQUEST

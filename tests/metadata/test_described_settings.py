@@ -16,7 +16,7 @@ from raftkafka.metadata.config_layers import (
     describe_topic,
 )
 
-APACHES = Path(__file__).with_name("apache_kafka_settings.tsv")
+REFERENCE_FILE = Path(__file__).with_name("apache_kafka_settings.tsv")
 LAYERS = BrokerLayers(
     static={
         "advertised.listeners": "PLAINTEXT://127.0.0.1:28092",
@@ -62,8 +62,8 @@ def expected(row: list[str]) -> list[str]:
 
 @pytest.mark.parametrize("kind", list(DESCRIBED))
 def test_described_configs_match_apache_kafka(kind: str) -> None:
-    rows = [line.split("\t") for line in APACHES.read_text().splitlines() if not line.startswith("#")]
-    apaches = {row[1]: expected(row[1:]) for row in rows if row[0] == kind}
+    rows = [line.split("\t") for line in REFERENCE_FILE.read_text().splitlines() if not line.startswith("#")]
+    reference = {row[1]: expected(row[1:]) for row in rows if row[0] == kind}
     ours = {config.name: row(config) for config in DESCRIBED[kind]}
-    assert list(ours) == list(apaches)
-    assert ours == apaches
+    assert list(ours) == list(reference)
+    assert ours == reference

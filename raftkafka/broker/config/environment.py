@@ -19,7 +19,7 @@ from raftkafka.base.rules import BROKEN_RULES_KEY
 from raftkafka.base.text_files import UnreadableText, read_text_file
 from raftkafka.broker.config.properties import PropertyEntry, environment_entries
 from raftkafka.broker.config.property_checks import is_gone
-from raftkafka.metadata.config_checks import refusal_of_broker_value
+from raftkafka.metadata.config_checks import broker_value_error
 from raftkafka.metadata.config_defs import BROKER_DEFS, LISTENER_PREFIX, InvalidValue, nearest_names, parse_value
 from raftkafka.security.listener_keys import AUTHORIZER_KEYS, LISTENER_KEYS, prefix_of
 
@@ -121,7 +121,7 @@ def _belongs_to_another_program(entry: PropertyEntry) -> bool:
         parse_value(BROKER_DEFS[entry.key], entry.value)
     except InvalidValue:
         return True
-    return bool(refusal_of_broker_value(entry.key, entry.value))
+    return bool(broker_value_error(entry.key, entry.value))
 
 
 def _is_meant_for_the_broker(key: str) -> bool:

@@ -41,7 +41,7 @@ from raftkafka.broker.config.property_checks import refusal_of_key
 from raftkafka.broker.config.providers import ProviderError, resolve_entries
 from raftkafka.broker.config.security_checks import NodeSecurity, is_security_setting, scope_error, unused_notices
 from raftkafka.broker.coordinators.group_configs import faults_of_group_settings
-from raftkafka.metadata.config_checks import refusal_of_broker_value
+from raftkafka.metadata.config_checks import broker_value_error
 from raftkafka.metadata.config_defs import BROKER_DEFS, InvalidValue, nearest_names, parse_value
 from raftkafka.metadata.control_messages import ListenerEndpoint
 from raftkafka.security.authorizer import AUTHORIZER_KEY
@@ -240,9 +240,7 @@ class _Reader:
                 self._typed(key)
         if not self.problems:
             for key, entry in self._entries.items():
-                reason = (
-                    refusal_of_broker_value(key, entry.value) if key in BROKER_DEFS and entry.value and not is_security_setting(key) else ""
-                )
+                reason = broker_value_error(key, entry.value) if key in BROKER_DEFS and entry.value and not is_security_setting(key) else ""
                 if reason:
                     self._problem(key, f"{reason.removeprefix('requirement failed: ').rstrip('.')}.")
 

@@ -15,7 +15,7 @@ from raftkafka.broker.config.alter_validation import broker_layers, describe_log
 from raftkafka.broker.handlers.responder import Respond
 from raftkafka.broker.requests.context import RequestContext
 from raftkafka.broker.services import Services
-from raftkafka.controller.topic_control import refuse_topic_name
+from raftkafka.controller.topic_control import validate_topic_name
 from raftkafka.metadata.config_defs import ConfigType
 from raftkafka.metadata.config_layers import (
     ConfigSource,
@@ -65,7 +65,7 @@ def _describe(services: Services, resource: DescribeConfigsResource) -> Sequence
     configs = services.image.configs
     match resource.resource_type:
         case ResourceType.TOPIC:
-            refuse_topic_name(name)
+            validate_topic_name(name)
             if name not in services.image.topics.by_name:
                 raise ApiError(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)
             return describe_topic(configs.get(ResourceType.TOPIC, name), broker_layers(services), names=names)

@@ -7,7 +7,7 @@ from raftkafka.base.ids import PartitionKey
 from raftkafka.broker.handlers.responder import Respond
 from raftkafka.broker.requests.context import RequestContext
 from raftkafka.broker.services import Services
-from raftkafka.controller.topic_control import refuse_topic_name
+from raftkafka.controller.topic_control import validate_topic_name
 from raftkafka.protocol.messages.describe_producers import (
     DescribeProducersRequest,
     DescribeProducersResponse,
@@ -46,7 +46,7 @@ def refuse(request: DescribeProducersRequest, error: ApiError, version: int) -> 
 def _producers(services: Services, name: str, index: int) -> list[ProducerState]:
     topic = services.image.topics.by_name.get(name)
     if topic is None:
-        refuse_topic_name(name)
+        validate_topic_name(name)
     if topic is None or index not in topic.partitions:
         raise ApiError(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, f"there is no partition {name}-{index}")
     return [

@@ -11,7 +11,7 @@ from raftkafka.broker.handlers.responder import Respond
 from raftkafka.broker.requests.context import RequestContext
 from raftkafka.broker.requests.forwarding import forward
 from raftkafka.broker.services import Services
-from raftkafka.controller.feature_control import KRAFT_VERSION, refuse_update_features
+from raftkafka.controller.feature_control import KRAFT_VERSION, update_features_error
 from raftkafka.protocol.messages.update_features import UpdateFeaturesRequest, UpdateFeaturesResponse
 
 API_KEY = 57
@@ -30,4 +30,4 @@ def handle(services: Services, request: UpdateFeaturesRequest, context: RequestC
 
 def refuse(request: UpdateFeaturesRequest, error: ApiError, version: int) -> UpdateFeaturesResponse:
     """The error instead of an answer."""
-    return refuse_update_features(request, error.code, error.message or None)
+    return update_features_error(request, error.code, error.message or None)

@@ -17,7 +17,7 @@ from raftkafka.broker.quorum.control_frames import NODE, ControlReply, ControlRe
 from raftkafka.broker.quorum.voter_changes import VoterChanges, VoterRequest
 from raftkafka.broker.quota.mutation_quota import Admitted, MutationQuota
 from raftkafka.controller.controller import QuorumController
-from raftkafka.controller.requests import refusal_reply
+from raftkafka.controller.requests import error_reply
 from raftkafka.metadata.control_messages import BrokerHeartbeat
 from raftkafka.protocol.framing import read_message, write_message
 from raftkafka.protocol.messages.add_raft_voter import AddRaftVoterRequest, AddRaftVoterResponse
@@ -74,7 +74,7 @@ class ControllerHost:
         is_controller = self.controller.active and isinstance(self._raft.state.role, Leader)
         if not is_controller or (isinstance(request, Forward) and self._raft.is_transferring_leadership):
             refusal = ApiError(ErrorCode.NOT_CONTROLLER, "this node is not the active controller")
-            reply(ForwardReply(error=refusal.code) if isinstance(request, Forward) else refusal_reply(request, refusal))
+            reply(ForwardReply(error=refusal.code) if isinstance(request, Forward) else error_reply(request, refusal))
         elif isinstance(request, Forward):
             try:
                 self._forwarded(request, reply, now_ms, wall_offset_ms)

@@ -11,7 +11,7 @@ from raftkafka.base.errors import ApiError, ErrorCode
 from raftkafka.broker.config.broker_config import BrokerConfig
 from raftkafka.broker.quorum.control_frames import NODE, ControlReply, Forward, ForwardReply
 from raftkafka.broker.services import Services
-from raftkafka.controller.topic_control import refuse_topic_name
+from raftkafka.controller.topic_control import validate_topic_name
 from raftkafka.coordinator.share_states import SHARE_STATE_TOPIC
 from raftkafka.group.coordinator import OFFSETS_TOPIC
 from raftkafka.protocol.framing import read_message, write_message
@@ -33,7 +33,7 @@ def is_internal(topic: str) -> bool:
 def code_of_missing(topic: str) -> ErrorCode:
     """What is said of a topic that does not exist: nobody waits for one whose name is impossible."""
     try:
-        refuse_topic_name(topic)
+        validate_topic_name(topic)
     except ApiError as refusal:
         return refusal.code
     return ErrorCode.UNKNOWN_TOPIC_OR_PARTITION

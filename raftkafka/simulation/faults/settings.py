@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from raftkafka.base.errors import ApiError
 from raftkafka.base.rules import BROKEN_RULES_KEY, NO_RULES, Rules, UnknownRule, rules_named
-from raftkafka.metadata.config_checks import check_topic_configs, refusal_of_broker_value
+from raftkafka.metadata.config_checks import broker_value_error, check_topic_configs
 from raftkafka.metadata.config_defs import BROKER_DEFS, TOPIC_DEFS, InvalidValue, nearest_names, parse_value
 
 ACKS = "acks"
@@ -46,7 +46,7 @@ def refusal_of(setting: str) -> str | None:
         parse_value(BROKER_DEFS[key], value)
     except InvalidValue as error:
         return str(error)
-    return refusal_of_broker_value(key, value) or None
+    return broker_value_error(key, value) or None
 
 
 def rules_set_by(setting: str) -> Rules:

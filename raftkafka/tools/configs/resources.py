@@ -123,10 +123,10 @@ async def _exists(cluster: ClusterClient, entity_type: str, name: str) -> bool:
 
 
 def _check_topic_name(name: str) -> None:
-    from raftkafka.controller.topic_control import refuse_topic_name
+    from raftkafka.controller.topic_control import validate_topic_name
 
     try:
-        refuse_topic_name(name)
+        validate_topic_name(name)
     except ApiError as refusal:
         raise ToolError(refusal.message) from None
 

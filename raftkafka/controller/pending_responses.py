@@ -19,51 +19,51 @@ from raftkafka.controller.sessions import FAR_FUTURE_MS
 
 
 @attrs.define(eq=False, kw_only=True)
-class Answer:
+class PendingResponse:
     """A response that has not been sent yet."""
 
     offset: int
     """The offset that must be committed before the response is sent."""
     release: Callable[[Any], None]
     reply: Any
-    refuse: Callable[[], Any]
+    deposed_reply: Callable[[], Any]
     """Builds the error response for the case that this controller is deposed first."""
     applied_by_ms: int | None = None
     late_reply: Any = None
     stops: NodeId | None = None
     """The broker that this response allows to shut down. The response does not wait for that broker to apply the records."""
-    is_promise: bool = False
+    guarantees_applied: bool = False
     """Whether the response guarantees that live brokers have applied the change. A deposed controller must send an error instead."""
 
     @property
-    def in_time(self) -> Any:
+    def timeout_reply(self) -> Any:
         """The response to send if the wait ends before all live brokers have applied the records."""
         return self.reply if self.late_reply is None else self.late_reply
 
 
-class WaitingAnswers:
+class PendingResponses:
     """The responses that are waiting for a commit, in offset order, and those that are waiting for brokers to apply it."""
 
     def __init__(self) -> None:
-        self._uncommitted: deque[Answer] = deque()
-        self._unapplied: list[Answer] = []
+        self._uncommitted: deque[PendingResponse] = deque()
+        self._unapplied: list[PendingResponse] = []
 
-    def add(self, answer: Answer) -> None:
+    def add(self, response: PendingResponse) -> None:
         """Queues a response. Offsets must not decrease from one call to the next."""
-        assert not self._uncommitted or self._uncommitted[-1].offset <= answer.offset
-        self._uncommitted.append(answer)
+        assert not self._uncommitted or self._uncommitted[-1].offset <= response.offset
+        self._uncommitted.append(response)
 
     def release_committed(self, offset: int) -> None:
         """Handles a commit up to and including `offset`: sends the responses that waited only for that."""
         ready = []
         while self._uncommitted and self._uncommitted[0].offset <= offset:
-            answer = self._uncommitted.popleft()
-            if answer.applied_by_ms is None:
-                ready.append(answer)
+            response = self._uncommitted.popleft()
+            if response.applied_by_ms is None:
+                ready.append(response)
             else:
-                self._unapplied.append(answer)
-        for answer in ready:
-            answer.release(answer.reply)
+                self._unapplied.append(response)
+        for response in ready:
+            response.release(response.reply)
 
     def release_applied(self, is_applied: Callable[[int, NodeId | None], bool], now_ms: int) -> list[NodeId]:
         """Sends the responses that all live brokers have applied or that have timed out. Returns the brokers that may now shut down.
@@ -73,25 +73,25 @@ class WaitingAnswers:
         if not self._unapplied:
             return []
         kept, ready, stopped = [], [], []
-        for answer in self._unapplied:
-            assert answer.applied_by_ms is not None
-            if is_applied(answer.offset, answer.stops):
-                ready.append((answer, answer.reply))
-                if answer.stops is not None:
-                    stopped.append(answer.stops)
-            elif now_ms >= answer.applied_by_ms:
-                ready.append((answer, answer.in_time))
+        for response in self._unapplied:
+            assert response.applied_by_ms is not None
+            if is_applied(response.offset, response.stops):
+                ready.append((response, response.reply))
+                if response.stops is not None:
+                    stopped.append(response.stops)
+            elif now_ms >= response.applied_by_ms:
+                ready.append((response, response.timeout_reply))
             else:
-                kept.append(answer)
+                kept.append(response)
         self._unapplied = kept
-        for answer, reply in ready:
-            answer.release(reply)
+        for response, reply in ready:
+            response.release(reply)
         return stopped
 
     def next_deadline_ms(self) -> int:
-        return min((answer.applied_by_ms for answer in self._unapplied if answer.applied_by_ms is not None), default=FAR_FUTURE_MS)
+        return min((response.applied_by_ms for response in self._unapplied if response.applied_by_ms is not None), default=FAR_FUTURE_MS)
 
-    def refuse_all(self) -> None:
+    def complete_all_as_deposed(self) -> None:
         """Completes all responses after this controller is deposed.
 
         Uncommitted decisions fail, because their outcome is unknown. Committed decisions succeed, unless the response guarantees that
@@ -99,7 +99,7 @@ class WaitingAnswers:
         """
         unapplied, self._unapplied = self._unapplied, []
         uncommitted, self._uncommitted = self._uncommitted, deque()
-        for answer in unapplied:
-            answer.release(answer.refuse() if answer.is_promise else answer.in_time)
-        for answer in uncommitted:
-            answer.release(answer.refuse())
+        for response in unapplied:
+            response.release(response.deposed_reply() if response.guarantees_applied else response.timeout_reply)
+        for response in uncommitted:
+            response.release(response.deposed_reply())

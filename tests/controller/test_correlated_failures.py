@@ -20,7 +20,7 @@ def all_killed(*, min_insync_replicas: int = 1) -> World:
     return world
 
 
-def come_back(world: World, node_id: int) -> ErrorCode:
+def restart(world: World, node_id: int) -> ErrorCode:
     """Registers a new process that has lost none of the previous process's data."""
     return world.register(node_id, previous_epoch=world.epoch(node_id)).error
 
@@ -28,14 +28,14 @@ def come_back(world: World, node_id: int) -> ErrorCode:
 @pytest.mark.parametrize("min_insync_replicas", [1, 2])
 def test_two_of_three_brokers_recover_without_the_third(min_insync_replicas: int) -> None:
     world = all_killed(min_insync_replicas=min_insync_replicas)
-    assert come_back(world, 2) == ErrorCode.DUPLICATE_BROKER_REGISTRATION, "the others may live, and not have spoken yet"
-    assert come_back(world, 3) == ErrorCode.DUPLICATE_BROKER_REGISTRATION
+    assert restart(world, 2) == ErrorCode.DUPLICATE_BROKER_REGISTRATION, "the others may live, and not have spoken yet"
+    assert restart(world, 3) == ErrorCode.DUPLICATE_BROKER_REGISTRATION
     world.now_ms += GRACE_MS
-    assert come_back(world, 2) == ErrorCode.NONE
+    assert restart(world, 2) == ErrorCode.NONE
     partition = world.partition("t")
     assert (partition.leader, partition.isr, sorted(partition.elr)) == (NO_NODE, (), [1, 2, 3])
     assert world.image.brokers[1].fenced  # type: ignore[index]
-    assert come_back(world, 3) == ErrorCode.NONE
+    assert restart(world, 3) == ErrorCode.NONE
     assert not world.heartbeat(3).is_fenced
     partition = world.partition("t")
     assert (partition.leader, partition.isr) == (3, (3,))
@@ -43,9 +43,9 @@ def test_two_of_three_brokers_recover_without_the_third(min_insync_replicas: int
 
 def test_no_grace_period_when_all_brokers_have_restarted() -> None:
     world = all_killed()
-    refused = [come_back(world, node_id) for node_id in (1, 2)]
-    assert refused == [ErrorCode.DUPLICATE_BROKER_REGISTRATION] * 2
-    assert [come_back(world, node_id) for node_id in (3, 2, 1)] == [ErrorCode.NONE] * 3
+    rejected = [restart(world, node_id) for node_id in (1, 2)]
+    assert rejected == [ErrorCode.DUPLICATE_BROKER_REGISTRATION] * 2
+    assert [restart(world, node_id) for node_id in (3, 2, 1)] == [ErrorCode.NONE] * 3
     assert sorted(world.partition("t").elr) == [1, 2, 3]
 
 
@@ -53,7 +53,7 @@ def test_live_leader_continues_without_the_restarted_broker() -> None:
     world = all_killed()
     assert not world.heartbeat(1).is_fenced
     assert not world.heartbeat(3).is_fenced
-    assert come_back(world, 2) == ErrorCode.NONE
+    assert restart(world, 2) == ErrorCode.NONE
     partition = world.partition("t")
     assert (partition.leader, partition.isr, partition.elr) == (1, (1, 3), ())
 
@@ -70,6 +70,6 @@ def test_uncleanly_restarted_broker_leaves_isr_alone() -> None:
 def test_silent_but_live_broker_is_unfenced_by_its_next_heartbeat() -> None:
     world = all_killed()
     world.now_ms += GRACE_MS
-    assert come_back(world, 2) == ErrorCode.NONE
+    assert restart(world, 2) == ErrorCode.NONE
     assert not world.heartbeat(1).is_fenced
     assert world.partition("t").leader == 1

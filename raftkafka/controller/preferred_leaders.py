@@ -29,36 +29,36 @@ BATCH_MS = 1_000
 
 
 @attrs.frozen(kw_only=True)
-class AwayLeader:
+class DisplacedLeader:
     """A partition that its preferred replica could lead, but another broker leads."""
 
     key: PartitionKey
     partition: PartitionRegistration
 
     @property
-    def home(self) -> NodeId:
+    def preferred(self) -> NodeId:
         return self.partition.replicas[0]
 
 
-def away_leaders(image: MetadataImage, *, imbalance_percentage: int = 0, disabled_rules: Rules = NO_RULES) -> list[AwayLeader]:
+def displaced_leaders(image: MetadataImage, *, imbalance_percentage: int = 0, disabled_rules: Rules = NO_RULES) -> list[DisplacedLeader]:
     """Returns the partitions that should return to their preferred leader, for the brokers above the imbalance threshold."""
     live = active_brokers(image)
-    away: dict[NodeId, list[AwayLeader]] = {}
+    displaced: dict[NodeId, list[DisplacedLeader]] = {}
     preferred_count: dict[NodeId, int] = {}
-    away_count: dict[NodeId, int] = {}
+    displaced_count: dict[NodeId, int] = {}
     for key, partition in image.topics.partitions():
-        home = partition.replicas[0]
-        preferred_count[home] = preferred_count.get(home, 0) + 1
-        if partition.leader == home:
+        preferred = partition.replicas[0]
+        preferred_count[preferred] = preferred_count.get(preferred, 0) + 1
+        if partition.leader == preferred:
             continue
-        away_count[home] = away_count.get(home, 0) + 1
-        if home in candidates(partition, disabled_rules) and may_lead(image, partition, live)(home):
-            away.setdefault(home, []).append(AwayLeader(key=key, partition=partition))
-    going: list[AwayLeader] = []
-    for home in sorted(away):
-        if 100 * away_count[home] > imbalance_percentage * preferred_count[home]:
-            going.extend(away[home])
-    return going
+        displaced_count[preferred] = displaced_count.get(preferred, 0) + 1
+        if preferred in candidates(partition, disabled_rules) and may_lead(image, partition, live)(preferred):
+            displaced.setdefault(preferred, []).append(DisplacedLeader(key=key, partition=partition))
+    moving: list[DisplacedLeader] = []
+    for preferred in sorted(displaced):
+        if 100 * displaced_count[preferred] > imbalance_percentage * preferred_count[preferred]:
+            moving.extend(displaced[preferred])
+    return moving
 
 
 def candidates(partition: PartitionRegistration, disabled_rules: Rules) -> NodeIds:
@@ -66,7 +66,7 @@ def candidates(partition: PartitionRegistration, disabled_rules: Rules) -> NodeI
     return partition.isr if Rule.MOVE_INSIDE_ISR not in disabled_rules else partition.replicas
 
 
-class Homecomings:
+class PreferredLeaderElections:
     """Schedules preferred leader elections for brokers that are rejoining their ISRs."""
 
     def __init__(self) -> None:
@@ -86,15 +86,15 @@ class Homecomings:
             old = image.partition(key)
             assert old is not None, "a decision changes a partition that is not there"
             new = old.changed_by(record)
-            home = new.replicas[0]
-            if home not in new.isr or home in old.isr or home == new.leader:
+            preferred = new.replicas[0]
+            if preferred not in new.isr or preferred in old.isr or preferred == new.leader:
                 continue
-            if home not in self._due_ms:
-                self._missing[home] = _missing_home(image, home)
-                self._due_ms[home] = now_ms + BATCH_MS
-            self._missing[home].discard(key)
-            if not self._missing[home]:
-                self._due_ms[home] = now_ms
+            if preferred not in self._due_ms:
+                self._missing[preferred] = _missing_isrs(image, preferred)
+                self._due_ms[preferred] = now_ms + BATCH_MS
+            self._missing[preferred].discard(key)
+            if not self._missing[preferred]:
+                self._due_ms[preferred] = now_ms
 
     def next_due_ms(self) -> int:
         """Returns the time at which the next broker's elections are due."""
@@ -108,5 +108,5 @@ class Homecomings:
         return bool(due)
 
 
-def _missing_home(image: MetadataImage, home: NodeId) -> set[PartitionKey]:
-    return {key for key, partition in image.topics.partitions() if partition.replicas[0] == home and home not in partition.isr}
+def _missing_isrs(image: MetadataImage, preferred: NodeId) -> set[PartitionKey]:
+    return {key for key, partition in image.topics.partitions() if partition.replicas[0] == preferred and preferred not in partition.isr}

@@ -9,8 +9,8 @@ import pytest
 
 from raftkafka.base.ids import NodeId
 from raftkafka.base.observed import Observed
+from raftkafka.controller.auto_reassignment import FOLLOWER_RATE, FOLLOWER_REPLICAS, MARKER_CONFIG
 from raftkafka.controller.controller import QuorumController
-from raftkafka.controller.own_moves import FOLLOWER_RATE, FOLLOWER_REPLICAS, MARK
 from raftkafka.controller.settings import BalanceSettings, ControllerSettings
 from raftkafka.metadata.configs import ResourceType
 from raftkafka.protocol.messages.alter_partition_reassignments import (
@@ -38,8 +38,8 @@ def world() -> BalanceWorld:
     return world
 
 
-def of_kind(said: list[Observed], kind: str) -> list[Observed]:
-    return [line for line in said if line.kind == kind]
+def of_kind(events: list[Observed], kind: str) -> list[Observed]:
+    return [line for line in events if line.kind == kind]
 
 
 def configs(world: BalanceWorld, resource_type: ResourceType, name: str) -> Mapping[str, str]:
@@ -57,13 +57,13 @@ def until_moving(world: BalanceWorld) -> Observed:
 def set_config(world: BalanceWorld, resource_type: ResourceType, resource: str, name: str, value: str) -> None:
     config = AlterableConfig(name=name, config_operation=0, value=value)
     changed = AlterConfigsResource(resource_type=int(resource_type), resource_name=resource, configs=[config])
-    assert world.ask(IncrementalAlterConfigsRequest(resources=[changed], validate_only=False)).responses[0].error_code == 0
+    assert world.call(IncrementalAlterConfigsRequest(resources=[changed], validate_only=False)).responses[0].error_code == 0
 
 
 def reassign(world: BalanceWorld, partition: int, replicas: list[int] | None) -> None:
     wanted = ReassignablePartition(partition_index=partition, replicas=replicas)
     request = AlterPartitionReassignmentsRequest(topics=[ReassignableTopic(name="t", partitions=[wanted])], timeout_ms=1_000)
-    assert world.ask(request).responses[0].partitions[0].error_code == 0
+    assert world.call(request).responses[0].partitions[0].error_code == 0
 
 
 def test_replica_move_is_throttled_until_it_completes(world: BalanceWorld) -> None:
@@ -81,13 +81,13 @@ def test_replica_move_is_throttled_until_it_completes(world: BalanceWorld) -> No
     assert target in world.partition(topic, int(index)).isr
     assert FOLLOWER_REPLICAS not in configs(world, ResourceType.TOPIC, "t")
     assert FOLLOWER_RATE not in configs(world, ResourceType.BROKER, str(target))
-    assert MARK not in configs(world, ResourceType.BROKER, "")
+    assert MARKER_CONFIG not in configs(world, ResourceType.BROKER, "")
 
 
 def test_replicas_move_one_at_a_time_until_balanced(world: BalanceWorld) -> None:
-    said = world.pass_time(240_000)
+    events = world.pass_time(240_000)
     assert world.excess() <= 1.35
-    assert 2 <= len(of_kind(said, "replica-moving")) == len(of_kind(said, "replica-move-ended")) <= 8
+    assert 2 <= len(of_kind(events, "replica-moving")) == len(of_kind(events, "replica-move-ended")) <= 8
     later = world.pass_time(60_000)
     assert of_kind(later, "replica-moving") == world.moves(later) == []
 
@@ -108,7 +108,7 @@ def test_throttle_is_raised_when_produce_rate_grows(world: BalanceWorld) -> None
     world.pass_time(20_000)
     rate = configs(world, ResourceType.BROKER, target)[FOLLOWER_RATE]
     assert 45 * MB <= int(rate) <= 60 * MB
-    assert configs(world, ResourceType.BROKER, "")[MARK].endswith(f":{target}:{rate}")
+    assert configs(world, ResourceType.BROKER, "")[MARKER_CONFIG].endswith(f":{target}:{rate}")
     world.copy_ms = 0
     assert [line.fields["done"] for line in of_kind(world.pass_time(4_000), "replica-move-ended")] == [True]
     assert FOLLOWER_RATE not in configs(world, ResourceType.BROKER, target)
@@ -150,12 +150,12 @@ def test_move_is_cancelled_when_target_broker_goes_down(world: BalanceWorld) -> 
     moving = until_moving(world)
     world.kill(moving.fields["target"])
     world.silent.add(moving.fields["target"])
-    said = world.pass_time(3_000)
-    assert len(of_kind(said, "replica-move-cancelled")) == 1
-    assert [line.fields["done"] for line in of_kind(said, "replica-move-ended")] == [False]
+    events = world.pass_time(3_000)
+    assert len(of_kind(events, "replica-move-cancelled")) == 1
+    assert [line.fields["done"] for line in of_kind(events, "replica-move-ended")] == [False]
     index = int(moving.fields["partition"][2:])
     assert (sorted(world.partition("t", index).replicas), world.partition("t", index).adding_replicas) == ([1, 2], ())
-    assert MARK not in configs(world, ResourceType.BROKER, "")
+    assert MARKER_CONFIG not in configs(world, ResourceType.BROKER, "")
 
 
 def test_next_controller_removes_throttle_even_with_auto_rebalance_disabled(world: BalanceWorld) -> None:
@@ -169,9 +169,9 @@ def test_next_controller_removes_throttle_even_with_auto_rebalance_disabled(worl
         rng=random.Random(7),
     )
     world.controller.gained_leadership(2, world.image, world.now_ms)
-    said = world.pass_time(5_000)
-    assert [line.fields["done"] for line in of_kind(said, "replica-move-ended")] == [True]
-    assert MARK not in configs(world, ResourceType.BROKER, "")
+    events = world.pass_time(5_000)
+    assert [line.fields["done"] for line in of_kind(events, "replica-move-ended")] == [True]
+    assert MARKER_CONFIG not in configs(world, ResourceType.BROKER, "")
 
 
 def test_replica_moves_can_be_disabled() -> None:

@@ -6,7 +6,7 @@ import pytest
 
 from raftkafka.base.ids import NodeId
 from raftkafka.controller import balance_round
-from raftkafka.controller.leader_balance import away_leaders
+from raftkafka.controller.preferred_leaders import displaced_leaders
 from raftkafka.controller.settings import BalanceSettings, BalanceStrategy
 from raftkafka.protocol.messages.elect_leaders import ElectLeadersRequest, TopicPartitions
 from tests.controller.balance_world import BalanceWorld
@@ -87,14 +87,14 @@ def test_preferred_elections_run_only_above_imbalance_percentage(percentage: int
         assert world.propose_isr("others", [2, 3, 1], sender=2, partition=index, **epochs).error == 0
     elect(world, "others", [0, 1, 2])
     assert world.propose_isr("t", [2, 3, 1]).error == 0
-    assert bool(away_leaders(world.image, imbalance_percentage=percentage)) is goes
+    assert bool(displaced_leaders(world.image, imbalance_percentage=percentage)) is goes
     wait(world)
     assert world.partition("t").leader == (1 if goes else 2)
 
 
 def elect(world: World, topic: str, partitions: list[int]) -> None:
-    asked = TopicPartitions(topic=topic, partitions=partitions)
-    reply = world.ask(ElectLeadersRequest(election_type=0, topic_partitions=[asked], timeout_ms=1_000))
+    requested = TopicPartitions(topic=topic, partitions=partitions)
+    reply = world.call(ElectLeadersRequest(election_type=0, topic_partitions=[requested], timeout_ms=1_000))
     assert [each.error_code for each in reply.replica_election_results[0].partition_result] == [0] * len(partitions)
 
 
@@ -119,12 +119,12 @@ def test_many_preferred_elections_are_split_into_several_decisions(strategy: Bal
     world.pass_time(2_000)
     for index in range(5):
         world.join_isr("t", index, [2, 3, 1])
-    at_home = []
+    on_preferred = []
     for _ in range(4):
         world.pass_time(1_000)
-        at_home.append([world.partition("t", index).leader for index in range(5)].count(NodeId(1)))
-    assert at_home[-1] == 5
-    assert at_home[0] in (2, 4)
+        on_preferred.append([world.partition("t", index).leader for index in range(5)].count(NodeId(1)))
+    assert on_preferred[-1] == 5
+    assert on_preferred[0] in (2, 4)
 
 
 def test_every_move_of_a_large_decision_is_logged_with_its_reason() -> None:
@@ -135,6 +135,6 @@ def test_every_move_of_a_large_decision_is_logged_with_its_reason() -> None:
     world.pass_time(2_000)
     for index in range(60):
         world.join_isr("t", index, [2, 3, 1])
-    said = world.moves(world.pass_time(2_000))
-    assert sorted(str(line.fields["partition"]) for line in said) == sorted(f"t-{index}" for index in range(60))
-    assert all("first replica" in str(line.fields["why"]) for line in said)
+    events = world.moves(world.pass_time(2_000))
+    assert sorted(str(line.fields["partition"]) for line in events) == sorted(f"t-{index}" for index in range(60))
+    assert all("first replica" in str(line.fields["why"]) for line in events)

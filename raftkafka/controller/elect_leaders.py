@@ -38,13 +38,13 @@ def decide_elect_leaders(image: MetadataImage, request: ElectLeadersRequest, set
     results = []
     if request.topic_partitions is None:
         for topic in image.topics.by_id.values():
-            answers = [elections.result(topic.name, index) for index in topic.partitions]
-            wanted = [answer for answer in answers if answer.error_code != ErrorCode.ELECTION_NOT_NEEDED]
+            responses = [elections.result(topic.name, index) for index in topic.partitions]
+            wanted = [response for response in responses if response.error_code != ErrorCode.ELECTION_NOT_NEEDED]
             results.append(ReplicaElectionResult(topic=topic.name, partition_result=wanted))
     else:
-        for asked in request.topic_partitions:
-            answers = [elections.result(asked.topic, index) for index in asked.partitions]
-            results.append(ReplicaElectionResult(topic=asked.topic, partition_result=answers))
+        for requested in request.topic_partitions:
+            responses = [elections.result(requested.topic, index) for index in requested.partitions]
+            results.append(ReplicaElectionResult(topic=requested.topic, partition_result=responses))
     changes = list(elections.changes.values())
     return Decision(
         reply=ElectLeadersResponse(error_code=0, replica_election_results=results),

@@ -20,24 +20,24 @@ from collections.abc import Mapping, Sequence
 import attrs
 
 from raftkafka.base.ids import NodeId
-from raftkafka.controller.load_balance import BalanceLimits, hottest, mean_load, why_at_rest
+from raftkafka.controller.load_balance import BalanceLimits, hottest, mean_load, why_balanced
 from raftkafka.controller.replica_plan import (
     PlacedBroker,
     PlacedPartition,
     Racks,
     ReplicaMove,
     ReplicaPlan,
+    eligible_targets,
     moved,
     replaced,
     shares_of,
-    takers,
 )
 
-NEARLY = 0.8
+NEAR_BEST_FRACTION = 0.8
 """A smaller partition is preferred if its move achieves at least this fraction of the best gain."""
 
 
-def cool(
+def plan_offloading(
     brokers: Sequence[PlacedBroker], partitions: Sequence[PlacedPartition], limits: BalanceLimits, *, max_moves: int = 1
 ) -> ReplicaPlan:
     """Plans up to `max_moves` replica moves, each from the broker that is the hottest at that point. The verdict says why it stopped."""
@@ -46,14 +46,14 @@ def cool(
     now = list(partitions)
     while True:
         loads = _live_loads(brokers, now)
-        verdict = why_at_rest(loads, limits, limits.tolerance / 2 if moves else limits.tolerance)
+        verdict = why_balanced(loads, limits, limits.tolerance / 2 if moves else limits.tolerance)
         if verdict:
             break
         if len(moves) == max_moves:
             verdict = "more when this is done"
             break
         touched = {move.key for move in moves}
-        offered = [each for each in now if not each.resting and each.key not in touched]
+        offered = [each for each in now if not each.pinned and each.key not in touched]
         move = _best_move(brokers, offered, loads, min_gain=limits.min_gain * mean_load(loads))
         if move is None:
             verdict = _why_stuck(brokers, offered, loads)
@@ -86,7 +86,7 @@ def _options(
         if hot not in partition.replicas:
             continue
         shift = partition.load_on(hot)
-        for target in takers(brokers):
+        for target in eligible_targets(brokers):
             if target in partition.replicas:
                 continue
             if racks.count(replaced(partition.replicas, hot, target)) < racks.count(partition.replicas):
@@ -103,7 +103,7 @@ def _best_move(
     options = [each for each in _options(brokers, partitions, loads, hot) if each.gain > 0 and each.gain >= min_gain]
     if not options:
         return None
-    enough = NEARLY * max(each.gain for each in options)
+    enough = NEAR_BEST_FRACTION * max(each.gain for each in options)
     best = min(
         (each for each in options if each.gain >= enough),
         key=lambda each: (each.partition.size, -each.gain, loads[each.target], each.partition.key, each.target),
@@ -141,7 +141,7 @@ def _why_stuck(brokers: Sequence[PlacedBroker], partitions: Sequence[PlacedParti
     share = biggest.load_on(hot) / loads[hot]
     if share > 0.5:
         return f"{biggest.name} alone is {100 * share:.0f} % of the load of broker {hot}: split it into more partitions"
-    others = [taker for taker in takers(brokers) if taker != hot]
+    others = [taker for taker in eligible_targets(brokers) if taker != hot]
     if all(all(other in partition.replicas for other in others) for partition in held):
         return f"every other live broker has a replica of all that broker {hot} carries: another broker would help"
     return f"no move of a replica makes broker {hot} notably cooler"

@@ -32,7 +32,7 @@ from raftkafka.protocol.messages.alter_partition_reassignments import (
     ReassignableTopic,
 )
 
-MARK = "leader.rebalance.replica.move"
+MARKER_CONFIG = "leader.rebalance.replica.move"
 FOLLOWER_RATE = "follower.replication.throttled.rate"
 FOLLOWER_REPLICAS = "follower.replication.throttled.replicas"
 CATCH_UP_FACTOR = 2
@@ -42,7 +42,7 @@ SLACK_FACTOR = 1.5
 
 
 @attrs.frozen(kw_only=True)
-class OwnMove:
+class AutoMove:
     """An automatic replica move in progress: the partition, the target broker and the throttle rate that was set on it."""
 
     key: PartitionKey
@@ -60,34 +60,34 @@ class OwnMove:
         return f"{self.key.partition}:{self.added}"
 
 
-def own_move(image: MetadataImage) -> OwnMove | None:
+def current_auto_move(image: MetadataImage) -> AutoMove | None:
     """Returns the automatic move that the marker describes, or None if there is none."""
-    mark = image.configs.get(ResourceType.BROKER, CLUSTER_DEFAULT).get(MARK)
+    mark = image.configs.get(ResourceType.BROKER, CLUSTER_DEFAULT).get(MARKER_CONFIG)
     if mark is None:
         return None
     try:
         topic_id, partition, added, rate = mark.split(":")
         key = PartitionKey(TopicId(id_from_text(topic_id)), int(partition))
-        return OwnMove(key=key, added=NodeId(int(added)), rate=int(rate))
+        return AutoMove(key=key, added=NodeId(int(added)), rate=int(rate))
     except ValueError:
         return None  # The value is malformed, so a controller did not write it.
 
 
 def why_no_move(image: MetadataImage) -> str:
     """Returns the reason why no replica can be moved now, or "" if one can."""
-    under_way = own_move(image)
-    if under_way is not None:
-        topic = image.topics.by_id.get(under_way.key.topic_id)
-        return f"{topic.name if topic else '?'}-{under_way.key.partition} is being copied to broker {under_way.added}"
-    away = [node_id for node_id, broker in image.brokers.items() if not broker.is_active]
-    if away:
-        return f"no replica is moved while broker {away[0]} is away"
+    in_progress = current_auto_move(image)
+    if in_progress is not None:
+        topic = image.topics.by_id.get(in_progress.key.topic_id)
+        return f"{topic.name if topic else '?'}-{in_progress.key.partition} is being copied to broker {in_progress.added}"
+    down = [node_id for node_id, broker in image.brokers.items() if not broker.is_active]
+    if down:
+        return f"no replica is moved while broker {down[0]} is away"
     if any(is_reassigning(partition) for _, partition in image.topics.partitions()):
         return "no replica is moved while an administrator's reassignment is under way"
     return ""
 
 
-def why_not_this(image: MetadataImage, move: ReplicaMove) -> str:
+def throttle_conflict(image: MetadataImage, move: ReplicaMove) -> str:
     """Returns the reason why this move would overwrite an administrator's throttle, or "" if it would not."""
     topic = image.topics.by_id[move.key.topic_id].name
     if FOLLOWER_REPLICAS in image.configs.get(ResourceType.TOPIC, topic):
@@ -107,22 +107,22 @@ def decide_begin(
     if not decision.records:
         return Decision()
     rate = max(settings.balance.replica_throttle_bytes_per_second, round(CATCH_UP_FACTOR * bytes_in))
-    own = OwnMove(key=move.key, added=move.added[0], rate=rate)
+    auto_move = AutoMove(key=move.key, added=move.added[0], rate=rate)
     configs = [
-        _config(ResourceType.BROKER, CLUSTER_DEFAULT, MARK, own.text),
-        _config(ResourceType.BROKER, str(own.added), FOLLOWER_RATE, str(rate)),
-        _config(ResourceType.TOPIC, topic, FOLLOWER_REPLICAS, own.entry),
+        _config(ResourceType.BROKER, CLUSTER_DEFAULT, MARKER_CONFIG, auto_move.text),
+        _config(ResourceType.BROKER, str(auto_move.added), FOLLOWER_RATE, str(rate)),
+        _config(ResourceType.TOPIC, topic, FOLLOWER_REPLICAS, auto_move.entry),
     ]
-    line = observed(
+    event = observed(
         "replica-moving",
         partition=f"{topic}-{move.key.partition}",
         source=move.removed[0],
-        target=own.added,
+        target=auto_move.added,
         size=move.size,
         rate=rate,
         why=why,
     )
-    return attrs.evolve(decision, records=[*configs, *decision.records], observed=[line, *decision.observed], applied_by_ms=None)
+    return attrs.evolve(decision, records=[*configs, *decision.records], observed=[event, *decision.observed], applied_by_ms=None)
 
 
 def decide_end(image: MetadataImage, settings: ControllerSettings, *, bytes_in: float = 0.0, now_ms: int) -> Decision:
@@ -130,29 +130,31 @@ def decide_end(image: MetadataImage, settings: ControllerSettings, *, bytes_in: 
 
     While the move is in progress, raises the throttle if the produce rate `bytes_in` has outgrown it.
     """
-    own = own_move(image)
-    if own is None:
+    auto_move = current_auto_move(image)
+    if auto_move is None:
         return Decision()
-    topic = image.topics.by_id.get(own.key.topic_id)
-    partition = None if topic is None else topic.partitions.get(own.key.partition)
-    target = image.brokers.get(own.added)
-    if topic is not None and partition is not None and own.added in partition.adding_replicas:
+    topic = image.topics.by_id.get(auto_move.key.topic_id)
+    partition = None if topic is None else topic.partitions.get(auto_move.key.partition)
+    target = image.brokers.get(auto_move.added)
+    if topic is not None and partition is not None and auto_move.added in partition.adding_replicas:
         if target is not None and target.is_active:
-            return _keep_up(image, own, topic.name, bytes_in)
-        cancelled = _reassign(image, topic.name, own.key.partition, None, settings, now_ms)
-        line = observed("replica-move-cancelled", partition=f"{topic.name}-{own.key.partition}", why=f"broker {own.added} is away")
-        return Decision(records=cancelled.records, observed=[line, *cancelled.observed] if cancelled.records else ())
-    records = [_config(ResourceType.BROKER, CLUSTER_DEFAULT, MARK, None)]
-    if image.configs.get(ResourceType.BROKER, str(own.added)).get(FOLLOWER_RATE) == str(own.rate):
-        records.append(_config(ResourceType.BROKER, str(own.added), FOLLOWER_RATE, None))
+            return _raise_throttle(image, auto_move, topic.name, bytes_in)
+        cancelled = _reassign(image, topic.name, auto_move.key.partition, None, settings, now_ms)
+        event = observed(
+            "replica-move-cancelled", partition=f"{topic.name}-{auto_move.key.partition}", why=f"broker {auto_move.added} is away"
+        )
+        return Decision(records=cancelled.records, observed=[event, *cancelled.observed] if cancelled.records else ())
+    records = [_config(ResourceType.BROKER, CLUSTER_DEFAULT, MARKER_CONFIG, None)]
+    if image.configs.get(ResourceType.BROKER, str(auto_move.added)).get(FOLLOWER_RATE) == str(auto_move.rate):
+        records.append(_config(ResourceType.BROKER, str(auto_move.added), FOLLOWER_RATE, None))
     if topic is not None:
         listed = image.configs.get(ResourceType.TOPIC, topic.name).get(FOLLOWER_REPLICAS, "").split(",")
-        if own.entry in listed:
-            left = ",".join(entry for entry in listed if entry != own.entry)
+        if auto_move.entry in listed:
+            left = ",".join(entry for entry in listed if entry != auto_move.entry)
             records.append(_config(ResourceType.TOPIC, topic.name, FOLLOWER_REPLICAS, left or None))
-    name = f"{topic.name if topic else '?'}-{own.key.partition}"
-    has_it = partition is not None and own.added in partition.replicas and not is_reassigning(partition)
-    return Decision(records=records, observed=[observed("replica-move-ended", partition=name, target=own.added, done=has_it)])
+    name = f"{topic.name if topic else '?'}-{auto_move.key.partition}"
+    has_it = partition is not None and auto_move.added in partition.replicas and not is_reassigning(partition)
+    return Decision(records=records, observed=[observed("replica-move-ended", partition=name, target=auto_move.added, done=has_it)])
 
 
 def _reassign(
@@ -163,18 +165,24 @@ def _reassign(
     return decide_alter_reassignments(image, request, settings, now_ms)
 
 
-def _keep_up(image: MetadataImage, own: OwnMove, topic: str, bytes_in: float) -> Decision:
+def _raise_throttle(image: MetadataImage, auto_move: AutoMove, topic: str, bytes_in: float) -> Decision:
     """Raises the throttle and updates the marker if the throttle is too low, unless an administrator has changed it."""
-    set_rate = image.configs.get(ResourceType.BROKER, str(own.added)).get(FOLLOWER_RATE)
-    if SLACK_FACTOR * bytes_in <= own.rate or set_rate != str(own.rate):
+    set_rate = image.configs.get(ResourceType.BROKER, str(auto_move.added)).get(FOLLOWER_RATE)
+    if SLACK_FACTOR * bytes_in <= auto_move.rate or set_rate != str(auto_move.rate):
         return Decision()
-    faster = attrs.evolve(own, rate=round(CATCH_UP_FACTOR * bytes_in))
+    faster = attrs.evolve(auto_move, rate=round(CATCH_UP_FACTOR * bytes_in))
     records = [
-        _config(ResourceType.BROKER, CLUSTER_DEFAULT, MARK, faster.text),
-        _config(ResourceType.BROKER, str(own.added), FOLLOWER_RATE, str(faster.rate)),
+        _config(ResourceType.BROKER, CLUSTER_DEFAULT, MARKER_CONFIG, faster.text),
+        _config(ResourceType.BROKER, str(auto_move.added), FOLLOWER_RATE, str(faster.rate)),
     ]
-    line = observed("replica-move-hastened", partition=f"{topic}-{own.key.partition}", target=own.added, was=own.rate, rate=faster.rate)
-    return Decision(records=records, observed=[line])
+    event = observed(
+        "replica-move-hastened",
+        partition=f"{topic}-{auto_move.key.partition}",
+        target=auto_move.added,
+        was=auto_move.rate,
+        rate=faster.rate,
+    )
+    return Decision(records=records, observed=[event])
 
 
 def _config(resource_type: ResourceType, resource_name: str, name: str, value: str | None) -> ConfigRecord:

@@ -16,14 +16,14 @@ from raftkafka.base.errors import ApiError, ErrorCode
 from raftkafka.base.ids import NodeId
 from raftkafka.base.observed import observed
 from raftkafka.controller.decision import Decision
-from raftkafka.controller.leader_changes import changes_of_all, changes_without, observe_changes
+from raftkafka.controller.leader_changes import changes_without, changes_without_group, observe_changes
 from raftkafka.controller.sessions import BrokerSessions
 from raftkafka.controller.settings import ControllerSettings
 from raftkafka.metadata.image import MetadataImage
 from raftkafka.metadata.records import BrokerRegistrationChangeRecord, Record
 
 
-def decide_leaving(
+def decide_correlated_failure(
     image: MetadataImage, returning: NodeId, sessions: BrokerSessions, settings: ControllerSettings, now_ms: int
 ) -> tuple[MetadataImage, Decision]:
     """Prepares for the registration of a restarted broker that has lost no data. Returns the resulting image and the decision.
@@ -34,17 +34,17 @@ def decide_leaving(
     others = [node_id for node_id, broker in image.brokers.items() if broker.is_active and node_id != returning]
     if any(sessions.is_undecided(node_id, now_ms) for node_id in others):
         raise ApiError(ErrorCode.DUPLICATE_BROKER_REGISTRATION, "It is not clear yet which of the other brokers are there.")
-    away = frozenset(node_id for node_id in others if sessions.is_away(node_id))
-    changes = changes_of_all(image, settings, away | {returning}) if away else []
+    down = frozenset(node_id for node_id in others if sessions.is_presumed_down(node_id))
+    changes = changes_without_group(image, settings, down | {returning}) if down else []
     if not changes:
         return image, Decision()
     records: list[Record] = [*changes]
-    lines = [*observe_changes(image, changes)]
+    events = [*observe_changes(image, changes)]
     after, _ = image.apply(changes, image.offset, image.epoch)
-    for node_id in sorted(away):
+    for node_id in sorted(down):
         changes = changes_without(after, settings, node_id, unclean=False)
         fence = BrokerRegistrationChangeRecord(node_id=node_id, broker_epoch=image.brokers[node_id].broker_epoch, fenced=True)
-        lines += [observed("broker-fenced", node=node_id, why="it is silent, and others return"), *observe_changes(after, changes)]
+        events += [observed("broker-fenced", node=node_id, why="it is silent, and others return"), *observe_changes(after, changes)]
         records += [*changes, fence]
         after, _ = after.apply([*changes, fence], image.offset, image.epoch)
-    return after, Decision(records=records, observed=lines)
+    return after, Decision(records=records, observed=events)

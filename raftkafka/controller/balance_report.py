@@ -133,5 +133,5 @@ def _partition(each: LoadedPartition, view: LoadView, balancer: Balancer, now_ms
         bytes_out=round(each.load.bytes_out),
         requests=round(each.load.requests),
         size=view.size_of(each.key),
-        resting_ms=balancer.resting_ms(each.key, now_ms),
+        resting_ms=balancer.remaining_cooldown_ms(each.key, now_ms),
     )

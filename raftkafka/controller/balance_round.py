@@ -120,9 +120,9 @@ def plan_replica(view: LoadView, plan: BalanceRound, limits: BalanceLimits) -> B
     def without(reason: str) -> BalanceRound:
         return plan if reason == plan.verdict else attrs.evolve(plan, verdict=f"{plan.verdict}; {reason}")
 
-    refused = why_no_move(view.image)
-    if refused:
-        return without(refused)
+    obstacle = why_no_move(view.image)
+    if obstacle:
+        return without(obstacle)
     brokers = [
         PlacedBroker(node_id=node_id, rack=broker.rack, is_live=broker.is_active, takes_replicas=broker.takes_replicas)
         for node_id, broker in view.image.brokers.items()
@@ -143,9 +143,9 @@ def plan_replica(view: LoadView, plan: BalanceRound, limits: BalanceLimits) -> B
     if not offloading.moves:
         return without(offloading.verdict)
     move = offloading.moves[0]
-    refused = throttle_conflict(view.image, move)
-    if refused:
-        return without(refused)
+    obstacle = throttle_conflict(view.image, move)
+    if obstacle:
+        return without(obstacle)
     planned = PlannedMove(
         key=move.key,
         topic=view.topic_name(move.key),

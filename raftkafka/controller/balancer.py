@@ -11,7 +11,7 @@ Clients notice every move, so the balancer avoids reacting to noise:
 - Nothing moves for load while a returning broker is waiting for its preferred leader elections.
 
 Invariants
-- Nothing moves for load until every live broker has sent enough reports (`Loads.has_enough_reports`). This applies after a controller failover and
+- Nothing moves for load until every live broker has reported (`Loads.has_enough_reports`). This applies after a controller failover and
   after a broker restart. Until then, the periodic checks elect preferred leaders regardless of load.
 - The balancer's state is lost in a controller failover. That only affects how soon a partition moves again.
 - A round without moves logs nothing, except that it logs each new reason for being stuck once.
@@ -181,7 +181,7 @@ class Balancer:
         view, plan = self.plan(image, now_ms)
         return view, plan, self._to_decision(view, plan, now_ms, is_requested=True)
 
-    def resting_ms(self, key: PartitionKey, now_ms: int) -> int:
+    def remaining_cooldown_ms(self, key: PartitionKey, now_ms: int) -> int:
         """Returns the partition's remaining cooldown, during which it is not moved for load."""
         moved = self._moved.get(key)
         return 0 if moved is None else max(moved.cooldown_until_ms - now_ms, 0)
@@ -190,7 +190,7 @@ class Balancer:
         remembered_ms = REPEAT_MOVE_COOLDOWNS * self._settings.balance.cooldown_ms
         for key in [key for key, moved in self._moved.items() if now_ms >= moved.at_ms + remembered_ms]:
             del self._moved[key]
-        in_cooldown = {key for key in self._moved if self.resting_ms(key, now_ms)}
+        in_cooldown = {key for key in self._moved if self.remaining_cooldown_ms(key, now_ms)}
         return LoadView(image, self._loads, in_cooldown, self._settings.disabled_rules)
 
     def _away(self, view: LoadView) -> list[DisplacedLeader]:

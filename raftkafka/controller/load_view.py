@@ -45,9 +45,9 @@ class Loads(Protocol):
 class LoadView:
     """The input for one balancing round. `in_cooldown` holds the partitions that moved recently."""
 
-    def __init__(self, image: MetadataImage, loads: Loads, resting: Collection[PartitionKey], disabled_rules: Rules = NO_RULES) -> None:
+    def __init__(self, image: MetadataImage, loads: Loads, in_cooldown: Collection[PartitionKey], disabled_rules: Rules = NO_RULES) -> None:
         self.image = image
-        self.resting = resting
+        self.in_cooldown = in_cooldown
         self._loads = loads
         self._disabled_rules = disabled_rules
         self.size_of = loads.size_of
@@ -60,7 +60,7 @@ class LoadView:
             partition = None if topic is None else topic.partitions.get(key.partition)
             if topic is None or partition is None:
                 continue
-            self.partitions.append(self._loaded(key, partition, load, in_cooldown=key in resting))
+            self.partitions.append(self._loaded(key, partition, load, in_cooldown=key in in_cooldown))
         self.rest = {node_id: loads.rest_of(node_id).of_leader(1) for node_id in self.brokers}
         self.racks = {node_id: image.brokers[node_id].rack for node_id in self.brokers}
         self.has_enough_reports = loads.has_enough_reports(self.brokers)
@@ -92,5 +92,5 @@ class LoadView:
                 other for other in others if can_lead(other) and (other == partition.leader or other in self._eligible_targets)
             ),
             load=load,
-            resting=in_cooldown or partition.leader == NO_NODE or is_reassigning(partition),
+            pinned=in_cooldown or partition.leader == NO_NODE or is_reassigning(partition),
         )

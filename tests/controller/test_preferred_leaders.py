@@ -111,7 +111,7 @@ def test_preferred_strategy_elects_restarted_broker_immediately() -> None:
 
 @pytest.mark.parametrize("strategy", BalanceStrategy)
 def test_many_preferred_elections_are_split_into_several_decisions(strategy: BalanceStrategy, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(balance_round, "MAX_HOME", 2)
+    monkeypatch.setattr(balance_round, "MAX_PREFERRED_ELECTIONS", 2)
     world = BalanceWorld(leader_imbalance_check_interval_ms=60_000, balance={"strategy": strategy})
     world.create("t", [[1, 2, 3]] * 5)
     world.kill(1)

@@ -32,8 +32,8 @@ def node() -> OneNode:
 
 
 def alter(node: OneNode, key: str, value: float | None, *entity: tuple[str, str | None]) -> None:
-    parts = [EntityData(entity_type=kind, entity_name=name) for kind, name in entity or (("client-id", None),)]
-    entry = EntryData(entity=parts, ops=[OpData(key=key, value=value or 0.0, remove=value is None)])
+    entities = [EntityData(entity_type=kind, entity_name=name) for kind, name in entity or (("client-id", None),)]
+    entry = EntryData(entity=entities, ops=[OpData(key=key, value=value or 0.0, remove=value is None)])
     response = node.request(AlterClientQuotasRequest(entries=[entry]), AlterClientQuotasResponse, version=1)
     assert response.entries[0].error_code == 0, response.entries[0].error_message
 

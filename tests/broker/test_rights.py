@@ -297,7 +297,7 @@ def test_a_right_that_is_taken_away_ends_with_the_next_request_of_a_share_sessio
 def test_a_broker_that_may_not_know_the_rights_sends_members_of_share_groups_away(monkeypatch: pytest.MonkeyPatch) -> None:
     node = closed_node()
     member = member_with_a_record(node)
-    monkeypatch.setattr(node.node.parts.services, "knows_rights", lambda now_ms: False)
+    monkeypatch.setattr(node.node.parts.services, "has_current_acls", lambda now_ms: False)
     node.send(member.connection, encode_request(78, 2, 1, "a", ShareFetchRequest(group_id="workers", member_id="a"))[4:])
     assert [connection for connection, _ in node.closed] == [member.connection]
     assert node.frames(member.connection) == []

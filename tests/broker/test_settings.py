@@ -228,8 +228,8 @@ def quotas(node: OneNode, *components: tuple[str, int, str | None], strict: bool
 def test_quotas_are_found_by_exact_name_default_or_either(node: OneNode) -> None:
     for entity in ([("user", "a")], [("user", None)], [("user", "a"), ("client-id", "c")], [("client-id", None)], [("ip", "1.2.3.4")]):
         key = "connection_creation_rate" if entity[0][0] == "ip" else "producer_byte_rate"
-        parts = [AlteredEntity(entity_type=kind, entity_name=name) for kind, name in entity]
-        request = AlterClientQuotasRequest(entries=[EntryData(entity=parts, ops=[OpData(key=key, value=5.0)])])
+        entities = [AlteredEntity(entity_type=kind, entity_name=name) for kind, name in entity]
+        request = AlterClientQuotasRequest(entries=[EntryData(entity=entities, ops=[OpData(key=key, value=5.0)])])
         assert node.request(request, AlterClientQuotasResponse, version=1).entries[0].error_code == 0
 
     def entities(*components: tuple[str, int, str | None], strict: bool = False) -> list[list[tuple[str, str | None]]]:

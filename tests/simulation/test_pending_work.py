@@ -29,7 +29,7 @@ def test_asking_every_part_after_a_settle_brings_nothing_new(monkeypatch: pytest
                 assert max(now_ms, node.next_deadline_ms()) >= deadline_ms
         return effects
 
-    monkeypatch.setattr(BrokerNode, "settle", settle_twice)
+    monkeypatch.setattr(BrokerNode, "process_pending", settle_twice)
     assert run_seed(seed, profile=attrs.evolve(load_profile(profile), duration_ms=5_000)).violations == ()
 
 
@@ -45,6 +45,6 @@ def test_answers_of_share_coordinators_come_with_the_time_of_their_arrival(monke
         ask(share, api, group_id, questions, told)
 
     monkeypatch.setattr(ShareGroups, "ask", timed_ask)
-    monkeypatch.setattr(BrokerNode, "settle", lambda node, now_ms: times.append(now_ms) or process_pending(node, now_ms))
+    monkeypatch.setattr(BrokerNode, "process_pending", lambda node, now_ms: times.append(now_ms) or process_pending(node, now_ms))
     run_seed(6, profile=load_profile("groups+mixed"))
     assert set(ages) == {0}

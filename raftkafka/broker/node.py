@@ -140,7 +140,7 @@ class BrokerNode:
         self._deadline_beside_raft_ms: int | None = None
 
     @property
-    def parts(self) -> Components:
+    def components(self) -> Components:
         """The parts, for invariant checks and status; nobody outside changes them."""
         return self._components
 
@@ -156,18 +156,18 @@ class BrokerNode:
         self._now_ms = self._started_ms = self._components.counts.started_ms = now_ms
         self.mark_dirty()
         self.wall_offset_ms = wall_ms - now_ms
-        parts = self._components
+        components = self._components
         self._publish_wall_offset()
         for name in sorted(rule.value for rule in self.config.disabled_rules):
             self._effects.append(observed("rule-broken", rule=name))
-        parts.logs.identify()
-        parts.slices.add(parts.logs.loading())
-        parts.raft.start(now_ms)
-        parts.counts.commits.seen_end_offset = parts.raft.state.log.end_offset
-        parts.counts.started_from_snapshot = parts.raft.state.snapshot is not None
-        parts.links.start(_addresses_of(parts.raft.state.voters), now_ms)
-        if parts.lifecycle is not None:
-            parts.lifecycle.start(now_ms)
+        components.logs.identify()
+        components.slices.add(components.logs.loading())
+        components.raft.start(now_ms)
+        components.counts.commits.seen_end_offset = components.raft.state.log.end_offset
+        components.counts.started_from_snapshot = components.raft.state.snapshot is not None
+        components.links.start(_addresses_of(components.raft.state.voters), now_ms)
+        if components.lifecycle is not None:
+            components.lifecycle.start(now_ms)
 
     def connection_opened(self, conn: Connection) -> None:
         """Before it speaks, it is only counted."""
@@ -288,75 +288,75 @@ class BrokerNode:
 
     def tick(self, now_ms: int) -> None:
         self._now_ms = now_ms
-        parts, wall_ms = self._components, now_ms + self.wall_offset_ms
+        components, wall_ms = self._components, now_ms + self.wall_offset_ms
         if now_ms > self._stalls.watch_ms:
             self._stalled(now_ms)
         self._stalls.ticked()
         self._publish_wall_offset()
         if now_ms < self._next_deadline_of_others_ms():
-            parts.replicas.tick(now_ms, wall_ms)
+            components.replicas.tick(now_ms, wall_ms)
             return
         self.mark_dirty()
-        parts.raft.set_slack(parts.timeout.extra_ms(now_ms) // 2)
-        parts.raft.tick(now_ms)
-        parts.links.tick(now_ms)
-        parts.channel.tick(now_ms)
-        parts.services.suspects.tick(now_ms)
-        if parts.controller is not None:
-            parts.controller.tick(now_ms)
-        if parts.controller_host is not None:
-            parts.controller_host.voter_changes.tick(now_ms)
-        if parts.own_vote is not None:
-            parts.own_vote.tick(now_ms)
-        if parts.lifecycle is not None:
-            parts.lifecycle.tick(now_ms)
-        if parts.directories is not None:
-            parts.directories.tick(now_ms)
+        components.raft.set_slack(components.timeout.extra_ms(now_ms) // 2)
+        components.raft.tick(now_ms)
+        components.links.tick(now_ms)
+        components.channel.tick(now_ms)
+        components.services.suspects.tick(now_ms)
+        if components.controller is not None:
+            components.controller.tick(now_ms)
+        if components.controller_host is not None:
+            components.controller_host.voter_changes.tick(now_ms)
+        if components.own_vote is not None:
+            components.own_vote.tick(now_ms)
+        if components.lifecycle is not None:
+            components.lifecycle.tick(now_ms)
+        if components.directories is not None:
+            components.directories.tick(now_ms)
         self._apply_session_state(now_ms)
-        parts.logs.tick(now_ms, wall_ms)
-        parts.replicas.tick(now_ms, wall_ms)
-        parts.groups.tick(now_ms=now_ms, wall_ms=wall_ms)
-        parts.transactions.tick(now_ms=now_ms, wall_ms=wall_ms)
+        components.logs.tick(now_ms, wall_ms)
+        components.replicas.tick(now_ms, wall_ms)
+        components.groups.tick(now_ms=now_ms, wall_ms=wall_ms)
+        components.transactions.tick(now_ms=now_ms, wall_ms=wall_ms)
         self._share.tick(now_ms, wall_ms)
-        parts.peers.tick(now_ms)
+        components.peers.tick(now_ms)
         self._transactions.hanging.tick(now_ms)
         self._muted.tick(now_ms)
-        if parts.logins is not None:
-            parts.logins.tick(now_ms, wall_ms)
-        parts.slices.run(now_ms)
+        if components.logins is not None:
+            components.logins.tick(now_ms, wall_ms)
+        components.slices.run(now_ms)
 
     def _stalled(self, now_ms: int) -> None:
         """The node was called late. Every part that measures the silence of other nodes leaves that time out."""
-        parts = self._components
+        components = self._components
         self.mark_dirty()
-        parts.timeout.observe(self._stalls.overdue_ms(now_ms), now_ms)
+        components.timeout.observe(self._stalls.overdue_ms(now_ms), now_ms)
         duration_ms = self._stalls.notice(now_ms)
-        parts.raft.stalled(duration_ms, now_ms)
-        if parts.controller is not None:
-            parts.controller.stalled(duration_ms, now_ms)
-        if parts.lifecycle is not None:
-            parts.lifecycle.stalled(duration_ms)
+        components.raft.stalled(duration_ms, now_ms)
+        if components.controller is not None:
+            components.controller.stalled(duration_ms, now_ms)
+        if components.lifecycle is not None:
+            components.lifecycle.stalled(duration_ms)
 
     def _apply_session_state(self, now_ms: int) -> bool:
         """Serves the held requests when a lapse is over, and tells the parts of a new session state. Returns whether anything moved.
 
         The coordinators' timers run last, so that a member whose heartbeat was held is not removed first.
         """
-        parts, session = self._components, self._session
-        if session is None or parts.lifecycle is None:
+        components, session = self._components, self._session
+        if session is None or components.lifecycle is None:
             return False
-        parts.lifecycle.check_session(now_ms)
+        components.lifecycle.check_session(now_ms)
         releases = bool(self._held) and (session.is_expired(now_ms) or not session.is_lost(now_ms))
         if session.state is self._session_state and not releases:
             return False
         self._session_state = session.state
         wall_ms = now_ms + self.wall_offset_ms
-        parts.replicas.check_session(now_ms)
+        components.replicas.check_session(now_ms)
         for connection, frames in self._held.release() if releases else ():
             self._schedule_flush(connection)
             self._serve_frames(connection, frames, now_ms)
-        parts.groups.tick(now_ms=now_ms, wall_ms=wall_ms)
-        parts.transactions.tick(now_ms=now_ms, wall_ms=wall_ms)
+        components.groups.tick(now_ms=now_ms, wall_ms=wall_ms)
+        components.transactions.tick(now_ms=now_ms, wall_ms=wall_ms)
         self._share.tick(now_ms, wall_ms)
         return True
 
@@ -380,25 +380,25 @@ class BrokerNode:
 
     def _next_deadline_beside_raft_ms(self) -> int:
         if self._deadline_beside_raft_ms is None:
-            parts = self._components
+            components = self._components
             self._deadline_beside_raft_ms = min(
-                parts.slices.next_deadline_ms(),
-                parts.links.next_deadline_ms(),
-                parts.channel.next_deadline_ms(),
-                parts.services.suspects.next_deadline_ms(),
-                parts.logs.next_deadline_ms(),
-                parts.groups.next_deadline_ms(),
-                parts.transactions.next_deadline_ms(),
+                components.slices.next_deadline_ms(),
+                components.links.next_deadline_ms(),
+                components.channel.next_deadline_ms(),
+                components.services.suspects.next_deadline_ms(),
+                components.logs.next_deadline_ms(),
+                components.groups.next_deadline_ms(),
+                components.transactions.next_deadline_ms(),
                 self._share.next_deadline_ms(),
-                parts.peers.next_deadline_ms(),
+                components.peers.next_deadline_ms(),
                 self._transactions.hanging.next_deadline_ms(),
                 self._muted.next_deadline_ms(),
-                FAR_FUTURE_MS if parts.logins is None else parts.logins.next_deadline_ms(),
-                FAR_FUTURE_MS if parts.controller is None else parts.controller.next_deadline_ms(),
-                FAR_FUTURE_MS if parts.controller_host is None else parts.controller_host.voter_changes.next_deadline_ms(),
-                FAR_FUTURE_MS if parts.own_vote is None else parts.own_vote.next_deadline_ms(),
-                FAR_FUTURE_MS if parts.lifecycle is None else parts.lifecycle.next_deadline_ms(),
-                FAR_FUTURE_MS if parts.directories is None else parts.directories.next_deadline_ms(),
+                FAR_FUTURE_MS if components.logins is None else components.logins.next_deadline_ms(),
+                FAR_FUTURE_MS if components.controller is None else components.controller.next_deadline_ms(),
+                FAR_FUTURE_MS if components.controller_host is None else components.controller_host.voter_changes.next_deadline_ms(),
+                FAR_FUTURE_MS if components.own_vote is None else components.own_vote.next_deadline_ms(),
+                FAR_FUTURE_MS if components.lifecycle is None else components.lifecycle.next_deadline_ms(),
+                FAR_FUTURE_MS if components.directories is None else components.directories.next_deadline_ms(),
                 self._shutdown.next_deadline_ms(),
             )
         return self._deadline_beside_raft_ms
@@ -457,7 +457,7 @@ class BrokerNode:
 
     def _settle_others(self, now_ms: int) -> bool:
         """One round of the other parts; whether anything moved."""
-        parts = self._components
+        components = self._components
         moved = False
         if self._local:
             correlation_id, request = self._local.popleft()
@@ -475,8 +475,8 @@ class BrokerNode:
         # The replicas pass new leaderships on to the coordinators in their own settle, which must come before any held request is served.
         if not moved and self._apply_session_state(now_ms):
             moved = True
-        if parts.router.order.can_go_on(self._to_flush):
-            parts.router.order.go_on(now_ms, now_ms + self.wall_offset_ms)
+        if components.router.order.can_go_on(self._to_flush):
+            components.router.order.go_on(now_ms, now_ms + self.wall_offset_ms)
             moved = True
         if self._early and self._metadata.serving:
             self._serve_early(now_ms)
@@ -489,23 +489,23 @@ class BrokerNode:
             moved = True
         if self._share.process_pending(instant):
             moved = True
-        for log_output in parts.logs.drain():
+        for log_output in components.logs.drain():
             self._log_lane.push(log_output)
         for log_output in self._log_lane.take():
             self._emit_mapped("logs", log_output)
-        if parts.directories is not None:
-            parts.directories.process_pending(now_ms)
-        self._effects.extend(parts.groups.drain())
-        self._effects.extend(parts.transactions.drain())
-        if parts.controller is not None:
-            self._effects.extend(parts.controller.drain())
-        if parts.lifecycle is not None and parts.lifecycle.outputs:
-            self._effects.extend(parts.lifecycle.outputs)
-            parts.lifecycle.outputs.clear()
-            parts.lifecycle.tick(now_ms)
+        if components.directories is not None:
+            components.directories.process_pending(now_ms)
+        self._effects.extend(components.groups.drain())
+        self._effects.extend(components.transactions.drain())
+        if components.controller is not None:
+            self._effects.extend(components.controller.drain())
+        if components.lifecycle is not None and components.lifecycle.outputs:
+            self._effects.extend(components.lifecycle.outputs)
+            components.lifecycle.outputs.clear()
+            components.lifecycle.tick(now_ms)
             moved = True
-        if parts.lifecycle is not None and parts.lifecycle.failure is not None:
-            self._effects.append(Halt(parts.lifecycle.failure))
+        if components.lifecycle is not None and components.lifecycle.failure is not None:
+            self._effects.append(Halt(components.lifecycle.failure))
         return moved or bool(self._local)
 
     def _should_disconnect_clients(self, now_ms: int) -> bool:
@@ -529,11 +529,11 @@ class BrokerNode:
 
     def _settle_raft(self, now_ms: int) -> bool:
         """Carries out what Raft has to say; whether that is more than messages, which leave the node and concern no other part."""
-        parts = self._components
+        components = self._components
         self._raft_unsettled = moved = False
-        for output in parts.raft.drain():
+        for output in components.raft.drain():
             if isinstance(output, raft_effects.SendMessage):
-                parts.links.send(output.to, RaftFrame(message=output.message))
+                components.links.send(output.to, RaftFrame(message=output.message))
             else:
                 self._raft_output(output, now_ms)
                 moved = True
@@ -578,19 +578,19 @@ class BrokerNode:
 
     def _announce_applied(self, now_ms: int) -> None:
         """Tells the controller how far this broker is: it answers CreateTopics only when all live brokers know the topic."""
-        parts = self._components
-        if parts.lifecycle is None or parts.lifecycle.broker_epoch < 0:
+        components = self._components
+        if components.lifecycle is None or components.lifecycle.broker_epoch < 0:
             return
-        parts.lifecycle.metadata_applied(now_ms)
-        parts.lifecycle.tick(now_ms)
+        components.lifecycle.metadata_applied(now_ms)
+        components.lifecycle.tick(now_ms)
         message = MetadataApplied(
-            node_id=self.config.node_id, broker_epoch=parts.lifecycle.broker_epoch, applied_offset=parts.services.applied_offset
+            node_id=self.config.node_id, broker_epoch=components.lifecycle.broker_epoch, applied_offset=components.services.applied_offset
         )
-        controller = parts.channel.controller
+        controller = components.channel.controller
         if controller == self.config.node_id:
             self._metadata_applied(message, now_ms)
         elif controller != NO_NODE:
-            parts.links.send(controller, message)
+            components.links.send(controller, message)
 
     def _metadata_applied(self, message: MetadataApplied, now_ms: int) -> None:
         if self._components.controller is not None:
@@ -642,13 +642,13 @@ class BrokerNode:
         return self._components.links.send(to, message, correlation_id)
 
     def _connection_lost(self, node_id: NodeId, now_ms: int) -> None:
-        parts = self._components
-        parts.services.suspects.suspect(node_id, now_ms)
-        parts.channel.connection_lost(node_id, now_ms)
-        if parts.controller is not None:
-            parts.controller.broker_disconnected(node_id, now_ms)
-        if parts.lifecycle is not None and self._may_be_fenced_early(node_id):
-            parts.lifecycle.revoke_session(now_ms)
+        components = self._components
+        components.services.suspects.suspect(node_id, now_ms)
+        components.channel.connection_lost(node_id, now_ms)
+        if components.controller is not None:
+            components.controller.broker_disconnected(node_id, now_ms)
+        if components.lifecycle is not None and self._may_be_fenced_early(node_id):
+            components.lifecycle.revoke_session(now_ms)
 
     def _may_be_fenced_early(self, disconnected: NodeId) -> bool:
         """Whether a controller may take this node for crashed: the active one, or the one that the disconnected voters can elect."""
@@ -666,19 +666,19 @@ class BrokerNode:
 
     def _peer_unreachable(self, node_id: NodeId) -> None:
         """That node has probably crashed, so failover begins without waiting for timeouts. A wrong guess costs an election."""
-        parts = self._components
-        parts.raft.peer_lost(node_id, self._now_ms)
-        parts.replicas.unreachable.refused(node_id, self._now_ms)
-        broker = parts.services.image.brokers.get(node_id)
-        if broker is not None and parts.controller is not None:
-            parts.controller.broker_unreachable(node_id, broker.incarnation_id, self._now_ms)
+        components = self._components
+        components.raft.peer_lost(node_id, self._now_ms)
+        components.replicas.unreachable.refused(node_id, self._now_ms)
+        broker = components.services.image.brokers.get(node_id)
+        if broker is not None and components.controller is not None:
+            components.controller.broker_unreachable(node_id, broker.incarnation_id, self._now_ms)
 
     def _peer_connected(self, node_id: NodeId) -> None:
-        parts = self._components
-        parts.services.suspects.cleared(node_id)
-        parts.replicas.unreachable.forget(node_id)
-        if parts.controller is not None:
-            parts.controller.broker_connected(node_id)
+        components = self._components
+        components.services.suspects.cleared(node_id)
+        components.replicas.unreachable.forget(node_id)
+        if components.controller is not None:
+            components.controller.broker_connected(node_id)
 
     def _probe(self, node_id: NodeId) -> None:
         broker = self._components.services.image.brokers.get(node_id)

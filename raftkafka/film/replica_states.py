@@ -70,7 +70,7 @@ class ReplicaStates:
         if topic_id not in self._topic_names:
             for node in self._scene.nodes():
                 if isinstance(node, BrokerNode):
-                    for topic in node.parts.services.image.topics.by_id.values():
+                    for topic in node.components.services.image.topics.by_id.values():
                         self._topic_names[topic.topic_id] = topic.name
         return self._topic_names.get(topic_id, "topic?")
 
@@ -86,7 +86,7 @@ class ReplicaStates:
 
 
 def _states_of(node: BrokerNode, most: int | None) -> Iterator[tuple[str, ReplicaState]]:
-    status = node.parts.raft.status(0)
+    status = node.components.raft.status(0)
     yield (
         QUORUM,
         ReplicaState(
@@ -116,11 +116,11 @@ def _states_of(node: BrokerNode, most: int | None) -> Iterator[tuple[str, Replic
 
 
 def _partitions_of(node: BrokerNode, *, by_use: bool) -> Iterator[Partition]:
-    topics: Iterable[TopicImage] = node.parts.services.image.topics.by_id.values()
+    topics: Iterable[TopicImage] = node.components.services.image.topics.by_id.values()
     if by_use:
         topics = sorted(topics, key=lambda topic: (topic.name.startswith("__"), topic.name))
     for topic in topics:
         for number in topic.partitions:
-            partition = node.parts.replicas.partition(PartitionKey(topic.topic_id, number))
+            partition = node.components.replicas.partition(PartitionKey(topic.topic_id, number))
             if partition is not None:
                 yield partition

@@ -147,11 +147,11 @@ def _run(config: BrokerConfig, log: ServerLog, leash_descriptor: int | None) -> 
             request_timer=time.thread_time_ns,
             clock_ms=clock.now_ms,
         )
-        log.levels = node.parts.services.log_levels
+        log.levels = node.components.services.log_levels
         leash = _leash(leash_descriptor, node)
 
         def observe(event: Observed) -> None:
-            node.parts.counts.events.note(event)
+            node.components.counts.events.note(event)
             log.observed(event)
 
         async def serve() -> None:
@@ -162,9 +162,9 @@ def _run(config: BrokerConfig, log: ServerLog, leash_descriptor: int | None) -> 
                 log=log,
                 clock=clock,
                 observe=observe,
-                door=node.parts.services.connections,
+                door=node.components.services.connections,
                 identify=lambda connection, frame: identify_peer(
-                    connection, frame, controller_listener=config.controller_listener_name, authorizer=node.parts.services.authorizer
+                    connection, frame, controller_listener=config.controller_listener_name, authorizer=node.components.services.authorizer
                 ),
                 tls=_tls(config, node, log, clock),
                 exchange_of=_exchange_of(config),
@@ -194,7 +194,7 @@ def _tls(config: BrokerConfig, node: BrokerNode, log: ServerLog, clock: NodeCloc
         return None
     from raftkafka.server.tls import ListenerTls
 
-    services, lifecycle = node.parts.services, node.parts.lifecycle
+    services, lifecycle = node.components.services, node.components.lifecycle
 
     def dynamic_keys() -> Mapping[str, str]:
         return services.image.configs.get(ResourceType.BROKER, str(config.node_id))
@@ -256,7 +256,7 @@ def _exchange_of(config: BrokerConfig) -> ExchangeOf | None:
 
 def _keep_token_keys(node: BrokerNode, log: ServerLog) -> Callable[[], Awaitable[None]] | None:
     """The task that refreshes the JWKS of every OAUTHBEARER listener; None if there is no such listener."""
-    logins = node.parts.logins
+    logins = node.components.logins
     if logins is None:
         return None
     listeners = [(logins.token_keys[name], each) for name, each in logins.settings.items() if "OAUTHBEARER" in each.mechanisms]
@@ -291,7 +291,7 @@ def _http_door(config: BrokerConfig, node: BrokerNode, log: ServerLog) -> Callab
 
     return lambda driver: HttpDoor(
         address=address,
-        routes={"/metrics": metrics_route(node.parts), "/film": film_route(node, driver)},
+        routes={"/metrics": metrics_route(node.components), "/film": film_route(node, driver)},
         log=log,
         names=[each.host for each in config.advertised_listeners],
         password=config.http_listener_password,

@@ -21,12 +21,12 @@ PIECE_CHARACTERS = 32 * 1024
 STARTED_SECONDS = time.time()
 
 
-def metrics_route(parts: Components) -> Route:
+def metrics_route(components: Components) -> Route:
     """Answers with the page, and lets others have their turn between its bits. Only the metrics named by `name[]` are there, if any is."""
 
     async def answer(exchange: Exchange) -> None:
         wanted = frozenset(parse_qs(exchange.query).get("name[]", ()))
-        bits = chosen(metrics_page(parts, wanted), wanted) if wanted else itertools.chain(metrics_page(parts), process_metrics())
+        bits = chosen(metrics_page(components, wanted), wanted) if wanted else itertools.chain(metrics_page(components), process_metrics())
         await exchange.begin(content_type=CONTENT_TYPE)
         piece = ""
         for bit in bits:

@@ -122,7 +122,7 @@ class Liveness:
         nodes = dict(running_nodes(self.world))
         name = controller_of(self.world)
         assert name is not None
-        controller = nodes[name].parts.controller
+        controller = nodes[name].components.controller
         assert controller is not None
         return controller.pending
 
@@ -143,7 +143,7 @@ class Liveness:
         brokers = self._image_of_controller().brokers
         found = []
         for name, node in running_nodes(self.world):
-            lifecycle, broker = node.parts.lifecycle, brokers.get(node.config.node_id)
+            lifecycle, broker = node.components.lifecycle, brokers.get(node.config.node_id)
             if name in core and lifecycle is not None and (broker is None or broker.broker_epoch != lifecycle.broker_epoch):
                 found.append(f"{name} has not registered")
         return found
@@ -160,7 +160,7 @@ class Liveness:
             if machine_of(node_id) in nodes and not broker.is_active
         ]
         for name, node in running_nodes(self.world):
-            applied = node.parts.services.image.offset
+            applied = node.components.services.image.offset
             if name in nodes and applied + LAG < image.offset:
                 found.append(f"{name} has applied the metadata up to {applied}, the controller {controller} up to {image.offset}")
         for name, partition in partitions_of(image):
@@ -183,7 +183,7 @@ class Liveness:
             f"{name} is still being reassigned: {_told(partition)}" for name, partition in partitions_of(image) if is_reassigning(partition)
         ]
         for machine, node in running_nodes(self.world):
-            for key, hosted in node.parts.replicas.hosted.items():
+            for key, hosted in node.components.replicas.hosted.items():
                 registration = image.partition(key)
                 if registration is None or node.config.node_id not in registration.replicas:
                     found.append(f"{machine} still has its replica of {hosted}")

@@ -232,7 +232,7 @@ class SimProcess:
         self._link_of: dict[Side, LinkId] = {}
         self._link_attempts: dict[LinkId, int] = {}
         self._timer: Event | None = None
-        slices = node.parts.slices if isinstance(node, BrokerNode) else None
+        slices = node.components.slices if isinstance(node, BrokerNode) else None
         self._work = Work(heap=surroundings.heap, disk=machine.disk, slices=slices)
         self._busy = False
         self._busy_until_us = 0

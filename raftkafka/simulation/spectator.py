@@ -24,22 +24,22 @@ def running_nodes(world: World) -> Iterator[tuple[str, BrokerNode]]:
 
 def newest_image(world: World) -> MetadataImage | None:
     """Returns the latest metadata image that any running node has applied."""
-    images = [node.parts.services.image for _, node in running_nodes(world)]
+    images = [node.components.services.image for _, node in running_nodes(world)]
     return max(images, key=lambda image: image.offset, default=None)
 
 
 def behind_in_metadata(world: World) -> list[str]:
     """Returns the nodes that have not yet applied the latest metadata, for example because of a slow disk. Their responses may be stale."""
-    images = {name: node.parts.services.image.offset for name, node in running_nodes(world)}
+    images = {name: node.components.services.image.offset for name, node in running_nodes(world)}
     return [name for name, offset in images.items() if offset < max(images.values())]
 
 
 def controller_of(world: World) -> str | None:
     """Returns the machine of the active controller. If several consider themselves active, the highest epoch wins."""
     active = [
-        (node.parts.raft.state.epoch, name)
+        (node.components.raft.state.epoch, name)
         for name, node in running_nodes(world)
-        if node.parts.controller is not None and node.parts.controller.active
+        if node.components.controller is not None and node.components.controller.active
     ]
     return max(active)[1] if active else None
 
@@ -62,7 +62,7 @@ def unsettled_directories(world: World) -> list[str]:
     image = newest_image(world)
     found = []
     for name, node in running_nodes(world):
-        logs = node.parts.logs
+        logs = node.components.logs
         found += [f"{name} still moves {move.place}" for move in logs.moves]
         for log in logs:
             partition = image.partition(log.key) if image is not None else None
@@ -75,8 +75,8 @@ def first_offsets(world: World) -> dict[str, int]:
     """Returns the leader's log start offset, by partition name."""
     found = {}
     for _, node in running_nodes(world):
-        image = node.parts.services.image
-        for log in node.parts.logs:
+        image = node.components.services.image
+        for log in node.components.logs:
             partition = image.partition(log.key)
             if partition is not None and partition.leader == node.config.node_id:
                 found[f"{log.topic}-{log.partition}"] = log.log_start_offset
@@ -88,7 +88,7 @@ def stable_ends(world: World) -> dict[str, int]:
     found = {}
     image = newest_image(world)
     for _, node in running_nodes(world):
-        for key, partition in node.parts.replicas.hosted.items():
+        for key, partition in node.components.replicas.hosted.items():
             registered = None if image is None else image.partition(key)
             if registered is None or partition.leader is None or registered.leader != node.config.node_id:
                 continue
@@ -117,7 +117,7 @@ def lost_votes(world: World) -> list[str]:
     """Returns the voters, according to any running node, that are out of service or whose directory no longer exists."""
     found: dict[str, None] = {}
     for _, node in running_nodes(world):
-        for node_id, voter in node.parts.raft.state.voters.items():
+        for node_id, voter in node.components.raft.state.voters.items():
             machine = world.machines[machine_of(node_id)]
             if not machine.in_service or not voter.matches_directory(_directory_of(machine)):
                 found[machine.name] = None
@@ -127,13 +127,15 @@ def lost_votes(world: World) -> list[str]:
 def without_vote(world: World) -> list[str]:
     """Returns the controllers that have auto-join enabled but are not voters yet."""
     return [
-        name for name, node in running_nodes(world) if node.config.controller_quorum_auto_join_enable and not node.parts.raft.state.is_voter
+        name
+        for name, node in running_nodes(world)
+        if node.config.controller_quorum_auto_join_enable and not node.components.raft.state.is_voter
     ]
 
 
 def others_vote_with_their_disks(world: World, name: str) -> bool:
     """Returns whether this node can safely lose its disk: every known voter set keeps a majority, and no other voter has lost its disk."""
-    sets = [[machine_of(node_id) for node_id in node.parts.raft.state.voters] for _, node in running_nodes(world)]
+    sets = [[machine_of(node_id) for node_id in node.components.raft.state.voters] for _, node in running_nodes(world)]
     enough = all(len([voter for voter in voters if voter != name]) > len(voters) // 2 for voters in sets)
     return bool(sets) and enough and all(lost == name for lost in lost_votes(world))
 
@@ -146,7 +148,7 @@ def _directory_of(machine: Machine) -> bytes | None:
 
 def _has_registered(node: BrokerNode, image: MetadataImage) -> bool:
     """Returns whether the broker's registration in the metadata belongs to its current process."""
-    lifecycle, registration = node.parts.lifecycle, image.brokers.get(node.config.node_id)
+    lifecycle, registration = node.components.lifecycle, image.brokers.get(node.config.node_id)
     return lifecycle is not None and registration is not None and lifecycle.broker_epoch == registration.broker_epoch
 
 

@@ -163,7 +163,7 @@ class OneNode:
                     self.node.connection_closed(effect.connection, self.now_ms)
                 case Observed():
                     self.observed.append(effect)
-                    self.node.parts.counts.events.note(effect)
+                    self.node.components.counts.events.note(effect)
                 case OpenLink():
                     pass  # nobody answers there
                 case Halt():

@@ -83,7 +83,7 @@ def test_producers_of_a_topic_whose_name_is_impossible_are_not_asked_for_again(n
 @pytest.mark.parametrize(("version", "code"), [(3, ErrorCode.NOT_LEADER_OR_FOLLOWER), (4, ErrorCode.KAFKA_STORAGE_ERROR)])
 def test_old_producers_send_again_when_a_log_has_failed(node: OneNode, version: int, code: ErrorCode) -> None:
     """KIP-112."""
-    for log in node.node.parts.logs:
+    for log in node.node.components.logs:
         log.failed(CorruptRecord("a batch is damaged"))
     data = PartitionProduceData(index=0, records=build_batch([record(b"a")]))
     request = ProduceRequest(acks=1, timeout_ms=1_000, topic_data=[TopicProduceData(name="orders", partition_data=[data])])
@@ -94,7 +94,7 @@ def test_old_producers_send_again_when_a_log_has_failed(node: OneNode, version: 
 @pytest.mark.parametrize(("version", "code"), [(5, ErrorCode.NOT_LEADER_OR_FOLLOWER), (6, ErrorCode.KAFKA_STORAGE_ERROR)])
 def test_old_consumers_look_for_the_leader_when_a_log_has_failed(node: OneNode, version: int, code: ErrorCode) -> None:
     """KIP-112."""
-    for log in node.node.parts.logs:
+    for log in node.node.components.logs:
         log.failed(CorruptRecord("a batch is damaged"))
     asked = FetchTopic(topic="orders", partitions=[FetchPartition(partition=0, fetch_offset=0, partition_max_bytes=1_000)])
     response = node.request(FetchRequest(max_wait_ms=0, topics=[asked]), FetchResponse, version=version)
@@ -118,7 +118,7 @@ def test_old_clients_get_an_error_that_they_try_again_after(
     def not_known_yet(*args: object, **settings: object) -> None:
         raise ApiError(ErrorCode.OFFSET_NOT_AVAILABLE)
 
-    monkeypatch.setattr(node.node.parts.services.replicas, "list_offsets", not_known_yet)
+    monkeypatch.setattr(node.node.components.services.replicas, "list_offsets", not_known_yet)
     asked = ListOffsetsTopic(name="orders", partitions=[ListOffsetsPartition(partition_index=0, timestamp=-1)])
     response = node.request(ListOffsetsRequest(topics=[asked]), ListOffsetsResponse, version=version)
     assert response.topics[0].partitions[0].error_code == code

@@ -42,7 +42,7 @@ def throttled_by(key: str, limit: float = 1) -> tuple[OneNode, Connection]:
         topic = CreatableTopic(name="a", num_partitions=30, replication_factor=1)
         node.request(CreateTopicsRequest(topics=[topic], timeout_ms=5_000), CreateTopicsResponse, version=5, connection=connection)
     else:
-        node.node.parts.services.request_timer = Ticks()
+        node.node.components.services.request_timer = Ticks()
         while not connection.muted:
             node.request(ListGroupsRequest(), ListGroupsResponse, version=4, connection=connection)
     node.send(connection, encode_request(18, 0, 1, "test", ApiVersionsRequest())[4:])
@@ -80,7 +80,7 @@ def test_changes_of_other_quotas_do_not_unmute_a_connection() -> None:
 
 def test_lifting_a_quota_does_not_end_a_wait_that_has_another_cause() -> None:
     node, connection = throttled_by("producer_byte_rate")
-    node.node.parts.services.muted.mute(connection, node.now_ms + 1_000)
+    node.node.components.services.muted.mute(connection, node.now_ms + 1_000)
     alter(node, "producer_byte_rate", None)
     node.run(500)
     assert connection.muted
@@ -102,7 +102,7 @@ def test_waits_for_connection_rates_last_at_most_one_window() -> None:
     of_address = limits(connection_quota(1_000))
     for _ in range(100):
         admit(of_address)
-    of_address.configure(OneNode().node.parts.services.config, connection_quota(1))
+    of_address.configure(OneNode().node.components.services.config, connection_quota(1))
     assert admit(of_address).close_after_ms == 1_000
 
 

@@ -141,10 +141,10 @@ def test_two_processes_of_a_node_do_not_use_the_same_correlation_ids() -> None:
             clock=lambda: 0,
         )
         meta = MetaProperties(node_id=NodeId(1), directory_id=DirectoryId(b"d" * 16), cluster_id=CLUSTER_ID)
-        parts = assemble(config=config_from_properties(PROPERTIES), disk=SimDisk(), rng=random.Random(seed), meta=meta, ports=ports)
-        parts.channel.controller_changed(NodeId(2))
+        components = assemble(config=config_from_properties(PROPERTIES), disk=SimDisk(), rng=random.Random(seed), meta=meta, ports=ports)
+        components.channel.controller_changed(NodeId(2))
         for _ in range(100):
-            parts.channel.request(REQUEST, lambda reply: None, deadline_ms=1000)
+            components.channel.request(REQUEST, lambda reply: None, deadline_ms=1000)
     assert len(set.union(*used)) == 400
 
 

@@ -56,7 +56,7 @@ def fetch(node: OneNode, connection: Connection, offset: int, *, replica_id: int
 
 
 def test_without_a_quota_nothing_is_counted(node: OneNode) -> None:
-    quotas = node.node.parts.services.quotas
+    quotas = node.node.components.services.quotas
     assert not (quotas.limits_produce or quotas.limits_fetch or quotas.limits_requests)
     response, _ = produce(node, node.connect(), 100_000)
     assert response.throttle_time_ms == 0
@@ -140,7 +140,7 @@ def test_a_consumer_beyond_its_quota_gets_its_records_and_waits_for_more(node: O
 def test_a_follower_is_not_held_back(node: OneNode) -> None:
     alter(node, "consumer_byte_rate", 1)
     alter(node, "request_percentage", 0.001)
-    services: Any = node.node.parts.services
+    services: Any = node.node.components.services
     services.request_timer = Ticks()
     for _ in range(3):
         produce_values(node, "t", b"x" * 5_000)
@@ -162,7 +162,7 @@ class Ticks:
 
 
 def test_a_client_whose_requests_take_too_long_is_held_back_for_at_most_a_window(node: OneNode) -> None:
-    services: Any = node.node.parts.services
+    services: Any = node.node.components.services
     services.request_timer = Ticks()
     alter(node, "request_percentage", 5)
     connection = node.connect()

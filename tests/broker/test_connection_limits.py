@@ -85,11 +85,11 @@ def test_above_the_rate_of_all_nobody_is_accepted_for_a_while() -> None:
 
 def test_limits_act_as_soon_as_they_are_changed() -> None:
     node = OneNode()
-    connections = node.node.parts.services.connections
+    connections = node.node.components.services.connections
     assert admit(connections, open_count=7).refusal == ""
     change = AlterableConfig(name="max.connections", config_operation=0, value="7")
     resource = AlterConfigsResource(resource_type=4, resource_name="1", configs=[change])
     response = node.request(IncrementalAlterConfigsRequest(resources=[resource]), IncrementalAlterConfigsResponse, version=1)
     assert response.responses[0].error_code == 0
     assert admit(connections, open_count=7).refusal == "max.connections (7) reached"
-    assert node.node.parts.services.config.max_connections == 7
+    assert node.node.components.services.config.max_connections == 7

@@ -95,7 +95,7 @@ def test_a_handler_that_fails_answers_so_and_its_connection_goes_on(node: OneNod
 
 
 def test_an_answer_that_cannot_be_encoded_costs_itself(node: OneNode, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(node.node.parts.services, "cluster_id", 17)
+    monkeypatch.setattr(node.node.components.services, "cluster_id", 17)
     response = node.request(DescribeClusterRequest(), DescribeClusterResponse, version=0)
     assert response.error_code == ErrorCode.UNKNOWN_SERVER_ERROR
     assert len(told(node)) == 1
@@ -248,13 +248,13 @@ def test_deleted_records_whose_answer_fails(node: OneNode, monkeypatch: pytest.M
 )
 def test_a_change_that_cannot_be_decided_is_refused_and_leaves_nothing(node: OneNode, monkeypatch: pytest.MonkeyPatch, place: str) -> None:
     request = CreateTopicsRequest(topics=[CreatableTopic(name="new", num_partitions=1, replication_factor=1)], timeout_ms=5_000)
-    offset = node.node.parts.services.image.offset
+    offset = node.node.components.services.image.offset
     with costs_one_failure(node), monkeypatch.context() as patch:
         patch.setattr(place, fail)
         response = node.request(request, CreateTopicsResponse, version=7)
         assert response.topics[0].error_code == ErrorCode.UNKNOWN_SERVER_ERROR
     if not place.endswith("_add_refused"):  # only then was it decided
-        assert node.node.parts.services.image.offset == offset
+        assert node.node.components.services.image.offset == offset
         assert node.request(request, CreateTopicsResponse, version=7).topics[0].error_code == ErrorCode.NONE
 
 

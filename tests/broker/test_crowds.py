@@ -41,7 +41,7 @@ def test_a_crowd_of_members_lets_producers_through() -> None:
     assert produce_values(node, "orders", b"a").error_code == 0
     node.node.connection_closed(crowd[-1], node.now_ms)
     steps = 0
-    while node.node.parts.slices:
+    while node.node.components.slices:
         node.tick()
         steps += 1
     assert steps > MEMBERS // AT_ONCE // 2, "a few at a time"
@@ -72,5 +72,5 @@ def test_what_is_loaded_for_a_first_member_exists(module: str) -> None:
 
 
 def _tables(node: OneNode) -> list[list[str]]:
-    groups = node.node.parts.groups
+    groups = node.node.components.groups
     return [list(group.members) for number in groups.partitions() for group in groups.active_table(number, 0).consumers.values()]  # type: ignore[union-attr]

@@ -19,7 +19,7 @@ def cut_off_node(*, in_sync: tuple[int, ...]) -> OneNode:
     """It leads `t`, and has lost its session."""
     node = OneNode()
     key = PartitionKey(TopicId(node.create_topic("t")), 0)
-    replicas = node.node.parts.replicas
+    replicas = node.node.components.replicas
     partition = replicas.partition(key)
     assert partition is not None and partition.leader is not None
     partition.leader.maximal_isr = frozenset(map(NodeId, in_sync))
@@ -28,7 +28,7 @@ def cut_off_node(*, in_sync: tuple[int, ...]) -> OneNode:
 
 
 def lose_session(node: OneNode) -> None:
-    lifecycle = node.node.parts.lifecycle
+    lifecycle = node.node.components.lifecycle
     assert lifecycle is not None
     lifecycle.session.is_lost = lambda now_ms: True  # type: ignore[method-assign]
     lifecycle.heartbeat_now(node.now_ms)

@@ -15,7 +15,7 @@ from tests.broker.one_node import OneNode
 def one_of_two() -> OneNode:
     """A node whose cluster has another broker, so that its answers to Metadata wait a moment."""
     node = OneNode()
-    services = node.node.parts.services
+    services = node.node.components.services
     own = services.image.brokers[NodeId(1)]
     other = attrs.evolve(own, node_id=NodeId(2), incarnation_id=b"2" * 16)
     services.image = attrs.evolve(services.image, brokers={**services.image.brokers, NodeId(2): other})

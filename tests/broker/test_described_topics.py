@@ -21,9 +21,9 @@ def test_what_has_not_changed_is_described_once() -> None:
     first = described(node)
     assert [each.partition_index for each in first.partitions] == list(range(LEAST_PARTITIONS))
     assert described(node) == first
-    (kept,) = node.node.parts.services.described_topics._kept.values()
+    (kept,) = node.node.components.services.described_topics._kept.values()
     described(node)
-    assert [kept] == list(node.node.parts.services.described_topics._kept.values())
+    assert [kept] == list(node.node.components.services.described_topics._kept.values())
 
 
 def test_versions_differ_in_what_they_hold_of_the_same_description() -> None:
@@ -37,7 +37,7 @@ def test_a_change_is_told_at_once() -> None:
     node = OneNode()
     node.create_topic("large", partitions=LEAST_PARTITIONS)
     before = described(node)
-    services = node.node.parts.services
+    services = node.node.components.services
     topic = services.image.topics.by_name["large"]
     partitions = {index: attrs.evolve(each, leader_epoch=7) for index, each in topic.partitions.items()}
     changed = attrs.evolve(topic, partitions=partitions)

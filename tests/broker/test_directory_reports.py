@@ -107,11 +107,11 @@ def test_log_that_was_made_anew_is_told_of_once_though_it_moves_before_that_is_s
 def test_node_that_cannot_tell_of_a_failed_directory_ends_in_time() -> None:
     """Others still count on the replicas there."""
     node = Node()
-    node.own.parts.channel._send = lambda *request: False  # nobody is heard
+    node.own.components.channel._send = lambda *request: False  # nobody is heard
     node.disk.failing = ("b",)
     assert node.produce(node.partitions_in("b")[0]) == ErrorCode.KAFKA_STORAGE_ERROR
     node.run(29_000)
-    assert node.own.parts.logs.failure is None
+    assert node.own.components.logs.failure is None
     assert "could not be told of a failed log directory within 30000 ms" in run_until_it_halts(node, 2_000)
 
 

@@ -68,7 +68,7 @@ def test_damaged_bytes_of_one_log_do_not_end_the_node() -> None:
     """The disk works: the other logs are served."""
     node = OneNode()
     node.create_topic("orders")
-    (log,) = [log for log in node.node.parts.logs if log.topic == "orders"]
+    (log,) = [log for log in node.node.components.logs if log.topic == "orders"]
     log.failed(CorruptRecord("a batch is damaged"))
     assert halts(node.node.process_pending(node.now_ms)) == []
 
@@ -77,7 +77,7 @@ def test_a_clean_stop_goes_on_when_a_disk_fails_and_leaves_no_marker() -> None:
     node = OneNode()
     node.create_topic("orders", flush_messages="1")
     produce(node)
-    manager = node.node.parts.logs
+    manager = node.node.components.logs
     manager.clean_shutdown(1)
     (persist,) = [output for output in manager.drain() if isinstance(output, Persist)]
     manager.persist_failed(persist.token, DiskError("data/orders-0", "input/output error"))

@@ -25,13 +25,13 @@ LATE_MS = 2_000
 
 
 def orders(node: OneNode) -> Partition:
-    (partition,) = [each for each in node.node.parts.replicas.hosted.values() if each.topic == "orders"]
+    (partition,) = [each for each in node.node.components.replicas.hosted.values() if each.topic == "orders"]
     return partition
 
 
 def append_unverified(node: OneNode, *, sequence: int = 0) -> None:
     batch = build_batch([Record(0, START_MS, None, b"v")], producer_id=999, producer_epoch=3, base_sequence=sequence, is_transactional=True)
-    node.node.parts.replicas.append_local(orders(node).key, batch, wall_ms=START_MS, now_ms=node.now_ms)
+    node.node.components.replicas.append_local(orders(node).key, batch, wall_ms=START_MS, now_ms=node.now_ms)
 
 
 def node_with_hanging_transaction(*, has_coordinator: bool = True) -> OneNode:

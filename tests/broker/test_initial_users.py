@@ -17,7 +17,7 @@ def test_they_are_in_the_metadata_from_the_beginning() -> None:
     node.disk.replace_file(f"data/{INITIAL_USERS_FILE}", encode_batch([user]))
     node.restart()
     node.run(1_000)
-    kept = node.node.parts.services.image.scram.users[ScramUser(2, "admin")]
+    kept = node.node.components.services.image.scram.users[ScramUser(2, "admin")]
     salted = salted_password("SCRAM-SHA-512", "secret", kept.salt, 8192)
     assert kept.stored_key == credential_from("SCRAM-SHA-512", salted, kept.salt, 8192).stored_key
     assert "secret" not in repr(user)

@@ -17,7 +17,7 @@ from tests.broker.one_node import OneNode
 )
 def test_a_fenced_broker_stays_listed_for_who_would_forget_it(software: str, listed: list[int]) -> None:
     node = OneNode()
-    services = node.node.parts.services
+    services = node.node.components.services
     endpoint = Endpoint(name="PLAINTEXT", host="127.0.0.1", port=9094)
     gone = BrokerRegistration(node_id=NodeId(2), broker_epoch=1, incarnation_id=bytes(16), endpoints=(endpoint,), rack=None, fenced=True)
     services.image = attrs.evolve(services.image, brokers={**services.image.brokers, gone.node_id: gone})

@@ -43,12 +43,12 @@ class Node(OneNode):
         return self.node
 
     def log(self, partition: int) -> PartitionLog:
-        log = self.own.parts.logs.get(PartitionKey(self.topic_id, partition))
+        log = self.own.components.logs.get(PartitionKey(self.topic_id, partition))
         assert log is not None
         return log
 
     def registration(self, partition: int) -> PartitionRegistration:
-        found = self.own.parts.services.image.partition(PartitionKey(self.topic_id, partition))
+        found = self.own.components.services.image.partition(PartitionKey(self.topic_id, partition))
         assert found is not None
         return found
 
@@ -86,8 +86,8 @@ def partitions_of(result: DescribeLogDirsResult) -> list[int]:
 
 def test_new_partitions_spread_over_the_directories_and_the_metadata_knows_where(node: Node) -> None:
     assert sorted(len(node.partitions_in(directory)) for directory in "abc") == [2, 2, 2]
-    ids = {each.path: each.directory_id for each in node.own.parts.logs.placement.directories}
-    assert node.own.parts.services.image.brokers[NodeId(1)].directories == tuple(ids.values())
+    ids = {each.path: each.directory_id for each in node.own.components.logs.placement.directories}
+    assert node.own.components.services.image.brokers[NodeId(1)].directories == tuple(ids.values())
     for partition in range(PARTITIONS):
         assert node.registration(partition).directories == (ids[node.where(partition)],)
 
@@ -134,7 +134,7 @@ def test_new_topics_go_to_the_directories_that_work(node: Node) -> None:
     node.disk.failing = ("a",)
     node.create_topic("more", partitions=4)
     node.run(500)
-    assert {log.directory.partition("/")[0] for log in node.own.parts.logs if log.topic == "more"} <= {"b", "c"}
+    assert {log.directory.partition("/")[0] for log in node.own.components.logs if log.topic == "more"} <= {"b", "c"}
 
 
 def test_log_moves_to_another_directory_and_nobody_notices(node: Node) -> None:
@@ -147,7 +147,7 @@ def test_log_moves_to_another_directory_and_nobody_notices(node: Node) -> None:
     after = node.log(partition)
     assert (node.where(partition), after.log_end_offset) == ("c", before.log_end_offset)
     assert [bytes(b) for b in after.read(0, max_bytes=1 << 20).records] == [bytes(b) for b in _read_file(node, after)]
-    assert node.registration(partition).directory(NodeId(1)) == node.own.parts.logs.placement.of(after.key).directory_id
+    assert node.registration(partition).directory(NodeId(1)) == node.own.components.logs.placement.of(after.key).directory_id
     assert node.produce(partition) == ErrorCode.NONE
     assert node.log(partition).log_end_offset == before.log_end_offset + 1
     assert partition in partitions_of(node.describe()["c"])
@@ -164,7 +164,7 @@ def test_limit_makes_a_move_slow_and_the_copy_is_seen_meanwhile(node: Node) -> N
     (partition, *_) = node.partitions_in("a")
     for _ in range(20):
         node.produce(partition, bytes(1_000))
-    node.own.parts.logs.moves.limit(1)
+    node.own.components.logs.moves.limit(1)
     other = node.partitions_in("c")[0]
     node.produce(other)
     assert node.move(other, "b") == ErrorCode.NONE  # after this one the next has to wait
@@ -187,10 +187,10 @@ def test_refusals_of_a_move(node: Node) -> None:
 
 
 def test_cordoned_directory_takes_no_new_partitions(node: Node) -> None:
-    node.own.parts.logs.placement.cordon(("a", "b"))
+    node.own.components.logs.placement.cordon(("a", "b"))
     node.create_topic("more", partitions=3)
     node.run(500)
-    assert {log.directory.partition("/")[0] for log in node.own.parts.logs if log.topic == "more"} == {"c"}
-    cordoned = node.own.parts.services.image.brokers[NodeId(1)].cordoned
-    assert cordoned == tuple(each.directory_id for each in node.own.parts.logs.placement.directories if each.path in "ab")
+    assert {log.directory.partition("/")[0] for log in node.own.components.logs if log.topic == "more"} == {"c"}
+    cordoned = node.own.components.services.image.brokers[NodeId(1)].cordoned
+    assert cordoned == tuple(each.directory_id for each in node.own.components.logs.placement.directories if each.path in "ab")
     assert {path: result.is_cordoned for path, result in node.describe().items()} == {"a": True, "b": True, "c": False}

@@ -36,15 +36,15 @@ def killed_with_a_large_log() -> tuple[OneNode, PartitionKey]:
 
 def test_quorum_and_registration_wait_for_no_log() -> None:
     node, key = killed_with_a_large_log()
-    while node.node.parts.lifecycle.state is not BrokerState.RECOVERY:
+    while node.node.components.lifecycle.state is not BrokerState.RECOVERY:
         node.tick()
-    parts = node.node.parts
-    assert parts.raft.status(node.now_ms).leader_id == NodeId(1)
-    assert not parts.logs.ready
-    assert parts.lifecycle is not None and parts.lifecycle.fenced
+    components = node.node.components
+    assert components.raft.status(node.now_ms).leader_id == NodeId(1)
+    assert not components.logs.ready
+    assert components.lifecycle is not None and components.lifecycle.fenced
     node.run(5_000)
-    assert not parts.lifecycle.fenced
-    partition = parts.replicas.partition(key)
+    assert not components.lifecycle.fenced
+    partition = components.replicas.partition(key)
     assert partition is not None and partition.leader is not None
     assert partition.log.log_end_offset == BATCHES
 
@@ -55,8 +55,8 @@ def test_no_bit_of_opening_and_closing_is_long_and_the_log_says_how_far_it_is() 
     node.node.begin_shutdown(node.now_ms)
     node.run(5_000)
     assert node.node.stopped
-    assert node.node.parts.slices.spent_us > BATCHES
-    assert node.node.parts.slices.longest_bit_us <= BIT_US
+    assert node.node.components.slices.spent_us > BATCHES
+    assert node.node.components.slices.longest_bit_us <= BIT_US
     kinds = [event.kind for event in node.observed]
     assert "closing-logs" in kinds
 
@@ -64,7 +64,7 @@ def test_no_bit_of_opening_and_closing_is_long_and_the_log_says_how_far_it_is() 
 def test_log_without_numbered_batches_is_looked_at_once() -> None:
     node, _ = killed_with_a_large_log()
     node.run(5_000)
-    assert node.node.parts.slices.spent_us < 1.3 * BATCHES * BATCH_US
+    assert node.node.components.slices.spent_us < 1.3 * BATCHES * BATCH_US
 
 
 def test_stop_does_not_wait_for_logs_that_are_not_open() -> None:
@@ -75,7 +75,7 @@ def test_stop_does_not_wait_for_logs_that_are_not_open() -> None:
     assert node.node.stopped
     node.restart()
     node.run(5_000)
-    partition = node.node.parts.replicas.partition(key)
+    partition = node.node.components.replicas.partition(key)
     assert partition is not None and partition.log.log_end_offset == BATCHES
 
 
@@ -83,7 +83,7 @@ def test_client_of_a_broker_that_opens_its_logs_for_long_waits_when_there_is_no_
     node, _ = killed_with_a_large_log()
     client = node.connect()
     node.send(client, encode_request(3, 4, 1, "test", MetadataRequest(topics=[]))[4:])
-    node.node.parts.slices.run = lambda now_ms: None  # type: ignore[method-assign]  # as if there were very much to do
+    node.node.components.slices.run = lambda now_ms: None  # type: ignore[method-assign]  # as if there were very much to do
     for _ in range(2_000):
         node.tick()
     assert node.closed == []
@@ -92,7 +92,7 @@ def test_client_of_a_broker_that_opens_its_logs_for_long_waits_when_there_is_no_
 def test_client_of_a_broker_that_opens_its_logs_for_long_is_sent_elsewhere(monkeypatch: pytest.MonkeyPatch) -> None:
     """It would wait for its answer until it gives up; a closed connection has it ask another broker."""
     node, _ = killed_with_a_large_log()
-    node.node.parts.slices.run = lambda now_ms: None  # type: ignore[method-assign]  # as if there were very much to do
+    node.node.components.slices.run = lambda now_ms: None  # type: ignore[method-assign]  # as if there were very much to do
     monkeypatch.setattr(Services, "alive_brokers", lambda _: [SimpleNamespace(node_id=NodeId(2))])
     early, late = node.connect(), node.connect()
     request = encode_request(3, 4, 1, "test", MetadataRequest(topics=[]))[4:]

@@ -145,5 +145,5 @@ def test_a_login_that_fails_for_an_unforeseen_reason_costs_its_connection(monkey
     with pytest.raises(PeerError, match="its login failed"):
         log_in(node, node.connect("CLOSED"), RIGHT)
     monkeypatch.undo()
-    assert node.node.parts.services.failures.count == 1
+    assert node.node.components.services.failures.count == 1
     assert log_in(node, node.connect("CLOSED"), RIGHT).error_code == ErrorCode.NONE

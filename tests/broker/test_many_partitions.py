@@ -16,7 +16,7 @@ MANY = 5 * FEW + 1
 
 
 def created(node: OneNode) -> int:
-    return len(node.node.parts.replicas.hosted)
+    return len(node.node.components.replicas.hosted)
 
 
 def test_logs_are_created_a_few_at_a_time_and_the_answer_waits_for_all() -> None:
@@ -39,15 +39,15 @@ def test_logs_are_created_a_few_at_a_time_and_the_answer_waits_for_all() -> None
 
 def test_a_topic_is_deleted_before_all_its_logs_were_created() -> None:
     node = OneNode()
-    parts = node.node.parts
+    components = node.node.components
     connection = node.connect()
     topic = CreatableTopic(name="many", num_partitions=MANY, replication_factor=1)
     node.send(connection, encode_request(19, 7, 1, "test", CreateTopicsRequest(topics=[topic], timeout_ms=5_000))[4:])
-    assert not parts.replicas.has_applied_all
+    assert not components.replicas.has_applied_all
     node.send(connection, encode_request(20, 5, 2, "test", DeleteTopicsRequest(topic_names=["many"], timeout_ms=5_000))[4:])
     node.run(100)
-    assert parts.replicas.has_applied_all
-    assert (created(node), len(parts.logs)) == (0, 0)
+    assert components.replicas.has_applied_all
+    assert (created(node), len(components.logs)) == (0, 0)
     assert len(node.frames(connection)) == 2
 
 

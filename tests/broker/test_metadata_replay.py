@@ -76,13 +76,13 @@ def test_replicas_take_up_their_roles_in_bits() -> None:
     hosted, led = [0], [0]
     while led[-1] < 600:
         node.tick()
-        replicas = [node.node.parts.replicas.partition(log.key) for log in node.node.parts.logs]
+        replicas = [node.node.components.replicas.partition(log.key) for log in node.node.components.logs]
         hosted.append(sum(replica is not None for replica in replicas))
         led.append(sum(replica is not None and replica.leader is not None for replica in replicas))
-        assert hosted[-1] == 600 or not node.node.parts.services.has_assumed_roles
+        assert hosted[-1] == 600 or not node.node.components.services.has_assumed_roles
     assert len(set(hosted)) > 5
     assert len(set(led)) > 5
-    assert node.node.parts.slices.longest_bit_us <= BIT_US
+    assert node.node.components.slices.longest_bit_us <= BIT_US
 
 
 @pytest.mark.slow
@@ -97,7 +97,7 @@ def test_snapshot_may_interrupt_the_replay_and_the_writing_of_a_snapshot_at_any_
     monkeypatch.setattr(slices, "BUDGET_US", 1)
     for steps in itertools.count():
         node = OneNode(is_up=False, **{"metadata.log.max.record.bytes.between.snapshots": "1"}).node
-        flow, tasks = node._metadata, node.parts.slices
+        flow, tasks = node._metadata, node.components.slices
         flow.take(Committed(tuple(entries[:6])), 0)
         flow.process_pending(0)
         for _ in range(steps):
@@ -109,7 +109,7 @@ def test_snapshot_may_interrupt_the_replay_and_the_writing_of_a_snapshot_at_any_
         flow.take(Committed(tuple(entries[7:])), 0)
         while flow.process_pending(0) or tasks:
             tasks.run(0)
-        assert node.parts.services.image == expected
+        assert node.components.services.image == expected
         assert saved == [8]
         if not was_running:
             break

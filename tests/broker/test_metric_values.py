@@ -60,7 +60,7 @@ def test_a_fetch_that_waits_for_data_has_its_time_under_remote_and_total() -> No
 def test_work_is_what_the_clock_says_at_the_end_of_a_turn() -> None:
     node = OneNode()
     node.create_topic("orders")
-    requests: Any = node.node.parts.services.requests
+    requests: Any = node.node.components.services.requests
     requests._clock_ms = lambda: node.now_ms + 7
     produce_values(node, "orders", b"a")
     samples = scrape(node)
@@ -87,9 +87,9 @@ def test_a_request_is_as_long_as_its_frame() -> None:
     node.create_topic("orders")
     sizes = []
     for count in (1, 1, 200):
-        before = node.node.parts.services.requests.received.copy()
+        before = node.node.components.services.requests.received.copy()
         produce_values(node, "orders", *[b"value"] * count)
-        sizes += [size for _, _, size in node.node.parts.services.requests.received - before]
+        sizes += [size for _, _, size in node.node.components.services.requests.received - before]
     samples = scrape(node)
     assert samples[f'{REQUESTS}_requestbytes{{request="Produce",quantile="0.50"}}'] == sizes[0] > 60
     assert samples[f'{REQUESTS}_requestbytes{{request="Produce",quantile="0.99"}}'] == sizes[2] > 1_000
@@ -234,7 +234,7 @@ def test_a_transaction_that_should_have_ended_is_told() -> None:
     topic_id = node.create_topic("orders")
     batch = build_batch([record(b"a", timestamp=node.now_ms)], producer_id=7, producer_epoch=0, base_sequence=0, is_transactional=True)
     key = PartitionKey(TopicId(topic_id), 0)
-    node.node.parts.replicas.append_local(key, batch, wall_ms=node.now_ms, now_ms=node.now_ms)
+    node.node.components.replicas.append_local(key, batch, wall_ms=node.now_ms, now_ms=node.now_ms)
     name = "kafka_server_replicamanager_partitionswithlatetransactionscount"
     assert scrape(node)[name] == 0
     assert scrape(node)["kafka_server_replicamanager_produceridcount"] == 1
@@ -254,7 +254,7 @@ def test_flushes_are_counted() -> None:
 
 def test_a_busy_thread_is_not_idle() -> None:
     node = OneNode()
-    services: Any = node.node.parts.services
+    services: Any = node.node.components.services
     busy_ns = [0]
     services.request_timer = lambda: busy_ns[0]
     name = "kafka_server_kafkarequesthandlerpool_requesthandleravgidle_percent"
@@ -276,7 +276,7 @@ def test_cleaning_a_log_tells_what_was_left_of_it() -> None:
 
 def test_events_that_people_are_told_are_counted() -> None:
     node = OneNode()
-    events = node.node.parts.counts.events
+    events = node.node.components.counts.events
     before = scrape(node)
     assert before["kafka_controller_kafkacontroller_newactivecontrollerscount"] == 1
     assert before["kafka_server_raft_metrics_election_latency_max"] >= 0

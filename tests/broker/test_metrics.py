@@ -23,7 +23,7 @@ def scrape(node: OneNode) -> dict[str, float]:
     """All samples by name and labels. Refuses what Prometheus would: a family that is not together, or a sample that is there twice."""
     samples: dict[str, float] = {}
     families: list[str] = []
-    for line in "".join(page.metrics_page(node.node.parts)).splitlines():
+    for line in "".join(page.metrics_page(node.node.components)).splitlines():
         if line.startswith("# TYPE "):
             _, _, family, kind = line.split(" ")
             assert family not in families
@@ -95,9 +95,9 @@ def test_who_asks_for_one_time_gets_the_same_as_who_asks_for_all() -> None:
     consume(node, "orders")
     name = "kafka_network_requestmetrics_totaltimems"
     for wanted in (name, f"{name}_count"):
-        alone = "".join(text.chosen(page.metrics_page(node.node.parts, {wanted}), {wanted}))
+        alone = "".join(text.chosen(page.metrics_page(node.node.components, {wanted}), {wanted}))
         assert "CreateTopics" in alone
-        assert alone in "".join(page.metrics_page(node.node.parts))
+        assert alone in "".join(page.metrics_page(node.node.components))
 
 
 @pytest.mark.parametrize("is_watched", [False, True])

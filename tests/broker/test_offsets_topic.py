@@ -39,5 +39,5 @@ def test_commits_that_later_ones_replaced_are_compacted_away() -> None:
     for offset in range(1_000):
         commit(node, offset, connection)
     node.run(60_000)
-    sizes = [log.size_bytes for log in node.node.parts.logs if log.topic == "__consumer_offsets"]
+    sizes = [log.size_bytes for log in node.node.components.logs if log.topic == "__consumer_offsets"]
     assert 0 < sum(sizes) < 1_500_000, f"{1_000 * len(METADATA)} bytes were written"

@@ -176,7 +176,7 @@ def test_a_key_store_is_looked_at_for_who_may_change_settings_only() -> None:
         looked_at.extend(dynamic.values())
         raise TlsError("/etc/secret cannot be read: Permission denied.")
 
-    node.node.parts.services.check_tls = check
+    node.node.components.services.check_tls = check
     change = AlterableConfig(name="listener.name.plaintext.ssl.keystore.location", config_operation=0, value="/etc/secret")
     request = IncrementalAlterConfigsRequest(resources=[AlterConfigsResource(resource_type=4, resource_name="1", configs=[change])])
 
@@ -252,7 +252,7 @@ def test_who_may_only_write_reads_nothing_by_name_or_by_id(version: int) -> None
 
 
 def id_of_topic(node: OneNode) -> bytes:
-    return node.node.parts.services.image.topics.by_name[TOPIC].topic_id
+    return node.node.components.services.image.topics.by_name[TOPIC].topic_id
 
 
 def test_a_client_does_not_go_on_in_the_session_of_a_broker() -> None:
@@ -297,7 +297,7 @@ def test_a_right_that_is_taken_away_ends_with_the_next_request_of_a_share_sessio
 def test_a_broker_that_may_not_know_the_rights_sends_members_of_share_groups_away(monkeypatch: pytest.MonkeyPatch) -> None:
     node = closed_node()
     member = member_with_a_record(node)
-    monkeypatch.setattr(node.node.parts.services, "has_current_acls", lambda now_ms: False)
+    monkeypatch.setattr(node.node.components.services, "has_current_acls", lambda now_ms: False)
     node.send(member.connection, encode_request(78, 2, 1, "a", ShareFetchRequest(group_id="workers", member_id="a"))[4:])
     assert [connection for connection, _ in node.closed] == [member.connection]
     assert node.frames(member.connection) == []

@@ -56,7 +56,7 @@ def alter(node: OneNode, kind: int, name: str, *changes: tuple[str, int, str | N
 
 
 def test_what_topics_fall_back_to_acts_on_their_logs_at_once(node: OneNode) -> None:
-    (partition,) = node.node.parts.replicas.hosted.values()
+    (partition,) = node.node.components.replicas.hosted.values()
     for name, key, attribute, value in (
         ("1", "message.max.bytes", "max_message_bytes", 999),
         ("1", "log.retention.bytes", "retention_bytes", 12_345),
@@ -144,7 +144,7 @@ def test_resources_are_listed(node: OneNode) -> None:
 
 
 def test_levels_of_loggers_change_until_the_broker_stops(node: OneNode) -> None:
-    levels = node.node.parts.services.log_levels
+    levels = node.node.components.services.log_levels
     assert alter(node, LOGGER, "1", (PEERS, SET, "ERROR"), validate_only=True).error_code == 0
     assert levels.passes(PEERS, "WARN")
     assert alter(node, LOGGER, "1", (PEERS, SET, "ERROR"), ("root", SET, "DEBUG")).error_code == 0

@@ -78,7 +78,7 @@ class Client:
     @property
     def stable(self) -> tuple[int, int]:
         """The last stable offset and the high watermark."""
-        (partition,) = [each for each in self.cluster.node.parts.replicas.hosted.values() if each.topic == "orders"]
+        (partition,) = [each for each in self.cluster.node.components.replicas.hosted.values() if each.topic == "orders"]
         return partition.log.last_stable_offset(partition.high_watermark), partition.high_watermark
 
 
@@ -158,9 +158,9 @@ def test_kip_664_an_open_transaction_can_be_seen_and_ended_by_hand() -> None:
 def test_t6_a_transaction_that_no_coordinator_knows_is_aborted_in_the_end() -> None:
     """Such as the logs of other brokers may hold."""
     client = Client(has_own_epoch=True, transaction_max_timeout_ms="60000")
-    (partition,) = [each for each in client.cluster.node.parts.replicas.hosted.values() if each.topic == "orders"]
+    (partition,) = [each for each in client.cluster.node.components.replicas.hosted.values() if each.topic == "orders"]
     batch = build_batch([Record(0, START_MS, None, b"v")], producer_id=999, producer_epoch=3, base_sequence=0, is_transactional=True)
-    client.cluster.node.parts.replicas.append_local(partition.key, batch, wall_ms=START_MS, now_ms=client.cluster.now_ms)
+    client.cluster.node.components.replicas.append_local(partition.key, batch, wall_ms=START_MS, now_ms=client.cluster.now_ms)
     client.cluster.run(70_000)
     assert client.stable == (0, 1)
     client.cluster.run(60_000)

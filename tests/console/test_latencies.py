@@ -18,7 +18,7 @@ def test_the_slowest_broker_counts() -> None:
         produce_values(node, "orders", b"a")
         fetch_later(node, "orders", wait_ms=wait_ms)
         node.run(200)
-        pages.append("HTTP/1.1 200 OK\r\n\r\n" + "".join(chosen(metrics_page(node.node.parts, [METRIC]), [METRIC])))
+        pages.append("HTTP/1.1 200 OK\r\n\r\n" + "".join(chosen(metrics_page(node.node.components, [METRIC]), [METRIC])))
     assert all("_count" not in page for page in pages), "only what was asked for"
     times = slowest(pages)
     assert list(times) == ["Produce", "FetchConsumer"]

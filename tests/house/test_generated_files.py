@@ -17,9 +17,9 @@ from tests.broker.one_node import OneNode
 
 
 def test_every_metric_that_is_asked_for_is_there() -> None:
-    parts = OneNode().node.parts
-    parts.services.request_timer = lambda: 0  # as a node has one that is not simulated
-    page = "".join([*metrics_page(parts), *process_metrics()])
+    components = OneNode().node.components
+    components.services.request_timer = lambda: 0  # as a node has one that is not simulated
+    page = "".join([*metrics_page(components), *process_metrics()])
     there = set(re.findall(r"(?m)^# TYPE (\S+)", page))
     named = set(re.findall(r"\b(?:kafka|process)_\w+", monitoring.alerts() + monitoring.grafana_dashboard()))
     assert len(named) > 10

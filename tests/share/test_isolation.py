@@ -17,7 +17,7 @@ from tests.storage.log_world import LogWorld
 def member_of(client: Client, group: str, **configs: str) -> Member:
     """Of a group that begins at the first record."""
     client.cluster.request(FindCoordinatorRequest(coordinator_keys=[group]), FindCoordinatorResponse, version=4)
-    topic_id = client.cluster.node.parts.services.image.topics.by_name["orders"].topic_id
+    topic_id = client.cluster.node.components.services.image.topics.by_name["orders"].topic_id
     configure(client.cluster, group, share_auto_offset_reset="earliest", **configs)
     member = Member(client.cluster, topic_id, f"of-{group}", group=group)
     assert member.join("orders") == [0]
@@ -45,7 +45,7 @@ def test_deleting_a_topic_removes_its_share_counters() -> None:
     assert client.send() == 0
     assert member.got(wait_ms=1_000) == [(0, 0, 1)]
     client.cluster.request(DeleteTopicsRequest(topic_names=["orders"], timeout_ms=1_000), DeleteTopicsResponse, version=5)
-    assert client.cluster.node.parts.services.share.leader.counts.fetches == {(NO_TOPIC_ID, 0): 1}
+    assert client.cluster.node.components.services.share.leader.counts.fetches == {(NO_TOPIC_ID, 0): 1}
 
 
 def lines_to_hide_aborted(*, read: int, unread: int) -> int:

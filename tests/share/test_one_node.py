@@ -244,10 +244,10 @@ def test_the_page_of_metrics_tells_what_members_do(node: OneNode, topic_id: byte
     assert member.say((0, 1, ACCEPT), (2, 2, REJECT)) == ErrorCode.NONE
     assert member.say((0, 0, ACCEPT)) == ErrorCode.INVALID_RECORD_STATE
     labels = '{group="work\\"ers",topic="jobs",partition="0"}'
-    page = "".join(metrics_page(node.node.parts))
+    page = "".join(metrics_page(node.node.components))
     assert f"kafka_server_sharepartitionmetrics_inflightmessagecount{labels} 2\n" in page
     node.run(16_000)
-    page = "".join(metrics_page(node.node.parts))
+    page = "".join(metrics_page(node.node.components))
     assert f"kafka_server_sharepartitionmetrics_acquisitionlocktimeout_total{labels} 2\n" in page
     node.node.connection_closed(member.connection, node.now_ms)
     samples = scrape(node)
@@ -301,7 +301,7 @@ def test_an_unforeseen_failure_costs_a_share_partition_what_was_not_written(
     successor = Member(node, topic_id, "b")
     if method == "log_ends_at":  # it runs only when the share-partition is loaded again
         successor.fetch()
-    assert node.node.parts.services.failures.count
+    assert node.node.components.services.failures.count
     monkeypatch.undo()
     assert successor.got()[-1][1] == 1, "what nobody has accepted comes again"
 
@@ -319,7 +319,7 @@ def test_a_group_whose_deletion_had_to_be_repeated_can_be_made_again(
     def unreachable(api: Any, group_id: str, questions: Any, told: Any, instant: Any) -> None:
         told(dict.fromkeys(questions, StateAnswer(error_code=ErrorCode.COORDINATOR_NOT_AVAILABLE)), instant)
 
-    monkeypatch.setattr(node.node.parts.services.share.coordinator, "ask", unreachable)
+    monkeypatch.setattr(node.node.components.services.share.coordinator, "ask", unreachable)
     assert delete() == ErrorCode.COORDINATOR_NOT_AVAILABLE
     monkeypatch.undo()
     assert delete() == ErrorCode.NONE

@@ -47,13 +47,13 @@ class SmallWorld:
     def partition(self, *, leads: bool, topic: str = "records") -> Partition:
         """A replica of the topic, as its node holds it."""
         for name in self.world.machines:
-            for partition in self.node(name).parts.replicas.hosted.values():
+            for partition in self.node(name).components.replicas.hosted.values():
                 if partition.topic == topic and (partition.leader is not None) == leads:
                     return partition
         raise AssertionError("no such replica")
 
     def controller(self) -> BrokerNode:
-        return next(node for node in map(self.node, self.world.machines) if node.parts.raft.state.leader_id == node.config.node_id)
+        return next(node for node in map(self.node, self.world.machines) if node.components.raft.state.leader_id == node.config.node_id)
 
 
 def lower_the_high_watermark(small: SmallWorld) -> None:
@@ -85,7 +85,7 @@ def cut_the_leaders_log(small: SmallWorld) -> None:
 
 def change_a_byte_of_a_follower(small: SmallWorld) -> None:
     partition = small.partition(leads=False)
-    name = next(name for name in small.world.machines if small.node(name).parts.replicas.hosted.get(partition.key) is partition)
+    name = next(name for name in small.world.machines if small.node(name).components.replicas.hosted.get(partition.key) is partition)
     data = small.world.machines[name].disk.peek(partition.log.segments.active.log_path)
     size = len(data)
 
@@ -97,7 +97,7 @@ def change_a_byte_of_a_follower(small: SmallWorld) -> None:
 
 
 def forget_the_producers(small: SmallWorld) -> None:
-    following = [node.parts.replicas.hosted[small.partition(leads=False).key] for node in map(small.node, small.world.machines)]
+    following = [node.components.replicas.hosted[small.partition(leads=False).key] for node in map(small.node, small.world.machines)]
 
     def spoil(_: object) -> None:
         for partition in following:
@@ -111,7 +111,7 @@ def forget_the_producers(small: SmallWorld) -> None:
 def stop_the_leader(small: SmallWorld) -> None:
     leading = small.partition(leads=True)
     for name, machine in small.world.machines.items():
-        if small.node(name).parts.replicas.hosted.get(leading.key) is leading:
+        if small.node(name).components.replicas.hosted.get(leading.key) is leading:
             machine.kill()
             return
 
@@ -121,28 +121,28 @@ def lead_where_another_leads(small: SmallWorld) -> None:
 
 
 def go_back_an_epoch(small: SmallWorld) -> None:
-    state = small.controller().parts.raft.state
+    state = small.controller().components.raft.state
     state.epoch -= 1
 
 
 def lower_the_quorums_high_watermark(small: SmallWorld) -> None:
-    state = small.controller().parts.raft.state
+    state = small.controller().components.raft.state
     state.high_watermark -= 1
 
 
 def commit_what_nobody_has(small: SmallWorld) -> None:
-    driver = small.controller().parts.raft
+    driver = small.controller().components.raft
     driver.propose([b"\x90"], 0)
     driver.state.high_watermark = driver.state.log.end_offset
 
 
 def move_a_group(small: SmallWorld) -> None:
     for name in small.world.machines:
-        coordinator = small.node(name).parts.groups
+        coordinator = small.node(name).components.groups
         for index in coordinator.partitions():
             partition = next(
                 each
-                for each in small.node(name).parts.replicas.hosted.values()
+                for each in small.node(name).components.replicas.hosted.values()
                 if each.topic == "__consumer_offsets" and each.key.partition == index
             )
             table = coordinator.active_table(index, partition.leader_epoch)

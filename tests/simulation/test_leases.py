@@ -24,7 +24,7 @@ def standing(seed, node_count=3):
 
 
 def has_session(world, name):
-    return not dict(running_nodes(world))[name].parts.lifecycle.session.is_lost(world.machines[name].clock.now_ms())
+    return not dict(running_nodes(world))[name].components.lifecycle.session.is_lost(world.machines[name].clock.now_ms())
 
 
 def is_fenced(image, name):
@@ -35,14 +35,14 @@ def is_fenced(image, name):
 def test_answers_that_lay_in_a_socket_give_no_session_back(seed):
     world, name = standing(seed)
     node, machine = dict(running_nodes(world))[name], world.machines[name]
-    role = node.parts.raft.state.role
+    role = node.components.raft.state.role
     due_ms = role.heartbeat_ms
     assert world.run_until(lambda: role.heartbeat_ms > due_ms, timeout_ms=200)
     machine.pause()
     world.run_for(3_000)
     assert is_fenced(newest_image(world), name)
-    offset, believed = node.parts.services.image.offset, []
-    world.machine_checks.append(lambda *_: believed.append(node.parts.services.image.offset == offset and has_session(world, name)))
+    offset, believed = node.components.services.image.offset, []
+    world.machine_checks.append(lambda *_: believed.append(node.components.services.image.offset == offset and has_session(world, name)))
     machine.resume()
     world.run_for(1_000)
     assert believed and not any(believed)

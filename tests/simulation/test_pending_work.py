@@ -21,11 +21,11 @@ def test_asking_every_part_after_a_settle_brings_nothing_new(monkeypatch: pytest
 
     def settle_twice(node, now_ms):
         effects = process_pending(node, now_ms)
-        if node.parts.logs.failure is None and not node.stopped:
+        if node.components.logs.failure is None and not node.stopped:
             deadline_ms = node.next_deadline_ms()
             node.mark_dirty()
             assert process_pending(node, now_ms) == []
-            if node.parts.logs.moves.next_deadline_ms() >= deadline_ms:  # a copy that has caught up need not wake for each append
+            if node.components.logs.moves.next_deadline_ms() >= deadline_ms:  # a copy that has caught up need not wake for each append
                 assert max(now_ms, node.next_deadline_ms()) >= deadline_ms
         return effects
 

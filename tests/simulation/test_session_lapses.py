@@ -172,7 +172,7 @@ def test_next_controller_waits_for_a_lengthened_session():
     world.run_for(10_000)
     name = controller_of(world)
     node = dict(running_nodes(world))[name]
-    assert node.parts.lifecycle.session.deadline_ms > world.machines[name].clock.now_ms() + 1_500
+    assert node.components.lifecycle.session.deadline_ms > world.machines[name].clock.now_ms() + 1_500
     world.network.add_round_trip(world.machines, -400_000)
     world.machines[name].pause()
     assert world.run_until(lambda: is_fenced(newest_image(world), name), timeout_ms=11_000)

@@ -75,7 +75,7 @@ def test_a_node_that_computes_for_longer_than_its_session_lasts_is_fenced() -> N
     assert not fenced()
     assert isinstance(machine.process.node, BrokerNode)
     machine.slowness = 1_000
-    machine.process.node.parts.slices.spent_us += 5_000
+    machine.process.node.components.slices.spent_us += 5_000
     assert world.run_until(fenced, timeout_ms=4_500)
     assert world.run_until(lambda: not fenced(), timeout_ms=4_500)
 
@@ -87,7 +87,7 @@ def test_a_step_that_does_more_than_its_budget_is_a_fault() -> None:
     process = run.world.machines["n2"].process
     assert process is not None
     assert isinstance(process.node, BrokerNode)
-    process.node.parts.slices.spent_us += 50_000
+    process.node.components.slices.spent_us += 50_000
     with pytest.raises(Violation, match="one step did 50000 µs of work"):
         run.world.run_for(1_000)
 

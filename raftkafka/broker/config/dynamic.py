@@ -21,9 +21,9 @@ MOVE_RATE = "replica.alter.log.dirs.io.max.bytes.per.second"
 class DynamicSettings:
     """Brings the settings of the image into effect, over those that the process was started with."""
 
-    def __init__(self, parts: Components) -> None:
-        self._components = parts
-        self._started_with: BrokerConfig = parts.services.config
+    def __init__(self, components: Components) -> None:
+        self._components = components
+        self._started_with: BrokerConfig = components.services.config
         self._verify_transactions()
 
     def apply(self, image: MetadataImage, delta: MetadataDelta) -> None:

@@ -15,10 +15,10 @@ LIST_OFFSETS_KEY = 2
 
 
 def ask_end_offsets(
-    parts: Components, keys: Sequence[PartitionKey], done: Callable[[Mapping[PartitionKey, int]], None], *, deadline_ms: int
+    components: Components, keys: Sequence[PartitionKey], done: Callable[[Mapping[PartitionKey, int]], None], *, deadline_ms: int
 ) -> None:
     """`done` gets the ends that are known by then; a partition whose leader cannot say it is left out."""
-    services = parts.services
+    services = components.services
     found: dict[PartitionKey, int] = {}
     by_leader: dict[NodeId, list[PartitionKey]] = {}
     for key in keys:
@@ -50,4 +50,4 @@ def ask_end_offsets(
             asked = ListOffsetsPartition(partition_index=number, timestamp=LATEST)
             topics.setdefault(services.image.topics.by_id[topic_id].name, []).append(asked)
         request = ListOffsetsRequest(topics=[ListOffsetsTopic(name=name, partitions=partitions) for name, partitions in topics.items()])
-        parts.peers.ask(leader, LIST_OFFSETS_KEY, request, answered, deadline_ms=deadline_ms)
+        components.peers.ask(leader, LIST_OFFSETS_KEY, request, answered, deadline_ms=deadline_ms)

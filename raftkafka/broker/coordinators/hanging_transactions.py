@@ -89,10 +89,10 @@ class _Check:
 class HangingTransactions:
     """Watches the open transactions of the partitions that this node leads."""
 
-    def __init__(self, parts: Components, defer: Defer) -> None:
-        self._components = parts
+    def __init__(self, components: Components, defer: Defer) -> None:
+        self._components = components
         self._defer = defer
-        self._max_timeout_ms = parts.services.config.transaction_max_timeout_ms
+        self._max_timeout_ms = components.services.config.transaction_max_timeout_ms
         self._interval_ms = min(LONGEST_INTERVAL_MS, max(100, self._max_timeout_ms // 4))
         self._next_scan_ms = 0
         self._tracked: dict[_Open, _Tracked] = {}

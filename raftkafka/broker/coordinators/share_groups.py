@@ -38,15 +38,15 @@ TIMEOUT_MS = 5_000
 class ShareGroups:
     """The two machines of share groups, and the questions under way between them."""
 
-    def __init__(self, parts: Components) -> None:
-        self._components = parts
-        self.log = GroupLog(parts.replicas)
+    def __init__(self, components: Components) -> None:
+        self._components = components
+        self.log = GroupLog(components.replicas)
         """`__share_group_state`, as far as this broker leads it."""
         self._leader: ShareLeader | None = None
         self._coordinator: ShareCoordinator | None = None
         self._local: deque[Callable[[Instant], None]] = deque()
-        parts.groups.ask_share_states = self.ask
-        parts.groups.ask_end_offsets = self.ask_end_offsets
+        components.groups.ask_share_states = self.ask
+        components.groups.ask_end_offsets = self.ask_end_offsets
 
     @property
     def leader(self) -> ShareLeader:

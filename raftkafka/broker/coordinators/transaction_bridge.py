@@ -40,12 +40,12 @@ TIMEOUT_MS = 5_000
 class TransactionFlow:
     """Carries out what the transaction coordinator and those who ask it want."""
 
-    def __init__(self, parts: Components) -> None:
-        self._components = parts
+    def __init__(self, components: Components) -> None:
+        self._components = components
         self._local: deque[Callable[[Instant], None]] = deque()
         self._instant = Instant(0, 0)
-        parts.replicas.transactional.ask = parts.groups.ask = self._ask
-        self.hanging = HangingTransactions(parts, self._local.append)
+        components.replicas.transactional.ask = components.groups.ask = self._ask
+        self.hanging = HangingTransactions(components, self._local.append)
 
     @property
     def has_questions(self) -> bool:
@@ -55,25 +55,25 @@ class TransactionFlow:
     def process_pending(self, instant: Instant) -> bool:
         """Sends what is to be sent, and does what concerns this node; whether anything has moved."""
         self._instant = instant
-        parts = self._components
-        moved = parts.peers.process_pending()
-        for batch in parts.transactions.process_pending(instant.now_ms, instant.wall_ms):
+        components = self._components
+        moved = components.peers.process_pending()
+        for batch in components.transactions.process_pending(instant.now_ms, instant.wall_ms):
             self._send(batch, instant)
             moved = True
         while self._local:
-            parts.services.failures.call(self._local.popleft(), instant, part="transactions")
+            components.services.failures.call(self._local.popleft(), instant, part="transactions")
             moved = True
         return moved
 
     def metadata_changed(self, delta: MetadataDelta) -> None:
         """Partitions have other leaders, brokers may have gone."""
-        parts = self._components
+        components = self._components
         for node_id in delta.changed_brokers:
-            broker = parts.services.image.brokers.get(node_id)
+            broker = components.services.image.brokers.get(node_id)
             if broker is None or broker.fenced:
-                parts.peers.broker_left(node_id)
+                components.peers.broker_left(node_id)
         if delta.changed_partitions or delta.removed_topics:
-            parts.transactions.leaders_changed()
+            components.transactions.leaders_changed()
 
     # Markers
 

@@ -36,9 +36,9 @@ class Step(enum.Enum):
 class Shutdown:
     """`begin` starts it; `advance` is called in every settle and whenever `next_deadline_ms` has come."""
 
-    def __init__(self, parts: Components, observe: Callable[[Observed], None]) -> None:
+    def __init__(self, components: Components, observe: Callable[[Observed], None]) -> None:
         self.step = Step.SERVING
-        self._components = parts
+        self._components = components
         self._observe = observe
         self._deadline_ms = FAR_FUTURE_MS
 

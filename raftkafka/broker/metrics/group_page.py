@@ -24,14 +24,14 @@ OF_SHARES = ("Empty", "Stable", "Dead")
 """The states of groups of the newer kinds. None stays Dead here."""
 
 
-def group_page(parts: Components, now_ms: int) -> Bits:
+def group_page(components: Components, now_ms: int) -> Bits:
     """Groups by state, their offsets, and how much happens to them."""
     total, offsets, states = 0, 0, Counter[str]()
     consumers, shares = Counter[str](), Counter[str]()
-    topic_id = parts.group_log.topic_id
-    for number in parts.groups.partitions():
-        partition = parts.replicas.partition(PartitionKey(topic_id, number)) if topic_id is not None else None
-        table = parts.groups.active_table(number, partition.leader_epoch) if partition is not None else None
+    topic_id = components.group_log.topic_id
+    for number in components.groups.partitions():
+        partition = components.replicas.partition(PartitionKey(topic_id, number)) if topic_id is not None else None
+        table = components.groups.active_table(number, partition.leader_epoch) if partition is not None else None
         if table is not None:
             total += len(table.state.groups)
             offsets += table.state.offset_count
@@ -53,11 +53,11 @@ def group_page(parts: Components, now_ms: int) -> Bits:
     in_states = {state: consumers[state] for state in OF_CONSUMERS}
     yield from gauges(f"{prefix}_consumer_group_count", "Consumer groups of the new protocol by state.", _by("state", in_states))
     yield from gauges(f"{prefix}_share_group_count", "Share groups by state.", _by("state", {state: shares[state] for state in OF_SHARES}))
-    yield from load_times("server_group_coordinator_metrics", parts.groups.load_times_ms)
-    yield from load_times("server_transaction_coordinator_metrics", parts.transactions.load_times_ms)
-    events = parts.counts.events
+    yield from load_times("server_group_coordinator_metrics", components.groups.load_times_ms)
+    yield from load_times("server_transaction_coordinator_metrics", components.transactions.load_times_ms)
+    events = components.counts.events
     counts = {
-        "offset_commit": parts.groups.committed_offsets,
+        "offset_commit": components.groups.committed_offsets,
         "offset_expiration": events.expired_offsets,
         "group_completed_rebalance": events.counts["group-stable"],
         "consumer_group_rebalance": events.counts["group-assigned"],
@@ -70,7 +70,7 @@ def group_page(parts: Components, now_ms: int) -> Bits:
         "consumer_group_rebalance": "New assignments of consumer groups",
         "share_group_rebalance": "New assignments of share groups",
     }
-    recently = parts.counts.recently.growth("groups", counts, started_ms=parts.counts.started_ms, now_ms=now_ms)
+    recently = components.counts.recently.growth("groups", counts, started_ms=components.counts.started_ms, now_ms=now_ms)
     for name, count in counts.items():
         yield from gauge(f"server_group_coordinator_metrics_{name}_rate", f"{texts[name]}, a second, lately.", recently.per_second(name))
         yield from gauge(f"server_group_coordinator_metrics_{name}_count", f"{texts[name]} since the start.", count)

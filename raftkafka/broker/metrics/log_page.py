@@ -6,20 +6,20 @@ from raftkafka.broker.components import Components
 from raftkafka.broker.metrics.text import Bits, gauge, histogram
 
 
-def log_page(parts: Components, now_ms: int) -> Bits:
+def log_page(components: Components, now_ms: int) -> Bits:
     """What the logs have to do with their disks."""
-    failed = sum(directory.offline_reason is not None for directory in parts.logs.placement.directories)
+    failed = sum(directory.offline_reason is not None for directory in components.logs.placement.directories)
     yield from gauge("log_logmanager_offlinelogdirectorycount", "Log directories that have failed.", failed)
-    counts = parts.counts
+    counts = components.counts
     recent = counts.recently.growth("flushes", counts.flushes, started_ms=counts.started_ms, now_ms=now_ms).counts
     text = "Time in ms until the disk had what it was asked to keep, lately."
     yield from histogram("log_logflushstats_logflushrateandtimems", text, {"": recent} if recent else {}, {"": counts.flushes.total()})
-    yield from _cleaner(parts)
+    yield from _cleaner(components)
 
 
-def _cleaner(parts: Components) -> Bits:
+def _cleaner(components: Components) -> Bits:
     """What the last round has done; 0 before the first one, as in Apache Kafka."""
-    last = parts.counts.events.last_cleaning
+    last = components.counts.events.last_cleaning
     done = last.fields if last is not None else {"bytes_before": 1, "bytes_after": 0, "took_ms": 0, "memory_percent": 0}
     prefix = "log_logcleaner"
     percent = 100 * done["bytes_after"] / max(1, done["bytes_before"])
@@ -28,4 +28,4 @@ def _cleaner(parts: Components) -> Bits:
     text = "How much of log.cleaner.dedupe.buffer.size it used."
     yield from gauge(f"{prefix}_max_buffer_utilization_percent", text, done["memory_percent"])
     text = "Logs that could not be cleaned, and wait to be tried again."
-    yield from gauge("log_logcleanermanager_uncleanable_partitions_count", text, parts.logs.cleaner.failing_count)
+    yield from gauge("log_logcleanermanager_uncleanable_partitions_count", text, components.logs.cleaner.failing_count)

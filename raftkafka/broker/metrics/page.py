@@ -33,26 +33,26 @@ BROKER_STATES = {
 TIMES = f"kafka_{REQUEST_METRICS}_"
 
 
-def metrics_page(parts: Components, wanted: Collection[str] = ()) -> Bits:
+def metrics_page(components: Components, wanted: Collection[str] = ()) -> Bits:
     """The page in bits; some are empty, where the node has only looked at something. Who wants nothing but times of requests, as a console
     does every other second, costs the node no more than these."""
-    now_ms = parts.services.clock()
+    now_ms = components.services.clock()
     if wanted and all(name.startswith(TIMES) for name in wanted):
-        if parts.lifecycle is not None:
-            yield from request_times_page(parts, now_ms, wanted)
+        if components.lifecycle is not None:
+            yield from request_times_page(components, now_ms, wanted)
         return
-    yield from quorum_page(parts, now_ms)
-    yield from thread_page(parts, now_ms)
-    if parts.controller is not None:
-        yield from controller_page(parts, now_ms)
-    if parts.lifecycle is not None:
-        yield from _broker(parts, now_ms)
-        yield from replica_page(parts, now_ms)
-        yield from log_page(parts, now_ms)
-        yield from request_times_page(parts, now_ms)
-        yield from request_page(parts)
-        yield from group_page(parts, now_ms)
-        yield from share_page(parts, now_ms)
+    yield from quorum_page(components, now_ms)
+    yield from thread_page(components, now_ms)
+    if components.controller is not None:
+        yield from controller_page(components, now_ms)
+    if components.lifecycle is not None:
+        yield from _broker(components, now_ms)
+        yield from replica_page(components, now_ms)
+        yield from log_page(components, now_ms)
+        yield from request_times_page(components, now_ms)
+        yield from request_page(components)
+        yield from group_page(components, now_ms)
+        yield from share_page(components, now_ms)
         yield from _never_here()
 
 
@@ -64,11 +64,11 @@ def _never_here() -> Bits:
         yield from counter(f"server_brokertopicmetrics_{api}messageconversions", "Always 0: records have one format.", [("", 0)])
 
 
-def _broker(parts: Components, now_ms: int) -> Bits:
-    assert parts.lifecycle is not None
-    yield from gauge("server_kafkaserver_brokerstate", "3 is running.", BROKER_STATES[parts.lifecycle.state])
-    prefix, age_ms = "server_broker_metadata_metrics_last_applied_record", age_of_metadata_ms(parts, now_ms)
-    yield from gauge(f"{prefix}_offset", "The last metadata that the broker acts on.", parts.services.applied_offset)
+def _broker(components: Components, now_ms: int) -> Bits:
+    assert components.lifecycle is not None
+    yield from gauge("server_kafkaserver_brokerstate", "3 is running.", BROKER_STATES[components.lifecycle.state])
+    prefix, age_ms = "server_broker_metadata_metrics_last_applied_record", age_of_metadata_ms(components, now_ms)
+    yield from gauge(f"{prefix}_offset", "The last metadata that the broker acts on.", components.services.applied_offset)
     yield from gauge(f"{prefix}_lag_ms", "How old its knowledge is.", age_ms)
-    wall_ms = now_ms + parts.group_log.wall_offset_ms
+    wall_ms = now_ms + components.group_log.wall_offset_ms
     yield from gauge(f"{prefix}_timestamp", "Up to when it knows the metadata, in ms since 1970.", wall_ms - age_ms)

@@ -23,26 +23,26 @@ RAFT_PREFIXES = ("server_raft_metrics", "server_raftmetrics")
 """The name that the JMX exporter's examples give, and the one of Strimzi's dashboard."""
 
 
-def quorum_page(parts: Components, now_ms: int) -> Bits:
+def quorum_page(components: Components, now_ms: int) -> Bits:
     """What each node knows of the quorum."""
     for prefix in RAFT_PREFIXES:
-        yield from _raft(parts, now_ms, prefix)
-    state, events = parts.raft.state, parts.counts.events
-    image = parts.services.image
+        yield from _raft(components, now_ms, prefix)
+    state, events = components.raft.state, components.counts.events
+    image = components.services.image
     prefix = "server_metadataloader"
     yield from gauge(f"{prefix}_currentmetadataversion", "The feature level metadata.version.", image.features.get("metadata.version", 0))
     yield from gauge(f"{prefix}_currentcontrollerid", "The active controller; -1 when none is known.", _id(state.leader_id))
-    loaded = events.counts["snapshot-installed"] + parts.counts.started_from_snapshot
+    loaded = events.counts["snapshot-installed"] + components.counts.started_from_snapshot
     yield from gauge(f"{prefix}_handleloadsnapshotcount", "How often the metadata was loaded from a snapshot.", loaded)
     size_bytes = len(state.snapshot.data) if state.snapshot is not None else 0
     yield from gauge("server_snapshotemitter_latestsnapshotgeneratedbytes", "The size of the newest snapshot of the metadata.", size_bytes)
-    since_ms = parts.counts.started_ms if events.snapshot_ms is None else events.snapshot_ms
+    since_ms = components.counts.started_ms if events.snapshot_ms is None else events.snapshot_ms
     text = "How long ago this node wrote a snapshot, or has started."
     yield from gauge("server_snapshotemitter_latestsnapshotgeneratedagems", text, now_ms - since_ms)
 
 
-def _raft(parts: Components, now_ms: int, prefix: str) -> Bits:
-    state = parts.raft.state
+def _raft(components: Components, now_ms: int, prefix: str) -> Bits:
+    state = components.raft.state
     name, label = ("current_state_info", "state") if prefix == RAFT_PREFIXES[0] else ("current_state", "current_state")
     yield from family(f"kafka_{prefix}_{name}", "gauge", "The node's role in the quorum.", [(f'{{{label}="{role_name(state)}"}}', 1)])
     yield from gauge(f"{prefix}_current_leader", "The active controller; -1 when none is known.", _id(state.leader_id))
@@ -54,16 +54,20 @@ def _raft(parts: Components, now_ms: int, prefix: str) -> Bits:
     yield from gauge(f"{prefix}_number_of_voters", "Controllers that vote.", len(state.voters))
     observers = sum(not replica.is_voter for replica in state.role.replicas.values()) if isinstance(state.role, Leader) else 0
     yield from gauge(f"{prefix}_number_of_observers", "Nodes that follow without a vote, on the leader.", observers)
-    commits = parts.counts.commits
+    commits = components.counts.commits
     for name, text, counts in (
         ("commit_latency", "Time in ms from writing metadata to its commit, on the leader, lately", commits.counts),
-        ("election_latency", "Time in ms without a leader in elections that the node took part in, lately", parts.counts.events.elections),
+        (
+            "election_latency",
+            "Time in ms without a leader in elections that the node took part in, lately",
+            components.counts.events.elections,
+        ),
     ):
-        times = _growth(parts, f"{prefix}{name}", counts, now_ms).counts
+        times = _growth(components, f"{prefix}{name}", counts, now_ms).counts
         average = sum(ms * count for ms, count in times.items()) / sum(times.values()) if times else float("nan")
         yield from gauge(f"{prefix}_{name}_avg", f"{text}: on average.", average)
         yield from gauge(f"{prefix}_{name}_max", f"{text}: the longest.", max(times, default=float("nan")))
-    entries = _growth(parts, f"{prefix}entries", {"led": commits.led_count, "followed": commits.followed_count}, now_ms)
+    entries = _growth(components, f"{prefix}entries", {"led": commits.led_count, "followed": commits.followed_count}, now_ms)
     yield from gauge(
         f"{prefix}_append_records_rate", "Entries of metadata a second that were committed under this leader.", entries.per_second("led")
     )
@@ -72,17 +76,17 @@ def _raft(parts: Components, now_ms: int, prefix: str) -> Bits:
     )
 
 
-def _growth(parts: Components, name: str, counts: Mapping[Key, int], now_ms: int) -> Grown[Key]:
-    return parts.counts.recently.growth(name, counts, started_ms=parts.counts.started_ms, now_ms=now_ms)
+def _growth(components: Components, name: str, counts: Mapping[Key, int], now_ms: int) -> Grown[Key]:
+    return components.counts.recently.growth(name, counts, started_ms=components.counts.started_ms, now_ms=now_ms)
 
 
 def _id(node_id: int | None) -> int:
     return -1 if node_id is None else node_id
 
 
-def age_of_metadata_ms(parts: Components, now_ms: int) -> int:
+def age_of_metadata_ms(components: Components, now_ms: int) -> int:
     """How long ago this node last heard the active controller; 0 on that one."""
-    role, counts = parts.raft.state.role, parts.counts
+    role, counts = components.raft.state.role, components.counts
     if isinstance(role, Leader):
         return 0
     if isinstance(role, Follower):
@@ -91,10 +95,10 @@ def age_of_metadata_ms(parts: Components, now_ms: int) -> int:
     return now_ms - (counts.started_ms if lost_ms is None else lost_ms)
 
 
-def controller_page(parts: Components, now_ms: int) -> Bits:
+def controller_page(components: Components, now_ms: int) -> Bits:
     """What a controller knows of the cluster, and what it has done itself."""
-    assert parts.controller is not None
-    image, prefix, events = parts.services.image, "controller_kafkacontroller", parts.counts.events
+    assert components.controller is not None
+    image, prefix, events = components.services.image, "controller_kafkacontroller", components.counts.events
     offline = away = total = 0
     registrations = image.topics.partitions()
     while some := list(islice(registrations, REGISTRATIONS_PER_BIT)):
@@ -103,7 +107,7 @@ def controller_page(parts: Components, now_ms: int) -> Bits:
         away += sum(each.leader != each.replicas[0] for _, each in some)
         yield ""
     brokers = image.brokers.values()
-    yield from gauge(f"{prefix}_activecontrollercount", "1 on the active controller.", int(parts.controller.active))
+    yield from gauge(f"{prefix}_activecontrollercount", "1 on the active controller.", int(components.controller.active))
     yield from gauge(f"{prefix}_activebrokercount", "Brokers that are not fenced.", sum(not each.fenced for each in brokers))
     yield from gauge(f"{prefix}_fencedbrokercount", "Registered brokers that are fenced.", sum(each.fenced for each in brokers))
     stopping = sum(each.in_controlled_shutdown and not each.fenced for each in brokers)
@@ -113,9 +117,9 @@ def controller_page(parts: Components, now_ms: int) -> Bits:
     yield from gauge(f"{prefix}_offlinepartitionscount", "Partitions without a leader.", offline)
     yield from gauge(f"{prefix}_preferredreplicaimbalancecount", "Partitions that another than their first replica leads.", away)
     yield from gauge(f"{prefix}_lastappliedrecordoffset", "The last metadata that this controller knows.", image.offset)
-    committed = parts.raft.state.high_watermark - 1
+    committed = components.raft.state.high_watermark - 1
     yield from gauge(f"{prefix}_lastcommittedrecordoffset", "The last metadata that is committed.", committed)
-    age_ms = age_of_metadata_ms(parts, now_ms)
+    age_ms = age_of_metadata_ms(components, now_ms)
     yield from gauge(f"{prefix}_lastappliedrecordlagms", "How old its knowledge is; 0 on the active controller.", age_ms)
     yield from gauge(
         f"{prefix}_newactivecontrollerscount", "How often this node has learnt of another active controller.", events.new_controllers
@@ -125,15 +129,15 @@ def controller_page(parts: Components, now_ms: int) -> Bits:
     )
     text = "How often it has failed at a request or at balancing for a reason that nobody foresaw."
     yield from gauge(f"{prefix}_metadataerrorcount", text, events.controller_failures)
-    elections, prefix = parts.controller.elections, "controller_controllerstats"
+    elections, prefix = components.controller.elections, "controller_controllerstats"
     yield from counter(
         f"{prefix}_uncleanleaderelections", "Leaders that it elected out of sync: records may be lost.", [("", elections.unclean)]
     )
     text = "Leaders that it elected from the eligible replicas."
     yield from counter(f"{prefix}_electionfromeligibleleaderreplicas", text, [("", elections.from_eligible)])
     for name, text, times in (
-        ("eventqueuetimems", "Time in ms from reading a request to beginning with it, lately.", parts.counts.waits_for_controller),
-        ("eventqueueprocessingtimems", "Time in ms that the controller took to decide a request, lately.", parts.counts.decisions),
+        ("eventqueuetimems", "Time in ms from reading a request to beginning with it, lately.", components.counts.waits_for_controller),
+        ("eventqueueprocessingtimems", "Time in ms that the controller took to decide a request, lately.", components.counts.decisions),
     ):
-        recent = parts.counts.recently.growth(name, times, started_ms=parts.counts.started_ms, now_ms=now_ms).counts
+        recent = components.counts.recently.growth(name, times, started_ms=components.counts.started_ms, now_ms=now_ms).counts
         yield from histogram(f"controller_controllereventmanager_{name}", text, {"": recent}, {"": times.total()})

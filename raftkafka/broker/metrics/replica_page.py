@@ -76,35 +76,35 @@ FLAWS = (
 )
 
 
-def replica_page(parts: Components, now_ms: int) -> Bits:
+def replica_page(components: Components, now_ms: int) -> Bits:
     """All replicas, each looked at once."""
     rows: list[ReplicaRow] = []
-    hosted = iter(list(parts.replicas.hosted.values()))
-    late_before_ms = now_ms + parts.group_log.wall_offset_ms - _max_transaction_ms(parts) - LATE_AFTER_MS
-    while some := [_row(parts, partition, late_before_ms) for partition in islice(hosted, PARTITIONS_PER_BIT)]:
+    hosted = iter(list(components.replicas.hosted.values()))
+    late_before_ms = now_ms + components.group_log.wall_offset_ms - _max_transaction_ms(components) - LATE_AFTER_MS
+    while some := [_row(components, partition, late_before_ms) for partition in islice(hosted, PARTITIONS_PER_BIT)]:
         rows += some
         yield ""
     for name, text, value in REPLICA_SUMS:
         yield from gauge(f"server_replicamanager_{name}", text, sum(map(value, rows)))
-    counts = parts.replica_counts
+    counts = components.replica_counts
     prefix = "server_replicamanager"
     yield from counter(f"{prefix}_isrshrinks", "How often a led partition lost an in-sync replica.", [("", counts.isr_shrinks)])
     yield from counter(f"{prefix}_isrexpands", "How often one came back.", [("", counts.isr_expands)])
-    refused = parts.counts.events.counts["isr-refused"]
+    refused = components.counts.events.counts["isr-refused"]
     yield from counter(f"{prefix}_failedisrupdates", "How often the controller refused a change of an ISR.", [("", refused)])
     for name, text, value in PARTITION_GAUGES:
         yield from gauges(name, text, ((row.labels, int(value(row))) for row in rows))
-    yield from _fetchers(parts, rows, now_ms)
-    yield from _traffic(parts)
+    yield from _fetchers(components, rows, now_ms)
+    yield from _traffic(components)
 
 
-def _max_transaction_ms(parts: Components) -> int:
-    return int(parts.services.config.static.get("transaction.max.timeout.ms", MAX_TRANSACTION_MS))
+def _max_transaction_ms(components: Components) -> int:
+    return int(components.services.config.static.get("transaction.max.timeout.ms", MAX_TRANSACTION_MS))
 
 
-def _row(parts: Components, partition: Partition, late_before_ms: int) -> ReplicaRow:
+def _row(components: Components, partition: Partition, late_before_ms: int) -> ReplicaRow:
     log, leader = partition.log, partition.leader
-    registration = parts.services.image.partition(partition.key) if leader is not None else None
+    registration = components.services.image.partition(partition.key) if leader is not None else None
     in_sync = len(leader.isr) if leader is not None else 0
     adding = len(registration.adding_replicas) if registration is not None else 0
     replicas = len(leader.followers) + 1 if leader is not None else 0
@@ -131,12 +131,12 @@ def _row(parts: Components, partition: Partition, late_before_ms: int) -> Replic
     )
 
 
-def _fetchers(parts: Components, rows: list[ReplicaRow], now_ms: int) -> Bits:
+def _fetchers(components: Components, rows: list[ReplicaRow], now_ms: int) -> Bits:
     """The labels are those of Apache Kafka's fetcher threads; here is one fetcher for each leader, in the node's one thread."""
-    fetchers, prefix, label = parts.replicas.fetchers(), "server_replicafetchermanager", '{clientId="Replica"}'
+    fetchers, prefix, label = components.replicas.fetchers(), "server_replicafetchermanager", '{clientId="Replica"}'
     followed = [row for row in rows if not row.leads and row.leader_id >= 0]
     sent = {str(fetcher.leader_id): fetcher.request_count for fetcher in fetchers}
-    recently = parts.counts.recently.growth("fetchers", sent, started_ms=parts.counts.started_ms, now_ms=now_ms)
+    recently = components.counts.recently.growth("fetchers", sent, started_ms=components.counts.started_ms, now_ms=now_ms)
     lag = max((row.lag for row in followed), default=0)
     yield from gauge(f"{prefix}_maxlag", "How far the replica is behind that is furthest behind, in records.", lag, label)
     rate = min(map(recently.per_second, sent), default=0.0)
@@ -152,8 +152,8 @@ def _lags(followed: list[ReplicaRow]) -> Iterator[Sample]:
         yield f'{{clientId="ReplicaFetcherThread-0-{row.leader_id}",{row.labels[1:]}', row.lag
 
 
-def _traffic(parts: Components) -> Bits:
-    of_all, topics = parts.replica_counts.traffic()
+def _traffic(components: Components) -> Bits:
+    of_all, topics = components.replica_counts.traffic()
     counts = [("", of_all), *((f'{{topic="{name}"}}', of_topic) for name, of_topic in topics.items())]
     prefix = "server_brokertopicmetrics"
     for name, text, field in (
@@ -166,7 +166,7 @@ def _traffic(parts: Components) -> Bits:
         ("failedfetchrequests", "Fetches that failed, other than for a leader that has moved.", "failed_fetch_requests"),
     ):
         yield from counter(f"{prefix}_{name}", text, [(labels, getattr(each, field)) for labels, each in counts])
-    meter = parts.replicas.traffic
+    meter = components.replicas.traffic
     for name, text, value in (
         ("bytesrejected", "Bytes of batches that were too large.", meter.rejected_bytes),
         ("replicationbytesin", "Bytes fetched from leaders.", meter.replicated_in_bytes),

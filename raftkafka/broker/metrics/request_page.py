@@ -21,10 +21,10 @@ Values = dict[int, Counter[int]]
 """How often each value was there, by API key."""
 
 
-def request_page(parts: Components) -> Bits:
+def request_page(components: Components) -> Bits:
     """What waits, and who is connected."""
-    yield from _waiting(parts)
-    yield from _connections(parts)
+    yield from _waiting(components)
+    yield from _connections(components)
 
 
 def names_of(api_key: int) -> tuple[str, ...]:
@@ -34,9 +34,9 @@ def names_of(api_key: int) -> tuple[str, ...]:
     return ("Fetch", "FetchConsumer") if api_key == FETCH_KEY else (APIS[api_key].name,)
 
 
-def _received(parts: Components) -> Iterator[Sample]:
+def _received(components: Components) -> Iterator[Sample]:
     counts: Counter[tuple[int, int]] = Counter()
-    for (api_key, version, _), count in _split(parts).items():
+    for (api_key, version, _), count in _split(components).items():
         counts[api_key, version] += count
     samples: Counter[str] = Counter()
     for (api_key, version), count in counts.items():
@@ -47,9 +47,9 @@ def _received(parts: Components) -> Iterator[Sample]:
     yield from sorted(samples.items())
 
 
-def _split(parts: Components) -> Counter[Counted]:
+def _split(components: Components) -> Counter[Counted]:
     """All requests that have come, those of followers under a key of their own."""
-    requests = parts.services.requests
+    requests = components.services.requests
     counts = Counter(requests.received)
     for (api_key, version, size_bytes), count in requests.received_of_followers.items():
         counts[api_key, version, size_bytes] -= count
@@ -57,8 +57,8 @@ def _split(parts: Components) -> Counter[Counted]:
     return counts
 
 
-def _errors(parts: Components) -> Iterator[Sample]:
-    requests = parts.services.requests
+def _errors(components: Components) -> Iterator[Sample]:
+    requests = components.services.requests
     samples: Counter[str] = Counter()
     for (api_key, _, _), count in requests.answered.items():
         for name in names_of(api_key):
@@ -72,17 +72,17 @@ def _errors(parts: Components) -> Iterator[Sample]:
     return ((labels, max(0, count)) for labels, count in sorted(samples.items()))
 
 
-def request_times_page(parts: Components, now_ms: int, wanted: Collection[str] = ()) -> Bits:
+def request_times_page(components: Components, now_ms: int, wanted: Collection[str] = ()) -> Bits:
     """What clients and followers ask this broker, and how long it takes. Of `wanted` metrics, only what they need is worked out."""
 
     def is_wanted(name: str) -> bool:
         return not wanted or any(f"kafka_{PREFIX}_{name}{ending}" in wanted for ending in ("", "_total", "_count"))
 
     if is_wanted("requests"):
-        yield from counter(f"{PREFIX}_requests", "Requests, by API and version.", _received(parts))
+        yield from counter(f"{PREFIX}_requests", "Requests, by API and version.", _received(components))
     if is_wanted("errors"):
-        yield from counter(f"{PREFIX}_errors", "Error codes in answers; NONE: answers without one.", _errors(parts))
-    requests, recently, started_ms = parts.services.requests, parts.counts.recently, parts.counts.started_ms
+        yield from counter(f"{PREFIX}_errors", "Error codes in answers; NONE: answers without one.", _errors(components))
+    requests, recently, started_ms = components.services.requests, components.counts.recently, components.counts.started_ms
 
     def lately(name: str, counts: Mapping[Counted, int]) -> Mapping[Counted, int]:
         return recently.growth(name, counts, started_ms=started_ms, now_ms=now_ms).counts
@@ -105,7 +105,7 @@ def request_times_page(parts: Components, now_ms: int, wanted: Collection[str] =
         if is_wanted(name):
             yield from _histogram(name, text, _with_zeros(lately(name, counts), answered), totals)
     if is_wanted("requestbytes"):
-        received = _split(parts)
+        received = _split(components)
         yield ""
         sizes = _by_api(lately("received", received), lambda _, size_bytes: size_bytes)
         yield from _histogram("requestbytes", "Size of requests in bytes, lately.", sizes, _totals(received))
@@ -148,8 +148,8 @@ def _histogram(name: str, text: str, recent: Values, ever: Mapping[int, int]) ->
     return histogram(f"{PREFIX}_{name}", text, by_name, totals)
 
 
-def _waiting(parts: Components) -> Bits:
-    waiting = parts.replicas.waiting_requests()
+def _waiting(components: Components) -> Bits:
+    waiting = components.replicas.waiting_requests()
     prefix = "server_delayedoperationpurgatory"
     labels = {name: f'{{delayedOperation="{name}"}}' for name in waiting}
     text = "Requests that wait for data or replicas."
@@ -157,15 +157,15 @@ def _waiting(parts: Components) -> Bits:
     text = "Partitions that they wait for, each as often as it is waited for."
     yield from gauges(f"{prefix}_purgatorysize", text, [(labels[name], count) for name, (_, count) in waiting.items()])
     text = "Requests that wait until those before them on their connection are done."
-    yield from gauge("network_requestchannel_requestqueuesize", text, parts.router.order.waiting_count)
-    sessions, prefix = parts.replicas.fetch_sessions, "server_fetchsessioncache"
+    yield from gauge("network_requestchannel_requestqueuesize", text, components.router.order.waiting_count)
+    sessions, prefix = components.replicas.fetch_sessions, "server_fetchsessioncache"
     yield from gauge(f"{prefix}_numincrementalfetchsessions", "Fetch sessions.", len(sessions))
     yield from gauge(f"{prefix}_numincrementalfetchpartitionscached", "Partitions in them.", sessions.partition_count)
     yield from counter(f"{prefix}_incrementalfetchsessionevictions", "Sessions that gave way to others.", [("", sessions.evicted_count)])
 
 
-def _connections(parts: Components) -> Bits:
-    counts, prefix = parts.counts, "server_socket_server_metrics"
+def _connections(components: Components) -> Bits:
+    counts, prefix = components.counts, "server_socket_server_metrics"
     labels = {listener: f'{{listener="{listener}",networkProcessor="0"}}' for listener in counts.opened_connections}
     is_open = [(labels[listener], counts.open_connections[listener]) for listener in labels]
     yield from gauges(f"{prefix}_connection_count", "Open connections, by listener.", is_open)

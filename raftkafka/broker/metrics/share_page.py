@@ -18,11 +18,11 @@ SAID = ((1, "Accept"), (2, "Release"), (3, "Reject"), (4, "Renew"))
 """What members say of a record, as Kafka's metrics name it."""
 
 
-def share_page(parts: Components, now_ms: int) -> Bits:
+def share_page(components: Components, now_ms: int) -> Bits:
     """As far as this broker has members, or coordinates states; zeros where nobody has needed that yet."""
-    leader, coordinator = parts.services.share.in_use
+    leader, coordinator = components.services.share.in_use
     counts = ShareCounts() if leader is None else leader.counts
-    topics = parts.services.image.topics.by_id
+    topics = components.services.image.topics.by_id
     for name, text, of in (
         ("sharefetchrequests", "Answers to share fetches with records, or an error, of a partition", counts.fetches),
         ("shareacknowledgementrequests", "Requests that say something of records of a partition", counts.acknowledgements),
@@ -36,7 +36,7 @@ def share_page(parts: Components, now_ms: int) -> Bits:
     text = "Time in ms until members can read from a partition that this broker begins to lead for their group."
     yield from histogram("server_sharegroupmetrics_partitionloadtimems", text, {"": loaded}, {"": loaded.total()})
     led = [] if leader is None else [each for each in leader.led_partitions() if each.is_ready]
-    labels = list(_labels(led, parts))
+    labels = list(_labels(led, components))
     for name, text, value in LED_GAUGES:
         yield from gauges(f"server_sharepartitionmetrics_{name}", text, zip(labels, map(value, led), strict=True))
     expired = zip(labels, (each.expired_records for each in led), strict=True)
@@ -46,7 +46,7 @@ def share_page(parts: Components, now_ms: int) -> Bits:
     partitions = 0 if sessions is None else sessions.partition_count
     yield from gauge(f"{prefix}_sharepartitionscount", "Partitions that they read, for each of them.", partitions)
     yield from counter(f"{prefix}_sharesessionevictions", "Those whose connection has ended.", [("", counts.closed_sessions)])
-    yield from _coordinator(parts, {} if coordinator is None else coordinator.write_times_ms, now_ms)
+    yield from _coordinator(components, {} if coordinator is None else coordinator.write_times_ms, now_ms)
     yield from load_times("server_share_coordinator_metrics", {} if coordinator is None else coordinator.load_times_ms)
 
 
@@ -69,18 +69,18 @@ def _by_topic(counts: Mapping[tuple[TopicId, int], int], topics: Mapping[TopicId
     return [("", sum(counts.values())), *((f'{{topic="{name}"}}', count) for name, count in by_name.items())]
 
 
-def _labels(led: Iterable[LedPartition], parts: Components) -> Iterator[str]:
+def _labels(led: Iterable[LedPartition], components: Components) -> Iterator[str]:
     for each in led:
         key = each.key.partition
-        partition = parts.replicas.partition(key)
+        partition = components.replicas.partition(key)
         topic = "" if partition is None else partition.topic
         yield f'{{group="{escaped(each.key.group_id)}",topic="{topic}",partition="{key.partition}"}}'
 
 
-def _coordinator(parts: Components, times_ms: Mapping[int, int], now_ms: int) -> Bits:
+def _coordinator(components: Components, times_ms: Mapping[int, int], now_ms: int) -> Bits:
     """What was written of share-partitions that this broker coordinates."""
     prefix = "server_share_coordinator_metrics"
-    recently = parts.counts.recently.growth("share states", times_ms, started_ms=parts.counts.started_ms, now_ms=now_ms)
+    recently = components.counts.recently.growth("share states", times_ms, started_ms=components.counts.started_ms, now_ms=now_ms)
     count = sum(recently.counts.values())
     rate = 1000 * count / recently.span_ms if recently.span_ms else 0.0
     yield from gauge(f"{prefix}_write_rate", "States of share-partitions written, a second, lately.", rate)

@@ -17,16 +17,16 @@ OF_BROKERS = (
 """The rules of the JMX exporter's examples and of Strimzi differ in how they write the first one."""
 
 
-def thread_page(parts: Components, now_ms: int) -> Bits:
+def thread_page(components: Components, now_ms: int) -> Bits:
     """Nothing where no time is measured (in virtual time)."""
-    timer = parts.services.request_timer
+    timer = components.services.request_timer
     if timer is None:
         return
-    busy = parts.counts.recently.growth("thread", {"": timer()}, started_ms=parts.counts.started_ms, now_ms=now_ms)
+    busy = components.counts.recently.growth("thread", {"": timer()}, started_ms=components.counts.started_ms, now_ms=now_ms)
     idle = min(1.0, max(0.0, 1 - busy.counts.get("", 0) / NS_PER_MS / max(1, busy.span_ms)))
     for name in (
         *OF_EVERY_NODE,
-        *(OF_CONTROLLERS if parts.controller is not None else ()),
-        *(OF_BROKERS if parts.lifecycle is not None else ()),
+        *(OF_CONTROLLERS if components.controller is not None else ()),
+        *(OF_BROKERS if components.lifecycle is not None else ()),
     ):
         yield from gauge(name, "The share of time in which the node's thread had nothing to do, lately: 1 is idle.", round(idle, 4))

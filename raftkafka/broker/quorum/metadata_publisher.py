@@ -44,12 +44,12 @@ MetadataEffect = effects.Committed | effects.SnapshotLoaded | effects.Leadership
 class MetadataFlow:
     """Gathers what the Raft node reports (`take`) and applies it (`process_pending`)."""
 
-    def __init__(self, parts: Components, transactions: TransactionFlow) -> None:
+    def __init__(self, components: Components, transactions: TransactionFlow) -> None:
         self._transactions = transactions
         self.serving = False
         """Whether clients may be answered: since the image has first held this broker's own registration, unfenced."""
-        self._components = parts
-        self._settings = DynamicSettings(parts)
+        self._components = components
+        self._settings = DynamicSettings(components)
         self._entries: list[Entry] = []
         self._snapshot: bytes | None = None
         """One that replaces everything; the entries come after it."""
@@ -200,24 +200,24 @@ class MetadataFlow:
         self._bringing[added] = None
 
     def _publish_to_broker(self, image: MetadataImage, delta: MetadataDelta, now_ms: int) -> None:
-        parts = self._components
+        components = self._components
         for log, name in (
-            (parts.group_log, OFFSETS_TOPIC),
-            (parts.transaction_log, TRANSACTIONS_TOPIC),
-            (parts.services.share.log, SHARE_STATE_TOPIC),
+            (components.group_log, OFFSETS_TOPIC),
+            (components.transaction_log, TRANSACTIONS_TOPIC),
+            (components.services.share.log, SHARE_STATE_TOPIC),
         ):
             topic = image.topics.by_name.get(name)
             log.topic_id = topic.topic_id if topic is not None else None
-        parts.replicas.apply_metadata(image, delta, now_ms)
+        components.replicas.apply_metadata(image, delta, now_ms)
         self._look_at_directories(delta.changed_partitions)
-        if not parts.replicas.has_applied_all:
+        if not components.replicas.has_applied_all:
             self._applied_late.update(delta.changed_partitions)
         self._settings.apply(image, delta)
         self._transactions.metadata_changed(delta)
         if delta.removed_topics:
             removed = {topic.name: topic.topic_id for topic in delta.removed_topics.values()}
-            parts.groups.topics_deleted(removed, now_ms=now_ms, wall_ms=now_ms + parts.group_log.wall_offset_ms)
-            parts.services.share.topics_deleted(removed.values())
+            components.groups.topics_deleted(removed, now_ms=now_ms, wall_ms=now_ms + components.group_log.wall_offset_ms)
+            components.services.share.topics_deleted(removed.values())
 
     def _look_at_directories(self, keys: Mapping[PartitionKey, None]) -> None:
         if self._components.directories is not None and keys:

@@ -32,10 +32,10 @@ class Coordinator(Protocol):
 class ReplicaFlow:
     """Carries out what the replica manager asks for, and brings it what came back."""
 
-    def __init__(self, parts: Components, *, emit: Callable[[NodeEffect], None]) -> None:
-        self._components = parts
+    def __init__(self, components: Components, *, emit: Callable[[NodeEffect], None]) -> None:
+        self._components = components
         self._emit = emit
-        self._links = FetchLinks(node_id=parts.services.node_id, emit=emit)
+        self._links = FetchLinks(node_id=components.services.node_id, emit=emit)
         self._now_ms = 0
 
     def link_opened(self, link_id: LinkId, now_ms: int) -> None:

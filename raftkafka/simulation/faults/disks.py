@@ -212,7 +212,7 @@ def _repair(world: World, name: str) -> None:
         # Offline logs are not visible on a node that is down or shutting down, so check again later.
         world.heap.after(REPAIR_AFTER_MS * US_PER_MS, lambda: _repair(world, name))
         return
-    damaged = [log.directory for log in node.parts.logs if log.offline_reason is not None]
+    damaged = [log.directory for log in node.components.logs if log.offline_reason is not None]
     if damaged:
         world.trace.line(name, f"is repaired: {', '.join(damaged)} is emptied")
         machine.kill()

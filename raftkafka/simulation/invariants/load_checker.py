@@ -28,28 +28,28 @@ State = GroupState | TransactionStates | ShareStates
 class LoadChecker:
     """Checks the coordinators of one process."""
 
-    def __init__(self, parts: Components, disk: SimDisk) -> None:
-        self._components = parts
+    def __init__(self, components: Components, disk: SimDisk) -> None:
+        self._components = components
         self._disk = disk
         self._load_count = 0
         self._checked: dict[PartitionKey, State] = {}
 
     def look(self) -> None:
         """Checks the shards that have become active since the last call; raises `Violation`."""
-        parts = self._components
-        _, shares = parts.services.share.in_use
-        load_count = sum(parts.groups.load_times_ms.values()) + sum(parts.transactions.load_times_ms.values())
+        components = self._components
+        _, shares = components.services.share.in_use
+        load_count = sum(components.groups.load_times_ms.values()) + sum(components.transactions.load_times_ms.values())
         load_count += 0 if shares is None else sum(shares.load_times_ms.values())
         if load_count == self._load_count:
             return
         self._load_count = load_count
-        for partition in self._led(parts.group_log):
-            if table := parts.groups.active_table(partition.key.partition, partition.leader_epoch):
+        for partition in self._led(components.group_log):
+            if table := components.groups.active_table(partition.key.partition, partition.leader_epoch):
                 self._check(partition, table.state)
-        for partition in self._led(parts.transaction_log):
-            if shard := parts.transactions.active_shard(partition.key.partition, partition.leader_epoch):
+        for partition in self._led(components.transaction_log):
+            if shard := components.transactions.active_shard(partition.key.partition, partition.leader_epoch):
                 self._check(partition, shard.state)
-        for partition in self._led(parts.services.share.log):
+        for partition in self._led(components.services.share.log):
             if shares is not None and (share_shard := shares.active_shard(partition.key.partition, partition.leader_epoch)):
                 self._check(partition, share_shard.state)
 

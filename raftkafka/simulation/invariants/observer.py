@@ -107,28 +107,28 @@ class Invariants:
 
     def _begin(self, machine: Machine, process: SimProcess, node: BrokerNode) -> _Seen:
         """Creates the checkers for a newly started process."""
-        memory, parts = self.memory, node.parts
-        node_id = parts.services.node_id
+        memory, components = self.memory, node.components
+        node_id = components.services.node_id
         if self._metadata is None:
             config = node.config
             settings = ControllerSettings(min_insync_replicas=config.min_insync_replicas)
             self._metadata = MetadataEye(memory, settings)
         memory.processes[node_id] = ProcessMemory(
             node_id,
-            incarnation_id=parts.links.incarnation_id,
+            incarnation_id=components.links.incarnation_id,
             owes=self._owed(machine, process, node_id),
-            must_retract_clean_shutdown=lambda: parts.lifecycle is not None and parts.lifecycle.must_retract_clean_shutdown,
+            must_retract_clean_shutdown=lambda: components.lifecycle is not None and components.lifecycle.must_retract_clean_shutdown,
         )
         return _Seen(
             process=process,
             node=node,
-            services=parts.services,
-            raft=RaftEye(memory.raft, parts.raft, parts),
-            loads=LoadChecker(parts, machine.disk),
+            services=components.services,
+            raft=RaftEye(memory.raft, components.raft, components),
+            loads=LoadChecker(components, machine.disk),
             replicas=ReplicaEye(
                 memory,
                 memory.processes[node_id],
-                parts,
+                components,
                 machine.disk,
                 group_eye=self._groups,
                 transaction_eye=self._transactions,

@@ -23,10 +23,10 @@ PAUSE_MS = 400
 class RaftEye:
     """Checks the Raft node of one process. All checkers share `memory`."""
 
-    def __init__(self, memory: RaftMemory, driver: RaftDriver, parts: Components) -> None:
+    def __init__(self, memory: RaftMemory, driver: RaftDriver, components: Components) -> None:
         self._memory = memory
         self._driver = driver
-        self._components = parts
+        self._components = components
         self._state = driver.state
         self._store = driver.store
         self._view: RaftView | None = None

@@ -46,7 +46,7 @@ class ReplicaEye:
         self,
         memory: ClusterMemory,
         process: ProcessMemory,
-        parts: Components,
+        components: Components,
         disk: SimDisk,
         *,
         group_eye: GroupEye,
@@ -58,24 +58,24 @@ class ReplicaEye:
     ) -> None:
         self._memory = memory
         self._process = process
-        self._manager = parts.replicas
-        self._node_id: NodeId = parts.services.node_id
+        self._manager = components.replicas
+        self._node_id: NodeId = components.services.node_id
         self._disk = disk
         self._is_damaged = is_damaged
-        self._compacts = parts.services.config.log_cleaner_enable
-        self._hosted = parts.replicas.hosted
-        self._coordinator = parts.groups
+        self._compacts = components.services.config.log_cleaner_enable
+        self._hosted = components.replicas.hosted
+        self._coordinator = components.groups
         self._group_eye = group_eye
-        self._transactions = parts.transactions
+        self._transactions = components.transactions
         self._transaction_eye = transaction_eye
         self._producer_eye = producer_eye
-        self._share = parts.services.share
+        self._share = components.services.share
         self._share_eye = share_eye
         self._compaction_checker = compaction_checker
         self.touched: dict[Partition, None] = {}
         """The partitions that have changed since the last check."""
         self._seen: dict[Partition, _Replica] = {}
-        parts.replicas.on_processed = self._note_touched
+        components.replicas.on_processed = self._note_touched
 
     def look(self) -> None:
         """Checks the changed replicas after the node has processed an event."""

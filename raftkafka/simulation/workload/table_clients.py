@@ -97,7 +97,7 @@ class TableClients:
         return [
             (name, partition.log)
             for name, node in running_nodes(self._world)
-            for partition in node.parts.replicas.hosted.values()
+            for partition in node.components.replicas.hosted.values()
             if partition.topic == TABLE_TOPIC
         ]
 

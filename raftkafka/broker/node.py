@@ -446,7 +446,7 @@ class BrokerNode:
     def _settle_parts(self, now_ms: int) -> None:
         wall_ms, order = now_ms + self.wall_offset_ms, self._components.router.order
         moved = self._replication.process_pending(now_ms, wall_ms)
-        if moved or self._components.logs.has_news or order.can_go_on(self._to_flush) or self._transactions.has_questions:
+        if moved or self._components.logs.has_pending_work or order.can_go_on(self._to_flush) or self._transactions.has_questions:
             self.mark_dirty()
         if self._raft_unsettled and not self._others_unsettled and self._settle_raft(now_ms):
             self.mark_dirty()

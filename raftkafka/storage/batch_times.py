@@ -40,7 +40,7 @@ class TimedRecord(NamedTuple):
     offset: int
 
 
-def contradicts_itself(header: BatchHeader) -> bool:
+def has_inconsistent_timestamps(header: BatchHeader) -> bool:
     """Returns whether the header's max timestamp is earlier than its base timestamp, which belongs to the first record."""
     return (
         header.max_timestamp < header.base_timestamp
@@ -49,9 +49,9 @@ def contradicts_itself(header: BatchHeader) -> bool:
     )
 
 
-def with_latest_time(header: BatchHeader, batch: Buffer, position: int = 0) -> BatchHeader:
+def with_max_timestamp(header: BatchHeader, batch: Buffer, position: int = 0) -> BatchHeader:
     """Returns the header of the batch at `position`. If it is inconsistent, the max timestamp is recomputed from the records."""
-    if not contradicts_itself(header):
+    if not has_inconsistent_timestamps(header):
         return header
     latest = latest_record(batch, header, position)
     return header if latest is None else header._replace(max_timestamp=max(latest.timestamp, NO_TIMESTAMP))

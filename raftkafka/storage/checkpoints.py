@@ -30,7 +30,7 @@ GENERATION_FILE = "generation"
 """A file that Apache Kafka does not have. It holds a log's `Generation`, and exists only on brokers with several log directories."""
 CLEAN_SHUTDOWN_FILE = ".kafka_cleanshutdown"
 VERSION = 0
-LINES_PER_BIT = 500
+LINES_PER_STEP = 500
 LINE_US = 1
 """The estimated time to parse one line."""
 
@@ -54,8 +54,8 @@ def decoding_offsets(data: bytes) -> Generator[int, None, dict[TopicPartition, i
             offsets[TopicPartition(topic, int(partition))] = int(offset)
         except ValueError:
             raise CorruptRecord(f"{line!r} is not a line of an offset checkpoint") from None
-        if number % LINES_PER_BIT == LINES_PER_BIT - 1:
-            yield LINES_PER_BIT * LINE_US
+        if number % LINES_PER_STEP == LINES_PER_STEP - 1:
+            yield LINES_PER_STEP * LINE_US
     return offsets
 
 

@@ -28,7 +28,7 @@ from raftkafka.storage.cleaner_round import CleaningRound, Step, Sync
 from raftkafka.storage.config import LONG_MAX
 from raftkafka.storage.partition_log import PartitionLog
 
-PART_US = 2_500
+TICK_BUDGET_US = 2_500
 PAUSE_MS = 2
 RETRY_MS = 60_000
 """The delay before the cleaner retries a log that it failed to clean."""
@@ -77,8 +77,8 @@ class LogCleaner:
         self._now_ms = 0
         self._due_ms = FAR_FUTURE_MS
         self._began_ms = 0
-        self._last_part_ms = 0
-        self._last_part_bytes = 0
+        self._last_tick_ms = 0
+        self._last_tick_bytes = 0
 
     @property
     def failing_count(self) -> int:
@@ -129,7 +129,7 @@ class LogCleaner:
                 self._round.synced()
             except DiskError as error:  # A leftover `.replaced` file would make the next cleaned segment look complete.
                 self._round.log.failed(error)
-                self._give_up(str(error))
+                self._abandon_round(str(error))
 
     def persist_failed(self, token: int, error: DiskError) -> None:
         """Handles a failed `Persist`. After a swap, the content of the log's directory is unknown, so the log goes offline."""
@@ -137,14 +137,14 @@ class LogCleaner:
             self._waiting_for = None
             if not self._round.is_writing:
                 self._round.log.failed(error)
-            self._give_up(str(error))
+            self._abandon_round(str(error))
 
     def failed(self, error: Exception) -> None:
         """Handles an unexpected exception. The cleaner backs off from the current log, or from all logs if no round is running."""
         if self._round is None:
             self._due_ms = self._now_ms + RETRY_MS
         else:
-            self._give_up(f"{type(error).__name__}: {error}")
+            self._abandon_round(f"{type(error).__name__}: {error}")
 
     def stop(self) -> None:
         """Stops the cleaner permanently."""
@@ -175,7 +175,7 @@ class LogCleaner:
                 self._not_before_ms.pop(key, None)
             elif log.is_configured and self._not_before_ms.get(key, self._now_ms) <= self._now_ms:
                 plan = plan_cleaning(log, end_offset=self._limit(log), wall_ms=wall_ms)
-                if plan.is_worth_it and (best is None or plan.dirty_ratio > best.dirty_ratio):
+                if plan.should_clean and (best is None or plan.dirty_ratio > best.dirty_ratio):
                     best = plan
         return best
 
@@ -186,7 +186,7 @@ class LogCleaner:
             return
         cost_us = io_bytes = 0
         try:
-            while cost_us < PART_US:
+            while cost_us < TICK_BUDGET_US:
                 step = next(self._steps, None)
                 if step is None:
                     self._finish()
@@ -197,13 +197,13 @@ class LogCleaner:
                 cost_us += step.cost_us
                 io_bytes += step.io_bytes
         except (CorruptRecord, DiskError, ApiError) as error:
-            self._give_up(str(error))
+            self._abandon_round(str(error))
             return
-        self._last_part_ms, self._last_part_bytes = self._now_ms, io_bytes
+        self._last_tick_ms, self._last_tick_bytes = self._now_ms, io_bytes
         self._due_ms = self._end_of_wait_ms()
 
     def _end_of_wait_ms(self) -> int:
-        return self._last_part_ms + max(PAUSE_MS, int(1000 * self._last_part_bytes / max(self._settings.io_max_bytes_per_second, 1.0)))
+        return self._last_tick_ms + max(PAUSE_MS, int(1000 * self._last_tick_bytes / max(self._settings.io_max_bytes_per_second, 1.0)))
 
     def _finish(self) -> None:
         assert self._round is not None
@@ -212,7 +212,7 @@ class LogCleaner:
         self._observe(observed("log-cleaned", topic=log.topic, partition=log.partition, **result, took_ms=took_ms))
         self._end_round()
 
-    def _give_up(self, reason: str) -> None:
+    def _abandon_round(self, reason: str) -> None:
         assert self._round is not None
         log = self._round.log
         self._not_before_ms[log.key] = self._now_ms + RETRY_MS

@@ -40,7 +40,7 @@ class CleaningPlan:
         return self.dirty_bytes / (self.clean_bytes + self.dirty_bytes) if self.dirty_bytes else 0.0
 
     @property
-    def is_worth_it(self) -> bool:
+    def should_clean(self) -> bool:
         return self.dirty_bytes > 0 and (self.is_overdue or self.dirty_ratio > self.log.config.min_cleanable_dirty_ratio)
 
 

@@ -24,8 +24,8 @@ from raftkafka.base.disk import Disk
 from raftkafka.base.errors import CorruptRecord
 from raftkafka.base.rules import Rule, Rules
 from raftkafka.storage.cleaned_transactions import CleanedTransactions
+from raftkafka.storage.cleaner_filter import BatchFilter, OffsetMap, StepCost, gather_keys
 from raftkafka.storage.cleaner_plan import CleaningPlan, groups
-from raftkafka.storage.cleaner_retention import KeyOffsets, Retention, Worked, gather_keys
 from raftkafka.storage.cleaner_swap import finish_cleaned_segment, new_cleaned_segment, replaced_paths
 from raftkafka.storage.record_batch import BatchHeader, batches, read_header, validate
 from raftkafka.storage.segment import Extent, LogSegment
@@ -43,7 +43,7 @@ class Sync(NamedTuple):
     paths: tuple[str, ...]
 
 
-Step = Worked | Sync
+Step = StepCost | Sync
 
 
 @attrs.define
@@ -103,20 +103,20 @@ class CleaningRound:
         segments = [segment for segment in log.segments if segment.next_offset <= self.plan.end_offset]
         # An aborted transaction is indexed in the segment of its marker, which may be after the cleaned range.
         aborted = log.aborted_transactions(log.segments[0].base_offset, self.plan.end_offset)
-        keys = KeyOffsets(self.plan.first_dirty_offset, self._map_limit_bytes)
+        keys = OffsetMap(self.plan.first_dirty_offset, self._map_limit_bytes)
         dirty_aborted = [each for each in aborted if each.last_offset >= keys.end_offset]
         gathered = CleanedTransactions(dirty_aborted)
         yield from self._gather(segments, keys, gathered)
         yield from self._sync_sources(log.log_end_offset if gathered.awaits_marker else keys.end_offset)
         self.result.end_offset = keys.end_offset
         self.result.memory_percent = keys.used_percent
-        retention = Retention(log, keys, wall_ms=self._wall_ms, disabled_rules=self._disabled_rules)
+        batch_filter = BatchFilter(log, keys, wall_ms=self._wall_ms, disabled_rules=self._disabled_rules)
         transactions = CleanedTransactions(aborted)
         for group in groups([segment for segment in segments if segment.base_offset < keys.end_offset], log.config):
-            yield from self._clean(group, retention, transactions)
+            yield from self._clean(group, batch_filter, transactions)
         log.clean_end_offset = keys.end_offset
 
-    def _gather(self, segments: Sequence[LogSegment], keys: KeyOffsets, transactions: CleanedTransactions) -> Iterator[Step]:
+    def _gather(self, segments: Sequence[LogSegment], keys: OffsetMap, transactions: CleanedTransactions) -> Iterator[Step]:
         """Builds the offset map for as much of the dirty section as fits in memory, and for at least one batch."""
         for segment in segments:
             if segment.next_offset <= keys.end_offset:
@@ -137,7 +137,7 @@ class CleaningRound:
         unflushed = self.log.segments.from_offset(min(self.log.recovery_point, end_offset - 1))
         yield Sync(tuple(segment.log_path for segment in unflushed if segment.base_offset < end_offset))
 
-    def _clean(self, group: Sequence[LogSegment], retention: Retention, transactions: CleanedTransactions) -> Iterator[Step]:
+    def _clean(self, group: Sequence[LogSegment], batch_filter: BatchFilter, transactions: CleanedTransactions) -> Iterator[Step]:
         transactions.kept = []
         self._writing = new_cleaned_segment(self._disk, self.log.directory, group[0].base_offset)
         output = _Output(self._writing, self.log.config.index_interval_bytes)
@@ -145,7 +145,7 @@ class CleaningRound:
         for segment in group:
             for batch, header in _batches(segment):
                 left_bytes -= len(batch)
-                output.add(batch, (yield from retention.clean(batch, header, transactions, is_last=left_bytes == 0)))
+                output.add(batch, (yield from batch_filter.clean(batch, header, transactions, is_last=left_bytes == 0)))
                 if output.waiting_bytes >= WRITE_CHUNK_BYTES:
                     yield output.write()
                 if output.unsynced_bytes >= SYNC_EVERY_BYTES:
@@ -211,13 +211,13 @@ class _Output:
             self._extents.append(Extent(header.base_offset, header.last_offset, len(after), header.max_timestamp))
             self.waiting_bytes += len(after)
 
-    def write(self) -> Worked:
+    def write(self) -> StepCost:
         size_bytes, self.waiting_bytes = self.waiting_bytes, 0
         if size_bytes:
             self.segment.append(b"".join(self._waiting), self._extents, self._index_interval_bytes)
             self._waiting, self._extents = [], []
             self.unsynced_bytes += size_bytes
-        return Worked(WRITE_COST_US, size_bytes)
+        return StepCost(WRITE_COST_US, size_bytes)
 
 
 def _batches(segment: LogSegment) -> Iterator[tuple[bytes, BatchHeader]]:

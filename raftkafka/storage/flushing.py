@@ -32,8 +32,8 @@ class FlushState:
         "_unflushed_since_ms",
         "boundary_moved",
         "changed_from",
-        "is_named",
-        "name_wanted",
+        "identity_needs_flush",
+        "is_identity_durable",
         "recovery_point",
     )
 
@@ -43,9 +43,9 @@ class FlushState:
         """Whether a segment was rolled or the log was truncated since the last flush. Both trigger a flush."""
         self.changed_from = recovery_point
         """The next flush covers the segment that contains this offset and all later segments."""
-        self.is_named = recovery_point > 0
+        self.is_identity_durable = recovery_point > 0
         """Whether the files that identify the log (topic id and generation) are durable."""
-        self.name_wanted = False
+        self.identity_needs_flush = False
         """Whether those files need an fsync now."""
         self._unflushed = False
         self._unflushed_since_ms: int | None = None
@@ -54,9 +54,9 @@ class FlushState:
     def appended(self, config: LogConfig) -> bool:
         """Records an append. Returns whether a flush must be scheduled."""
         if config.flush_messages == LONG_MAX and config.flush_ms == LONG_MAX:
-            if self.is_named or self.name_wanted:
+            if self.is_identity_durable or self.identity_needs_flush:
                 return False
-            self.name_wanted = True
+            self.identity_needs_flush = True
             return True
         self._unflushed = True
         return True
@@ -77,7 +77,7 @@ class FlushState:
 
     def deadline_ms(self, config: LogConfig, log_end_offset: int) -> int:
         """Returns when to check for a flush next: 0 for immediately, or the far future if nothing is pending."""
-        if self.boundary_moved or self.name_wanted or self._has_enough(config, log_end_offset):
+        if self.boundary_moved or self.identity_needs_flush or self._has_enough(config, log_end_offset):
             return 0
         if not self._unflushed:
             return LONG_MAX
@@ -93,7 +93,7 @@ class FlushState:
     def planned(self, end_offset: int) -> None:
         """Records that a flush up to `end_offset` has started."""
         self.boundary_moved = False
-        self.name_wanted = False
+        self.identity_needs_flush = False
         self.changed_from = end_offset
         self._unflushed = False
         self._unflushed_since_ms = None
@@ -101,16 +101,16 @@ class FlushState:
 
     def flushed(self, end_offset: int) -> None:
         """Records a completed flush. Records that were truncated and rewritten during the flush do not count as durable."""
-        self.is_named = True
+        self.is_identity_durable = True
         self.recovery_point = max(self.recovery_point, min(end_offset, self._planned_end_offset))
 
-    def truncated(self, stable_before: int) -> None:
+    def truncated(self, durable_before: int) -> None:
         """Lowers the recovery point after a truncation, and schedules a flush to make the truncation durable.
 
         `durable_before` is the base offset of the truncated segment. The next flush includes that segment even if the log has rolled by
         then.
         """
-        self.recovery_point = min(self.recovery_point, stable_before)
-        self.changed_from = min(self.changed_from, stable_before)
-        self._planned_end_offset = min(self._planned_end_offset, stable_before)
+        self.recovery_point = min(self.recovery_point, durable_before)
+        self.changed_from = min(self.changed_from, durable_before)
+        self._planned_end_offset = min(self._planned_end_offset, durable_before)
         self.boundary_moved = True

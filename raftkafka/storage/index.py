@@ -72,7 +72,7 @@ class OffsetIndex:
         self._offsets, self._positions = offsets[:whole], positions[:whole]
         self._written = whole
         if whole * OFFSET_ENTRY_BYTES != len(data):
-            self._cut_file(whole)
+            self._truncate_file(whole)
 
     def append(self, last_offset: int, position: int) -> None:
         """Adds an entry for the batch at `position` that ends with `last_offset`, unless the relative offset is too large."""
@@ -101,13 +101,13 @@ class OffsetIndex:
             del self._offsets[keep:]
             del self._positions[keep:]
             if self._written > keep:
-                self._cut_file(keep)
+                self._truncate_file(keep)
 
     def clear(self) -> None:
         """Removes all entries from memory and from the file."""
         self._offsets = array("I")
         self._positions = array("I")
-        self._cut_file(0)
+        self._truncate_file(0)
 
     def write(self) -> None:
         """Appends the unwritten entries to the file."""
@@ -122,8 +122,8 @@ class OffsetIndex:
         _append_to(self._disk, self.path, numbers.tobytes())
         self._written = count
 
-    def _cut_file(self, entries: int) -> None:
-        _cut(self._disk, self.path, entries * OFFSET_ENTRY_BYTES)
+    def _truncate_file(self, entries: int) -> None:
+        _truncate(self._disk, self.path, entries * OFFSET_ENTRY_BYTES)
         self._written = entries
 
 
@@ -163,7 +163,7 @@ class TimeIndex:
         self._timestamps, self._offsets = timestamps[:whole], offsets[:whole]
         self._written = len(self._timestamps)
         if self._written * _TIME_ENTRY.size != len(data):
-            self._cut_file(self._written)
+            self._truncate_file(self._written)
 
     def append(self, timestamp: int, offset: int) -> None:
         """Adds an entry, unless `timestamp` is not later than the last entry's or the relative offset is too large."""
@@ -187,13 +187,13 @@ class TimeIndex:
             del self._timestamps[keep:]
             del self._offsets[keep:]
             if self._written > keep:
-                self._cut_file(keep)
+                self._truncate_file(keep)
 
     def clear(self) -> None:
         """Removes all entries from memory and from the file."""
         self._timestamps = array("q")
         self._offsets = array("I")
-        self._cut_file(0)
+        self._truncate_file(0)
 
     def write(self) -> None:
         """Appends the unwritten entries to the file."""
@@ -204,8 +204,8 @@ class TimeIndex:
         _append_to(self._disk, self.path, b"".join(_TIME_ENTRY.pack(*pair) for pair in pairs))
         self._written = count
 
-    def _cut_file(self, entries: int) -> None:
-        _cut(self._disk, self.path, entries * _TIME_ENTRY.size)
+    def _truncate_file(self, entries: int) -> None:
+        _truncate(self._disk, self.path, entries * _TIME_ENTRY.size)
         self._written = entries
 
 
@@ -275,7 +275,7 @@ class TransactionIndex:
                 break
             self._entries.append(AbortedTransaction(*numbers))
         if len(self._entries) * _ABORTED_ENTRY.size != len(data):
-            _cut(self._disk, self.path, len(self._entries) * _ABORTED_ENTRY.size)
+            _truncate(self._disk, self.path, len(self._entries) * _ABORTED_ENTRY.size)
 
     def create(self) -> None:
         """Creates the file if it does not exist."""
@@ -293,13 +293,13 @@ class TransactionIndex:
         if keep < len(self._entries):
             del self._entries[keep:]
             self._block_first_offsets.clear()
-            _cut(self._disk, self.path, keep * _ABORTED_ENTRY.size)
+            _truncate(self._disk, self.path, keep * _ABORTED_ENTRY.size)
 
     def clear(self) -> None:
         """Removes all entries from memory and from the file."""
         self._entries = []
         self._block_first_offsets.clear()
-        _cut(self._disk, self.path, 0)
+        _truncate(self._disk, self.path, 0)
 
 
 def _append_to(disk: Disk, path: str, data: bytes) -> None:
@@ -311,7 +311,7 @@ def _append_to(disk: Disk, path: str, data: bytes) -> None:
         file.close()
 
 
-def _cut(disk: Disk, path: str, size_bytes: int) -> None:
+def _truncate(disk: Disk, path: str, size_bytes: int) -> None:
     if disk.exists(path):
         file = disk.open(path)
         try:

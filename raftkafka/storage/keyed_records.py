@@ -119,15 +119,15 @@ def empty_batch(header: BatchHeader) -> bytes:
     return bytes(with_header(b"", header._replace(attributes=attributes, base_timestamp=NO_TIMESTAMP, record_count=0)))
 
 
-def numbered(plain: bytes, header: BatchHeader) -> bytes:
+def with_consecutive_offsets(plain: bytes, header: BatchHeader) -> bytes:
     """Returns the same records with the offset deltas 0, 1, 2 and so on."""
     parts = []
     for number, record in enumerate(keyed_records(plain, header)):
         body = bytearray(1)
         write_varint(body, record.timestamp_delta)
         write_varint(body, number)
-        _, behind = read_varint(plain, record.rest)
-        parts.append(_with_length(body + plain[behind : record.end]))
+        _, after = read_varint(plain, record.rest)
+        parts.append(_with_length(body + plain[after : record.end]))
     return b"".join(parts)
 
 

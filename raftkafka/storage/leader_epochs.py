@@ -104,18 +104,18 @@ class LeaderEpochCache:
             self.assign(epoch, start_offset)
 
     @property
-    def file_is_behind(self) -> bool:
+    def file_is_stale(self) -> bool:
         """Whether the checkpoint file is out of date."""
-        return self._of_records() != self._in_file
+        return self._epochs_with_records() != self._in_file
 
     def encode(self) -> bytes:
         """Returns the content of the checkpoint file. The caller must write it, because the cache now assumes that the file
         is up to date.
         """
-        self._in_file = self._of_records()
+        self._in_file = self._epochs_with_records()
         return encode_leader_epochs(self._in_file)
 
-    def _of_records(self) -> list[tuple[int, int]]:
+    def _epochs_with_records(self) -> list[tuple[int, int]]:
         """Returns the epochs that have records."""
         end_offset = self._log_end_offset()
         return [entry for entry in self.entries if entry[1] < end_offset]

@@ -25,7 +25,7 @@ from raftkafka.storage.log_placement import LogPlacement
 from raftkafka.storage.log_retention import LogRetention
 from raftkafka.storage.partition_log import PartitionLog
 
-LOGS_PER_LOOK = 500
+LOGS_PER_STEP = 500
 """The number of logs whose offsets are collected in one step, which takes one or two milliseconds."""
 
 
@@ -103,7 +103,7 @@ class LogCheckpoints:
         self._note_some(now_ms)
 
     def _note_some(self, now_ms: int) -> None:
-        for _ in range(min(len(self._to_note), LOGS_PER_LOOK)):
+        for _ in range(min(len(self._to_note), LOGS_PER_STEP)):
             log = self._to_note.popleft()
             if self._logs.get(log.key) is log:
                 self._placement.of(log.key).note(log, self.high_watermark(log.key))
@@ -119,15 +119,15 @@ class LogCheckpoints:
             if writes or own:
                 flush = Flush(
                     directory=directory,
-                    done=partial(self._are_stable, directory, directory.told_last, own, now_ms),
+                    done=partial(self._on_durable, directory, directory.last_checkpoint, own, now_ms),
                     failed=partial(self._not_written, directory, writes, own),
                 )
                 self._flushes.begin(flush, writes=writes)
 
-    def _are_stable(
-        self, directory: LogDirectory, told: Mapping[TopicPartition, int], retired: Sequence[PartitionLog], now_ms: int
+    def _on_durable(
+        self, directory: LogDirectory, recovery_points: Mapping[TopicPartition, int], retired: Sequence[PartitionLog], now_ms: int
     ) -> None:
-        directory.is_stable(told)
+        directory.mark_durable(recovery_points)
         self._retention.remove(retired, now_ms)
 
     def _not_written(self, directory: LogDirectory, writes: Sequence[FileWrite], retired: Sequence[PartitionLog], error: DiskError) -> None:
@@ -141,15 +141,15 @@ class LogCheckpoints:
         """Rewrites the checkpoint before committed records are truncated, which happens after an unclean leader election."""
         directory = self._placement.of(log.key)
         self.note(directory, log)
-        if directory.promises_more(TopicPartition(log.topic, log.partition), log.recovery_point):
+        if directory.may_claim_more(TopicPartition(log.topic, log.partition), log.recovery_point):
             self.replace_now(directory)
 
     def replace_now(self, directory: LogDirectory) -> None:
         """Writes the checkpoints synchronously. This blocks the node, so it is only for rare cases that cannot wait."""
-        told_before = directory.told_last
+        previous = directory.last_checkpoint
         for write in directory.changed_checkpoints():
             self._disk.replace_file(write.path, write.data)
             if self._flushes.is_replacing(write.path):  # An older write is in flight and could overwrite this one.
                 self._flushes.begin(Flush(directory=directory), writes=[write])
-        if directory.told_last is not told_before and not self._flushes.is_replacing(directory.file(RECOVERY_POINT_FILE)):
-            directory.is_stable(directory.told_last)
+        if directory.last_checkpoint is not previous and not self._flushes.is_replacing(directory.file(RECOVERY_POINT_FILE)):
+            directory.mark_durable(directory.last_checkpoint)

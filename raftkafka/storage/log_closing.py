@@ -21,7 +21,7 @@ STOPPING = "the broker is stopping"
 LOGS_PER_FLUSH = 250
 CLOSE_US = 300
 """The estimated time to close a log that has changed."""
-LOOKS_PER_US = 2
+CHECKS_PER_US = 2
 
 
 def closing_logs(
@@ -35,8 +35,8 @@ def closing_logs(
     finish: Callable[[], None],
 ) -> Generator[int, None, None]:
     """Closes the logs in steps."""
-    stop = _Stop(directory, logs, flushes, unsafe_skip_sync=unsafe_skip_sync, observe=observe, finish=finish)
-    looked_at = 0
+    stop = _Shutdown(directory, logs, flushes, unsafe_skip_sync=unsafe_skip_sync, observe=observe, finish=finish)
+    checked = 0
     for index, log in enumerate(logs):
         if log.offline_reason is not None:
             continue
@@ -50,13 +50,13 @@ def closing_logs(
             stop.add(log, plan.end_offset, plan.syncs, left=len(logs) - index - 1)
             yield CLOSE_US
         log.offline_reason = STOPPING
-        looked_at += 1
-        if looked_at % 100 == 0:
-            yield 100 // LOOKS_PER_US
+        checked += 1
+        if checked % 100 == 0:
+            yield 100 // CHECKS_PER_US
     stop.all_closed()
 
 
-class _Stop:
+class _Shutdown:
     """Tracks the logs that are closed but not yet durable."""
 
     def __init__(
@@ -77,7 +77,7 @@ class _Stop:
         self._finish = finish
         self._logs: list[tuple[PartitionLog, int]] = []
         self._syncs: list[str] = []
-        self._under_way = 0
+        self._in_flight = 0
         self._all_closed = False
 
     def add(self, log: PartitionLog, end_offset: int, syncs: Sequence[str], *, left: int) -> None:
@@ -95,13 +95,13 @@ class _Stop:
     def _flush(self, left: int) -> None:
         logs, self._logs = self._logs, []
         syncs, self._syncs = self._syncs, []
-        self._under_way += 1
+        self._in_flight += 1
         flush = Flush(directory=self._directory, logs=logs, done=lambda: self._flushed(left))
         self._flushes.begin(flush, syncs=() if self._unsafe_skip_sync else syncs)
 
     def _flushed(self, left: int) -> None:
-        self._under_way -= 1
+        self._in_flight -= 1
         if left:
             self._observe(observed("closing-logs", directory=self._directory.path, left=left))
-        if self._all_closed and not self._under_way and all(log.offline_reason == STOPPING for log in self._all):
+        if self._all_closed and not self._in_flight and all(log.offline_reason == STOPPING for log in self._all):
             self._finish()

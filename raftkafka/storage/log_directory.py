@@ -35,7 +35,7 @@ from raftkafka.storage.meta_properties import read_meta_properties
 from raftkafka.storage.partition_log import PartitionLog
 
 CHECKPOINTS = (RECOVERY_POINT_FILE, HIGH_WATERMARK_FILE, LOG_START_OFFSET_FILE, CLEANER_OFFSET_FILE)
-OF_ALL_LOGS = (RECOVERY_POINT_FILE, HIGH_WATERMARK_FILE)
+LISTING_ALL_LOGS = (RECOVERY_POINT_FILE, HIGH_WATERMARK_FILE)
 """These files list every log. The others list a log only if its offset is not 0."""
 
 
@@ -64,7 +64,7 @@ class LogDirectory:
     _recovery_points_now: dict[TopicPartition, int] = attrs.field(factory=dict)
     _lines: dict[str, dict[TopicPartition, str]] = attrs.field(factory=dict)
     _changed: dict[str, None] = attrs.field(factory=dict)
-    _told: list[Mapping[TopicPartition, int]] = attrs.field(factory=lambda: [{}])
+    _possible_on_disk: list[Mapping[TopicPartition, int]] = attrs.field(factory=lambda: [{}])
     """The content of each recovery point checkpoint that may currently be on disk, oldest first."""
 
     def file(self, name: str) -> str:
@@ -94,26 +94,26 @@ class LogDirectory:
     def loading_checkpoints(self, disk: Disk, observe: Callable[[Observed], None]) -> Generator[int, None, None]:
         """Reads the offset checkpoints in steps."""
         self.recovery_points = yield from self._loading_offsets(disk, RECOVERY_POINT_FILE, observe)
-        self._told = [dict(self.recovery_points)]
+        self._possible_on_disk = [dict(self.recovery_points)]
         self.high_watermarks = yield from self._loading_offsets(disk, HIGH_WATERMARK_FILE, observe)
         self.log_start_offsets = yield from self._loading_offsets(disk, LOG_START_OFFSET_FILE, observe)
         self.clean_end_offsets = yield from self._loading_offsets(disk, CLEANER_OFFSET_FILE, observe)
 
-    def promises_more(self, place: TopicPartition, recovery_point: int) -> bool:
+    def may_claim_more(self, place: TopicPartition, recovery_point: int) -> bool:
         """Returns whether the checkpoint on disk may have a higher recovery point than this for the partition."""
-        return any(told.get(place, -1) > recovery_point for told in self._told)
+        return any(checkpoint.get(place, -1) > recovery_point for checkpoint in self._possible_on_disk)
 
     @property
-    def told_last(self) -> Mapping[TopicPartition, int]:
+    def last_checkpoint(self) -> Mapping[TopicPartition, int]:
         """The content of the newest recovery point checkpoint, which may not be durable yet."""
-        return self._told[-1]
+        return self._possible_on_disk[-1]
 
-    def is_stable(self, told: Mapping[TopicPartition, int]) -> None:
+    def mark_durable(self, checkpoint: Mapping[TopicPartition, int]) -> None:
         """Records that this checkpoint is durable, so older ones can no longer be on disk. Does nothing if a newer one is
         already durable.
         """
-        place = next((index for index, each in enumerate(self._told) if each is told), 0)
-        self._told = self._told[place:]
+        place = next((index for index, each in enumerate(self._possible_on_disk) if each is checkpoint), 0)
+        self._possible_on_disk = self._possible_on_disk[place:]
 
     def forget(self, place: TopicPartition) -> None:
         """Drops the loaded offsets of a partition, so that a new log does not inherit them from an old log with the same name."""
@@ -123,16 +123,16 @@ class LogDirectory:
     def note(self, log: PartitionLog, high_watermark: int) -> None:
         """Records a log's current offsets for the next checkpoints. It is cheap if nothing has changed."""
         recovery_point = min(log.recovery_point, high_watermark)
-        stands = (recovery_point, high_watermark, log.log_start_offset, log.clean_end_offset)
+        offsets = (recovery_point, high_watermark, log.log_start_offset, log.clean_end_offset)
         before = self._noted.get(log)
-        if before == stands:
+        if before == offsets:
             return
-        self._noted[log] = stands
+        self._noted[log] = offsets
         place = TopicPartition(log.topic, log.partition)
         self._recovery_points_now[place] = recovery_point
-        for index, (name, offset) in enumerate(zip(CHECKPOINTS, stands, strict=True)):
+        for index, (name, offset) in enumerate(zip(CHECKPOINTS, offsets, strict=True)):
             if before is None or before[index] != offset:
-                self._lines.setdefault(name, {})[place] = checkpoint_line(place, offset) if offset or name in OF_ALL_LOGS else ""
+                self._lines.setdefault(name, {})[place] = checkpoint_line(place, offset) if offset or name in LISTING_ALL_LOGS else ""
                 self._changed[name] = None
 
     def drop(self, log: PartitionLog) -> None:
@@ -157,7 +157,7 @@ class LogDirectory:
             if self._written.get(name) != data:
                 self._written[name] = data
                 if name == RECOVERY_POINT_FILE:
-                    self._told.append(dict(self._recovery_points_now))
+                    self._possible_on_disk.append(dict(self._recovery_points_now))
                 files.append(FileWrite(self.file(name), data))
         self._changed.clear()
         return files

@@ -40,25 +40,25 @@ class LogFlushes:
     """The flush scheduler of one node. `emit` outputs a `Persist` for the runtime to execute."""
 
     def __init__(self, emit: Callable[[Persist], None]) -> None:
-        self.asked = False
+        self.requested = False
         """Whether a log has requested a flush since this flag was last cleared. If so, the deadline may be earlier."""
         self._emit = emit
         self._next_token = 1
         self._in_flight: dict[int, Flush] = {}
-        self._asked_for: set[int] = set()
+        self._requested_in_flight: set[int] = set()
         self._replacing: dict[str, int] = {}
         self._held: deque[Persist] = deque()
         self._wanted: dict[PartitionKey, PartitionLog] = {}
 
     @property
-    def under_way(self) -> bool:
+    def in_flight(self) -> bool:
         """Whether any flush is in flight."""
         return bool(self._in_flight)
 
     def want(self, log: PartitionLog) -> None:
         """Registers a log that needs a flush soon."""
         self._wanted[log.key] = log
-        self.asked = True
+        self.requested = True
 
     def forget(self, key: PartitionKey) -> None:
         """Drops the flush request of a removed log."""
@@ -76,7 +76,7 @@ class LogFlushes:
 
     def ended(self, token: int) -> Flush:
         """Handles the success or failure of a `Persist`, and returns its `Flush`."""
-        self._asked_for.discard(token)
+        self._requested_in_flight.discard(token)
         self._replacing = {path: other for path, other in self._replacing.items() if other != token}
         self._emit_possible()
         return self._in_flight.pop(token)
@@ -100,13 +100,13 @@ class LogFlushes:
 
     def deadline_ms(self) -> int:
         """Returns when `tick` must be called next."""
-        if not self._wanted or self._asked_for:
+        if not self._wanted or self._requested_in_flight:
             return LONG_MAX
         return min(log.flush_deadline_ms() for log in self._wanted.values())
 
     def tick(self, now_ms: int, directory_of: Callable[[PartitionKey], LogDirectory]) -> None:
         """Combines all due flushes into one `Persist` per directory."""
-        if not self._wanted or self._asked_for:
+        if not self._wanted or self._requested_in_flight:
             return
         logs: dict[LogDirectory, list[tuple[PartitionLog, int]]] = {}
         syncs: dict[LogDirectory, list[str]] = {}
@@ -124,4 +124,4 @@ class LogFlushes:
                 del self._wanted[log.key]
         for directory, paths in syncs.items():
             if paths:
-                self._asked_for.add(self.begin(Flush(directory=directory, logs=logs[directory]), syncs=paths))
+                self._requested_in_flight.add(self.begin(Flush(directory=directory, logs=logs[directory]), syncs=paths))

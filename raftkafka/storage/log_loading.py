@@ -36,9 +36,9 @@ IS_BEING_DELETED = re.compile(rf".+\.[^.]+{DELETE_SUFFIX}")
 FIND_US = 30
 DELETE_US = 300
 """The estimated times to inspect one directory and to delete one."""
-LOOKS_PER_BIT = 250
-LOOK_US = 2
-TOLD_EVERY_US = 1_000_000
+LOGS_PER_STEP = 250
+CHECK_US = 2
+REPORT_EVERY_US = 1_000_000
 
 
 class Generation(NamedTuple):
@@ -80,7 +80,7 @@ class Found:
     logs: list[FoundLog] = attrs.field(factory=list)
     copies: list[FoundLog] = attrs.field(factory=list)
     """The copies left by unfinished moves."""
-    nameless: list[str] = attrs.field(factory=list)
+    without_topic_id: list[str] = attrs.field(factory=list)
     """The names of directories that contain records but have no readable topic id."""
 
 
@@ -109,7 +109,7 @@ def finding_logs(
             if not _has_records(disk, path):
                 disk.delete(path)
             elif not is_copy:
-                found.nameless.append(name)
+                found.without_topic_id.append(name)
             continue
         generation = read_generation(disk, path) if with_generations else Generation()
         log = FoundLog(directory=directory, name=name, place=place, topic_id=topic_id, generation=generation)
@@ -172,8 +172,8 @@ def finding_replaced(logs: Iterable[FoundLog]) -> Generator[int, None, list[Foun
         if other is not log:
             kept[key], old = (log, other) if log.generation > other.generation else (other, log)
             older.append((key, old))
-        if number % LOOKS_PER_BIT == LOOKS_PER_BIT - 1:
-            yield LOOKS_PER_BIT * LOOK_US
+        if number % LOGS_PER_STEP == LOGS_PER_STEP - 1:
+            yield LOGS_PER_STEP * CHECK_US
     return [attrs.evolve(log, has_moved=log.generation.is_moved_to(kept[key].generation)) for key, log in older]
 
 
@@ -207,24 +207,24 @@ class LoadingProgress:
         self._observe = observe
         self._opened = 0
         self._spent_us = 0
-        self._told_us = 0
+        self._reported_us = 0
 
     def watch(self, found: FoundLog, opening: Generator[int, None, PartitionLog]) -> Generator[int, None, PartitionLog]:
         """Runs the task that opens one log, and reports progress."""
         while True:
             try:
-                bit_us = next(opening)
+                step_us = next(opening)
             except StopIteration as end:
                 self._opened += 1
                 log: PartitionLog = end.value
                 return log
-            self._spent_us += bit_us
-            if self._spent_us - self._told_us >= TOLD_EVERY_US:
-                self._told_us = self._spent_us
+            self._spent_us += step_us
+            if self._spent_us - self._reported_us >= REPORT_EVERY_US:
+                self._reported_us = self._spent_us
                 self._observe(observed("opening-logs", opened=self._opened, of=self.log_count, now=f"{found.place}"))
-            yield bit_us
+            yield step_us
 
     def ended(self) -> None:
         """Reports that all logs are open, if any progress was reported before."""
-        if self._told_us:
+        if self._reported_us:
             self._observe(observed("logs-open", logs=self._opened))

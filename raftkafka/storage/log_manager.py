@@ -168,7 +168,7 @@ class LogManager:
     @property
     def shut_down(self) -> bool:
         """Whether the clean shutdown is complete: all logs and the markers are durable."""
-        return self._closed and not self._flushes.under_way
+        return self._closed and not self._flushes.in_flight
 
     def load(self, wall_ms: int) -> None:
         """Opens all logs synchronously, for callers that have nothing else to do. Serve only when `ready`."""
@@ -193,7 +193,7 @@ class LogManager:
         progress = LoadingProgress(self._observe)
         found = {directory.path: Found() for directory in self.placement.directories}
         for directory in list(self.placement.online()):
-            yield from self._in_directory(directory, self._look_through(directory, found[directory.path]))
+            yield from self._in_directory(directory, self._scan_directory(directory, found[directory.path]))
         replaced = yield from finding_replaced(log for each in found.values() for log in each.logs)
         replaced_paths = {log.path for log in replaced}
         for directory in list(self.placement.online()):
@@ -206,11 +206,11 @@ class LogManager:
             yield from self._in_directory(directory, self._open_logs(directory, logs, progress))
         if self._stopping:
             return
-        self.moves.has_been_replaced(replaced)
+        self.moves.remove_superseded(replaced)
         for directory in list(self.placement.online()):
-            yield from self._in_directory(directory, self.moves.beginning_anew(found[directory.path].copies))
+            yield from self._in_directory(directory, self.moves.restarting_moves(found[directory.path].copies))
         if any(log.offline_reason is not None for log in self._logs.values()):
-            self._something_lost()
+            self._note_data_loss()
         self._loading = False
         self._loaded = True
         progress.ended()
@@ -268,7 +268,7 @@ class LogManager:
                 continue
             self._add(directory, log)
             if not is_new:
-                self.placement.created_anew(key)
+                self.placement.mark_recreated(key)
             return log
 
     def delete(self, key: PartitionKey, now_ms: int) -> None:
@@ -374,14 +374,14 @@ class LogManager:
         return deadline if self._stopping else min(deadline, self.moves.next_deadline_ms())
 
     @property
-    def has_news(self) -> bool:
+    def has_pending_work(self) -> bool:
         """Whether there are new outputs since the last `drain`, or a new flush request that may have moved the deadline."""
-        return self._flushes.asked or bool(self._outputs)
+        return self._flushes.requested or bool(self._outputs)
 
     def drain(self) -> list[Persist | Observed]:
         """Returns and clears the pending effects and events, in order."""
         outputs, self._outputs = self._outputs, []
-        self._flushes.asked = False
+        self._flushes.requested = False
         return outputs
 
     def persisted(self, token: int) -> None:
@@ -398,7 +398,7 @@ class LogManager:
         The directory then gets no clean shutdown marker.
         """
         flush = self._flushes.ended(token)
-        self._something_lost()
+        self._note_data_loss()
         if flush.failed is not None:
             flush.failed(error)
             return
@@ -436,14 +436,14 @@ class LogManager:
                     unsafe_skip_sync=Rule.SYNC_BEFORE_MARKER in self._settings.disabled_rules,
                     report_offline=self._report_offline,
                     observe=self._observe,
-                    finish=partial(self._finish_stop, directory, broker_epoch),
+                    finish=partial(self._finish_shutdown, directory, broker_epoch),
                 )
         self._closed = True
 
     def _logs_in(self, directory: LogDirectory) -> list[PartitionLog]:
         return [self._logs[key] for key in self.placement.keys_in(directory)] if self.placement.several else list(self._logs.values())
 
-    def _finish_stop(self, directory: LogDirectory, broker_epoch: int) -> None:
+    def _finish_shutdown(self, directory: LogDirectory, broker_epoch: int) -> None:
         for log in self._logs_in(directory):
             self._checkpoints.note(directory, log)
         writes = [*directory.changed_checkpoints(), _marker(directory, broker_epoch)]
@@ -470,10 +470,10 @@ class LogManager:
                 raise
             self._directory_failed(directory, str(error))
 
-    def _look_through(self, directory: LogDirectory, found: Found) -> Generator[int, None, None]:
+    def _scan_directory(self, directory: LogDirectory, found: Found) -> Generator[int, None, None]:
         yield from directory.loading_checkpoints(self._disk, self._observe)
         yield from finding_logs(self._disk, directory, found, self._observe, with_generations=self.placement.several)
-        for name in found.nameless:  # Free the name: the log may be in another directory and move here later.
+        for name in found.without_topic_id:  # Free the name: the log may be in another directory and move here later.
             self._removal.set_aside(directory, name, name, why="it does not tell which topic it is of")
 
     def _open_logs(self, directory: LogDirectory, logs: Sequence[FoundLog], progress: LoadingProgress) -> Generator[int, None, None]:
@@ -487,7 +487,7 @@ class LogManager:
                 observe=self._observe,
                 disabled_rules=self._settings.disabled_rules,
                 nothing_lost=self.previous_broker_epoch != CLEAN_EPOCH_UNKNOWN,
-                before_loss=self._something_lost,
+                before_loss=self._note_data_loss,
             )
             try:
                 log = yield from progress.watch(each, opening)
@@ -530,7 +530,7 @@ class LogManager:
         if self.placement.several:
             write_generation(self._disk, path, Generation(self.broker_epoch))
         directory.forget(place)
-        if directory.promises_more(place, -1):  # The checkpoint still has the offsets of an earlier log with this name.
+        if directory.may_claim_more(place, -1):  # The checkpoint still has the offsets of an earlier log with this name.
             self._checkpoints.replace_now(directory)
         log = PartitionLog(
             disk=self._disk,
@@ -576,7 +576,7 @@ class LogManager:
 
     # Failures.
 
-    def _something_lost(self) -> None:
+    def _note_data_loss(self) -> None:
         """Records that written data may be lost or is about to be truncated. Neither this process nor the next one may claim a complete
         log.
         """
@@ -596,7 +596,7 @@ class LogManager:
 
     def _disk_failed(self, log: PartitionLog) -> None:
         """Handles a disk failure in a log. A shutdown in progress continues, because the process exits anyway and writes no marker."""
-        self._something_lost()
+        self._note_data_loss()
         if self._stopping:
             return
         if not self.placement.several:
@@ -616,7 +616,7 @@ class LogManager:
         """Takes a directory and all its logs offline until the process restarts."""
         if directory.offline_reason is not None:
             return
-        self._something_lost()
+        self._note_data_loss()
         keys = self.placement.failed(directory, reason)
         self._outputs.append(observed("log-directory-failed", path=directory.path, reason=reason, logs=len(keys)))
         for key in keys:

@@ -29,7 +29,7 @@ from raftkafka.storage.log_loading import FUTURE_SUFFIX, Generation, read_genera
 from raftkafka.storage.log_removal import unique_name
 from raftkafka.storage.partition_log import PartitionLog
 
-SLICE_BYTES = 1 << 20
+CHUNK_BYTES = 1 << 20
 """The number of bytes copied in one step, which takes one or two milliseconds."""
 
 
@@ -50,7 +50,7 @@ class LogMove:
         """The number of offsets by which the copy lags."""
         return self.log.log_end_offset - self.copy.log_end_offset
 
-    def copy_is_stable(self) -> None:
+    def mark_synced(self) -> None:
         """Records that the flush of the copy has completed."""
         self.syncing, self.synced = False, True
 
@@ -70,8 +70,8 @@ class LogMoves:
         self._observe = observe
         self._moves: dict[PartitionKey, LogMove] = {}
         self._next_ms = 0
-        self._last_slice_ms = 0
-        self._last_slice_bytes = 0
+        self._last_chunk_ms = 0
+        self._last_chunk_bytes = 0
 
     def __iter__(self) -> Iterator[LogMove]:
         return iter(self._moves.values())
@@ -123,7 +123,7 @@ class LogMoves:
 
     def next_deadline_ms(self) -> int:
         """Returns when `work` must be called next, or 0 for immediately."""
-        active = [move for move in self._moves.values() if not self._rests(move)]
+        active = [move for move in self._moves.values() if not self._awaits_flush(move)]
         if not active:
             return LONG_MAX
         return 0 if any(move.lag == 0 for move in active) else self._next_ms
@@ -134,28 +134,28 @@ class LogMoves:
         A move that fails is abandoned here. The throttle delays only the moves that have data to copy.
         """
         may_copy = now_ms >= self._next_ms
-        move = next((each for each in self._moves.values() if not self._rests(each) and (may_copy or each.lag == 0)), None)
+        move = next((each for each in self._moves.values() if not self._awaits_flush(each) and (may_copy or each.lag == 0)), None)
         if move is None:
             return None
         self._moves[move.log.key] = self._moves.pop(move.log.key)  # Round-robin: this move goes to the end of the queue.
         try:
-            copied = _copy_slice(move)
+            copied = _copy_chunk(move)
         except (ApiError, CorruptRecord, DiskError) as error:
             self.discard(move, str(error))
             return None
         if copied:
-            self._last_slice_ms, self._last_slice_bytes = now_ms, copied
+            self._last_chunk_ms, self._last_chunk_bytes = now_ms, copied
             self._next_ms = self._end_of_wait_ms()
         return move if move.lag == 0 else None
 
     def _end_of_wait_ms(self) -> int:
-        return self._last_slice_ms + self._last_slice_bytes * 1000 // self._rate_bytes
+        return self._last_chunk_ms + self._last_chunk_bytes * 1000 // self._rate_bytes
 
-    def _rests(self, move: LogMove) -> bool:
+    def _awaits_flush(self, move: LogMove) -> bool:
         return move.syncing and move.lag == 0
 
 
-def _copy_slice(move: LogMove) -> int:
+def _copy_chunk(move: LogMove) -> int:
     """Truncates the copy where it diverges, then appends the next chunk. Returns the number of bytes copied."""
     log, copy = move.log, move.copy
     if log.offline_reason is not None:
@@ -163,7 +163,7 @@ def _copy_slice(move: LogMove) -> int:
     if copy.log_end_offset < log.log_start_offset and copy.log_end_offset < (first_offset := log.first_batch_offset()):
         copy.truncate_fully_and_start_at(first_offset)
     copy.truncate_to(max(copy.log_start_offset, matching_end_offset(log, copy)))
-    read = log.read(max(copy.log_end_offset, log.log_start_offset), max_bytes=SLICE_BYTES)
+    read = log.read(max(copy.log_end_offset, log.log_start_offset), max_bytes=CHUNK_BYTES)
     for buffer in read.records:
         copy.append_as_follower(buffer)
     return read.size_bytes

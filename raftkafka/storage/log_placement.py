@@ -25,10 +25,10 @@ class LogPlacement:
 
     def __init__(self, paths: Sequence[str]) -> None:
         self.directories = [LogDirectory(path) for path in paths]
-        self.news: dict[PartitionKey, None] = {}
+        self.changed: dict[PartitionKey, None] = {}
         self._of: dict[PartitionKey, LogDirectory] = {}
         self._lost: dict[PartitionKey, None] = {}
-        self._made_anew: dict[PartitionKey, None] = {}
+        self._recreated: dict[PartitionKey, None] = {}
         self._wanted: dict[TopicPartition, LogDirectory] = {}
         self._cordoned: tuple[str, ...] = ()
 
@@ -84,17 +84,17 @@ class LogPlacement:
         self._lost[key] = None
         self._changed(key)
 
-    def created_anew(self, key: PartitionKey) -> None:
+    def mark_recreated(self, key: PartitionKey) -> None:
         """Records that an expected log was missing and has been recreated empty."""
-        self._made_anew[key] = None
+        self._recreated[key] = None
 
-    def is_made_anew(self, key: PartitionKey) -> bool:
+    def is_recreated(self, key: PartitionKey) -> bool:
         """Returns whether the log was recreated empty and the controller has not been informed yet."""
-        return key in self._made_anew
+        return key in self._recreated
 
-    def is_known(self, key: PartitionKey) -> None:
+    def mark_reported(self, key: PartitionKey) -> None:
         """Records that the controller has been informed about this log."""
-        self._made_anew.pop(key, None)
+        self._recreated.pop(key, None)
 
     def failed(self, directory: LogDirectory, reason: str) -> list[PartitionKey]:
         """Marks a directory offline, and returns the partitions in it."""
@@ -146,4 +146,4 @@ class LogPlacement:
 
     def _changed(self, key: PartitionKey) -> None:
         if self.several:
-            self.news[key] = None
+            self.changed[key] = None

@@ -101,7 +101,7 @@ class LogRelocation:
             raise ApiError(ErrorCode.KAFKA_STORAGE_ERROR, str(error)) from error
         begun.copy.on_disk_failure = lambda copy: self._ports.directory_failed(target, copy.offline_reason or "")
 
-    def beginning_anew(self, copies: Sequence[FoundLog]) -> Generator[int, None, None]:
+    def restarting_moves(self, copies: Sequence[FoundLog]) -> Generator[int, None, None]:
         """At startup, deletes the copies of unfinished moves and restarts the moves. Raises `DiskError` if a copy cannot be deleted.
 
         A copy whose source log is missing may hold the only remaining data, so it is set aside instead.
@@ -117,7 +117,7 @@ class LogRelocation:
                     self.move(log, copy.directory)
             yield DELETE_US
 
-    def has_been_replaced(self, old: Sequence[FoundLog]) -> None:
+    def remove_superseded(self, old: Sequence[FoundLog]) -> None:
         """Queues superseded logs for removal."""
         self._replaced += old
 
@@ -176,7 +176,7 @@ class LogRelocation:
             if not move.synced or move.copy.recovery_point < move.log.recovery_point:
                 plan = move.copy.plan_flush(move.copy.log_end_offset)
                 move.syncing = True
-                flush = Flush(directory=move.target, logs=[(move.copy, plan.end_offset)], done=move.copy_is_stable)
+                flush = Flush(directory=move.target, logs=[(move.copy, plan.end_offset)], done=move.mark_synced)
                 self._flushes.begin(flush, syncs=[*plan.syncs, move.generation_path])
             elif not existing_names(self._disk, move.target, move.place):  # A directory with this name may still be waiting for removal.
                 self._replace(move)

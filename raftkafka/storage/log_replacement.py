@@ -62,6 +62,6 @@ def replace_log(
         raise
     finally:
         target.drop(copy)
-    moved.is_stable_before(min(log.recovery_point, copy.recovery_point))  # A power failure may still undo the rename.
+    moved.set_durable_before(min(log.recovery_point, copy.recovery_point))  # A power failure may still undo the rename.
     moved.take_over(log)
     return moved

@@ -19,8 +19,8 @@ from raftkafka.storage.config import LONG_MAX
 from raftkafka.storage.log_removal import LogRemoval
 from raftkafka.storage.partition_log import PartitionLog
 
-LOGS_PER_SLICE = 200
-SEGMENTS_PER_SLICE = 20
+LOGS_PER_STEP = 200
+SEGMENTS_PER_STEP = 20
 """A step ends after this many segments, because each one takes several file operations."""
 
 
@@ -65,11 +65,11 @@ class LogRetention:
             self._due_ms = now_ms + self._interval_ms
             self._left.extend(self._logs)
         segments = 0
-        for _ in range(min(LOGS_PER_SLICE, len(self._left))):
+        for _ in range(min(LOGS_PER_STEP, len(self._left))):
             log = self._logs.get(self._left.popleft())
             if log is not None and log.offline_reason is None:
                 segments += self._apply(log, now_ms, wall_ms)
-                if segments >= SEGMENTS_PER_SLICE:
+                if segments >= SEGMENTS_PER_STEP:
                     break
 
     def remove(self, logs: Iterable[PartitionLog], now_ms: int) -> None:

@@ -21,12 +21,11 @@ from raftkafka.base.errors import ApiError, CorruptRecord, DiskError, ErrorCode
 from raftkafka.base.ids import PartitionKey, TopicId
 from raftkafka.base.rules import NO_RULES, Rule, Rules
 from raftkafka.base.slices import run_through
-from raftkafka.storage import cleaner_swap, landmarks, producer_snapshots
+from raftkafka.storage import cleaner_swap, producer_snapshots, recovery_checkpoint
 from raftkafka.storage.checkpoints import GENERATION_FILE, LEADER_EPOCH_FILE, OFFSET_GAPS_FILE, PARTITION_METADATA_FILE
 from raftkafka.storage.config import LONG_MAX, LogConfig, TimestampType
 from raftkafka.storage.flushing import FlushPlan, FlushState
 from raftkafka.storage.index import MAX_RELATIVE_OFFSET, OFFSET_ENTRY_BYTES, AbortedTransaction
-from raftkafka.storage.landmarks import Landmark
 from raftkafka.storage.leader_epochs import LeaderEpochCache
 from raftkafka.storage.producer_replay import recalled_batches, replaying_producers
 from raftkafka.storage.producers import AppendedBatch, AppendOrigin, ProducerStates
@@ -41,6 +40,7 @@ from raftkafka.storage.record_batch import (
     read_end_transaction_marker,
     read_header,
 )
+from raftkafka.storage.recovery_checkpoint import RecoveryCheckpoint
 from raftkafka.storage.replicated import Portion, portions
 from raftkafka.storage.segment import Extent, LogSegment
 from raftkafka.storage.segments import SegmentList
@@ -127,9 +127,9 @@ class PartitionLog:
         self.clean_end_offset = 0
         """The offset below which the log has been compacted, or 0 if it has not been or this is unknown."""
         self._flush = FlushState(min(recovery_point, self.log_end_offset))
-        self._marked_up_to: int | None = None
+        self._cached_checkpoint_offset: int | None = None
         """The cached value of `_checkpoint_offset`, or None before its first use."""
-        self._bytes_since_landmark = 0
+        self._bytes_since_checkpoint = 0
         """The bytes appended since the last recovery checkpoint, plus a fixed scan cost per batch."""
 
     def configure(self, config: LogConfig) -> None:
@@ -140,12 +140,12 @@ class PartitionLog:
         if is_cleanable and len(self._segments) > 1:
             self._want_flush()
 
-    def is_as_it_was_left(self) -> None:
+    def mark_clean(self) -> None:
         """Marks the whole log as durable and unchanged, because the previous process shut down cleanly."""
         self._has_changed = False
         self._flush = FlushState(self.log_end_offset)
 
-    def is_stable_before(self, offset: int) -> None:
+    def set_durable_before(self, offset: int) -> None:
         """Resets the recovery point to `offset`. Later records may exist only under file names that a power failure could revert."""
         self._has_changed = True
         self._flush = FlushState(min(offset, self.log_end_offset))
@@ -183,7 +183,7 @@ class PartitionLog:
     @property
     def needs_close(self) -> bool:
         """Whether a clean shutdown has anything to write or flush. An empty or unchanged log needs no work."""
-        return self.log_end_offset > 0 and (self._has_changed or self.epochs.file_is_behind)
+        return self.log_end_offset > 0 and (self._has_changed or self.epochs.file_is_stale)
 
     def first_batch_offset(self) -> int:
         """Returns the base offset of the batch that contains the log start offset."""
@@ -377,8 +377,8 @@ class PartitionLog:
         if offset <= self.log_start_offset:
             self.truncate_fully_and_start_at(offset)
             return True
-        if offset < self._marked_offset:
-            self._remove_landmark()
+        if offset < self._checkpoint_offset:
+            self._remove_checkpoint()
         self._lower_recovery_point(max(segment.base_offset for segment in self._segments if segment.base_offset <= offset))
         with _OfflineOnFailure(self):
             while self._segments.active.base_offset > offset:
@@ -401,7 +401,7 @@ class PartitionLog:
         """Removes all records, and restarts the empty log at `offset`."""
         self._check_online()
         self._has_changed = True
-        self._remove_landmark()
+        self._remove_checkpoint()
         self._lower_recovery_point(0)
         with _OfflineOnFailure(self):
             self.remove_retired()  # The new segment may have the same name as one of them.
@@ -480,8 +480,8 @@ class PartitionLog:
     def swap_in(self, old: Sequence[LogSegment]) -> LogSegment:
         """Replaces these adjacent segments with their cleaned segment. Its files must be complete and durable."""
         self._check_online()
-        if self._marked_offset <= old[-1].next_offset:
-            self._remove_landmark()
+        if self._checkpoint_offset <= old[-1].next_offset:
+            self._remove_checkpoint()
         self.note_gaps()
         with _OfflineOnFailure(self):
             cleaned = cleaner_swap.swap_in(self._disk, self.directory, old)
@@ -500,14 +500,14 @@ class PartitionLog:
             return self.plan_flush(self.log_end_offset)
         if self._flush.boundary_moved:
             return self.plan_flush(self._segments.active.base_offset)
-        if self._flush.name_wanted:
-            self._flush.name_wanted = False
-            return FlushPlan(end_offset=self.recovery_point, syncs=self._name_paths)
+        if self._flush.identity_needs_flush:
+            self._flush.identity_needs_flush = False
+            return FlushPlan(end_offset=self.recovery_point, syncs=self._identity_paths)
         return None
 
     def plan_flush(self, end_offset: int) -> FlushPlan:
         """Returns the files to fsync so that all records below `end_offset` are durable. The flush must also include `take_writes`."""
-        syncs = [] if self._flush.is_named else list(self._name_paths)
+        syncs = [] if self._flush.is_identity_durable else list(self._identity_paths)
         if self.has_gaps:
             syncs.append(f"{self.directory}/{OFFSET_GAPS_FILE}")
         changed_from = min(self.recovery_point, self._flush.changed_from)
@@ -521,7 +521,7 @@ class PartitionLog:
                     segment.write_indexes(closing=False)
                     syncs += [path for path in segment.paths if self._disk.exists(path)]
             syncs += producer_snapshots.paths_after(self._disk, self.directory, changed_from)
-        if self.epochs.file_is_behind:
+        if self.epochs.file_is_stale:
             self._writes = (FileWrite(f"{self.directory}/{LEADER_EPOCH_FILE}", self.epochs.encode(), unless_gone=True),)
         self._flush.planned(end_offset)
         return FlushPlan(end_offset=end_offset, syncs=tuple(syncs))
@@ -607,7 +607,7 @@ class PartitionLog:
     # Internals.
 
     @property
-    def _name_paths(self) -> tuple[str, ...]:
+    def _identity_paths(self) -> tuple[str, ...]:
         """The paths of the files that identify this log."""
         return f"{self.directory}/{PARTITION_METADATA_FILE}", f"{self.directory}/{GENERATION_FILE}"
 
@@ -621,8 +621,8 @@ class PartitionLog:
     def _write(self, buffer: Buffer, extents: Sequence[Extent]) -> None:
         """Writes batches to the active segment. Rolls a new segment first if they do not fit or the active segment is too old."""
         config = self.config
-        if self._bytes_since_landmark > config.index_interval_bytes * landmarks.INDEX_INTERVALS:
-            self._leave_landmark()
+        if self._bytes_since_checkpoint > config.index_interval_bytes * recovery_checkpoint.INDEX_INTERVALS:
+            self._write_checkpoint()
         active = self._segments.active
         if extents[-1].last_offset - active.base_offset > MAX_RELATIVE_OFFSET:
             active.create_file()  # Keeps the log's start on disk, even if the log begins with such a large gap.
@@ -644,43 +644,43 @@ class PartitionLog:
             self.failed(error)
             raise ApiError(ErrorCode.KAFKA_STORAGE_ERROR, str(error)) from error
         self.log_end_offset = active.next_offset
-        self._bytes_since_landmark += len(buffer) + len(extents) * landmarks.BATCH_COST_BYTES
+        self._bytes_since_checkpoint += len(buffer) + len(extents) * recovery_checkpoint.BATCH_COST_BYTES
         self._has_changed = True
         if self._flush.appended(config):
             self._want_flush()
 
-    def _leave_landmark(self) -> None:
+    def _write_checkpoint(self) -> None:
         """Writes a recovery checkpoint. Called before an append, when the epochs and producer state reflect all earlier appends."""
-        self._bytes_since_landmark = 0
-        if len(self.producers) > landmarks.MAX_PRODUCERS:
+        self._bytes_since_checkpoint = 0
+        if len(self.producers) > recovery_checkpoint.MAX_PRODUCERS:
             return
         active = self._segments.active
         with _OfflineOnFailure(self):
             active.write_indexes(closing=False)
-            landmark = Landmark(
+            checkpoint = RecoveryCheckpoint(
                 base_offset=active.base_offset,
                 position=active.size_bytes,
                 end_offset=self.log_end_offset,
                 epochs=self.epochs.entries,
                 producers=self.producers.encode(),
             )
-            landmarks.leave(self._disk, self.directory, landmark)
-        self._marked_up_to = self.log_end_offset
+            recovery_checkpoint.write(self._disk, self.directory, checkpoint)
+        self._cached_checkpoint_offset = self.log_end_offset
 
     @property
-    def _marked_offset(self) -> int:
+    def _checkpoint_offset(self) -> int:
         """The end offset of the recovery checkpoint, or 0 if there is none. It is read lazily, because most logs are never truncated."""
-        if self._marked_up_to is None:
+        if self._cached_checkpoint_offset is None:
             with _OfflineOnFailure(self):
-                landmark = landmarks.find(self._disk, self.directory)
-            self._marked_up_to = 0 if landmark is None else landmark.end_offset
-        return self._marked_up_to
+                checkpoint = recovery_checkpoint.find(self._disk, self.directory)
+            self._cached_checkpoint_offset = 0 if checkpoint is None else checkpoint.end_offset
+        return self._cached_checkpoint_offset
 
-    def _remove_landmark(self) -> None:
-        if self._marked_offset:
+    def _remove_checkpoint(self) -> None:
+        if self._checkpoint_offset:
             with _OfflineOnFailure(self):
-                landmarks.remove(self._disk, self.directory)
-            self._marked_up_to = 0
+                recovery_checkpoint.remove(self._disk, self.directory)
+            self._cached_checkpoint_offset = 0
 
     def _roll_jitter_ms(self, config: LogConfig) -> int:
         """Returns how much earlier to roll the active segment, so that partitions do not all roll together. All replicas get the same

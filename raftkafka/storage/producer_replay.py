@@ -14,7 +14,7 @@ from raftkafka.storage.segments import SegmentList
 RECALLED_BYTES = 8 << 20
 """How far before a producer snapshot to search for the batches that the snapshot omits."""
 
-BATCHES_PER_BIT = 250
+BATCHES_PER_STEP = 250
 WALK_US = 3
 """The estimated time to read one batch header and update its producer's state."""
 
@@ -33,8 +33,8 @@ def replaying_producers(
             continue
         for position, header in segment.walk(segment.find(start_offset)[0]):
             batch_count += 1
-            if batch_count % BATCHES_PER_BIT == 0:
-                yield BATCHES_PER_BIT * WALK_US
+            if batch_count % BATCHES_PER_STEP == 0:
+                yield BATCHES_PER_STEP * WALK_US
             if header.producer_id < 0:
                 continue
             if not header.attributes & CONTROL_FLAG:

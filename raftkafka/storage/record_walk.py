@@ -21,7 +21,7 @@ import attrs
 from raftkafka.base.errors import CorruptRecord
 from raftkafka.storage.record_batch import read_varint
 
-TOGETHER_FROM = 16
+MIN_COLUMN_RECORDS = 16
 """The fewest remaining records for which a column check is worthwhile."""
 MAX_LENGTH_BYTES = 5
 MAX_TIME_BYTES = 10
@@ -52,7 +52,7 @@ class WalkedRecords:
     """The largest timestamp delta, zigzag-encoded (twice its value), or -1 if all deltas are negative."""
     lacks_key: bool = False
     """Whether some record has no key."""
-    is_numbered: bool = True
+    has_consecutive_offsets: bool = True
     """Whether the offset deltas are 0, 1, 2 and so on."""
     has_huge_delta: bool = False
     """Whether a timestamp delta is so large that adding it to the base timestamp may overflow 64 bits."""
@@ -64,14 +64,14 @@ def walk_records(plain: bytes, count: int) -> WalkedRecords:
     position = done = 0
     stride = 1
     try:
-        while count - done >= TOGETHER_FROM:
+        while count - done >= MIN_COLUMN_RECORDS:
             stride = min(stride, count - done)
             start, position = _walk_each(plain, position, done, stride, seen)
             done += stride
             alike = _count_alike(plain, start, position, done, count - done, seen)
             position += alike * (position - start)
             done += alike
-            stride = 1 if alike >= TOGETHER_FROM else min(2 * stride, MAX_STRIDE)
+            stride = 1 if alike >= MIN_COLUMN_RECORDS else min(2 * stride, MAX_STRIDE)
         if done < count:
             _, position = _walk_each(plain, position, done, count - done, seen)
     except IndexError:
@@ -131,7 +131,7 @@ def _walk_each(plain: bytes, position: int, done: int, count: int, seen: WalkedR
             else:
                 offset, position = _read(plain, position - 1)
         if offset != number:
-            seen.is_numbered = False
+            seen.has_consecutive_offsets = False
         size = plain[position]
         position += 1
         if size >= 0x80:
@@ -190,7 +190,7 @@ def _count_alike(plain: bytes, start: int, end: int, done: int, left: int, seen:
     if len(times) > MAX_LENGTH_BYTES:
         return 0
     for position in lengths:
-        if count < TOGETHER_FROM:
+        if count < MIN_COLUMN_RECORDS:
             return 0
         column = plain[position + size : position + size * count + 1 : size]
         byte = plain[position : position + 1]
@@ -211,15 +211,15 @@ def _count_alike(plain: bytes, start: int, end: int, done: int, left: int, seen:
 
 def _layout(plain: bytes, start: int) -> tuple[list[int], range, range]:
     """Returns the byte positions of a record's lengths, timestamp delta and offset delta."""
-    position = _behind(plain, start)
+    position = _skip_varint(plain, start)
     lengths = [*range(start, position)]
-    times = range(position + 1, _behind(plain, position + 1))
-    offsets = range(times.stop, _behind(plain, times.stop))
+    times = range(position + 1, _skip_varint(plain, position + 1))
+    offsets = range(times.stop, _skip_varint(plain, times.stop))
     position = offsets.stop
     for _ in ("key", "value"):
-        size, behind = _read(plain, position)
-        lengths += range(position, behind)
-        position = behind if size & 1 else behind + (size >> 1)
+        size, after = _read(plain, position)
+        lengths += range(position, after)
+        position = after if size & 1 else after + (size >> 1)
     if plain[position]:
         _walk_headers(plain, position, lengths)
     else:
@@ -261,7 +261,7 @@ def _latest(columns: Sequence[bytes]) -> int:
     return _read(bytes(reversed(max(numbers))), 0)[0]
 
 
-def _behind(plain: bytes, position: int) -> int:
+def _skip_varint(plain: bytes, position: int) -> int:
     """Returns the position after the varint at `position`."""
     while plain[position] >= 0x80:
         position += 1

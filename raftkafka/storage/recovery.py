@@ -26,14 +26,14 @@ from raftkafka.base.ids import TopicId
 from raftkafka.base.observed import Observed, observed
 from raftkafka.base.rules import NO_RULES, Rule, Rules
 from raftkafka.base.slices import run_through
-from raftkafka.storage import landmarks, producer_snapshots
+from raftkafka.storage import producer_snapshots, recovery_checkpoint
 from raftkafka.storage.checkpoints import LEADER_EPOCH_FILE, OFFSET_GAPS_FILE, decode_leader_epochs
 from raftkafka.storage.cleaner_swap import CLEANED_SUFFIX, REPLACED_SUFFIX, SWAP_SUFFIX, finish_swaps
 from raftkafka.storage.config import LogConfig
 from raftkafka.storage.index import MAX_RELATIVE_OFFSET
-from raftkafka.storage.landmarks import Landmark
 from raftkafka.storage.partition_log import PartitionLog
 from raftkafka.storage.record_batch import HEADER_SIZE, NO_EPOCH, check_header, read_header
+from raftkafka.storage.recovery_checkpoint import RecoveryCheckpoint
 from raftkafka.storage.segment import DELETED_SUFFIX, LOG_SUFFIX, SUFFIXES, LogSegment
 from raftkafka.storage.segment_scan import SegmentScan, scan_segment
 
@@ -122,7 +122,7 @@ def opening_log(
             scanned.before_loss = before_loss
             scanned.unsafe_skip_crc = Rule.SCAN_AFTER_CRASH in disabled_rules
             if nothing_lost:
-                scanned.landmark = landmarks.find(disk, directory)
+                scanned.checkpoint = recovery_checkpoint.find(disk, directory)
             yield from scanned.run()
     except (CorruptRecord, DiskError) as error:
         problem = str(error)
@@ -143,7 +143,7 @@ def opening_log(
     if problem is not None:
         log.offline_reason = problem
     elif clean:
-        log.is_as_it_was_left()
+        log.mark_clean()
     if problem is not None:
         observe(observed("log-offline", topic=topic, partition=partition, reason=problem))
     return log
@@ -162,14 +162,14 @@ def _load_derived(
         if epochs is not None:
             log.epochs.load(epochs)
         if scanned is not None:
-            if scanned.landmark is not None:
+            if scanned.checkpoint is not None:
                 log.epochs.clear()
-                log.epochs.extend(scanned.landmark.epochs)
+                log.epochs.extend(scanned.checkpoint.epochs)
             log.epochs.truncate_from_end(scanned.start_offset)
             log.epochs.extend(scanned.epochs)
             producer_snapshots.delete_after(disk, log.directory, scanned.start_offset)
-            if scanned.landmark is not None:
-                producer_snapshots.restore(disk, log.directory, scanned.landmark.producers, scanned.start_offset)
+            if scanned.checkpoint is not None:
+                producer_snapshots.restore(disk, log.directory, scanned.checkpoint.producers, scanned.start_offset)
         log.epochs.truncate_from_end(log.log_end_offset)
         log.epochs.truncate_from_start(start_offset)
         if segments:
@@ -250,7 +250,7 @@ class _Recovery:
         """The offset at which the scan starts."""
         self.has_producers = False
         """Whether any scanned batch has a producer id."""
-        self.landmark: Landmark | None = None
+        self.checkpoint: RecoveryCheckpoint | None = None
         """The recovery checkpoint, if there is a usable one. The data before it is not scanned."""
         self._disk = disk
         self._has_gaps = disk.exists(f"{directory}/{OFFSET_GAPS_FILE}")
@@ -264,22 +264,22 @@ class _Recovery:
         """Runs the scan. Raises `CorruptRecord` if durable data is corrupt."""
         segments = self._segments
         first = yield from self._find_first()
-        first = self._find_landmark(first)
-        self.start_offset = segments[first].base_offset if self.landmark is None else self.landmark.end_offset
+        first = self._find_checkpoint(first)
+        self.start_offset = segments[first].base_offset if self.checkpoint is None else self.checkpoint.end_offset
         for segment, following in pairwise(segments[: first + 1]):
             segment.load_sealed(following.base_offset)
             yield OPEN_SEGMENT_US
         index = first
         while index < len(segments):
             segment = segments[index]
-            goes_on = self.landmark is not None and index == first
-            found = yield from self._scan(segment, index_interval_bytes=self._index_interval_bytes, goes_on=goes_on)
+            resume = self.checkpoint is not None and index == first
+            found = yield from self._scan(segment, index_interval_bytes=self._index_interval_bytes, resume=resume)
             if found.problem is not None:
-                self._judge(segment, found, is_last=index == len(segments) - 1)
-            segment.cut(found.end, end_offset=found.next_offset)
+                self._handle_invalid_data(segment, found, is_last=index == len(segments) - 1)
+            segment.truncate_at_position(found.end, end_offset=found.next_offset)
             index += 1
             if index < len(segments) and found.problem is None:
-                yield from self._cut_overlap(segment, found, segments[index])
+                yield from self._truncate_overlap(segment, found, segments[index])
             self.epochs += found.epochs
             self.has_producers = self.has_producers or found.has_producers
             if index < len(segments) and (found.problem is not None or not self._continues(index)):
@@ -301,35 +301,37 @@ class _Recovery:
             first -= 1
         return first
 
-    def _find_landmark(self, first: int) -> int:
+    def _find_checkpoint(self, first: int) -> int:
         """Returns the index of the recovery checkpoint's segment. Deletes the checkpoint and returns `first` if it is
         unusable or earlier.
         """
-        landmark, self.landmark = self.landmark, None
-        if landmark is not None:
+        checkpoint, self.checkpoint = self.checkpoint, None
+        if checkpoint is not None:
             for index, segment in enumerate(self._segments[first:], first):
-                if segment.base_offset == landmark.base_offset:
+                if segment.base_offset == checkpoint.base_offset:
                     try:
-                        segment.load_beginning(landmark.position, landmark.end_offset)
+                        segment.load_beginning(checkpoint.position, checkpoint.end_offset)
                     except CorruptRecord:
                         break
-                    self.landmark = landmark
+                    self.checkpoint = checkpoint
                     return index
-        landmarks.remove(self._disk, self._directory)
+        recovery_checkpoint.remove(self._disk, self._directory)
         return first
 
-    def _judge(self, segment: LogSegment, found: SegmentScan, *, is_last: bool) -> None:
+    def _handle_invalid_data(self, segment: LogSegment, found: SegmentScan, *, is_last: bool) -> None:
         """Handles invalid data. Raises if it is below the recovery point. Otherwise reports it, and the caller truncates it."""
         if found.next_offset < self._recovery_point:
             raise CorruptRecord(
                 f"records that were stable, up to offset {self._recovery_point}, are damaged from offset {found.next_offset} on "
                 f"({segment.log_path} at position {found.end}): {found.problem}"
             )
-        cut_bytes = segment.file_size_bytes() - found.end
-        if not is_last or not _is_unfinished(segment.read_bytes(found.end, HEADER_SIZE), cut_bytes):
+        truncated_bytes = segment.file_size_bytes() - found.end
+        if not is_last or not _is_unfinished(segment.read_bytes(found.end, HEADER_SIZE), truncated_bytes):
             self.before_loss()
         self._observe(
-            observed("log-tail-cut", directory=self._directory, end_offset=found.next_offset, removed_bytes=cut_bytes, reason=found.problem)
+            observed(
+                "log-tail-cut", directory=self._directory, end_offset=found.next_offset, removed_bytes=truncated_bytes, reason=found.problem
+            )
         )
 
     def _reaches_beyond(self, segment: LogSegment, following: LogSegment) -> Generator[int, None, bool]:
@@ -345,7 +347,7 @@ class _Recovery:
             end_offset = (yield from self._scan(segment)).next_offset
         return end_offset > following.base_offset
 
-    def _cut_overlap(self, segment: LogSegment, found: SegmentScan, following: LogSegment) -> Generator[int, None, None]:
+    def _truncate_overlap(self, segment: LogSegment, found: SegmentScan, following: LogSegment) -> Generator[int, None, None]:
         """Truncates overlapping records that were removed before the next segment was created, and that a crash restored.
 
         In that case the next segment has a newer leader epoch.
@@ -386,7 +388,7 @@ class _Recovery:
         del self._segments[index:]
 
     def _scan(
-        self, segment: LogSegment, *, index_interval_bytes: int | None = None, goes_on: bool = False
+        self, segment: LogSegment, *, index_interval_bytes: int | None = None, resume: bool = False
     ) -> Generator[int, None, SegmentScan]:
         return scan_segment(
             segment,
@@ -394,7 +396,7 @@ class _Recovery:
             may_have_gaps=self._has_gaps,
             unsafe_skip_crc=self.unsafe_skip_crc,
             index_interval_bytes=index_interval_bytes,
-            goes_on=goes_on,
+            resume=resume,
         )
 
 

@@ -14,7 +14,7 @@ from collections.abc import Iterator
 from typing import NamedTuple
 
 from raftkafka.base.errors import CorruptRecord
-from raftkafka.storage.batch_times import with_latest_time
+from raftkafka.storage.batch_times import with_max_timestamp
 from raftkafka.storage.index import MAX_RELATIVE_OFFSET
 from raftkafka.storage.record_batch import BatchHeader, batches, crc_matches
 
@@ -52,7 +52,7 @@ def portions(view: memoryview, *, next_offset: int, epoch: int, room_bytes: int,
                 yield Portion(view[start:position], found, is_dense)
                 found, start, room_bytes, is_dense = [], position, segment_bytes, True
             if header.max_timestamp < header.base_timestamp:
-                header = with_latest_time(header, view, position)
+                header = with_max_timestamp(header, view, position)
             found.append((position - start, header))
             end = position + header.size_bytes
             is_dense = is_dense and header.base_offset == next_offset

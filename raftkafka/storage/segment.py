@@ -16,7 +16,7 @@ from typing import NamedTuple
 
 from raftkafka.base.disk import Buffer, Disk, DiskFile
 from raftkafka.base.errors import CorruptRecord
-from raftkafka.storage.batch_times import TimedRecord, latest_record, timed_records, with_latest_time
+from raftkafka.storage.batch_times import TimedRecord, latest_record, timed_records, with_max_timestamp
 from raftkafka.storage.index import MAX_RELATIVE_OFFSET, OffsetIndex, TimeIndex, TransactionIndex
 from raftkafka.storage.record_batch import (
     HEADER,
@@ -153,7 +153,7 @@ class LogSegment:
         if length <= max_bytes:
             data: Buffer = self._read(position, length) if length > 0 else b""
         else:
-            data, next_offset = self._read_cut(position, max_bytes, at_least_one_batch, start_offset)
+            data, next_offset = self._read_limited(position, max_bytes, at_least_one_batch, start_offset)
         if data:
             self._remember(next_offset, position + len(data))
         return SegmentRead(data, next_offset)
@@ -172,7 +172,7 @@ class LogSegment:
         """
         for start, header in self._headers(position):
             if header.max_timestamp < header.base_timestamp:
-                header = with_latest_time(header, self.read_batch(start, header))
+                header = with_max_timestamp(header, self.read_batch(start, header))
             yield start, header
 
     def _headers(self, position: int) -> Iterator[tuple[int, BatchHeader]]:
@@ -237,12 +237,12 @@ class LogSegment:
         position, base_offset = self.find(offset)
         if position < self.size_bytes or self.next_offset > offset:
             if position < self.size_bytes:
-                self.cut(position, end_offset=min(offset, base_offset))
+                self.truncate_at_position(position, end_offset=min(offset, base_offset))
             self.next_offset = self._last_batch_end()  # Compaction may have left a gap before the truncation point.
             self._forget_boundaries()
         return self.next_offset
 
-    def cut(self, position: int, *, end_offset: int) -> None:
+    def truncate_at_position(self, position: int, *, end_offset: int) -> None:
         """Truncates the file at `position`, which is the start of a batch. The segment then ends at `end_offset`."""
         self._open(create=False).truncate(position)
         self._end_at(position, end_offset)
@@ -364,7 +364,7 @@ class LogSegment:
         self._time_index.load()
         self._indexes_loaded = True
 
-    def _read_cut(self, position: int, max_bytes: int, at_least_one_batch: bool, start_offset: int) -> tuple[Buffer, int]:
+    def _read_limited(self, position: int, max_bytes: int, at_least_one_batch: bool, start_offset: int) -> tuple[Buffer, int]:
         """Reads as many complete batches as fit in `max_bytes`. With `at_least_one_batch`, it always returns the first."""
         data = self._read(position, max_bytes) if max_bytes >= HEADER_SIZE else b""
         end = max(self.offset_index.floor_position(position + len(data)) - position, 0)

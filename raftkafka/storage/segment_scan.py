@@ -16,12 +16,12 @@ from typing import NamedTuple
 import attrs
 
 from raftkafka.base.errors import CorruptRecord
-from raftkafka.storage.batch_times import with_latest_time
+from raftkafka.storage.batch_times import with_max_timestamp
 from raftkafka.storage.record_batch import HEADER_SIZE, NO_EPOCH, NO_TIMESTAMP, BatchHeader, check_header, crc_matches, read_header
 from raftkafka.storage.segment import LogSegment
 
 CHUNK_BYTES = 1 << 18
-BATCHES_PER_BIT = 250
+BATCHES_PER_STEP = 250
 BATCH_US = 3
 """The estimated time to check one batch, excluding its checksum."""
 BYTES_PER_US = 1_000
@@ -30,7 +30,7 @@ INDEX_WRITTEN_BYTES = 8 << 20
 """New index entries are written after this many segment bytes. Writing thousands at the end would make one step too long."""
 
 
-class _Whole(NamedTuple):
+class _ValidBatch(NamedTuple):
     """A valid batch and its position."""
 
     position: int
@@ -61,18 +61,18 @@ def scan_segment(
     may_have_gaps: bool,
     unsafe_skip_crc: bool = False,
     index_interval_bytes: int | None = None,
-    goes_on: bool = False,
+    resume: bool = False,
 ) -> Generator[int, None, SegmentScan]:
     """Validates the batches of a segment in order. `epoch` is the last leader epoch before the segment.
 
     With `index_interval_bytes`, the offset and time indexes are rebuilt. The transaction index is cleared, and is rebuilt later with the
     producer state. With `resume`, the scan starts at the segment's current end and extends the existing indexes.
     """
-    found = SegmentScan(segment.next_offset, segment.size_bytes) if goes_on else SegmentScan(segment.base_offset)
-    indexes = None if index_interval_bytes is None else _Indexes(segment, index_interval_bytes, goes_on=goes_on)
+    found = SegmentScan(segment.next_offset, segment.size_bytes) if resume else SegmentScan(segment.base_offset)
+    indexes = None if index_interval_bytes is None else _Indexes(segment, index_interval_bytes, resume=resume)
     size = segment.file_size_bytes()
     wanted = CHUNK_BYTES
-    last: _Whole | None = None
+    last: _ValidBatch | None = None
     first_epoch = epoch
     while found.end < size and found.problem is None:
         chunk = memoryview(segment.read_bytes(found.end, min(wanted, size - found.end)))
@@ -87,9 +87,9 @@ def scan_segment(
                 # Either the base offset is corrupt, or the batch had been truncated and a crash restored its bytes.
                 problem = f"offset {header.base_offset} follows {found.next_offset - 1} in a log that is not compacted"
             if problem is not None:
-                doubt = _doubt(last, chunk[inside:], [(NO_EPOCH, -1), (first_epoch, -1), *found.epochs])
-                found.problem = doubt or problem
-                if doubt is not None and last is not None:
+                blame = _blame_last_batch(last, chunk[inside:], [(NO_EPOCH, -1), (first_epoch, -1), *found.epochs])
+                found.problem = blame or problem
+                if blame is not None and last is not None:
                     found.end, inside = last.position, 0
                     found.next_offset = last.end_offset_before
                     found.epochs = [each for each in found.epochs if each[1] < last.base_offset]
@@ -98,19 +98,19 @@ def scan_segment(
                 wanted = max(needed, CHUNK_BYTES)
                 break
             if indexes is not None:
-                indexes.note(with_latest_time(header, chunk, inside), found.end + inside)
+                indexes.note(with_max_timestamp(header, chunk, inside), found.end + inside)
             if header.partition_leader_epoch > epoch:
                 epoch = header.partition_leader_epoch
                 found.epochs.append((epoch, header.base_offset))
             if header.producer_id >= 0:
                 found.has_producers = True
-            last = _Whole(found.end + inside, header.base_offset, header.last_offset, found.next_offset)
+            last = _ValidBatch(found.end + inside, header.base_offset, header.last_offset, found.next_offset)
             found.next_offset = header.next_offset
             inside += header.size_bytes
             batch_count += 1
-            if batch_count == BATCHES_PER_BIT:
+            if batch_count == BATCHES_PER_STEP:
                 batch_count = 0
-                yield BATCHES_PER_BIT * BATCH_US
+                yield BATCHES_PER_STEP * BATCH_US
         found.end += inside
         yield batch_count * BATCH_US + len(chunk) // BYTES_PER_US
     return found
@@ -119,14 +119,14 @@ def scan_segment(
 class _Indexes:
     """Rebuilds a segment's indexes exactly as appends would build them."""
 
-    def __init__(self, segment: LogSegment, interval_bytes: int, *, goes_on: bool) -> None:
+    def __init__(self, segment: LogSegment, interval_bytes: int, *, resume: bool) -> None:
         self._segment = segment
         self._interval_bytes = interval_bytes
         self._bytes_since_entry = 0
         self._written_up_to = 0
         self._max_timestamp = NO_TIMESTAMP
         self._max_timestamp_offset = segment.base_offset
-        if goes_on:
+        if resume:
             self._bytes_since_entry = segment.size_bytes - segment.offset_index.last_position()
             self._written_up_to = segment.size_bytes
             self._max_timestamp, self._max_timestamp_offset = segment.max_timestamp, segment.max_timestamp_offset
@@ -179,7 +179,7 @@ def _examine(
     return None, header, size_bytes
 
 
-def _doubt(last: _Whole | None, following: memoryview, epochs: Sequence[tuple[int, int]]) -> str | None:
+def _blame_last_batch(last: _ValidBatch | None, following: memoryview, epochs: Sequence[tuple[int, int]]) -> str | None:
     """Returns a reason if the last accepted batch is the corrupt one rather than its successor, and otherwise None.
 
     The checksum covers neither the base offset nor the leader epoch. If either is corrupt, the valid batch after it looks out of order.

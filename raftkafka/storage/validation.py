@@ -18,7 +18,7 @@ from raftkafka.base.disk import Buffer
 from raftkafka.base.errors import ApiError, CorruptRecord, ErrorCode, Flaw, RecordError
 from raftkafka.storage.compression import COMPRESSION_BY_NAME, Compression, compress, inflate
 from raftkafka.storage.config import LONG_MAX, LogConfig, TimestampType
-from raftkafka.storage.keyed_records import keyed_records, numbered
+from raftkafka.storage.keyed_records import keyed_records, with_consecutive_offsets
 from raftkafka.storage.producers import AppendOrigin
 from raftkafka.storage.record_batch import (
     COMPRESSION_MASK,
@@ -45,7 +45,7 @@ INFLATED_TO_MESSAGE = 4
 MIN_RECORDS = 150_000
 MIN_RECORD_BYTES = 7
 """A compressed batch may have 150,000 records or as many as fit uncompressed in `max.message.bytes`, whichever is more."""
-SENSIBLE_TIME = 1 << 62
+MAX_SAFE_TIMESTAMP = 1 << 62
 """Adding a timestamp and a delta that are both below this value cannot overflow."""
 
 
@@ -101,17 +101,17 @@ def checked_batch(
     except CorruptRecord as error:
         raise ApiError(ErrorCode.INVALID_RECORD, f"The batch is damaged: {error}") from None
     max_timestamp = _latest_time(plain, header, walked)
-    if origin is AppendOrigin.CLIENT and _may_be_refused(header, config, walked, max_timestamp, wall_ms):
-        _refuse_records(plain, header, config, wall_ms=wall_ms, partition_name=partition_name)
+    if origin is AppendOrigin.CLIENT and _may_be_invalid(header, config, walked, max_timestamp, wall_ms):
+        _check_records(plain, header, config, wall_ms=wall_ms, partition_name=partition_name)
     if unsafe_keep_max_timestamp:
         max_timestamp = header.max_timestamp
     attributes = header.attributes & ~(LOG_APPEND_TIME_FLAG | DELETE_HORIZON_FLAG | COMPRESSION_MASK) | target
-    if target == codec and walked.is_numbered:
+    if target == codec and walked.has_consecutive_offsets:
         if attributes == header.attributes and max_timestamp == header.max_timestamp:
             return records
         return with_header(payload, header._replace(attributes=attributes, max_timestamp=max_timestamp))
     level = None if config.compression_type == "producer" else config.compression_level(config.compression_type)
-    packed = compress(Compression(target), plain if walked.is_numbered else numbered(plain, header), level)
+    packed = compress(Compression(target), plain if walked.has_consecutive_offsets else with_consecutive_offsets(plain, header), level)
     _check_size(HEADER_SIZE + len(packed), config)
     return with_header(packed, header._replace(attributes=attributes, max_timestamp=max_timestamp))
 
@@ -178,12 +178,12 @@ def _check_client_fields(header: BatchHeader) -> None:
 
 def _latest_time(plain: bytes, header: BatchHeader, walked: WalkedRecords) -> int:
     """Returns the max timestamp computed from the records. A timestamp before 1970 counts as no timestamp."""
-    if walked.latest >= 0 and NO_TIMESTAMP <= header.base_timestamp < SENSIBLE_TIME and not walked.has_huge_delta:
+    if walked.latest >= 0 and NO_TIMESTAMP <= header.base_timestamp < MAX_SAFE_TIMESTAMP and not walked.has_huge_delta:
         return header.base_timestamp + (walked.latest >> 1)
     return max(NO_TIMESTAMP, *(record_time(header.base_timestamp, delta) for delta in time_deltas(plain, header.record_count)))
 
 
-def _may_be_refused(header: BatchHeader, config: LogConfig, walked: WalkedRecords, max_timestamp: int, wall_ms: int) -> bool:
+def _may_be_invalid(header: BatchHeader, config: LogConfig, walked: WalkedRecords, max_timestamp: int, wall_ms: int) -> bool:
     """Returns whether any record might violate the topic's limits. Only then are the records checked individually."""
     if header.attributes & LOG_APPEND_TIME_FLAG or (config.compact and walked.lacks_key):
         return True
@@ -191,26 +191,26 @@ def _may_be_refused(header: BatchHeader, config: LogConfig, walked: WalkedRecord
         max_timestamp > wall_ms + config.after_max_ms
         or config.before_max_ms != LONG_MAX
         or walked.has_huge_delta
-        or not -SENSIBLE_TIME < header.base_timestamp < SENSIBLE_TIME
+        or not -MAX_SAFE_TIMESTAMP < header.base_timestamp < MAX_SAFE_TIMESTAMP
     )
 
 
-def _refuse_records(plain: bytes, header: BatchHeader, config: LogConfig, *, wall_ms: int, partition_name: str) -> None:
+def _check_records(plain: bytes, header: BatchHeader, config: LogConfig, *, wall_ms: int, partition_name: str) -> None:
     """Raises `ApiError`, with per-record errors, if any record violates the topic's limits."""
     sets_append_time = header.attributes & LOG_APPEND_TIME_FLAG != 0
     errors: list[RecordError] = []
-    of_time = False
+    has_timestamp_error = False
     for index, record in enumerate(keyed_records(plain, header)):
         if config.compact and record.key is None:
             text = f"Compacted topic cannot accept message without key in topic partition {partition_name}"
             errors.append(RecordError(index, text))
             continue
         timestamp = header.max_timestamp if sets_append_time else record_time(header.base_timestamp, record.timestamp_delta)
-        untimely = _untimely(timestamp, index, config, wall_ms, sets_append_time=sets_append_time)
-        if untimely is not None:
-            errors.append(RecordError(index, untimely))
-            of_time = True
-    if of_time:
+        timestamp_error = _timestamp_error(timestamp, index, config, wall_ms, sets_append_time=sets_append_time)
+        if timestamp_error is not None:
+            errors.append(RecordError(index, timestamp_error))
+            has_timestamp_error = True
+    if has_timestamp_error:
         text = "One or more records have been rejected due to invalid timestamp"
         raise ApiError(ErrorCode.INVALID_TIMESTAMP, text, record_errors=errors)
     if errors:
@@ -220,7 +220,7 @@ def _refuse_records(plain: bytes, header: BatchHeader, config: LogConfig, *, wal
         raise ApiError(ErrorCode.INVALID_RECORD, text, record_errors=errors, flaw=Flaw.NO_KEY)
 
 
-def _untimely(timestamp: int, index: int, config: LogConfig, wall_ms: int, *, sets_append_time: bool) -> str | None:
+def _timestamp_error(timestamp: int, index: int, config: LogConfig, wall_ms: int, *, sets_append_time: bool) -> str | None:
     """Returns the error message for an invalid record timestamp, or None if it is valid."""
     if config.timestamp_type is TimestampType.CREATE_TIME and timestamp != NO_TIMESTAMP:
         earliest, latest = wall_ms - config.before_max_ms, wall_ms + config.after_max_ms

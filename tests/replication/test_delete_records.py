@@ -8,7 +8,7 @@ import pytest
 from raftkafka.base.errors import ErrorCode
 from raftkafka.replication.delete_records import TO_HIGH_WATERMARK, DeletedRecords
 from raftkafka.storage.config import LogConfig
-from tests.replication.world import KEY, Answer, World
+from tests.replication.world import KEY, Response, World
 
 
 @pytest.fixture
@@ -23,11 +23,11 @@ def world() -> World:
     return world
 
 
-def delete(world: World, offset: int, *, timeout_ms: int = 500, node_id: int = 1) -> Answer:
-    answer = Answer()
-    world[node_id].manager.delete_records([(KEY, offset)], timeout_ms=timeout_ms, now_ms=world.now_ms, done=answer)
+def delete(world: World, offset: int, *, timeout_ms: int = 500, node_id: int = 1) -> Response:
+    response = Response()
+    world[node_id].manager.delete_records([(KEY, offset)], timeout_ms=timeout_ms, now_ms=world.now_ms, done=response)
     world.process_pending(world[node_id])
-    return answer
+    return response
 
 
 def log_starts(world: World) -> list[int]:
@@ -35,32 +35,32 @@ def log_starts(world: World) -> list[int]:
 
 
 def test_response_waits_for_every_replica(world: World) -> None:
-    answer = delete(world, 3)
+    response = delete(world, 3)
     assert world[1].partition().log.log_start_offset == 3
-    assert answer.times == 0
+    assert response.times == 0
     world.run()
     assert log_starts(world) == [3, 3, 3]
-    assert answer.value == [DeletedRecords(low_watermark=3)]
+    assert response.value == [DeletedRecords(low_watermark=3)]
 
 
 def test_minus_one_deletes_up_to_the_high_watermark(world: World) -> None:
-    answer = delete(world, TO_HIGH_WATERMARK)
+    response = delete(world, TO_HIGH_WATERMARK)
     world.run()
     assert log_starts(world) == [5, 5, 5]
-    assert answer.value == [DeletedRecords(low_watermark=5)]
+    assert response.value == [DeletedRecords(low_watermark=5)]
 
 
 def test_offset_below_the_log_start_is_a_no_op(world: World) -> None:
     delete(world, 3)
     world.run()
-    answer = delete(world, 1)
-    assert answer.value == [DeletedRecords(low_watermark=3)]
+    response = delete(world, 1)
+    assert response.value == [DeletedRecords(low_watermark=3)]
 
 
 @pytest.mark.parametrize("offset", [6, -2])
 def test_offset_outside_the_committed_range_is_rejected(world: World, offset: int) -> None:
-    answer = delete(world, offset)
-    assert answer.value == [DeletedRecords(error_code=ErrorCode.OFFSET_OUT_OF_RANGE)]
+    response = delete(world, offset)
+    assert response.value == [DeletedRecords(error_code=ErrorCode.OFFSET_OUT_OF_RANGE)]
     assert log_starts(world) == [0, 0, 0]
 
 
@@ -70,10 +70,10 @@ def test_offset_outside_the_committed_range_is_rejected(world: World, offset: in
 )
 def test_compact_only_topic_rejects_deletion(world: World, policy: tuple[str, ...], code: ErrorCode) -> None:
     world[1].partition().log.configure(attrs.evolve(LogConfig(), cleanup_policy=policy))
-    answer = delete(world, 3)
+    response = delete(world, 3)
     world.run()
-    assert isinstance(answer.value, list)
-    assert answer.value[0].error_code == code
+    assert isinstance(response.value, list)
+    assert response.value[0].error_code == code
 
 
 def test_follower_rejects_deletion(world: World) -> None:
@@ -81,12 +81,12 @@ def test_follower_rejects_deletion(world: World) -> None:
 
 
 def test_unreachable_replica_causes_a_timeout(world: World) -> None:
-    world.separate((1, 3))
-    answer = delete(world, 3, timeout_ms=300)
+    world.partition_network((1, 3))
+    response = delete(world, 3, timeout_ms=300)
     world.advance(250)
-    assert answer.times == 0
+    assert response.times == 0
     world.advance(100)
-    assert answer.value == [DeletedRecords(low_watermark=0, error_code=ErrorCode.REQUEST_TIMED_OUT)]
+    assert response.value == [DeletedRecords(low_watermark=0, error_code=ErrorCode.REQUEST_TIMED_OUT)]
     assert log_starts(world) == [3, 3, 0]
     world.heal()
     world.advance(1_000)
@@ -94,30 +94,30 @@ def test_unreachable_replica_causes_a_timeout(world: World) -> None:
 
 
 def test_fenced_replica_is_not_waited_for(world: World) -> None:
-    world.separate((1, 3))
-    answer = delete(world, 3, timeout_ms=60_000)
+    world.partition_network((1, 3))
+    response = delete(world, 3, timeout_ms=60_000)
     world.run()
-    assert answer.times == 0
+    assert response.times == 0
     world.fence(3)
-    assert answer.value == [DeletedRecords(low_watermark=3)]
+    assert response.value == [DeletedRecords(low_watermark=3)]
 
 
 def test_leader_change_fails_the_request(world: World) -> None:
-    world.separate((1, 3))
-    answer = delete(world, 3, timeout_ms=60_000)
+    world.partition_network((1, 3))
+    response = delete(world, 3, timeout_ms=60_000)
     world.run()
     world.elect(2)
-    assert isinstance(answer.value, list)
-    assert answer.value[0].error_code == ErrorCode.NOT_LEADER_OR_FOLLOWER
+    assert isinstance(response.value, list)
+    assert response.value[0].error_code == ErrorCode.NOT_LEADER_OR_FOLLOWER
 
 
 def test_restarted_replica_learns_the_log_start_from_the_new_leader(world: World) -> None:
     world.stop(3)
     world.fence(3)
     world.change_isr(1, 2)
-    answer = delete(world, 3)
+    response = delete(world, 3)
     world.run()
-    assert answer.value == [DeletedRecords(low_watermark=3)]
+    assert response.value == [DeletedRecords(low_watermark=3)]
     world.elect(2)
     world.run()
     world.restart(3)
@@ -126,7 +126,7 @@ def test_restarted_replica_learns_the_log_start_from_the_new_leader(world: World
 
 
 def test_each_request_completes_independently(world: World) -> None:
-    world.separate((1, 3))
+    world.partition_network((1, 3))
     first = delete(world, 2, timeout_ms=300)
     second = delete(world, 4, timeout_ms=60_000)
     world.advance(400)
@@ -142,7 +142,7 @@ def test_follower_drops_an_unverifiable_tail() -> None:
     for node_id in (1, 2):
         world.seed(node_id, (1, "ab"), (4, "ef"))
     world.seed(3, (1, "ab"), (3, "cd"))
-    world.separate((1, 3))
+    world.partition_network((1, 3))
     world.create_topic(1, 2, 3, isr=(1, 2), epoch=4)
     world.run()
     delete(world, 4)
@@ -176,7 +176,7 @@ def test_follower_keeps_committed_segments_until_retention() -> None:
 def test_empty_follower_joins_when_the_log_starts_inside_a_batch(offset: int) -> None:
     """The follower stores the whole batch, like the other replicas, and has the same log start offset."""
     world = World()
-    world.separate((1, 3), (2, 3))
+    world.partition_network((1, 3), (2, 3))
     world.create_topic(1, 2, 3, isr=(1, 2))
     world.produce(1, "a", "b")
     world.produce(1, "c", "d", "e")

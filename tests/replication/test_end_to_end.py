@@ -10,11 +10,11 @@ def test_records_reach_all_replicas_and_are_acknowledged() -> None:
     world = World()
     world.create_topic()
     world.run()
-    answer = world.produce(1, "a", "b")
-    assert answer.times == 0
+    response = world.produce(1, "a", "b")
+    assert response.times == 0
     world.run()
-    assert answer.produced.error_code == 0
-    assert answer.produced.base_offset == 0
+    assert response.produced.error_code == 0
+    assert response.produced.base_offset == 0
     assert [world[n].values() for n in (1, 2, 3)] == [["a", "b"]] * 3
     assert world[1].partition().high_watermark == 2
 
@@ -27,10 +27,10 @@ def test_acks_all_takes_one_round_trip_per_follower() -> None:
     world.create_topic()
     world.run()
     before = world.fetches
-    answer = world.produce(1, "a")
+    response = world.produce(1, "a")
     for _ in range(4):  # two responses to the followers, two new fetches from them
         assert world.deliver()
-    assert answer.produced.error_code == 0
+    assert response.produced.error_code == 0
     assert world.fetches == before + 2
 
 

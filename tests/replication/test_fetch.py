@@ -10,7 +10,7 @@ from raftkafka.base.ids import PartitionKey, TopicId
 from raftkafka.protocol.fetch_codec import FetchPartition, FetchRequestData
 from raftkafka.replication import fetch_context
 from raftkafka.replication.values import FetchReply
-from tests.replication.world import KEY, SETTINGS, TOPIC, Answer, World, batch
+from tests.replication.world import KEY, SETTINGS, TOPIC, Response, World, batch
 
 
 def committed(*letters: str, nodes: int = 3, **options: object) -> World:
@@ -37,13 +37,13 @@ class Session:
         self.first = self.send(offsets)
 
     def send(self, offsets: dict[int, int], *, forget: tuple[int, ...] = (), max_wait_ms: int = 0) -> FetchReply:
-        answer = self.send_and_wait(offsets, forget=forget, max_wait_ms=max_wait_ms)
-        reply = answer.fetched
+        response = self.send_and_wait(offsets, forget=forget, max_wait_ms=max_wait_ms)
+        reply = response.fetched
         if reply.session_id:
             self.session_id = reply.session_id
         return reply
 
-    def send_and_wait(self, offsets: dict[int, int], *, forget: tuple[int, ...] = (), max_wait_ms: int = 500) -> Answer:
+    def send_and_wait(self, offsets: dict[int, int], *, forget: tuple[int, ...] = (), max_wait_ms: int = 500) -> Response:
         wanted = [FetchPartition(None, KEY.topic_id, partition, offset, 1 << 20) for partition, offset in offsets.items()]
         request = FetchRequestData(
             partitions=wanted,
@@ -55,16 +55,16 @@ class Session:
             session_epoch=self.epoch,
         )
         self.epoch += 1
-        answer = Answer()
+        response = Response()
         node = self.world[self.node_id]
-        node.manager.fetch(request, version=17, now_ms=self.world.now_ms, done=answer)
+        node.manager.fetch(request, version=17, now_ms=self.world.now_ms, done=response)
         self.world.process_pending(node)
-        return answer
+        return response
 
 
 def test_consumer_reads_up_to_the_high_watermark_only() -> None:
     world = committed("a")
-    world.separate((1, 2), (1, 3))
+    world.partition_network((1, 2), (1, 3))
     world.produce(1, "b", acks=1)
     result = world.consume(1, 0).result
     assert (result.high_watermark, result.records_size) == (1, len(batch("a")))
@@ -80,31 +80,31 @@ def test_offsets_outside_the_log_are_rejected() -> None:
 
 def test_long_poll_completes_on_commit_not_on_append() -> None:
     world = committed("a")
-    answer = world.consume(1, 1)
+    response = world.consume(1, 1)
     world.produce(1, "b")
-    assert answer.times == 0
+    assert response.times == 0
     world.run()
-    assert answer.result.records_size == len(batch("b"))
+    assert response.result.records_size == len(batch("b"))
 
 
 def test_long_poll_without_data_completes_at_its_deadline() -> None:
     world = committed("a")
-    answer = world.consume(1, 1, max_wait_ms=300)
+    response = world.consume(1, 1, max_wait_ms=300)
     world.advance(290)
-    assert answer.times == 0
+    assert response.times == 0
     world.advance(20)
-    assert answer.result.records_size == 0
+    assert response.result.records_size == 0
 
 
 def test_long_poll_waits_for_min_bytes() -> None:
     world = committed("a")
-    answer = world.consume(1, 1, max_wait_ms=10_000, min_bytes=2 * len(batch("b")))
+    response = world.consume(1, 1, max_wait_ms=10_000, min_bytes=2 * len(batch("b")))
     world.produce(1, "b")
     world.advance(50)
-    assert answer.times == 0
+    assert response.times == 0
     world.produce(1, "c")
     world.advance(50)
-    assert answer.result.records_size == 2 * len(batch("b"))
+    assert response.result.records_size == 2 * len(batch("b"))
 
 
 def test_waiting_consumer_learns_of_a_leader_change() -> None:
@@ -129,9 +129,9 @@ def test_fetch_of_another_leader_epoch_is_fenced() -> None:
 
 def test_waiting_fetch_of_the_old_epoch_is_fenced_when_the_epoch_is_bumped() -> None:
     world = committed("a")
-    answer = world.consume(1, 1, epoch=0)
+    response = world.consume(1, 1, epoch=0)
     world.elect(1)
-    assert answer.result.error_code == ErrorCode.FENCED_LEADER_EPOCH
+    assert response.result.error_code == ErrorCode.FENCED_LEADER_EPOCH
 
 
 def test_consumer_gets_the_diverging_epoch() -> None:
@@ -156,17 +156,17 @@ def test_fetch_from_a_non_replica_gets_unknown_leader_epoch() -> None:
     """The leader's metadata may lag behind the follower's, so the follower must retry (KIP-320)."""
     world = World(nodes=3)
     world.create_topic(1, 2)
-    answer = Answer()
+    response = Response()
     wanted = FetchPartition(None, KEY.topic_id, 0, 0, 1 << 20, current_leader_epoch=0)
     request = FetchRequestData(partitions=[wanted], max_wait_ms=0, min_bytes=1, replica_id=3, replica_epoch=2)
-    world[1].manager.fetch(request, version=17, now_ms=world.now_ms, done=answer)
-    assert answer.result.error_code == ErrorCode.UNKNOWN_LEADER_EPOCH
+    world[1].manager.fetch(request, version=17, now_ms=world.now_ms, done=response)
+    assert response.result.error_code == ErrorCode.UNKNOWN_LEADER_EPOCH
 
 
 def test_follower_serves_consumers_up_to_its_own_high_watermark() -> None:
     """KIP-392. Above it the leader may have more, so the error is OFFSET_NOT_AVAILABLE rather than OFFSET_OUT_OF_RANGE."""
     world = committed("a", "b")
-    world.separate((1, 2), (2, 3))
+    world.partition_network((1, 2), (2, 3))
     world.produce(1, "c", acks=1)
     assert world.consume(2, 0).result.records_size == 2 * len(batch("a"))
     assert world[2].partition().high_watermark == 2
@@ -180,12 +180,12 @@ def test_follower_serves_consumers_up_to_its_own_high_watermark() -> None:
 
 def test_long_poll_on_a_follower_completes_when_its_high_watermark_advances() -> None:
     world = committed("a")
-    answer = world.consume(2, 1)
+    response = world.consume(2, 1)
     world.produce(1, "b")
     world.run()
-    assert answer.times == 0
+    assert response.times == 0
     world.advance(10)  # The leader lingers a few milliseconds before it sends a new high watermark.
-    assert answer.result.records_size == len(batch("b"))
+    assert response.result.records_size == len(batch("b"))
 
 
 def test_consumer_is_sent_to_the_replica_in_its_rack() -> None:
@@ -196,7 +196,7 @@ def test_consumer_is_sent_to_the_replica_in_its_rack() -> None:
     assert world.consume(1, 0, rack="rack-1").result.preferred_read_replica == -1
     assert world.consume(1, 0, rack="elsewhere").result.preferred_read_replica == -1
     assert world.consume(3, 0, rack="rack-3").result.records_size > 0
-    world.separate((1, 3))
+    world.partition_network((1, 3))
     world.produce(1, "b", acks=1)
     world.run()
     assert world.consume(1, 2, max_wait_ms=0, rack="rack-3").result.preferred_read_replica == -1
@@ -267,7 +267,7 @@ def test_partition_that_did_not_fit_is_in_the_next_response() -> None:
 def test_session_reports_a_changed_log_start_offset() -> None:
     """KIP-227: otherwise a consumer would stall silently."""
     world = committed("a", "b")
-    world.separate((1, 2), (1, 3))
+    world.partition_network((1, 2), (1, 3))
     session = Session(world, 1, {0: 2})
     world.heal()
     world[1].partition().log.advance_log_start(1)
@@ -351,7 +351,7 @@ def test_partition_of_a_deleted_topic_is_an_error_in_its_session() -> None:
 def test_session_by_name_follows_a_recreated_topic() -> None:
     world = committed("a")
     session_partition = FetchPartition(TOPIC, None, 0, 0, 1 << 20)
-    first, second = Answer(), Answer()
+    first, second = Response(), Response()
     request = FetchRequestData(partitions=[session_partition], max_wait_ms=0, min_bytes=1, session_epoch=0)
     world[1].manager.fetch(request, version=12, now_ms=world.now_ms, done=first)
     world.delete_topic()

@@ -22,11 +22,11 @@ def durable_world(*, nodes: int = 3, flush_messages: int = 1) -> World:
 
 def test_acks_1_waits_for_the_leaders_flush() -> None:
     world = durable_world()
-    answer = world.produce(1, "a", acks=1)
+    response = world.produce(1, "a", acks=1)
     world.advance(50)
-    assert answer.times == 0
+    assert response.times == 0
     world.flush(1)
-    assert answer.produced.error_code == 0
+    assert response.produced.error_code == 0
 
 
 def test_acks_0_waits_for_nothing() -> None:
@@ -35,24 +35,24 @@ def test_acks_0_waits_for_nothing() -> None:
 
 def test_acks_all_waits_for_the_flush_of_every_isr_member() -> None:
     world = durable_world()
-    answer = world.produce(1, "a")
+    response = world.produce(1, "a")
     for node_id in (2, 1, 3):
         world.advance(50)
-        assert answer.times == 0
+        assert response.times == 0
         assert [world[n].partition().high_watermark for n in (1, 2, 3)] == [0, 0, 0]
         world.flush(node_id)
     world.run()
-    assert answer.produced.error_code == 0
+    assert response.produced.error_code == 0
     assert [world[n].values() for n in (1, 2, 3)] == [["a"]] * 3
 
 
 def test_single_replica_commits_after_its_flush() -> None:
     world = durable_world(nodes=1)
-    answer = world.produce(1, "a")
+    response = world.produce(1, "a")
     world.advance(50)
-    assert (answer.times, world[1].partition().high_watermark) == (0, 0)
+    assert (response.times, world[1].partition().high_watermark) == (0, 0)
     world.flush(1)
-    assert (answer.produced.error_code, world[1].partition().high_watermark) == (0, 1)
+    assert (response.produced.error_code, world[1].partition().high_watermark) == (0, 1)
 
 
 def test_appends_during_a_flush_share_the_next_flush() -> None:
@@ -66,17 +66,17 @@ def test_appends_during_a_flush_share_the_next_flush() -> None:
     assert logs.drain() == []
     logs.persisted(persist.token)  # type: ignore[union-attr]
     world.process_pending(world[1])
-    assert (first.times, [answer.times for answer in others]) == (1, [0, 0, 0])
+    assert (first.times, [response.times for response in others]) == (1, [0, 0, 0])
     assert world.flush(1) == 1
-    assert [answer.produced.error_code for answer in others] == [0, 0, 0]
+    assert [response.produced.error_code for response in others] == [0, 0, 0]
 
 
 def test_only_appends_that_reach_flush_messages_wait() -> None:
     world = durable_world(nodes=1, flush_messages=3)
-    answers = [world.produce(1, letter, acks=1) for letter in "abcd"]
-    assert [answer.times for answer in answers] == [1, 1, 0, 0]
+    responses = [world.produce(1, letter, acks=1) for letter in "abcd"]
+    assert [response.times for response in responses] == [1, 1, 0, 0]
     assert world.flush(1) == 1
-    assert [answer.times for answer in answers] == [1, 1, 1, 1]
+    assert [response.times for response in responses] == [1, 1, 1, 1]
 
 
 def test_restarted_follower_acknowledges_only_after_a_flush() -> None:
@@ -108,13 +108,13 @@ def test_new_config_applies_to_existing_records() -> None:
 
 def test_truncated_follower_flushes_and_resumes_fetching() -> None:
     world = durable_world()
-    answer = world.produce(1, "a")
+    response = world.produce(1, "a")
     for _ in range(4):
         world.run()
         for node_id in (1, 2, 3):
             world.flush(node_id)
-    assert answer.times == 1
-    world.separate((1, 2), (1, 3))
+    assert response.times == 1
+    world.partition_network((1, 2), (1, 3))
     lost = world.produce(1, "b")
     world.flush(1)
     world.elect(2)
@@ -136,18 +136,18 @@ def test_truncated_follower_flushes_and_resumes_fetching() -> None:
 @pytest.mark.parametrize("acks", [1, -1])
 def test_request_times_out_if_the_flush_hangs(acks: int) -> None:
     world = durable_world(nodes=1)
-    answer = world.produce(1, "a", acks=acks, timeout_ms=300)
+    response = world.produce(1, "a", acks=acks, timeout_ms=300)
     world.advance(400)
-    assert answer.produced.error_code == ErrorCode.REQUEST_TIMED_OUT
+    assert response.produced.error_code == ErrorCode.REQUEST_TIMED_OUT
 
 
 def test_removing_the_config_releases_waiting_requests() -> None:
     world = durable_world()
-    answer = world.produce(1, "a")
+    response = world.produce(1, "a")
     world.advance(50)
-    assert answer.times == 0
+    assert response.times == 0
     for node in world.nodes.values():
         node.log_config = LogConfig()
-    world.decide(ConfigRecord(resource_type=ResourceType.TOPIC, resource_name=TOPIC, name="flush.messages", value=None))
+    world.commit_metadata(ConfigRecord(resource_type=ResourceType.TOPIC, resource_name=TOPIC, name="flush.messages", value=None))
     world.run()
-    assert answer.produced.error_code == 0
+    assert response.produced.error_code == 0

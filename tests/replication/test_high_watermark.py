@@ -22,7 +22,7 @@ def alone(*, min_insync_replicas: int) -> World:
     world.create_topic()
     world.produce(1, "a")
     world.advance(20)
-    world.separate((1, 2), (1, 3))
+    world.partition_network((1, 2), (1, 3))
     return world
 
 
@@ -55,8 +55,8 @@ def test_acks_all_is_rejected_when_isr_members_seem_down() -> None:
     world.advance(10)
     assert waiting.times == 0, "one member of the minimum may still be there"
     world[1].manager.unreachable.refused(NodeId(3), world.now_ms)
-    refused = world.produce(1, "c").produced
-    assert (refused.error_code, refused.base_offset) == (ErrorCode.NOT_ENOUGH_REPLICAS, -1)
+    rejected = world.produce(1, "c").produced
+    assert (rejected.error_code, rejected.base_offset) == (ErrorCode.NOT_ENOUGH_REPLICAS, -1)
     world.advance(400)
     assert waiting.produced.error_code == ErrorCode.NOT_ENOUGH_REPLICAS_AFTER_APPEND
     assert world[1].values() == ["a", "b"]
@@ -75,31 +75,31 @@ def test_unreachable_member_counts_again_after_a_fetch() -> None:
 
 def test_high_watermark_is_frozen_under_min_isr() -> None:
     world = alone(min_insync_replicas=2)
-    answer = world.produce(1, "b")
+    response = world.produce(1, "b")
     world.change_isr(1)
     world.advance(3_000, step_ms=100)
     assert world[1].partition().high_watermark == 1
-    assert answer.times == 0
+    assert response.times == 0
     world.heal()
     world.advance(600)
     assert sorted(world.isr()) == [1, 2, 3]
-    assert answer.produced.error_code == 0
+    assert response.produced.error_code == 0
 
 
 def test_isr_shrink_after_the_append_gives_not_enough_replicas_after_append() -> None:
     world = alone(min_insync_replicas=2)
-    answer = world.produce(1, "b", timeout_ms=1_000)
+    response = world.produce(1, "b", timeout_ms=1_000)
     world.change_isr(1)
     world.advance(1_100)
-    assert answer.produced.error_code == ErrorCode.NOT_ENOUGH_REPLICAS_AFTER_APPEND
+    assert response.produced.error_code == ErrorCode.NOT_ENOUGH_REPLICAS_AFTER_APPEND
     assert world[1].values() == ["a", "b"]
 
 
 def test_acks_all_times_out_when_a_member_does_not_fetch() -> None:
     world = alone(min_insync_replicas=1)
-    answer = world.produce(1, "b", timeout_ms=300)
+    response = world.produce(1, "b", timeout_ms=300)
     world.advance(400)
-    assert answer.produced.error_code == ErrorCode.REQUEST_TIMED_OUT
+    assert response.produced.error_code == ErrorCode.REQUEST_TIMED_OUT
 
 
 def test_min_isr_is_capped_at_the_replication_factor() -> None:
@@ -115,16 +115,16 @@ def test_request_for_two_partitions_completes_when_both_are_committed() -> None:
     world.create_topic(1, 2, 3, key=other)
     world.run()
     from raftkafka.replication.values import ProduceEntry
-    from tests.replication.world import Answer
+    from tests.replication.world import Response
 
-    answer = Answer()
+    response = Response()
     entries = [ProduceEntry(KEY, "events", batch("a")), ProduceEntry(other, "events", batch("b"))]
-    world[1].manager.produce(entries, acks=-1, timeout_ms=1_000, wall_ms=world.now_ms, now_ms=world.now_ms, done=answer)
+    world[1].manager.produce(entries, acks=-1, timeout_ms=1_000, wall_ms=world.now_ms, now_ms=world.now_ms, done=response)
     world.process_pending(world[1])
-    assert answer.times == 0
+    assert response.times == 0
     world.run()
-    assert isinstance(answer.value, list) and answer.times == 1
-    assert [(r.partition, r.error_code, r.base_offset) for r in answer.value] == [(0, 0, 0), (1, 0, 0)]
+    assert isinstance(response.value, list) and response.times == 1
+    assert [(r.partition, r.error_code, r.base_offset) for r in response.value] == [(0, 0, 0), (1, 0, 0)]
 
 
 def test_duplicate_of_uncommitted_records_waits_for_them_and_gets_their_offset() -> None:
@@ -155,8 +155,8 @@ def test_produce_error_names_the_new_leader() -> None:
     """KIP-951: the error names the leader and its epoch."""
     world = alone(min_insync_replicas=1)
     world.elect(2, isr=(2, 3))
-    refused = world.produce(1, "c").produced
-    assert (refused.error_code, refused.current_leader) == (ErrorCode.NOT_LEADER_OR_FOLLOWER, (2, 1))
+    rejected = world.produce(1, "c").produced
+    assert (rejected.error_code, rejected.current_leader) == (ErrorCode.NOT_LEADER_OR_FOLLOWER, (2, 1))
 
 
 def test_broker_that_is_shutting_down_names_the_new_leader() -> None:
@@ -164,20 +164,20 @@ def test_broker_that_is_shutting_down_names_the_new_leader() -> None:
     world = alone(min_insync_replicas=1)
     world.elect(2, isr=(2, 3))
     world[1].partition().log.offline_reason = STOPPING
-    refused = world.produce(1, "c").produced
-    assert (refused.error_code, refused.current_leader) == (ErrorCode.NOT_LEADER_OR_FOLLOWER, (2, 1))
+    rejected = world.produce(1, "c").produced
+    assert (rejected.error_code, rejected.current_leader) == (ErrorCode.NOT_LEADER_OR_FOLLOWER, (2, 1))
     fetched = world.consume(1, 0, version=17).result
     assert (fetched.error_code, fetched.current_leader) == (ErrorCode.NOT_LEADER_OR_FOLLOWER, (2, 1))
 
 
 def test_request_keeps_waiting_across_an_epoch_bump() -> None:
     world = alone(min_insync_replicas=1)
-    answer = world.produce(1, "b")
+    response = world.produce(1, "b")
     world.elect(1)
-    assert answer.times == 0
+    assert response.times == 0
     world.heal()
     world.advance(50)
-    assert answer.produced.error_code == 0
+    assert response.produced.error_code == 0
 
 
 def test_new_leader_withholds_the_latest_offset_until_it_catches_up() -> None:
@@ -185,12 +185,12 @@ def test_new_leader_withholds_the_latest_offset_until_it_catches_up() -> None:
     world = World(nodes=2)
     world.seed(1, (1, "abc"))
     world.seed(2, (1, "abc"))
-    world.separate((1, 2))
+    world.partition_network((1, 2))
     world.create_topic(1, 2, epoch=2)
     for timestamp in (LATEST, START_MS, MAX_TIMESTAMP):
-        with pytest.raises(ApiError) as refusal:
+        with pytest.raises(ApiError) as raised:
             list_offset(world, timestamp)
-        assert refusal.value.code is ErrorCode.OFFSET_NOT_AVAILABLE
+        assert raised.value.code is ErrorCode.OFFSET_NOT_AVAILABLE
     assert list_offset(world, EARLIEST).offset == 0
     assert list_offset(world, LATEST, replica_id=2).offset == 3
     world.heal()
@@ -213,15 +213,15 @@ def test_offset_query_of_another_leader_epoch_is_fenced() -> None:
     world = World()
     world.create_topic(epoch=5)
     for epoch, code in ((4, ErrorCode.FENCED_LEADER_EPOCH), (6, ErrorCode.UNKNOWN_LEADER_EPOCH)):
-        with pytest.raises(ApiError) as refusal:
+        with pytest.raises(ApiError) as raised:
             list_offset(world, LATEST, epoch=epoch)
-        assert refusal.value.code is code
-        with pytest.raises(ApiError) as refusal:
+        assert raised.value.code is code
+        with pytest.raises(ApiError) as raised:
             world[1].manager.offset_for_leader_epoch(KEY, current_leader_epoch=epoch, epoch=5)
-        assert refusal.value.code is code
-    with pytest.raises(ApiError) as refusal:
+        assert raised.value.code is code
+    with pytest.raises(ApiError) as raised:
         list_offset(world, LATEST, node_id=2)
-    assert refusal.value.code is ErrorCode.NOT_LEADER_OR_FOLLOWER
+    assert raised.value.code is ErrorCode.NOT_LEADER_OR_FOLLOWER
 
 
 def test_offset_for_leader_epoch_uses_the_largest_epoch_not_above_it() -> None:
@@ -262,9 +262,9 @@ def test_coordinator_is_notified_when_its_append_is_committed() -> None:
     result = manager.append_local(KEY, bytes(batch("a")), wall_ms=world.now_ms, now_ms=world.now_ms)
     world.process_pending(world[1])
     assert result.base_offset == 0
-    world[1].told.clear()
+    world[1].outputs.clear()
     world.run()
-    assert world[1].told == [HighWatermarkAdvanced(KEY, 1)]
+    assert world[1].outputs == [HighWatermarkAdvanced(KEY, 1)]
     assert len(manager.read_local(KEY, 0, 1 << 20)) == len(batch("a"))
     assert manager.read_local(KEY, 1, 1 << 20) == b""
 
@@ -272,6 +272,6 @@ def test_coordinator_is_notified_when_its_append_is_committed() -> None:
 def test_coordinator_cannot_append_under_min_isr() -> None:
     world = alone(min_insync_replicas=2)
     world.change_isr(1)
-    with pytest.raises(ApiError) as refusal:
+    with pytest.raises(ApiError) as raised:
         world[1].manager.append_local(KEY, bytes(batch("x")), wall_ms=0, now_ms=world.now_ms)
-    assert refusal.value.code is ErrorCode.NOT_ENOUGH_REPLICAS
+    assert raised.value.code is ErrorCode.NOT_ENOUGH_REPLICAS

@@ -8,7 +8,7 @@ from raftkafka.base.errors import ErrorCode
 from raftkafka.base.ids import DirectoryId, NodeId
 from raftkafka.metadata.control_messages import AlterPartitionReply
 from raftkafka.metadata.records import BrokerDirectoriesRecord, PartitionChangeRecord
-from tests.replication.world import KEY, Answer, World
+from tests.replication.world import KEY, Response, World
 
 
 def lagging_follower(*, min_insync_replicas: int = 1) -> World:
@@ -16,7 +16,7 @@ def lagging_follower(*, min_insync_replicas: int = 1) -> World:
     world = World(min_insync_replicas=min_insync_replicas)
     world.create_topic()
     world.run()
-    world.separate((1, 3))
+    world.partition_network((1, 3))
     world.produce(1, "a")
     world.run()
     return world
@@ -31,13 +31,13 @@ def test_lagging_follower_is_removed_and_unblocks_the_producer() -> None:
     world = World()
     world.create_topic()
     world.run()
-    world.separate((1, 3))
-    answer = world.produce(1, "a")
+    world.partition_network((1, 3))
+    response = world.produce(1, "a")
     world.run()
-    assert answer.times == 0
+    assert response.times == 0
     world.advance(2_000)
     assert world.isr() == (1, 2)
-    assert answer.produced.error_code == 0
+    assert response.produced.error_code == 0
 
 
 def test_high_watermark_does_not_wait_for_a_follower_whose_log_directory_has_failed() -> None:
@@ -47,17 +47,17 @@ def test_high_watermark_does_not_wait_for_a_follower_whose_log_directory_has_fai
     world.create_topic()
     world.run()
     epoch = world.image.brokers[NodeId(3)].broker_epoch
-    world.decide(
+    world.commit_metadata(
         BrokerDirectoriesRecord(node_id=NodeId(3), broker_epoch=epoch, directories=(works,)),
         PartitionChangeRecord(topic_id=KEY.topic_id, partition=0, isr=(NodeId(1), NodeId(2)), directories=(works, works, failed)),
     )
     world.run()
     assert world.isr() == (1, 2)
     world.advance(10)
-    world.separate((1, 3))
-    answer = world.produce(1, "a")
+    world.partition_network((1, 3))
+    response = world.produce(1, "a")
     world.run()
-    assert answer.times == 1
+    assert response.times == 1
 
 
 def test_idle_follower_stays_in_the_isr() -> None:
@@ -74,7 +74,7 @@ def test_idle_follower_gets_its_full_lag_time_after_an_append() -> None:
     world = World()
     world.create_topic()
     world.advance(10_000, step_ms=100)
-    world.separate((1, 3))
+    world.partition_network((1, 3))
     world.produce(1, "a")
     world.advance(900)
     assert world.isr() == (1, 2, 3)
@@ -93,47 +93,47 @@ def test_caught_up_follower_rejoins_the_isr() -> None:
 def test_high_watermark_counts_the_union_of_old_and_proposed_isr() -> None:
     """KIP-497, D3: the controller may or may not have applied a proposal in flight."""
     world = World()
-    world.controller_answers = False
+    world.controller_responds = False
     world.create_topic()
     world.run()
-    world.separate((1, 3))
-    answer = world.produce(1, "a")
+    world.partition_network((1, 3))
+    response = world.produce(1, "a")
     world.advance(2_000)
     assert proposed(world) == [1, 2]
     assert world[1].leader().maximal_isr == {1, 2, 3}
-    assert answer.times == 0
-    world.answer_alter_partition()
-    assert answer.produced.error_code == 0
+    assert response.times == 0
+    world.respond_to_alter_partition()
+    assert response.produced.error_code == 0
 
 
 def test_proposed_member_counts_before_the_controller_responds() -> None:
     world = lagging_follower()
     world.advance(2_000)
-    world.controller_answers = False
+    world.controller_responds = False
     world.heal()
     world.advance(600)
     assert proposed(world) == [1, 2, 3]
-    world.separate((1, 3))
-    answer = world.produce(1, "b")
+    world.partition_network((1, 3))
+    response = world.produce(1, "b")
     world.run()
-    assert answer.times == 0
-    world.answer_alter_partition()
-    assert answer.times == 0  # Node 3 is now an ISR member.
+    assert response.times == 0
+    world.respond_to_alter_partition()
+    assert response.times == 0  # Node 3 is now an ISR member.
 
 
 def test_one_proposal_is_in_flight_at_a_time() -> None:
     world = World()
-    world.controller_answers = False
+    world.controller_responds = False
     world.create_topic()
     world.run()
-    world.separate((1, 3))
+    world.partition_network((1, 3))
     world.produce(1, "a")
     world.advance(2_000)
-    world.separate((1, 2))
+    world.partition_network((1, 2))
     world.produce(1, "b")
     world.advance(5_000, step_ms=100)
     assert len(world.alter_requests) == 1
-    world.answer_alter_partition()
+    world.respond_to_alter_partition()
     world.advance(1_000)
     assert proposed(world) == [1]
 
@@ -142,10 +142,10 @@ def test_one_proposal_is_in_flight_at_a_time() -> None:
 def test_definite_rejection_reverts_the_proposal(error: ErrorCode) -> None:
     world = lagging_follower()
     world.advance(2_000)
-    world.controller_answers = False
+    world.controller_responds = False
     world.heal()
     world.advance(600)
-    world.answer_alter_partition(error)
+    world.respond_to_alter_partition(error)
     assert world[1].leader().maximal_isr == {1, 2}
     assert world.alter_requests == []  # The leader pauses, because the controller may have newer metadata.
     world.advance(200)
@@ -166,10 +166,10 @@ def test_definite_rejection_reverts_the_proposal(error: ErrorCode) -> None:
 def test_ambiguous_rejection_keeps_the_proposal_pending_until_new_metadata(error: ErrorCode) -> None:
     world = lagging_follower()
     world.advance(2_000)
-    world.controller_answers = False
+    world.controller_responds = False
     world.heal()
     world.advance(600)
-    world.answer_alter_partition(error)
+    world.respond_to_alter_partition(error)
     world.advance(2_000)
     assert world.alter_requests == []
     assert world[1].leader().maximal_isr == {1, 2, 3}
@@ -180,10 +180,10 @@ def test_ambiguous_rejection_keeps_the_proposal_pending_until_new_metadata(error
 @pytest.mark.parametrize("reply", [None, AlterPartitionReply(error=ErrorCode.NOT_CONTROLLER)])
 def test_request_without_a_response_is_resent_unchanged(reply: AlterPartitionReply | None) -> None:
     world = World()
-    world.controller_answers = False
+    world.controller_responds = False
     world.create_topic()
     world.run()
-    world.separate((1, 3))
+    world.partition_network((1, 3))
     world.produce(1, "a")
     world.advance(2_000)
     _, first = world.alter_requests.pop()
@@ -195,15 +195,15 @@ def test_request_without_a_response_is_resent_unchanged(reply: AlterPartitionRep
 
 def test_response_older_than_the_metadata_is_ignored() -> None:
     world = World()
-    world.controller_answers = False
+    world.controller_responds = False
     world.metadata_delayed = set()
     world.create_topic()
     world.run()
-    world.separate((1, 3))
+    world.partition_network((1, 3))
     world.produce(1, "a")
     world.advance(2_000)
     world.change_isr(1, 2)  # the controller fenced node 3 by itself
-    world.answer_alter_partition()
+    world.respond_to_alter_partition()
     assert world[1].leader().isr == (1, 2)
     assert world[1].leader().pending is None
 
@@ -217,10 +217,10 @@ def test_fenced_replica_is_not_proposed() -> None:
     world.advance(1_000)
     assert world[3].values() == ["a"]
     assert world.isr() == (1, 2)
-    answer = world.produce(1, "b")
-    world.separate((1, 3))
+    response = world.produce(1, "b")
+    world.partition_network((1, 3))
     world.run()
-    assert answer.produced.error_code == 0  # The leader does not wait for the fenced replica.
+    assert response.produced.error_code == 0  # The leader does not wait for the fenced replica.
     world.heal()
     world.advance(20)
     world.fence(3, fenced=False)
@@ -237,8 +237,8 @@ def test_replica_with_a_stale_broker_epoch_is_not_proposed() -> None:
     world.stop(3)
     world.fence(3)
     world.change_isr(1, 2)
-    world.controller_answers = False
-    world.separate((1, 3))
+    world.controller_responds = False
+    world.partition_network((1, 3))
     world.restart(3)  # A new broker epoch. The leader's progress data is from the previous one.
     world.advance(200)
     assert world.alter_requests == []
@@ -249,7 +249,7 @@ def test_replica_with_a_stale_broker_epoch_is_not_proposed() -> None:
 
 def test_proposal_carries_the_broker_epoch_of_the_last_fetch() -> None:
     world = World()
-    world.controller_answers = False
+    world.controller_responds = False
     world.create_topic(isr=(1,))
     world.run()
     members = world.alter_requests[0][1].partitions[0].new_isr
@@ -274,7 +274,7 @@ def test_new_leader_does_not_expand_before_its_high_watermark_has_reached_its_ep
     world = World(nodes=3)
     for node_id in (1, 2, 3):
         world.seed(node_id, (1, "abc"))
-    world.separate((1, 2))
+    world.partition_network((1, 2))
     world.create_topic(isr=(1, 2), epoch=2)
     world.advance(50)
     assert world[1].partition().high_watermark == 0
@@ -303,7 +303,7 @@ def test_new_leader_epoch_resets_follower_progress() -> None:
     world.run()
     for node_id in (2, 3):
         world.metadata_delayed.add(node_id)
-    world.decide(PartitionChangeRecord(topic_id=KEY.topic_id, partition=0, leader=NodeId(1), isr=(NodeId(1),)))
+    world.commit_metadata(PartitionChangeRecord(topic_id=KEY.topic_id, partition=0, leader=NodeId(1), isr=(NodeId(1),)))
     assert [progress.log_end_offset for progress in world[1].leader().followers.values()] == [-1, -1]
     assert world.isr() == (1,)
     world.metadata_delayed.clear()
@@ -314,13 +314,13 @@ def test_new_leader_epoch_resets_follower_progress() -> None:
 
 def test_two_followers_that_are_ready_join_in_one_proposal() -> None:
     world = World()
-    world.controller_answers = False
+    world.controller_responds = False
     world.create_topic(isr=(1,))
     world.run()
-    world.answer_alter_partition()
+    world.respond_to_alter_partition()
     world.run()
     if world.alter_requests:
-        world.answer_alter_partition()
+        world.respond_to_alter_partition()
         world.run()
     assert sorted(world.isr()) == [1, 2, 3]
 
@@ -336,33 +336,33 @@ def test_removed_replica_does_not_hold_back_the_high_watermark() -> None:
         world.produce(1, letter)
     world.run()
     world.fence(3, fenced=False)
-    answer = world.produce(1, "d")
+    response = world.produce(1, "d")
     world.run()
-    assert answer.produced.error_code == 0
+    assert response.produced.error_code == 0
 
 
-def waiting_for_a_replica_that_may_join() -> tuple[World, Answer]:
+def waiting_for_a_replica_that_may_join() -> tuple[World, Response]:
     """Broker 3 has caught up, but the controller rejected it as an ISR member. The produce request waits only for broker 3."""
     world = World()
-    world.controller_answers = False
+    world.controller_responds = False
     world.create_topic(isr=(1, 2))
     world.run()
-    world.separate((1, 3))
-    answer = world.produce(1, "a")
+    world.partition_network((1, 3))
+    response = world.produce(1, "a")
     world.run()
-    world.answer_alter_partition(ErrorCode.INELIGIBLE_REPLICA)
+    world.respond_to_alter_partition(ErrorCode.INELIGIBLE_REPLICA)
     world.run()
-    assert answer.times == 0
-    return world, answer
+    assert response.times == 0
+    return world, response
 
 
 def test_producer_stops_waiting_for_a_joining_replica_that_is_fenced() -> None:
-    world, answer = waiting_for_a_replica_that_may_join()
+    world, response = waiting_for_a_replica_that_may_join()
     world.fence(3)
-    assert answer.produced.error_code == 0
+    assert response.produced.error_code == 0
 
 
 def test_producer_stops_waiting_for_a_joining_replica_that_lags() -> None:
-    world, answer = waiting_for_a_replica_that_may_join()
+    world, response = waiting_for_a_replica_that_may_join()
     world.advance(3_000)
-    assert answer.produced.error_code == 0
+    assert response.produced.error_code == 0

@@ -14,7 +14,7 @@ def test_deleting_a_topic_removes_all_replicas_and_logs() -> None:
     world = World()
     world.create_topic()
     world.run()
-    world.separate((1, 2), (1, 3))
+    world.partition_network((1, 2), (1, 3))
     waiting = world.produce(1, "a")
     world.delete_topic()
     assert waiting.produced.error_code == 6  # NOT_LEADER_OR_FOLLOWER
@@ -64,7 +64,7 @@ def test_reassignment_removes_the_old_replica_and_fills_the_new_one() -> None:
     world.produce(1, "a")
     world.run()
     ids = (NodeId(1), NodeId(2), NodeId(4))
-    world.decide(
+    world.commit_metadata(
         PartitionChangeRecord(topic_id=KEY.topic_id, partition=0, leader=NodeId(1), replicas=ids, isr=(NodeId(1), NodeId(2))),
     )
     world.advance(600)
@@ -84,9 +84,9 @@ def test_partition_without_a_leader_is_not_fetched_until_it_has_one() -> None:
     world.advance(2_000, step_ms=50)
     assert world.fetches == before
     world.elect(3, isr=(2, 3))
-    answer = world.produce(3, "b")
+    response = world.produce(3, "b")
     world.advance(20)
-    assert answer.produced.error_code == 0
+    assert response.produced.error_code == 0
 
 
 def test_leadership_changes_are_reported_to_coordinators() -> None:
@@ -94,17 +94,17 @@ def test_leadership_changes_are_reported_to_coordinators() -> None:
     world.create_topic()
     world.elect(2)
     world.elect(2)
-    assert world[1].told == [LeadershipGained(KEY, TOPIC, 0), LeadershipLost(KEY, TOPIC)]
-    assert world[2].told == [LeadershipGained(KEY, TOPIC, 1), LeadershipGained(KEY, TOPIC, 2)]
+    assert world[1].outputs == [LeadershipGained(KEY, TOPIC, 0), LeadershipLost(KEY, TOPIC)]
+    assert world[2].outputs == [LeadershipGained(KEY, TOPIC, 1), LeadershipGained(KEY, TOPIC, 2)]
     world.delete_topic()
-    assert world[2].told[-1] == LeadershipLost(KEY, TOPIC)
+    assert world[2].outputs[-1] == LeadershipLost(KEY, TOPIC)
 
 
 def test_metadata_older_than_the_alter_partition_response_is_ignored() -> None:
     world = World()
     world.create_topic()
     world.run()
-    world.separate((1, 3))
+    world.partition_network((1, 3))
     world.produce(1, "a")
     world.metadata_delayed.add(1)
     world.advance(2_000)
@@ -135,9 +135,9 @@ def test_failover_does_not_wait_for_a_long_poll_to_end() -> None:
     world.advance(100)
     world.stop(1)
     world.elect(2, isr=(2, 3))
-    answer = world.produce(2, "a")
+    response = world.produce(2, "a")
     world.run()
-    assert answer.produced.error_code == 0  # no time has passed
+    assert response.produced.error_code == 0  # no time has passed
 
 
 def test_follower_retries_until_the_new_leader_learns_of_its_election() -> None:
@@ -151,9 +151,9 @@ def test_follower_retries_until_the_new_leader_learns_of_its_election() -> None:
     world.advance(15)
     world.metadata_delayed.clear()
     world.publish()
-    answer = world.produce(2, "a")
+    response = world.produce(2, "a")
     world.advance(25)
-    assert answer.produced.error_code == 0
+    assert response.produced.error_code == 0
 
 
 def test_follower_reconnects_to_an_unreachable_leader() -> None:
@@ -166,9 +166,9 @@ def test_follower_reconnects_to_an_unreachable_leader() -> None:
     assert 1 not in world[2].links
     world.restart(1)
     world.advance(1_500)
-    answer = world.produce(1, "b")
+    response = world.produce(1, "b")
     world.run()
-    assert answer.produced.error_code == 0
+    assert response.produced.error_code == 0
 
 
 def test_follower_backs_off_if_the_leader_closes_every_connection() -> None:
@@ -177,23 +177,23 @@ def test_follower_backs_off_if_the_leader_closes_every_connection() -> None:
     world.stop(1)
     manager = world[2].manager
     manager.fetch_failed(NodeId(1), world.now_ms)
-    dialled = 0
+    connections = 0
     for _ in range(10_000):
         world.now_ms += 1
         manager.tick(world.now_ms, world.now_ms)
         manager.process_pending(world.now_ms)
         if any(isinstance(output, OpenLeaderLink) for output in manager.drain()):
-            dialled += 1
+            connections += 1
             manager.leader_link_opened(NodeId(1), world.now_ms)
             manager.fetch_failed(NodeId(1), world.now_ms)
-    assert 1 < dialled < 20
+    assert 1 < connections < 20
 
 
 def test_follower_reconnects_after_a_fetch_timeout() -> None:
     world = World()
     world.create_topic()
     world.advance(100)
-    world.separate((1, 2))
+    world.partition_network((1, 2))
     link = world[2].links[NodeId(1)]
     world.advance(32_000, step_ms=500)
     assert world[2].links.get(NodeId(1)) != link
@@ -205,9 +205,9 @@ def test_follower_opens_a_new_session_if_the_leader_lost_the_old_one() -> None:
     world.advance(100)
     world[1].manager._fetches.sessions._sessions.clear()  # As if another process responded on the same connection.
     world.advance(600)
-    answer = world.produce(1, "a")
+    response = world.produce(1, "a")
     world.advance(20)
-    assert answer.produced.error_code == 0
+    assert response.produced.error_code == 0
     assert "fetch-session-refused" in world[2].kinds()
 
 
@@ -233,7 +233,7 @@ def test_idle_partitions_cause_no_extra_fetch_requests() -> None:
         world.create_topic(1, 2, key=PartitionKey(KEY.topic_id, partition))
     world.run()
     before = world.fetches
-    answer = world.produce(1, "a", key=PartitionKey(KEY.topic_id, 77))
+    response = world.produce(1, "a", key=PartitionKey(KEY.topic_id, 77))
     world.run()
-    assert answer.produced.error_code == 0
+    assert response.produced.error_code == 0
     assert world.fetches - before == 1

@@ -6,13 +6,13 @@ from raftkafka.base.errors import ErrorCode
 from tests.replication.world import KEY, World, batch
 
 
-def cut_off_world() -> World:
+def isolated_leader_world() -> World:
     """Returns a cluster in which broker 1 leads and is partitioned from its followers."""
     world = World()
     world.create_topic()
     world.produce(1, "a")
     world.advance(20)
-    world.separate((1, 2), (1, 3))
+    world.partition_network((1, 2), (1, 3))
     return world
 
 
@@ -25,17 +25,17 @@ def lose_session(world: World, *, is_lost: bool = True) -> None:
 
 def test_produce_is_rejected_before_the_append() -> None:
     """The error has no leader hint, because this broker's metadata names only itself."""
-    world = cut_off_world()
+    world = isolated_leader_world()
     lose_session(world)
     for acks in (-1, 1):
-        refused = world.produce(1, "b", acks=acks).produced
-        assert (refused.error_code, refused.current_leader) == (ErrorCode.NOT_LEADER_OR_FOLLOWER, None)
+        rejected = world.produce(1, "b", acks=acks).produced
+        assert (rejected.error_code, rejected.current_leader) == (ErrorCode.NOT_LEADER_OR_FOLLOWER, None)
     assert world[1].values() == ["a"]
     assert world[1].manager.may_be_replaced(KEY)
 
 
 def test_waiting_idempotent_batch_times_out_and_is_not_duplicated() -> None:
-    world = cut_off_world()
+    world = isolated_leader_world()
     records = batch("b", producer_id=7, producer_epoch=0, base_sequence=0)
     waiting = world.produce(1, records=bytearray(records))
     lose_session(world)
@@ -52,7 +52,7 @@ def test_waiting_non_idempotent_batch_keeps_waiting() -> None:
     world = World()
     world.create_topic()
     world.advance(20)
-    world.cut |= {(2, 1), (3, 1)}
+    world.blocked |= {(2, 1), (3, 1)}
     waiting = world.produce(1, "a")
     world.run()
     lose_session(world)
@@ -65,13 +65,13 @@ def test_waiting_non_idempotent_batch_keeps_waiting() -> None:
 
 
 def test_leader_accepts_records_as_soon_as_its_session_is_valid_again() -> None:
-    world = cut_off_world()
+    world = isolated_leader_world()
     lose_session(world)
     world.heal()
     world[1].manager.session_expired = lambda now_ms: False
-    answer = world.produce(1, "b")
+    response = world.produce(1, "b")
     world.run()
-    assert answer.produced.error_code == 0
+    assert response.produced.error_code == 0
 
 
 def test_only_isr_member_keeps_serving() -> None:
@@ -83,11 +83,11 @@ def test_only_isr_member_keeps_serving() -> None:
 
 
 def test_consumer_reads_committed_records_and_is_then_redirected() -> None:
-    world = cut_off_world()
+    world = isolated_leader_world()
     waiting = world.consume(1, 1, max_wait_ms=100)
     lose_session(world)
     assert world.consume(1, 0).result.records_size > 0
-    refused = world.consume(1, 1).result
-    assert (refused.error_code, refused.current_leader) == (ErrorCode.NOT_LEADER_OR_FOLLOWER, None)
+    rejected = world.consume(1, 1).result
+    assert (rejected.error_code, rejected.current_leader) == (ErrorCode.NOT_LEADER_OR_FOLLOWER, None)
     world.advance(150)
     assert waiting.result.error_code == ErrorCode.NOT_LEADER_OR_FOLLOWER

@@ -14,7 +14,7 @@ import pytest
 from raftkafka.base.ids import NO_NODE, NodeId
 from raftkafka.metadata.image import PartitionRegistration
 from raftkafka.metadata.records import BrokerRegistrationChangeRecord, PartitionChangeRecord, Record
-from tests.replication.world import KEY, Answer, Node, World
+from tests.replication.world import KEY, Node, Response, World
 
 NODES = (1, 2, 3)
 STEPS = 120
@@ -26,10 +26,10 @@ class Walk:
 
     rng: random.Random
     world: World = attrs.field(factory=lambda: World(min_insync_replicas=2))
-    sent: dict[str, Answer] = attrs.field(factory=dict)
+    sent: dict[str, Response] = attrs.field(factory=dict)
     true_high_watermark: int = 0
-    told_high_watermarks: dict[int, int] = attrs.field(factory=dict)
-    waiting: list[tuple[int, Answer]] = attrs.field(factory=list)
+    last_high_watermarks: dict[int, int] = attrs.field(factory=dict)
+    waiting: list[tuple[int, Response]] = attrs.field(factory=list)
 
     # Actions.
 
@@ -41,7 +41,7 @@ class Walk:
                 self.pass_time,
                 self.kill,
                 self.restart,
-                self.cut,
+                self.blocked,
                 self.heal,
                 self.delay_metadata,
                 self.elect,
@@ -74,7 +74,7 @@ class Walk:
             node_id = self.rng.choice([n for n in NODES if n not in self.world.down])
             self.world.stop(node_id)
             self.world.metadata_delayed.discard(node_id)
-            self.waiting = [(leader, answer) for leader, answer in self.waiting if leader != node_id]
+            self.waiting = [(leader, response) for leader, response in self.waiting if leader != node_id]
             self.take_out(node_id)
 
     def take_out(self, node_id: int) -> None:
@@ -89,7 +89,7 @@ class Walk:
             change = attrs.evolve(change, leader=self.rng.choice(alive) if alive else NO_NODE)
         if registration.leader == node_id or isr != registration.isr:
             records.append(change)
-        self.world.decide(*records)
+        self.world.commit_metadata(*records)
         self.elect_from_elr()
 
     def elect_from_elr(self) -> None:
@@ -99,7 +99,7 @@ class Walk:
         if registration.leader == NO_NODE and not registration.isr and alive:
             leader = self.rng.choice(alive)
             elr = tuple(n for n in registration.elr if n != leader)
-            self.world.decide(PartitionChangeRecord(topic_id=KEY.topic_id, partition=0, leader=leader, isr=(leader,), elr=elr))
+            self.world.commit_metadata(PartitionChangeRecord(topic_id=KEY.topic_id, partition=0, leader=leader, isr=(leader,), elr=elr))
 
     def registration(self) -> PartitionRegistration:
         registration = self.world.image.partition(KEY)
@@ -112,9 +112,9 @@ class Walk:
             registration = self.registration()
             elr = tuple(n for n in registration.elr if n != node_id)
             lossy = self.rng.random() < 0.5 and bool(registration.isr or elr)  # The last complete replica must not lose data.
-            self.told_high_watermarks.pop(node_id, None)
+            self.last_high_watermarks.pop(node_id, None)
             if lossy and elr != registration.elr:
-                self.world.decide(PartitionChangeRecord(topic_id=KEY.topic_id, partition=0, elr=elr))
+                self.world.commit_metadata(PartitionChangeRecord(topic_id=KEY.topic_id, partition=0, elr=elr))
             self.world.restart(node_id, power_failure=self.rng if lossy else None)
             self.elect_from_elr()
 
@@ -129,8 +129,8 @@ class Walk:
         else:
             self.take_out(node_id)
 
-    def cut(self) -> None:
-        self.world.separate(tuple(self.rng.sample(NODES, 2)))  # type: ignore[arg-type]
+    def blocked(self) -> None:
+        self.world.partition_network(tuple(self.rng.sample(NODES, 2)))  # type: ignore[arg-type]
 
     def heal(self) -> None:
         self.world.heal()
@@ -157,8 +157,8 @@ class Walk:
             if partition.leader is not None:
                 self.true_high_watermark = max(self.true_high_watermark, partition.high_watermark)
             assert partition.log.log_start_offset <= partition.high_watermark <= partition.log.log_end_offset
-            assert partition.high_watermark >= self.told_high_watermarks.get(node.node_id, 0), "D7: a high watermark went back"
-            self.told_high_watermarks[node.node_id] = partition.high_watermark
+            assert partition.high_watermark >= self.last_high_watermarks.get(node.node_id, 0), "D7: a high watermark went back"
+            self.last_high_watermarks[node.node_id] = partition.high_watermark
         self.check_isr(nodes)
         self.check_logs(nodes)
 
@@ -173,9 +173,9 @@ class Walk:
             if leader is not None and leader.epoch == registration.leader_epoch:
                 assert registration.leader == node.node_id
                 values = node.values()
-                for value, answer in self.sent.items():
-                    if answer.times and answer.produced.error_code == 0:
-                        assert values[answer.produced.base_offset] == value, "D1: the leader lacks an acknowledged record"
+                for value, response in self.sent.items():
+                    if response.times and response.produced.error_code == 0:
+                        assert values[response.produced.base_offset] == value, "D1: the leader lacks an acknowledged record"
                 if len(leader.isr) >= leader.min_isr:
                     assert leader.maximal_isr >= eligible, "D3: an electable replica is not counted"
 
@@ -195,7 +195,7 @@ class Walk:
         self.heal()
         for node_id in NODES:
             if node_id in world.down:
-                self.told_high_watermarks.pop(node_id, None)
+                self.last_high_watermarks.pop(node_id, None)
                 world.restart(node_id)
             elif world.image.brokers[NodeId(node_id)].fenced:
                 world.fence(node_id, fenced=False)
@@ -206,7 +206,7 @@ class Walk:
         logs = [world[n].records() for n in NODES]
         assert logs[0] == logs[1] == logs[2]
         assert all(world[n].partition().high_watermark == len(logs[0]) for n in NODES)
-        assert all(answer.times == 1 for _, answer in self.waiting)
+        assert all(response.times == 1 for _, response in self.waiting)
 
 
 @pytest.mark.parametrize("first_seed", [0, *(pytest.param(seed, marks=pytest.mark.slow) for seed in range(10, 100, 10))])

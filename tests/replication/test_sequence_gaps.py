@@ -10,9 +10,9 @@ from tests.replication.world import KEY, World, batch
 
 
 def send(world: World, node_id: int, sequence: int, *, epoch: int = 0) -> ErrorCode:
-    answer = world.produce(node_id, records=batch(str(sequence), producer_id=7, producer_epoch=epoch, base_sequence=sequence))
+    response = world.produce(node_id, records=batch(str(sequence), producer_id=7, producer_epoch=epoch, base_sequence=sequence))
     world.advance(20)
-    return ErrorCode(answer.produced.error_code)
+    return ErrorCode(response.produced.error_code)
 
 
 def cluster(*, appended: int) -> World:
@@ -67,7 +67,7 @@ def test_gap_that_the_producer_made_itself_is_out_of_order() -> None:
 
 def test_truncated_batch_leaves_no_gap_when_its_broker_leads_again() -> None:
     world = cluster(appended=1)
-    world.separate((1, 2), (1, 3))
+    world.partition_network((1, 2), (1, 3))
     truncated = world.produce(1, records=batch("1", producer_id=7, producer_epoch=0, base_sequence=1))
     world.elect(2)
     world.heal()
@@ -85,9 +85,9 @@ def test_each_topic_has_its_own_gaps() -> None:
 
     def send_to_both(sequence: int) -> list[int]:
         records = batch("x", producer_id=7, producer_epoch=0, base_sequence=sequence)
-        answers = [world.produce(2, key=key, records=bytearray(records)) for key in (KEY, other)]
+        responses = [world.produce(2, key=key, records=bytearray(records)) for key in (KEY, other)]
         world.advance(20)
-        return [answer.produced.error_code for answer in answers]
+        return [response.produced.error_code for response in responses]
 
     assert send_to_both(0) == [ErrorCode.NOT_LEADER_OR_FOLLOWER] * 2
     world.elect(2)

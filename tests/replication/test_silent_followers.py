@@ -9,30 +9,30 @@ from tests.replication.world import KEY, SETTINGS, World, batch
 PATIENT = attrs.evolve(SETTINGS, replica_lag_time_max_ms=30_000, follower_silence_ms=1_500)
 
 
-def three(*cut: tuple[int, int], min_insync_replicas: int = 1) -> World:
+def three(*blocked: tuple[int, int], min_insync_replicas: int = 1) -> World:
     world = World(settings=PATIENT, min_insync_replicas=min_insync_replicas)
     world.create_topic()
     world.run()
-    world.separate(*cut)
+    world.partition_network(*blocked)
     return world
 
 
 def test_silent_follower_is_removed_and_unblocks_producers() -> None:
     world = three((1, 3))
-    answer = world.produce(1, "a")
+    response = world.produce(1, "a")
     world.advance(1_000)
-    assert answer.times == 0
+    assert response.times == 0
     assert world.isr() == (1, 2, 3)
     world.advance(1_000)
-    assert answer.produced.error_code == 0
+    assert response.produced.error_code == 0
     assert world.isr() == (1, 2)
 
 
 def test_isolated_leader_proposes_nothing() -> None:
     world = three((1, 2), (1, 3))
-    answer = world.produce(1, "a")
+    response = world.produce(1, "a")
     world.advance(5_000)
-    assert answer.times == 0
+    assert response.times == 0
     assert not world.alter_requests
     assert world.isr() == (1, 2, 3)
 

@@ -29,7 +29,7 @@ RATES = {"leader": (LEADER_RATE, LEADER_REPLICAS), "follower": (FOLLOWER_RATE, F
 def configure(world: World, name: str, value: str | None, *, broker: str | None = None) -> None:
     """Sets a broker config, or a topic config if `broker` is None."""
     kind, resource = (ResourceType.TOPIC, TOPIC) if broker is None else (ResourceType.BROKER, broker)
-    world.decide(ConfigRecord(resource_type=kind, resource_name=resource, name=name, value=value))
+    world.commit_metadata(ConfigRecord(resource_type=kind, resource_name=resource, name=name, value=value))
     world.run()
 
 
@@ -46,7 +46,9 @@ def filled_world(count: int) -> World:
 
 def add_node_3(world: World, key: PartitionKey = KEY) -> None:
     nodes = (NodeId(1), NodeId(2), NodeId(3))
-    world.decide(PartitionChangeRecord(topic_id=key.topic_id, partition=key.partition, replicas=nodes, adding_replicas=(NodeId(3),)))
+    world.commit_metadata(
+        PartitionChangeRecord(topic_id=key.topic_id, partition=key.partition, replicas=nodes, adding_replicas=(NodeId(3),))
+    )
     world.run()
 
 
@@ -90,9 +92,9 @@ def test_members_of_the_isr_are_not_throttled() -> None:
         configure(world, rate, "10", broker=CLUSTER_DEFAULT)
         configure(world, replicas, "*")
     for _ in range(20):
-        answer = world.produce(1, BATCH)
+        response = world.produce(1, BATCH)
         world.run()
-        assert answer.produced.error_code == 0
+        assert response.produced.error_code == 0
 
 
 @pytest.mark.parametrize("end", ["leader", "follower"])

@@ -40,9 +40,9 @@ def test_heartbeat_reports_produced_and_consumed_bytes() -> None:
     world = counting()
     world.produce(1, "a")
     world.advance(300)
-    answer = world.consume(1, 0)
+    response = world.consume(1, 0)
     world.advance(200)
-    assert answer.result.records_size == SIZE
+    assert response.result.records_size == SIZE
     counted = acknowledged(world, 1)
     assert counted.interval_ms == 500
     assert counted.rest == ()

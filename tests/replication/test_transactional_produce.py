@@ -43,19 +43,19 @@ class Producer:
         return self.send_together(entry(KEY, sequence, epoch=epoch))
 
     def send_together(self, *entries: ProduceEntry) -> list[ProducePartitionResult]:
-        answers: list[ProducePartitionResult] = []
+        responses: list[ProducePartitionResult] = []
         self.node.manager.produce(
             entries,
             acks=-1,
             timeout_ms=1_000,
             wall_ms=START_MS,
             now_ms=START_MS,
-            done=answers.extend,
+            done=responses.extend,
             transaction=self.transaction,
         )
-        return answers
+        return responses
 
-    def answer(self, code: ErrorCode = ErrorCode.NONE) -> None:
+    def respond(self, code: ErrorCode = ErrorCode.NONE) -> None:
         question, answered = self.asked.pop(0)
         answered(dict.fromkeys(question.partitions, code), Instant(START_MS, START_MS))
 
@@ -80,8 +80,8 @@ class Producer:
         return partition.log.last_stable_offset(partition.high_watermark), partition.log.log_end_offset
 
 
-def codes(*answers: Sequence[ProducePartitionResult]) -> list[int | None]:
-    return [answer[0].error_code if answer else None for answer in answers]
+def codes(*responses: Sequence[ProducePartitionResult]) -> list[int | None]:
+    return [response[0].error_code if response else None for response in responses]
 
 
 def test_batches_that_arrive_during_verification_keep_their_order() -> None:
@@ -89,7 +89,7 @@ def test_batches_that_arrive_during_verification_keep_their_order() -> None:
     first, second = producer.send(0), producer.send(1)
     assert codes(first, second) == [None, None]
     assert len(producer.asked) == 1
-    producer.answer()
+    producer.respond()
     assert codes(first, second, producer.send(2)) == [0, 0, 0]
     assert [first[0].base_offset, second[0].base_offset] == [0, 1]
     assert producer.stable_end == (0, 3)
@@ -100,7 +100,7 @@ def test_late_batch_does_not_reopen_an_ended_transaction() -> None:
     producer = Producer()
     late = producer.send(0)
     producer.end(epoch=1)
-    producer.answer()
+    producer.respond()
     assert codes(late) == [ErrorCode.INVALID_TXN_STATE]
     assert producer.stable_end == (1, 1)
 
@@ -117,9 +117,9 @@ def test_late_batch_does_not_reopen_an_ended_transaction() -> None:
 )
 def test_coordinator_errors_are_mapped_for_the_producer(said: ErrorCode, has_own_epoch: bool, told: ErrorCode) -> None:
     producer = Producer(has_own_epoch=has_own_epoch)
-    answer = producer.send(0)
-    producer.answer(said)
-    assert codes(answer) == [told]
+    response = producer.send(0)
+    producer.respond(said)
+    assert codes(response) == [told]
     assert producer.stable_end == (0, 0)
 
 
@@ -127,19 +127,19 @@ def test_t3_unknown_producer_must_start_at_sequence_0() -> None:
     """This applies only with one epoch per transaction. For an older client, the producer state may have expired."""
     assert codes(Producer().send(5)) == [ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER]
     old = Producer(has_own_epoch=False)
-    answer = old.send(5)
-    old.answer()
-    assert codes(answer) == [0]
+    response = old.send(5)
+    old.respond()
+    assert codes(response) == [0]
 
 
 def test_t5_duplicate_marker_does_not_end_the_next_transaction() -> None:
     producer = Producer()
     producer.send(0)
-    producer.answer()
+    producer.respond()
     assert producer.end(epoch=1, commits=True) == 0
     assert producer.end(epoch=1, commits=True) == 0, "nothing is open"
     producer.send(0, epoch=1)
-    producer.answer()
+    producer.respond()
     assert producer.end(epoch=1, commits=True) == ErrorCode.INVALID_PRODUCER_EPOCH
     assert producer.stable_end == (3, 4)
 
@@ -148,9 +148,9 @@ def test_open_transaction_of_an_older_epoch_is_aborted_first() -> None:
     """Otherwise its records would be committed with the new transaction."""
     producer = Producer()
     producer.send(0)
-    producer.answer()
+    producer.respond()
     producer.send(0, epoch=3)
-    producer.answer()
+    producer.respond()
     log = producer.node.partition().log
     assert [(each.first_offset, each.last_offset) for each in log.aborted_transactions(0, 9)] == [(0, 1)]
     assert producer.stable_end == (2, 3)
@@ -158,21 +158,21 @@ def test_open_transaction_of_an_older_epoch_is_aborted_first() -> None:
 
 def test_verification_does_not_carry_over_to_a_new_leader_epoch() -> None:
     producer = Producer()
-    answer = producer.send(0)
+    response = producer.send(0)
     producer.world.elect(1)
     producer.world.run()
-    producer.answer()
-    assert codes(answer) == [ErrorCode.NOT_LEADER_OR_FOLLOWER]
+    producer.respond()
+    assert codes(response) == [ErrorCode.NOT_LEADER_OR_FOLLOWER]
 
 
 def test_batch_is_rejected_if_its_transaction_ends_while_it_waits() -> None:
     """The batch needed no verification when it arrived, and waited only for another partition of its request."""
     producer = Producer(has_own_epoch=False)
     producer.send(0)
-    producer.answer()
+    producer.respond()
     late = producer.send_together(entry(KEY, 1), entry(OTHER_KEY, 0))
     producer.end(epoch=0)
-    producer.answer(ErrorCode.INVALID_TXN_STATE)
+    producer.respond(ErrorCode.INVALID_TXN_STATE)
     assert [each.error_code for each in late] == [ErrorCode.NOT_ENOUGH_REPLICAS, ErrorCode.INVALID_TXN_STATE], "sent again, it is asked for"
     assert producer.stable_end == (2, 2)
 
@@ -180,10 +180,10 @@ def test_batch_is_rejected_if_its_transaction_ends_while_it_waits() -> None:
 @pytest.mark.parametrize("other", [{"producer_id": 8}, {"epoch": 1}])
 def test_verification_covers_only_one_producer_and_epoch(other: dict[str, int]) -> None:
     producer = Producer()
-    answer = producer.send_together(entry(OTHER_KEY, 0), entry(KEY, 0, **other))
+    response = producer.send_together(entry(OTHER_KEY, 0), entry(KEY, 0, **other))
     while producer.asked:
-        producer.answer()
-    assert [each.error_code for each in answer] == [ErrorCode.INVALID_PRODUCER_ID_MAPPING] * 2
+        producer.respond()
+    assert [each.error_code for each in response] == [ErrorCode.INVALID_PRODUCER_ID_MAPPING] * 2
     assert producer.stable_end == (0, 0)
 
 
@@ -192,16 +192,16 @@ def test_two_batches_for_one_partition_cannot_bypass_verification() -> None:
     producer = Producer(has_own_epoch=False)
     plain = [build_batch([Record(0, START_MS, None, b"v")], producer_id=7, producer_epoch=0, base_sequence=each) for each in (0, 1)]
     producer.send_together(ProduceEntry(KEY, TOPIC, plain[0]))
-    answer = producer.send_together(ProduceEntry(KEY, TOPIC, plain[1]), entry(KEY, 2))
-    assert [each.error_code for each in answer] == [ErrorCode.INVALID_REQUEST] * 2
+    response = producer.send_together(ProduceEntry(KEY, TOPIC, plain[1]), entry(KEY, 2))
+    assert [each.error_code for each in response] == [ErrorCode.INVALID_REQUEST] * 2
     assert producer.stable_end == (1, 1)
 
 
 @pytest.mark.parametrize("said", [ErrorCode.NONE, ErrorCode.NETWORK_EXCEPTION, ErrorCode.PRODUCER_FENCED])
 def test_batch_is_rejected_if_its_replica_is_deleted_during_verification(said: ErrorCode) -> None:
     producer = Producer()
-    answers = producer.send(0)
+    responses = producer.send(0)
     producer.world.delete_topic()
     producer.world.run()
-    producer.answer(said)
-    assert answers[0].error_code
+    producer.respond(said)
+    assert responses[0].error_code

@@ -42,9 +42,9 @@ def test_logs_converge(leader: Log, follower: Log) -> None:
     world = replicate(leader, follower)
     assert world[2].records() == world[1].records() == [(epoch, letter) for epoch, letters in leader for letter in letters]
     assert world.isr() == (1, 2)
-    answer = world.produce(1, "new")
+    response = world.produce(1, "new")
     world.run()
-    assert answer.produced.error_code == 0
+    assert response.produced.error_code == 0
     assert world[2].records()[-1] == (9, "new")
 
 
@@ -79,9 +79,9 @@ def test_follower_does_not_truncate_to_its_high_watermark() -> None:
     world = World(nodes=2, min_insync_replicas=1)
     world.create_topic(1, 2)
     world.run()
-    answer = world.produce(1, "a")
+    response = world.produce(1, "a")
     world.run()  # Committed on the leader. No time has passed, so the follower does not know yet.
-    assert answer.produced.error_code == 0
+    assert response.produced.error_code == 0
     assert world[2].partition().high_watermark == 0
     world.stop(2)
     world.restart(2)
@@ -110,7 +110,7 @@ def test_former_leader_truncates_unreplicated_records() -> None:
     world.create_topic()
     world.produce(1, "a")
     world.run()
-    world.separate((1, 2), (1, 3))
+    world.partition_network((1, 2), (1, 3))
     lost = world.produce(1, "x", "y")
     world.elect(2, isr=(2, 3))
     world.produce(2, "b")

@@ -85,7 +85,7 @@ class Node:
     applied: int = 0
     publishing: bool = False
     observed: list[Observed] = attrs.field(factory=list)
-    told: list[values.ReplicaOutput] = attrs.field(factory=list)
+    outputs: list[values.ReplicaOutput] = attrs.field(factory=list)
     links: dict[NodeId, int] = attrs.field(factory=dict)
     slices: Slices = attrs.field(init=False)
     logs: LogManager = attrs.field(init=False)
@@ -142,7 +142,7 @@ class Node:
 
 
 @attrs.define
-class Answer:
+class Response:
     """A callback that captures a response and counts its calls."""
 
     value: object = None
@@ -183,11 +183,11 @@ class World:
         self.now_ms = START_MS
         self.records: list[Record] = []
         self.queue: deque[tuple[NodeId, NodeId, Callable[[], None]]] = deque()
-        self.cut: set[tuple[int, int]] = set()
+        self.blocked: set[tuple[int, int]] = set()
         self.down: set[int] = set()
         self.fetches = 0
         self.alter_requests: list[tuple[Node, AlterPartition]] = []
-        self.controller_answers = True
+        self.controller_responds = True
         self.slow_replies = False
         self.min_insync_replicas = min_insync_replicas
         self.metadata_delayed: set[int] = set()
@@ -206,7 +206,7 @@ class World:
 
     # Metadata.
 
-    def decide(self, *records: Record) -> None:
+    def commit_metadata(self, *records: Record) -> None:
         """Commits these metadata records. Nodes whose metadata is not delayed apply them immediately."""
         for record in records:
             self.image, _ = self.image.apply([record], len(self.records), 1)
@@ -240,10 +240,12 @@ class World:
             fenced=False,
             directories=(DirectoryId(bytes(16)),),
         )
-        self.decide(record)
+        self.commit_metadata(record)
 
     def fence(self, node_id: int, *, fenced: bool = True) -> None:
-        self.decide(BrokerRegistrationChangeRecord(node_id=NodeId(node_id), broker_epoch=self.nodes[node_id].broker_epoch, fenced=fenced))
+        self.commit_metadata(
+            BrokerRegistrationChangeRecord(node_id=NodeId(node_id), broker_epoch=self.nodes[node_id].broker_epoch, fenced=fenced)
+        )
 
     def seed(self, node_id: int, *epochs: tuple[int, str], start_offset: int = 0, key: PartitionKey = KEY) -> None:
         """Gives a node an existing log. Each item is (leader epoch, one letter per record), and each record is its own batch."""
@@ -263,17 +265,19 @@ class World:
         records.append(
             PartitionRecord(topic_id=key.topic_id, partition=key.partition, replicas=ids, isr=in_sync, leader=ids[0], leader_epoch=epoch)
         )
-        self.decide(*records)
+        self.commit_metadata(*records)
 
     def delete_topic(self, topic_id: TopicId = TOPIC_ID) -> None:
-        self.decide(RemoveTopicRecord(topic_id=topic_id))
+        self.commit_metadata(RemoveTopicRecord(topic_id=topic_id))
 
     def elect(self, leader: int, *, isr: Iterable[int] | None = None, key: PartitionKey = KEY) -> None:
         in_sync = None if isr is None else tuple(NodeId(node_id) for node_id in isr)
-        self.decide(PartitionChangeRecord(topic_id=key.topic_id, partition=key.partition, leader=NodeId(leader), isr=in_sync))
+        self.commit_metadata(PartitionChangeRecord(topic_id=key.topic_id, partition=key.partition, leader=NodeId(leader), isr=in_sync))
 
     def change_isr(self, *isr: int, key: PartitionKey = KEY) -> None:
-        self.decide(PartitionChangeRecord(topic_id=key.topic_id, partition=key.partition, isr=tuple(NodeId(node_id) for node_id in isr)))
+        self.commit_metadata(
+            PartitionChangeRecord(topic_id=key.topic_id, partition=key.partition, isr=tuple(NodeId(node_id) for node_id in isr))
+        )
 
     def isr(self, key: PartitionKey = KEY) -> tuple[int, ...]:
         """Returns the ISR that the controller has committed."""
@@ -328,13 +332,13 @@ class World:
         self.down.discard(node_id)
         self.register(node)
 
-    def separate(self, *pairs: tuple[int, int]) -> None:
+    def partition_network(self, *pairs: tuple[int, int]) -> None:
         """Holds back the messages between these nodes until `heal`. Links stay open."""
         for one, other in pairs:
-            self.cut |= {(one, other), (other, one)}
+            self.blocked |= {(one, other), (other, one)}
 
     def heal(self) -> None:
-        self.cut.clear()
+        self.blocked.clear()
 
     def run(self, *, limit: int = 5_000) -> None:
         """Delivers messages until there are none that can be delivered."""
@@ -346,7 +350,7 @@ class World:
     def deliver(self) -> bool:
         """Delivers the oldest message that can be delivered."""
         for index, (source, target, action) in enumerate(self.queue):
-            if (source, target) not in self.cut and target not in self.down and source not in self.down:
+            if (source, target) not in self.blocked and target not in self.down and source not in self.down:
                 del self.queue[index]
                 action()
                 return True
@@ -356,7 +360,7 @@ class World:
         """Delivers the oldest message of a random link. Messages stay in order only within a link."""
         heads: dict[tuple[NodeId, NodeId], int] = {}
         for index, (source, target, _) in enumerate(self.queue):
-            if (source, target) not in self.cut and target not in self.down and source not in self.down:
+            if (source, target) not in self.blocked and target not in self.down and source not in self.down:
                 heads.setdefault((source, target), index)
         if not heads:
             return False
@@ -390,9 +394,9 @@ class World:
             node.slices.run(self.now_ms)
         node.manager.process_pending(self.now_ms)
         for output in node.manager.drain():
-            self._carry_out(node, output)
+            self._execute(node, output)
 
-    def _carry_out(self, node: Node, output: values.ReplicaOutput) -> None:
+    def _execute(self, node: Node, output: values.ReplicaOutput) -> None:
         match output:
             case values.SendFetch():
                 self.fetches += 1
@@ -405,13 +409,13 @@ class World:
                 node.links.pop(output.leader_id, None)
             case values.SendAlterPartition():
                 self.alter_requests.append((node, output.request))
-                if self.controller_answers:
+                if self.controller_responds:
                     entry = self.alter_requests[-1]
-                    self.queue.append((node.node_id, node.node_id, lambda: self._answer(entry)))
+                    self.queue.append((node.node_id, node.node_id, lambda: self._respond(entry)))
             case Observed():
                 node.observed.append(output)
             case _:
-                node.told.append(output)
+                node.outputs.append(output)
 
     def _open(self, node: Node, leader_id: NodeId) -> None:
         if leader_id in self.down:
@@ -446,11 +450,11 @@ class World:
 
     # The controller's side of AlterPartition.
 
-    def answer_alter_partition(self, error: ErrorCode = ErrorCode.NONE) -> None:
+    def respond_to_alter_partition(self, error: ErrorCode = ErrorCode.NONE) -> None:
         """Applies the oldest pending request, or rejects all its partitions with `error`."""
-        self._answer(self.alter_requests[0], error)
+        self._respond(self.alter_requests[0], error)
 
-    def _answer(self, entry: tuple[Node, AlterPartition], error: ErrorCode = ErrorCode.NONE) -> None:
+    def _respond(self, entry: tuple[Node, AlterPartition], error: ErrorCode = ErrorCode.NONE) -> None:
         self.alter_requests.remove(entry)
         node, request = entry
         results: list[AlterPartitionResult] = []
@@ -514,14 +518,14 @@ class World:
         timeout_ms: int = 30_000,
         key: PartitionKey = KEY,
         records: bytearray | None = None,
-    ) -> Answer:
+    ) -> Response:
         """Sends one batch to a node. The returned object captures the response when it arrives."""
-        answer = Answer()
+        response = Response()
         node = self.nodes[node_id]
         entry = ProduceEntry(key, TOPIC, records if records is not None else batch(*payloads))
-        node.manager.produce([entry], acks=acks, timeout_ms=timeout_ms, wall_ms=self.now_ms, now_ms=self.now_ms, done=answer)
+        node.manager.produce([entry], acks=acks, timeout_ms=timeout_ms, wall_ms=self.now_ms, now_ms=self.now_ms, done=response)
         self.process_pending(node)
-        return answer
+        return response
 
     def consume(
         self,
@@ -536,9 +540,9 @@ class World:
         rack: str = "",
         isolation_level: int = 0,
         key: PartitionKey = KEY,
-    ) -> Answer:
+    ) -> Response:
         """Sends a consumer fetch without a session."""
-        answer = Answer()
+        response = Response()
         node = self.nodes[node_id]
         wanted = FetchPartition(
             None if version >= 13 else TOPIC,
@@ -552,6 +556,6 @@ class World:
         request = FetchRequestData(
             partitions=[wanted], max_wait_ms=max_wait_ms, min_bytes=min_bytes, rack_id=rack, isolation_level=isolation_level
         )
-        node.manager.fetch(request, version=version, now_ms=self.now_ms, done=answer)
+        node.manager.fetch(request, version=version, now_ms=self.now_ms, done=response)
         self.process_pending(node)
-        return answer
+        return response

@@ -25,7 +25,7 @@ from raftkafka.storage.record_batch import (
     build_end_transaction_marker,
     decode_records,
 )
-from tests.storage.log_world import carry_out
+from tests.storage.log_world import execute_effects
 
 KEY = PartitionKey(TopicId(b"the-topic-id-16b"), 0)
 START_MS = 1_000_000
@@ -39,11 +39,11 @@ SMALL = LogConfig(
 )
 
 
-class PowerCut(Exception):
+class PowerFailure(Exception):
     """The power fails in the middle of a disk operation."""
 
 
-class CuttableDisk(SimDisk):
+class PowerFailingDisk(SimDisk):
     """A disk that loses power after `left` more operations."""
 
     def __init__(self) -> None:
@@ -56,7 +56,7 @@ class CuttableDisk(SimDisk):
         if self.left is not None:
             self.left -= 1
             if self.left < 0:
-                raise PowerCut
+                raise PowerFailure
 
     def open(self, path: str, *, create: bool = False) -> DiskFile:
         if create and not self.exists(path):
@@ -82,7 +82,7 @@ class CuttableDisk(SimDisk):
 
 
 class _CountedFile:
-    def __init__(self, disk: CuttableDisk, file: DiskFile) -> None:
+    def __init__(self, disk: PowerFailingDisk, file: DiskFile) -> None:
         self._disk = disk
         self._file = file
 
@@ -115,7 +115,7 @@ class CompactWorld:
     def __init__(self, config: LogConfig = SMALL, cleaner: CleanerSettings | None = None) -> None:
         self.config = config
         self.cleaner_settings = cleaner or CleanerSettings(backoff_ms=10)
-        self.disk = CuttableDisk()
+        self.disk = PowerFailingDisk()
         self.disk.make_dir("data")
         self.now_ms = 0
         self.high_watermark: int | None = None
@@ -202,10 +202,10 @@ class CompactWorld:
         """Advances the clock and runs the work that is due."""
         self.now_ms += milliseconds
         self.manager.tick(self.now_ms, self.wall_ms)
-        self.settle()
+        self.process_pending()
 
-    def settle(self) -> None:
-        carry_out(self.manager, self.disk, self.observed)
+    def process_pending(self) -> None:
+        execute_effects(self.manager, self.disk, self.observed)
 
     def flush(self) -> None:
         """Makes the whole log durable."""
@@ -213,7 +213,7 @@ class CompactWorld:
         self.disk.persist(Persist(0, writes=self.log.take_writes(), syncs=plan.syncs))
         self.log.flushed(plan.end_offset)
         self.manager.checkpoint({self.log.key: self.manager.high_watermark_of(KEY)})
-        self.settle()
+        self.process_pending()
 
     def restart(self) -> None:
         """Starts a new process on the existing disk."""
@@ -222,14 +222,14 @@ class CompactWorld:
         settings = LogManagerSettings(default_config=self.config, cleaner=self.cleaner_settings)
         self.manager = LogManager(disk=self.disk, log_dirs=["data"], settings=settings, rng=random.Random(self.disk.generation))
         self.manager.load(self.wall_ms)
-        self.settle()
+        self.process_pending()
         self.log: PartitionLog = self.manager.create(KEY, "events", self.config, self.now_ms)
         assert self.log.offline_reason is None
         self.manager.high_watermark_of = lambda key: self.log.log_end_offset if self.high_watermark is None else self.high_watermark
 
-    def stop_cleanly(self) -> None:
+    def shut_down_cleanly(self) -> None:
         self.manager.clean_shutdown(5)
-        self.settle()
+        self.process_pending()
         self.restart()
 
     def lose_power(self, seed: int) -> None:

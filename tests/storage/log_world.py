@@ -39,7 +39,7 @@ def replicated(base_offset: int, leader_epoch: int, *values: bytes) -> bytes:
     return build_batch([Record(0, 1000, None, value) for value in values], base_offset=base_offset, leader_epoch=leader_epoch)
 
 
-def carry_out(manager: LogManager, disk: SimDisk, seen: list[Observed]) -> None:
+def execute_effects(manager: LogManager, disk: SimDisk, seen: list[Observed]) -> None:
     """Executes the manager's effects immediately, and appends its events to `seen`."""
     while outputs := manager.drain():
         for output in outputs:
@@ -104,9 +104,9 @@ class LogWorld:
                     found += [record.value for record in decode_records(buffer, position)]
             offset = read.next_offset
 
-    def settle(self) -> None:
+    def process_pending(self) -> None:
         """Executes the manager's effects."""
-        carry_out(self.manager, self.disk, self.observed)
+        execute_effects(self.manager, self.disk, self.observed)
 
     def flush(self) -> None:
         """Makes the whole log durable and writes the checkpoints."""
@@ -114,11 +114,11 @@ class LogWorld:
         self.disk.persist(Persist(0, writes=self.log.take_writes(), syncs=plan.syncs))
         self.log.flushed(plan.end_offset)
         self.manager.checkpoint({KEY: self.log.log_end_offset})
-        self.settle()
+        self.process_pending()
 
-    def stop_cleanly(self, broker_epoch: int = 5) -> None:
+    def shut_down_cleanly(self, broker_epoch: int = 5) -> None:
         self.manager.clean_shutdown(broker_epoch)
-        self.settle()
+        self.process_pending()
 
     def restart(self) -> None:
         """Kills the process and restarts on the same disk."""
@@ -135,5 +135,5 @@ class LogWorld:
         settings = LogManagerSettings(default_config=self.config)
         self.manager = LogManager(disk=self.disk, log_dirs=["data"], settings=settings, rng=random.Random(self.disk.generation))
         self.manager.load(0)
-        self.settle()
+        self.process_pending()
         return self.manager

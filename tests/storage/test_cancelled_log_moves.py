@@ -10,7 +10,7 @@ import pytest
 
 from raftkafka.base.disk import Persist
 from raftkafka.storage.log_manager import LogManager, LogManagerSettings
-from tests.storage.test_log_moves import CONFIG, PLACE, World, copied_until_it_is_in_place
+from tests.storage.test_log_moves import CONFIG, PLACE, World, finish_move
 
 
 def moving() -> tuple[World, str, str]:
@@ -43,7 +43,7 @@ def complete(world: World, persist: Persist) -> None:
 def assert_nothing_is_lost(world: World, where: str) -> None:
     """Checks that the log accepts another record, ends up in one directory, and has all records before and after a restart."""
     world.append()
-    copied_until_it_is_in_place(world)
+    finish_move(world)
     assert (world.where, world.directories(), world.found()) == (where, [where], world.values)
     assert len(list(world.manager.placement.online())) == 2
     world.disk.kill()
@@ -66,7 +66,7 @@ def test_cancelling_a_move_after_any_step_loses_nothing(cancellation: str) -> No
         if cancellation != "kill":
             for persist in pending:
                 complete(world, persist)
-            world.settle()
+            world.process_pending()
         if cancellation != "move back":
             world.disk.kill()
             world.start()
@@ -88,7 +88,7 @@ def test_cancelling_the_start_that_resumes_a_move_after_any_step_loses_nothing(m
         world.manager.identify()
         done = len(list(islice(world.manager.loading(), limit)))
         world.manager.clean_shutdown(1)
-        world.settle()
+        world.process_pending()
         world.disk.kill()
         world.start()
         assert_nothing_is_lost(world, target)

@@ -15,7 +15,7 @@ from raftkafka.storage.log_manager import LogManager, LogManagerSettings
 from raftkafka.storage.meta_properties import MetaProperties, write_meta_properties
 from raftkafka.storage.partition_log import PartitionLog
 from raftkafka.storage.record_batch import decode_records
-from tests.storage.log_world import SMALL, carry_out, produced
+from tests.storage.log_world import SMALL, execute_effects, produced
 
 CONFIG = attrs.evolve(SMALL, file_delete_delay_ms=50)
 
@@ -67,7 +67,7 @@ class Broker:
         for _ in range(ticks):
             self.now_ms += 20
             self.logs.tick(self.now_ms, self.now_ms)
-            carry_out(self.logs, self.disk, self.events)
+            execute_effects(self.logs, self.disk, self.events)
 
     def create(self, topic: str) -> PartitionLog:
         key = PartitionKey(TopicId(self.rng.randbytes(16)), 0)

@@ -9,7 +9,7 @@ from raftkafka.base.errors import ApiError
 from raftkafka.storage.cleaner import CleanerSettings
 from raftkafka.storage.compression import Compression
 from raftkafka.storage.record_batch import DELETE_HORIZON_FLAG, ControlType
-from tests.storage.compact_world import DELETE_RETENTION_MS, SMALL, CompactWorld, PowerCut
+from tests.storage.compact_world import DELETE_RETENTION_MS, SMALL, CompactWorld, PowerFailure
 
 
 def filled(*, rounds: int = 6, keys: int = 4, world: CompactWorld | None = None, **fields: object) -> CompactWorld:
@@ -164,7 +164,7 @@ class TestProducers:
         for _ in range(2):
             again = world.append((b"a", b"1"), (b"b", b"1"), producer_id=7, base_sequence=0)
             assert (again.duplicate, again.base_offset, again.last_offset) == (True, first.base_offset, first.last_offset)
-            world.stop_cleanly()
+            world.shut_down_cleanly()
         with pytest.raises(ApiError):
             world.append((b"a", b"4"), producer_id=7, base_sequence=9)
 
@@ -232,7 +232,7 @@ def test_log_end_offset_survives_when_all_records_are_deleted() -> None:
     end_offset = world.log.log_end_offset
     world.pass_time(10)
     world.manager.cleaner.note(world.log)
-    world.stop_cleanly()
+    world.shut_down_cleanly()
     assert world.log.log_end_offset == end_offset
     assert world.headers()[-1].next_offset == end_offset
 
@@ -318,7 +318,7 @@ def test_cleaner_works_in_small_steps() -> None:
 @pytest.mark.parametrize(("first_seed", "step"), [(0, 9), *(pytest.param(seed, 1, marks=pytest.mark.slow) for seed in (0, 1000, 2000))])
 def test_power_may_fail_at_any_operation(first_seed: int, step: int) -> None:
     expected = None
-    cut_at = 0
+    position = 0
     while True:
         world = filled(rounds=12, keys=3)
         for epoch in (1, 2):
@@ -329,14 +329,14 @@ def test_power_may_fail_at_any_operation(first_seed: int, step: int) -> None:
         epochs, end_offset, before = world.log.epochs.entries, world.log.log_end_offset, world.records()
         expected = {record.key: record.value for record in before if record.value is not None}
         del expected[b"k2"]
-        world.disk.left = cut_at
+        world.disk.left = position
         try:
             world.clean()
-        except PowerCut:
-            world.lose_power(seed=first_seed + cut_at)
+        except PowerFailure:
+            world.lose_power(seed=first_seed + position)
         else:
             break
-        cut_at += step
+        position += step
         for _ in range(2):
             assert world.last_values() == expected
             assert world.log.log_end_offset == end_offset
@@ -344,4 +344,4 @@ def test_power_may_fail_at_any_operation(first_seed: int, step: int) -> None:
             assert [record for record in world.records() if record not in before] == []
             assert not [name for name in world.files() if name.endswith((".cleaned", ".replaced", ".swap"))]
             world.clean()
-    assert cut_at > 20
+    assert position > 20

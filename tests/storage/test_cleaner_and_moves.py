@@ -18,7 +18,7 @@ def world_with_two_directories() -> CompactWorld:
     settings = LogManagerSettings(default_config=world.config, cleaner=world.cleaner_settings)
     world.manager = LogManager(disk=world.disk, log_dirs=["a", "b"], settings=settings)
     world.manager.load(world.wall_ms)
-    world.settle()
+    world.process_pending()
     world.log = world.manager.create(KEY, "events", world.config, world.now_ms)
     world.manager.high_watermark_of = lambda key: world.log.log_end_offset
     return world
@@ -26,7 +26,7 @@ def world_with_two_directories() -> CompactWorld:
 
 def test_key_that_is_deleted_during_a_slow_move_stays_deleted(monkeypatch: pytest.MonkeyPatch) -> None:
     """The copy has the old value, so it must also get the tombstone, however long the move takes."""
-    monkeypatch.setattr("raftkafka.storage.log_moves.SLICE_BYTES", 1)
+    monkeypatch.setattr("raftkafka.storage.log_moves.CHUNK_BYTES", 1)
     world = world_with_two_directories()
     world.append((b"deleted", b"old"))
     world.append((b"kept", b"0"))

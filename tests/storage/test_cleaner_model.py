@@ -15,7 +15,7 @@ from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, ru
 
 from raftkafka.storage.compression import Compression
 from raftkafka.storage.record_batch import Record
-from tests.storage.compact_world import DELETE_RETENTION_MS, CompactWorld, PowerCut
+from tests.storage.compact_world import DELETE_RETENTION_MS, CompactWorld, PowerFailure
 
 KEYS = [b"a", b"b", b"c", b"d", b"e"]
 PRODUCERS = (11, 12)
@@ -109,14 +109,14 @@ class CleanerMachine(RuleBasedStateMachine):
     @rule(clean=st.booleans())
     def restart(self, clean: bool) -> None:
         if clean:
-            self.world.stop_cleanly()
+            self.world.shut_down_cleanly()
         else:
             self.world.restart()
 
     @rule(operation=st.integers(0, 40), seed=st.integers(0, 10_000))
     def lose_power_while_cleaning(self, operation: int, seed: int) -> None:
         self.world.disk.left = operation
-        with contextlib.suppress(PowerCut):
+        with contextlib.suppress(PowerFailure):
             self.world.clean()
         committed = self.world.high_watermark
         self.world.lose_power(seed)

@@ -125,7 +125,7 @@ def test_after_a_restart_a_transaction_whose_marker_is_not_replicated_replaces_n
     world.flush()  # recovery starts from the snapshot after the marker
     world.high_watermark = marker_offset  # the checkpointed high watermark lags
     if gracefully:
-        world.stop_cleanly()
+        world.shut_down_cleanly()
     else:
         world.restart()
     world.clean()

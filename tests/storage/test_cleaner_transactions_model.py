@@ -15,7 +15,7 @@ from hypothesis import strategies as st
 
 from raftkafka.storage.cleaner import CleanerSettings
 from raftkafka.storage.record_batch import ControlType
-from tests.storage.compact_world import DELETE_RETENTION_MS, CompactWorld, PowerCut
+from tests.storage.compact_world import DELETE_RETENTION_MS, CompactWorld, PowerFailure
 
 PRODUCERS = (11, 12, 13)
 NO_PRODUCER = -1
@@ -107,13 +107,13 @@ class Run:
 
     def restart(self, gracefully: bool) -> None:
         if gracefully:
-            self.world.stop_cleanly()
+            self.world.shut_down_cleanly()
         else:
             self.world.restart()
 
     def lose_power(self, operation: int, seed: int) -> None:
         self.world.disk.left = operation
-        with contextlib.suppress(PowerCut):
+        with contextlib.suppress(PowerFailure):
             self.world.clean()
         self.world.lose_power(seed)
         assert self.world.log.log_end_offset >= self.high_watermark

@@ -17,7 +17,7 @@ from raftkafka.storage import cleaner
 from raftkafka.storage.cleaner import CleanerSettings
 from raftkafka.storage.log_manager import LogManager, LogManagerSettings
 from raftkafka.storage.record_batch import ControlType
-from tests.storage.compact_world import SMALL, CompactWorld, PowerCut
+from tests.storage.compact_world import SMALL, CompactWorld, PowerFailure
 from tests.storage.test_cleaner_transactions import PRODUCER, send
 
 pytestmark = pytest.mark.slow
@@ -88,14 +88,14 @@ def lose_power(world: CompactWorld) -> None:
 
 def shut_down(world: CompactWorld) -> None:
     run_through(world.manager.closing(5))
-    world.settle()
+    world.process_pending()
     world.lose_power(world.disk.operations)
 
 
 def truncate(world: CompactWorld) -> None:
     """Cancels a round of the cleaner in a process that continues."""
     world.log.truncate_to(world.append((b"a", b"unreplicated")).base_offset)
-    world.settle()
+    world.process_pending()
     world.clean(roll=False)
 
 
@@ -105,7 +105,7 @@ def cleaning(world: CompactWorld) -> Iterator[None]:
 
 @pytest.mark.parametrize("interrupt", [kill, lose_power, shut_down, truncate])
 def test_interrupted_cleaning_loses_nothing(interrupt: Callable[[CompactWorld], None], monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(cleaner, "PART_US", 1)  # one step for each tick
+    monkeypatch.setattr(cleaner, "TICK_BUDGET_US", 1)  # one step for each tick
     for world in interrupted(durable_log, cleaning):
         interrupt(world)
         assert_nothing_is_lost(world)
@@ -117,13 +117,13 @@ def test_a_power_failure_at_any_disk_operation_of_a_merge_or_of_its_recovery_los
     for operation in count():
         world = durable_log()
         world.disk.left = operation
-        with contextlib.suppress(PowerCut):
+        with contextlib.suppress(PowerFailure):
             world.clean(roll=False)
             break
         rng = random.Random(1000 * seed + operation)
         world.disk.crash(rng)
         world.disk.left = rng.randrange(12)
-        with contextlib.suppress(PowerCut):
+        with contextlib.suppress(PowerFailure):
             run_through(loading(world))
         world.lose_power(rng.randrange(1000))
         assert_nothing_is_lost(world)
@@ -166,7 +166,7 @@ def after_power_failure_without_checkpoints() -> CompactWorld:
 def after_shutdown() -> CompactWorld:
     world = durable_log()
     world.manager.clean_shutdown(5)
-    world.settle()
+    world.process_pending()
     return world
 
 

@@ -60,9 +60,9 @@ def test_missing_log_is_recreated_and_reported_when_all_directories_are_online()
     node.create(KEY, is_new=False)
     node.create(OTHER_KEY)
     placement = node.manager.placement
-    assert (placement.is_made_anew(KEY), placement.is_made_anew(OTHER_KEY)) == (True, False)
-    placement.is_known(KEY)
-    assert not placement.is_made_anew(KEY)
+    assert (placement.is_recreated(KEY), placement.is_recreated(OTHER_KEY)) == (True, False)
+    placement.mark_reported(KEY)
+    assert not placement.is_recreated(KEY)
 
 
 def test_log_created_while_a_directory_was_offline_supersedes_the_old_one() -> None:

@@ -15,7 +15,7 @@ from raftkafka.storage.config import LogConfig
 from raftkafka.storage.log_manager import LogManager, LogManagerSettings
 from raftkafka.storage.log_removal import DELETIONS_PER_TICK
 from raftkafka.storage.meta_properties import MetaProperties, decode_meta_properties, read_meta_properties, write_meta_properties
-from tests.storage.log_world import KEY, SMALL, LogWorld, carry_out, produced, replicated
+from tests.storage.log_world import KEY, SMALL, LogWorld, execute_effects, produced, replicated
 
 OTHER_KEY = PartitionKey(TopicId(b"another-topic-id"), 0)
 
@@ -30,7 +30,7 @@ def test_new_partition_is_a_directory_with_its_topic_id_and_nothing_else() -> No
     assert world.disk.read_file("data/events-0/partition.metadata") == b"version: 0\ntopic_id: dGhlLXRvcGljLWlkLTE2Yg"
     world.restart()
     assert world.log.log_end_offset == 0
-    world.stop_cleanly()
+    world.shut_down_cleanly()
     assert world.disk.list_dir("data/events-0") == ["partition.metadata"]
 
 
@@ -80,7 +80,7 @@ def test_recreated_topic_inherits_nothing() -> None:
         world.append(b"a")
     world.log.advance_log_start(9)
     world.manager.checkpoint({KEY: 20})
-    world.settle()
+    world.process_pending()
     world.manager.delete(KEY, now_ms=0)
     log = world.manager.create(OTHER_KEY, "events", SMALL, 0)
     assert (log.log_start_offset, log.log_end_offset, world.manager.checkpointed_high_watermark(OTHER_KEY)) == (0, 0, 0)
@@ -98,7 +98,7 @@ def test_synchronous_checkpoint_may_overtake_one_in_flight() -> None:
     for _ in range(20):
         world.append(b"a")
     world.manager.checkpoint({KEY: 20})
-    world.settle()
+    world.process_pending()
     world.append(b"a")
     world.manager.checkpoint({KEY: 21})
     under_way = persists(world.manager)
@@ -114,7 +114,7 @@ def test_synchronous_checkpoint_may_overtake_one_in_flight() -> None:
         world.manager.persisted(persist.token)
     assert b"events" not in world.disk.read_file("data/replication-offset-checkpoint")
     world.manager.checkpoint({})
-    world.settle()
+    world.process_pending()
     assert world.disk.read_file("data/replication-offset-checkpoint") == b"0\n1\nevents 0 0\n"
 
 
@@ -144,8 +144,8 @@ def test_shutdown_during_loading_keeps_the_previous_clean_state() -> None:
         world.manager.create(PartitionKey(KEY.topic_id, partition), "events", SMALL, 0)
     world.append(b"a")
     world.manager.checkpoint({KEY: 1})
-    world.settle()
-    world.stop_cleanly(broker_epoch=5)
+    world.process_pending()
+    world.shut_down_cleanly(broker_epoch=5)
     world.disk.kill()
     checkpoints = {name: world.disk.read_file(f"data/{name}") for name in world.disk.list_dir("data") if name.endswith("checkpoint")}
     manager = LogManager(disk=world.disk, log_dirs=["data"])
@@ -157,7 +157,7 @@ def test_shutdown_during_loading_keeps_the_previous_clean_state() -> None:
     manager.tick(100_000, 100_000)
     manager.clean_shutdown(broker_epoch=9)
     assert len(list(loading)) <= 1  # Loading ends early.
-    carry_out(manager, world.disk, [])
+    execute_effects(manager, world.disk, [])
     assert manager.shut_down
     assert checkpoints == {name: world.disk.read_file(f"data/{name}") for name in checkpoints}
     world.restart()
@@ -180,7 +180,7 @@ def test_checkpoints_use_kafkas_format() -> None:
     world = LogWorld()
     world.append(b"a", b"b")
     world.manager.checkpoint({KEY: 2})
-    world.settle()
+    world.process_pending()
     assert world.disk.read_file("data/replication-offset-checkpoint") == b"0\n1\nevents 0 2\n"
     assert world.disk.read_file("data/recovery-point-offset-checkpoint") == b"0\n1\nevents 0 0\n"
     assert world.disk.read_file("data/log-start-offset-checkpoint") == b"0\n0\n"
@@ -198,7 +198,7 @@ def test_rolled_segment_is_flushed_and_advances_the_recovery_point() -> None:
     base = world.log.segments[1].base_offset
     assert world.manager.next_deadline_ms() <= 0
     world.manager.checkpoint({})
-    world.settle()
+    world.process_pending()
     world.manager.tick(5, 0)
     (persist,) = persists(world.manager)
     assert "data/events-0/00000000000000000000.log" in persist.syncs
@@ -222,7 +222,7 @@ def test_flush_in_flight_does_not_cover_records_rewritten_after_a_truncation() -
 def test_flush_messages_and_flush_ms_are_honoured() -> None:
     world = LogWorld(LogConfig(flush_messages=3))
     world.manager.tick(0, 0)
-    world.settle()
+    world.process_pending()
     world.append(b"a", b"b")
     world.manager.tick(1000, 1000)
     assert persists(world.manager) == []
@@ -234,7 +234,7 @@ def test_flush_messages_and_flush_ms_are_honoured() -> None:
 
     world = LogWorld(LogConfig(flush_ms=50))
     world.manager.tick(0, 0)
-    world.settle()
+    world.process_pending()
     world.append(b"a")
     assert world.manager.next_deadline_ms() == 0
     world.manager.tick(1000, 1000)
@@ -248,7 +248,7 @@ def test_flush_messages_and_flush_ms_are_honoured() -> None:
 def test_failed_flush_takes_the_log_offline() -> None:
     world = LogWorld(LogConfig(flush_messages=1))
     world.manager.tick(0, 0)
-    world.settle()
+    world.process_pending()
     world.append(b"a")
     world.manager.tick(1000, 1000)
     (persist,) = persists(world.manager)
@@ -262,7 +262,7 @@ def test_retention_runs_by_itself_below_the_high_watermark() -> None:
         world.append(b"%d" % index)
     base = world.log.segments[2].base_offset
     world.manager.checkpoint({KEY: base})
-    world.settle()
+    world.process_pending()
     world.manager.tick(0, 1_000_000)
     assert world.log.log_start_offset == base
 
@@ -275,8 +275,8 @@ def test_retention_waits_for_the_topics_own_configuration() -> None:
     for index in range(40):
         world.append(b"%d" % index)
     world.manager.checkpoint({KEY: 40})
-    world.settle()
-    world.stop_cleanly()
+    world.process_pending()
+    world.shut_down_cleanly()
     world.config = SMALL  # the topic keeps everything
     world.disk.kill()
     manager = LogManager(
@@ -334,14 +334,14 @@ def test_offline_log_prevents_the_clean_shutdown_marker() -> None:
     world = LogWorld()
     world.append(b"a")
     world.log.offline_reason = "damaged"
-    world.stop_cleanly()
+    world.shut_down_cleanly()
     assert not world.disk.exists("data/.kafka_cleanshutdown")
 
 
 def test_clean_shutdown_makes_everything_durable() -> None:
     world = LogWorld()
     world.log.append_as_leader(bytearray(produced(b"a")), leader_epoch=0, wall_ms=1000)
-    world.stop_cleanly()
+    world.shut_down_cleanly()
     world.power_failure(seed=5)
     assert world.values() == [b"a"]
     assert world.manager.previous_broker_epoch == 5
@@ -355,7 +355,7 @@ def test_nothing_is_appended_after_a_clean_shutdown_begins() -> None:
         world.append(b"after the last flush")
     with pytest.raises(ApiError, match="KAFKA_STORAGE_ERROR"):
         world.log.append_as_follower(replicated(1, 0, b"after the last flush"))
-    world.settle()
+    world.process_pending()
     world.power_failure(seed=1)
     assert world.values() == [b"a"]
     assert world.manager.previous_broker_epoch == 5
@@ -391,9 +391,9 @@ def test_a_checkpoint_file_that_could_not_be_written_is_written_the_next_time(mo
     with monkeypatch.context() as patch:
         fail_writes(world, patch, "data/replication-offset-checkpoint")
         world.manager.checkpoint({KEY: 1})
-        world.settle()
+        world.process_pending()
     world.manager.checkpoint({KEY: 1})
-    world.settle()
+    world.process_pending()
     assert decode_offsets(world.disk.read_file("data/replication-offset-checkpoint")) == {TopicPartition("events", 0): 1}
 
 

@@ -37,7 +37,7 @@ class LogMachine(RuleBasedStateMachine):
         self.start = 0
         self.records: list[ModelRecord] = []
         self.ever: dict[tuple[int, int], set[bytes]] = {}
-        self.stable_end = 0
+        self.durable_end = 0
         self.epoch = 0
         self.counter = 0
 
@@ -81,14 +81,14 @@ class LogMachine(RuleBasedStateMachine):
         self.world.log.truncate_to(wanted)
         if kept < len(self.records):
             del self.records[kept:]
-            self.stable_end = min(self.stable_end, self.end)
+            self.durable_end = min(self.durable_end, self.end)
             self.begin_epoch()
 
     @rule(gap=st.integers(0, 5))
     def truncate_fully(self, gap: int) -> None:
         self.start = self.end + gap
         self.records.clear()
-        self.stable_end = 0
+        self.durable_end = 0
         self.world.log.truncate_fully_and_start_at(self.start)
         self.world.flush()
         self.begin_epoch()
@@ -98,28 +98,28 @@ class LogMachine(RuleBasedStateMachine):
         offset = self.start + round(share * len(self.records))
         self.world.log.advance_log_start(offset)
         self.world.manager.checkpoint({})
-        self.world.settle()
+        self.world.process_pending()
         self.world.flush()
-        self.stable_end = self.end
+        self.durable_end = self.end
         del self.records[: offset - self.start]
         self.start = offset
 
     @rule()
     def flush(self) -> None:
         self.world.flush()
-        self.stable_end = self.end
+        self.durable_end = self.end
 
     @rule()
     def run_background_work(self) -> None:
         self.world.manager.tick(0, 0)
-        self.world.settle()
-        self.stable_end = max(self.stable_end, self.world.log.recovery_point)
+        self.world.process_pending()
+        self.durable_end = max(self.durable_end, self.world.log.recovery_point)
 
     @rule(clean=st.booleans())
     def restart(self, clean: bool) -> None:
         if clean:
-            self.world.stop_cleanly()
-            self.stable_end = self.end
+            self.world.shut_down_cleanly()
+            self.durable_end = self.end
         self.world.restart()
 
     @rule(seed=st.integers(0, 10_000))
@@ -127,7 +127,7 @@ class LogMachine(RuleBasedStateMachine):
         self.world.power_failure(seed)
         log = self.world.log
         assert log.offline_reason is None
-        assert log.log_end_offset >= self.stable_end
+        assert log.log_end_offset >= self.durable_end
         assert log.log_start_offset <= self.start
         survived = self.read_records(log.log_start_offset)
         epoch = -1
@@ -135,10 +135,12 @@ class LogMachine(RuleBasedStateMachine):
             assert record.value in self.ever[offset, record.epoch]
             assert record.epoch >= epoch
             epoch = record.epoch
-        stable = self.records[: max(self.stable_end - self.start, 0)]
-        assert [record[:2] for record in survived[self.start - log.log_start_offset :][: len(stable)]] == [record[:2] for record in stable]
+        durable = self.records[: max(self.durable_end - self.start, 0)]
+        assert [record[:2] for record in survived[self.start - log.log_start_offset :][: len(durable)]] == [
+            record[:2] for record in durable
+        ]
         self.start, self.records = log.log_start_offset, survived
-        self.stable_end = min(self.stable_end, self.end)
+        self.durable_end = min(self.durable_end, self.end)
         self.begin_epoch()
 
     @precondition(lambda self: self.records)
@@ -210,7 +212,7 @@ class LogMachine(RuleBasedStateMachine):
         return found
 
 
-class MarkedLogMachine(LogMachine):
+class CheckpointedLogMachine(LogMachine):
     """The same model with frequent recovery checkpoints, from which recovery starts after a kill."""
 
     @initialize()
@@ -229,6 +231,6 @@ class MarkedLogMachine(LogMachine):
 LogMachine.TestCase.settings = settings(
     max_examples=settings.default.max_examples * 6 // 10, stateful_step_count=30, deadline=None, derandomize=True
 )
-MarkedLogMachine.TestCase.settings = LogMachine.TestCase.settings
+CheckpointedLogMachine.TestCase.settings = LogMachine.TestCase.settings
 TestLogAgainstItsModel = LogMachine.TestCase
-TestLogWithLandmarks = MarkedLogMachine.TestCase
+TestLogWithRecoveryCheckpoints = CheckpointedLogMachine.TestCase

@@ -92,10 +92,10 @@ class World:
             disk=self.disk, log_dirs=["a", "b"], settings=LogManagerSettings(default_config=CONFIG), rng=random.Random(self.disk.generation)
         )
         self.manager.load(0)
-        self.settle()
+        self.process_pending()
         self.manager.create(KEY, "events", CONFIG, self.now_ms, is_new=not self.values)
 
-    def settle(self) -> None:
+    def process_pending(self) -> None:
         for output in self.manager.drain():
             if isinstance(output, Persist):
                 self.disk.persist(output)
@@ -125,7 +125,7 @@ class World:
         self.now_ms += self.rng.choice((1, 1, 1, 40))
         self.manager.tick(self.now_ms, self.now_ms)
         if self.rng.random() < 0.7:
-            self.settle()
+            self.process_pending()
 
     def step(self, *, truncates: bool = True) -> None:
         change = self.truncate if truncates else self.append
@@ -145,11 +145,11 @@ class World:
         return [path for path in "ab" if self.disk.exists(f"{path}/events-0")]
 
 
-def copied_until_it_is_in_place(world: World) -> None:
+def finish_move(world: World) -> None:
     for _ in range(200):
         world.now_ms += 1
         world.manager.tick(world.now_ms, world.now_ms)
-        world.settle()
+        world.process_pending()
 
 
 @pytest.mark.parametrize("part", range(4))
@@ -175,7 +175,7 @@ def test_kill_during_a_move_loses_nothing(part: int) -> None:
             found = world.found()
             assert longer[: len(found)] == found and len(found) >= len(shorter), seed
             world.values = found
-            copied_until_it_is_in_place(world)
+            finish_move(world)
             assert world.directories() == [world.where], seed
         moved += world.moved
     assert moved > 15
@@ -191,11 +191,11 @@ def test_power_failure_during_a_move_keeps_durable_records(part: int) -> None:
             for _ in range(world.rng.randint(1, 25)):
                 world.step(truncates=False)
             world.disk.operations_left = world.rng.randint(0, 30)
-            stable = world.log.recovery_point
+            durable = world.log.recovery_point
             try:
                 for _ in range(60):
                     world.step(truncates=False)
-                    stable = max(stable, world.log.recovery_point)  # Durable records stay durable across the move.
+                    durable = max(durable, world.log.recovery_point)  # Durable records stay durable across the move.
             except Crash:
                 pass
             world.disk.operations_left = None
@@ -205,9 +205,9 @@ def test_power_failure_during_a_move_keeps_durable_records(part: int) -> None:
             assert world.log.offline_reason is None, seed
             found = world.found()
             assert found == known[: len(found)], seed
-            assert len(found) >= stable, seed
+            assert len(found) >= durable, seed
             world.values = world.unsure = found
-            copied_until_it_is_in_place(world)
+            finish_move(world)
             assert world.directories() == [world.where], seed
         moved += world.moved
     assert moved > 15
@@ -225,7 +225,7 @@ def test_copy_follows_a_truncation_and_a_new_epoch() -> None:
     world.epoch = 1
     for _ in range(10):
         world.append()
-    copied_until_it_is_in_place(world)
+    finish_move(world)
     assert (world.where, world.found()) == (target, world.values)
     assert world.log.epochs.entries == [(0, 0), (1, 30)]
 
@@ -235,7 +235,7 @@ def test_move_keeps_a_log_start_offset_inside_a_batch() -> None:
     world.log.append_as_leader(bytearray(produced(*[b"%d" % number for number in range(10)])), leader_epoch=0, wall_ms=1000)
     world.log.advance_log_start(4)
     world.manager.move(PLACE, "b" if world.where == "a" else "a")
-    copied_until_it_is_in_place(world)
+    finish_move(world)
     assert world.moved == 1
     assert (world.log.log_start_offset, world.log.log_end_offset) == (4, 10)
 
@@ -245,7 +245,7 @@ def test_move_keeps_the_producer_state() -> None:
     batch = produced(b"once", producer_id=7, producer_epoch=0, base_sequence=0)
     world.log.append_as_leader(bytearray(batch), leader_epoch=0, wall_ms=1000)
     world.manager.move(PLACE, "b" if world.where == "a" else "a")
-    copied_until_it_is_in_place(world)
+    finish_move(world)
     assert world.moved == 1
     assert world.log.append_as_leader(bytearray(batch), leader_epoch=0, wall_ms=1000).duplicate
 

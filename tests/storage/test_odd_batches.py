@@ -56,7 +56,7 @@ def copy(world: LogWorld | CompactWorld, names: list[str], *, gap: int = 0) -> N
         world.log.append_as_follower(batch)
 
 
-def ask_everything(world: LogWorld | CompactWorld) -> None:
+def run_all_queries(world: LogWorld | CompactWorld) -> None:
     log = world.log
     assert log.offline_reason is None
     for timestamp in (0, 1, TIME - 2, TIME, TIME + 1, TIME + 7, 2**62, 2**63 - 1):
@@ -81,9 +81,9 @@ def test_reads_restarts_and_truncation_work_with_any_stored_batch(names: list[st
     copy(world, names)
     copy(world, more[:1], gap=gap)
     if not gap:
-        ask_everything(world)
+        run_all_queries(world)
     end_offset = world.log.log_end_offset
-    world.stop_cleanly()
+    world.shut_down_cleanly()
     world.restart()
     assert (world.log.offline_reason, world.log.log_end_offset) == (None, end_offset)
     copy(world, more)
@@ -91,7 +91,7 @@ def test_reads_restarts_and_truncation_work_with_any_stored_batch(names: list[st
     copy(world, names)
     world.power_failure(seed)
     if not gap:
-        ask_everything(world)
+        run_all_queries(world)
     world.log.truncate_to(world.log.log_end_offset - 1)
     copy(world, more)
     world.log.configure(world.config)
@@ -110,9 +110,9 @@ def test_compaction_works_with_any_stored_batch(names: list[str], more: list[str
     world.log.roll()
     world.clean()
     assert not [event for event in world.observed if event.kind == "log-not-cleaned"]
-    ask_everything(world)
+    run_all_queries(world)
     world.restart()
-    ask_everything(world)
+    run_all_queries(world)
 
 
 @pytest.mark.parametrize("is_clean", [True, False])
@@ -125,7 +125,7 @@ def test_lookups_and_retention_use_record_timestamps(what: str, is_clean: bool) 
         assert world.log.offset_for_timestamp(TIME) == (TIME, 2)
         assert world.log.offset_of_max_timestamp() == (TIME, 2)
         if is_clean:
-            world.stop_cleanly()
+            world.shut_down_cleanly()
         world.restart()
     world.log.configure(world.config)
     assert world.log.retention(TIME + 999, world.log.log_end_offset) == 0
@@ -176,7 +176,7 @@ def test_log_that_begins_with_a_gap() -> None:
     assert (world.log.log_start_offset, world.log.log_end_offset) == (0, 2**33 + 21)
     for is_clean in (False, True, False):
         if is_clean:
-            world.stop_cleanly()
+            world.shut_down_cleanly()
         world.restart()
         assert world.log.offline_reason is None
         assert len(world.values()) == 21
@@ -194,4 +194,4 @@ def test_random_bytes_with_a_correct_checksum() -> None:
         patch = bytearray(batch)
         patch_offset_and_epoch(patch, 0, base_offset=world.log.log_end_offset, leader_epoch=1)
         world.log.append_as_follower(patch)
-    ask_everything(world)
+    run_all_queries(world)

@@ -12,7 +12,7 @@ from raftkafka.storage.record_batch import ControlType, Record, batches, build_b
 from tests.storage.log_world import SMALL, LogWorld, produced, replicated
 
 
-def refused(world: LogWorld, batch: bytes, code: ErrorCode, wall_ms: int = 1000) -> None:
+def assert_rejected(world: LogWorld, batch: bytes, code: ErrorCode, wall_ms: int = 1000) -> None:
     before = world.log.log_end_offset
     with pytest.raises(ApiError) as caught:
         world.log.append_as_leader(batch, leader_epoch=0, wall_ms=wall_ms)
@@ -42,35 +42,35 @@ class TestLeaderAppend:
     def test_wrong_checksum_is_corrupt(self) -> None:
         batch = bytearray(produced(b"a"))
         batch[-1] ^= 1
-        refused(LogWorld(), bytes(batch), ErrorCode.CORRUPT_MESSAGE)
+        assert_rejected(LogWorld(), bytes(batch), ErrorCode.CORRUPT_MESSAGE)
 
     def test_truncated_batch_is_corrupt(self) -> None:
-        refused(LogWorld(), produced(b"a")[:-1], ErrorCode.CORRUPT_MESSAGE)
-        refused(LogWorld(), produced(b"a")[:20], ErrorCode.CORRUPT_MESSAGE)
+        assert_rejected(LogWorld(), produced(b"a")[:-1], ErrorCode.CORRUPT_MESSAGE)
+        assert_rejected(LogWorld(), produced(b"a")[:20], ErrorCode.CORRUPT_MESSAGE)
 
     def test_zero_or_two_batches_are_invalid(self) -> None:
-        refused(LogWorld(), b"", ErrorCode.INVALID_RECORD)
-        refused(LogWorld(), produced(b"a") + produced(b"b"), ErrorCode.INVALID_RECORD)
+        assert_rejected(LogWorld(), b"", ErrorCode.INVALID_RECORD)
+        assert_rejected(LogWorld(), produced(b"a") + produced(b"b"), ErrorCode.INVALID_RECORD)
 
     def test_old_magic_is_invalid(self) -> None:
         batch = bytearray(produced(b"a"))
         batch[16] = 1
-        refused(LogWorld(), bytes(batch), ErrorCode.INVALID_RECORD)
+        assert_rejected(LogWorld(), bytes(batch), ErrorCode.INVALID_RECORD)
 
     def test_oversized_batch_is_rejected(self) -> None:
         world = LogWorld(attrs.evolve(SMALL, max_message_bytes=100))
-        refused(world, produced(b"x" * 100), ErrorCode.MESSAGE_TOO_LARGE)
+        assert_rejected(world, produced(b"x" * 100), ErrorCode.MESSAGE_TOO_LARGE)
 
     def test_control_batch_of_a_client_is_invalid(self) -> None:
-        refused(LogWorld(), produced(b"a", is_control=True), ErrorCode.INVALID_RECORD)
+        assert_rejected(LogWorld(), produced(b"a", is_control=True), ErrorCode.INVALID_RECORD)
 
     def test_base_offset_of_a_client_must_be_zero(self) -> None:
-        refused(LogWorld(), produced(b"a", base_offset=7), ErrorCode.INVALID_RECORD)
+        assert_rejected(LogWorld(), produced(b"a", base_offset=7), ErrorCode.INVALID_RECORD)
 
     def test_timestamp_too_far_in_the_future_or_past_is_rejected(self) -> None:
         world = LogWorld(attrs.evolve(SMALL, after_max_ms=10, before_max_ms=20))
-        refused(world, produced(b"a", timestamp=1011), ErrorCode.INVALID_TIMESTAMP)
-        refused(world, produced(b"a", timestamp=979), ErrorCode.INVALID_TIMESTAMP)
+        assert_rejected(world, produced(b"a", timestamp=1011), ErrorCode.INVALID_TIMESTAMP)
+        assert_rejected(world, produced(b"a", timestamp=979), ErrorCode.INVALID_TIMESTAMP)
         world.append(b"a", timestamp=1010)
 
     def test_log_append_time_replaces_the_producers_time(self) -> None:
@@ -82,7 +82,7 @@ class TestLeaderAppend:
 
     def test_compacted_topic_requires_keys(self) -> None:
         world = LogWorld(attrs.evolve(SMALL, cleanup_policy=("compact",)))
-        refused(world, build_batch([Record(0, 1000, None, b"a")]), ErrorCode.INVALID_RECORD)
+        assert_rejected(world, build_batch([Record(0, 1000, None, b"a")]), ErrorCode.INVALID_RECORD)
         world.append(b"a")
 
     @pytest.mark.parametrize("name", ["gzip", "snappy", "lz4", "zstd", "uncompressed"])
@@ -99,7 +99,7 @@ class TestLeaderAppend:
         world = LogWorld()
         world.append(b"a")
         world.disk.capacity_bytes = 10
-        refused(world, produced(b"b"), ErrorCode.KAFKA_STORAGE_ERROR)
+        assert_rejected(world, produced(b"b"), ErrorCode.KAFKA_STORAGE_ERROR)
         with pytest.raises(ApiError):
             world.log.read(0, max_bytes=10)
 
@@ -263,7 +263,7 @@ class TestTime:
         for _ in range(30):
             world.append(b"early", timestamp=10, wall_ms=99_999)
         assert world.log.offset_of_max_timestamp() == (99_999, 100)
-        world.stop_cleanly()
+        world.shut_down_cleanly()
         world.restart()
         assert world.log.offset_of_max_timestamp() == (99_999, 100)
         assert world.log.offset_for_timestamp(50_000) == (99_999, 100)
@@ -342,7 +342,7 @@ class TestTransactions:
         expected = [(index, 2 * index, 2 * index + 1) for index in range(1, 12, 2)]
         for clean in (False, True):
             if clean:
-                world.stop_cleanly()
+                world.shut_down_cleanly()
             world.restart()
             assert [aborted[:3] for aborted in world.log.aborted_transactions(0, 24)] == expected
             assert [aborted[0] for aborted in world.log.aborted_transactions(7, 11)] == [3, 5]

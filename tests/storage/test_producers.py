@@ -15,7 +15,7 @@ def send(world: LogWorld, sequence: int, *values: bytes, epoch: int = 0) -> tupl
     return result.base_offset, result.duplicate
 
 
-def refused(world: LogWorld, sequence: int, code: ErrorCode, *, epoch: int = 0) -> None:
+def assert_rejected(world: LogWorld, sequence: int, code: ErrorCode, *, epoch: int = 0) -> None:
     before = world.log.log_end_offset
     with pytest.raises(ApiError) as caught:
         send(world, sequence, epoch=epoch)
@@ -28,26 +28,26 @@ def test_t1_each_of_the_last_five_batches_is_recognised_as_duplicate() -> None:
     offsets = [send(world, 2 * index, b"a", b"b")[0] for index in range(7)]
     for index in range(2, 7):
         assert send(world, 2 * index, b"a", b"b") == (offsets[index], True)
-    refused(world, 2, ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER)
+    assert_rejected(world, 2, ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER)
     assert world.log.log_end_offset == 14
 
 
 def test_t1_gap_is_out_of_order() -> None:
     world = LogWorld()
     send(world, 0)
-    refused(world, 2, ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER)
+    assert_rejected(world, 2, ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER)
 
 
 def test_t1_same_start_but_another_length_is_no_duplicate() -> None:
     world = LogWorld()
     send(world, 0, b"a", b"b")
-    refused(world, 0, ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER)
+    assert_rejected(world, 0, ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER)
 
 
 def test_t1_sequence_wraps_to_zero() -> None:
     world = LogWorld()
     send(world, MAX_SEQUENCE - 1, b"a", b"b", b"c")
-    refused(world, 0, ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER)
+    assert_rejected(world, 0, ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER)
     assert send(world, 1) == (3, False)
     assert send(world, MAX_SEQUENCE - 1, b"a", b"b", b"c") == (0, True)
 
@@ -59,14 +59,14 @@ def test_t1_sequence_wraps_to_zero() -> None:
 def test_t1_new_epoch_must_start_at_zero() -> None:
     world = LogWorld()
     send(world, 0)
-    refused(world, 1, ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER, epoch=1)
+    assert_rejected(world, 1, ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER, epoch=1)
     assert send(world, 0, epoch=1) == (1, False)
 
 
 def test_t2_stale_epoch_is_rejected() -> None:
     world = LogWorld()
     send(world, 0, epoch=3)
-    refused(world, 1, ErrorCode.INVALID_PRODUCER_EPOCH, epoch=2)
+    assert_rejected(world, 1, ErrorCode.INVALID_PRODUCER_EPOCH, epoch=2)
 
 
 def test_t3_unknown_producer_may_start_anywhere() -> None:
@@ -81,11 +81,11 @@ def test_duplicate_is_recognised_after_a_crash_and_after_a_clean_shutdown() -> N
     world.power_failure(seed=1)
     for sequence in range(25, 30):
         assert send(world, sequence) == (sequence, True)
-    world.stop_cleanly()
+    world.shut_down_cleanly()
     world.restart()
     for sequence in (29, 25, 26, 27, 28):
         assert send(world, sequence) == (sequence, True), "the snapshot keeps the last batch only, as Kafka's does; the log has the others"
-    refused(world, 24, ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER)
+    assert_rejected(world, 24, ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER)
     assert send(world, 30) == (30, False)
 
 
@@ -94,12 +94,12 @@ def test_in_flight_batches_are_recognised_after_a_clean_shutdown_and_more_append
     for sequence in range(4):
         send(world, sequence)
         world.append(b"other", producer_id=99, producer_epoch=0, base_sequence=sequence)
-    world.stop_cleanly()
+    world.shut_down_cleanly()
     world.restart()
     send(world, 4)
     for sequence in range(5):
         assert send(world, sequence)[1], "sent before the stop or after it"
-    refused(world, 6, ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER)
+    assert_rejected(world, 6, ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER)
 
 
 def test_batches_of_an_older_epoch_are_not_recalled() -> None:
@@ -107,9 +107,9 @@ def test_batches_of_an_older_epoch_are_not_recalled() -> None:
     send(world, 0, epoch=0)
     send(world, 0, epoch=1)
     send(world, 1, epoch=1)
-    world.stop_cleanly()
+    world.shut_down_cleanly()
     world.restart()
-    refused(world, 5, ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER, epoch=1)
+    assert_rejected(world, 5, ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER, epoch=1)
     entry = world.log.producers.get(7)
     assert entry is not None
     assert [batch.base_sequence for batch in entry.batches] == [0, 1]
@@ -151,4 +151,4 @@ def test_snapshot_round_trip_and_corruption() -> None:
 def test_non_transactional_batch_inside_a_transaction_is_rejected() -> None:
     world = LogWorld()
     world.append(b"v", producer_id=7, producer_epoch=0, base_sequence=0, is_transactional=True)
-    refused(world, 1, ErrorCode.INVALID_TXN_STATE)
+    assert_rejected(world, 1, ErrorCode.INVALID_TXN_STATE)

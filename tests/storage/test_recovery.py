@@ -41,7 +41,7 @@ def test_restart_finds_everything(clean: bool) -> None:
     world = filled()
     before = state(world)
     if clean:
-        world.stop_cleanly(broker_epoch=17)
+        world.shut_down_cleanly(broker_epoch=17)
     world.restart()
     assert state(world) == before
     assert world.manager.previous_broker_epoch == (17 if clean else -1)
@@ -50,7 +50,7 @@ def test_restart_finds_everything(clean: bool) -> None:
 
 def test_recovered_indexes_equal_the_written_ones() -> None:
     world = filled()
-    world.stop_cleanly()
+    world.shut_down_cleanly()
     written = index_files(world)
     for name in written:
         world.disk.delete(f"{DIRECTORY}/{name}")
@@ -58,7 +58,7 @@ def test_recovered_indexes_equal_the_written_ones() -> None:
     world.disk.delete("data/.kafka_cleanshutdown")
     world.disk.delete("data/recovery-point-offset-checkpoint")
     world.restart()
-    world.stop_cleanly()
+    world.shut_down_cleanly()
     assert index_files(world) == written
 
 
@@ -240,17 +240,17 @@ def test_new_segment_is_kept_when_a_crash_undoes_an_earlier_truncation() -> None
     world = filled(14)
     old = world.log.segments[-1]
     before = world.disk.read_file(old.log_path)
-    cut_at = old.next_offset - 1
-    assert cut_at > old.base_offset
-    world.log.truncate_to(cut_at)
+    position = old.next_offset - 1
+    assert position > old.base_offset
+    world.log.truncate_to(position)
     world.log.roll()
     for index in range(3):
         world.append(b"new-%d" % index, epoch=7)
     file = world.disk.open(old.log_path)
     file.append([before[file.size_bytes :]])
     world.restart()
-    assert world.values() == [*expected(cut_at), b"new-0", b"new-1", b"new-2"]
-    assert world.log.epochs.entries[-1] == (7, cut_at)
+    assert world.values() == [*expected(position), b"new-0", b"new-1", b"new-2"]
+    assert world.log.epochs.entries[-1] == (7, position)
 
 
 def test_scan_starts_at_the_recovery_point() -> None:
@@ -266,7 +266,7 @@ def test_clean_restarts_leave_only_one_extra_producer_snapshot() -> None:
     world = filled()
     for _ in range(3):
         world.append(b"more", epoch=3)
-        world.stop_cleanly()
+        world.shut_down_cleanly()
         world.restart()
     snapshots = [int(name.removesuffix(".snapshot")) for name in world.disk.list_dir(DIRECTORY) if name.endswith(".snapshot")]
     assert snapshots == [*(segment.base_offset for segment in world.log.segments if segment.base_offset), 43]
@@ -274,7 +274,7 @@ def test_clean_restarts_leave_only_one_extra_producer_snapshot() -> None:
 
 def test_log_unchanged_since_a_clean_shutdown_needs_no_close() -> None:
     world = filled()
-    world.stop_cleanly()
+    world.shut_down_cleanly()
     world.restart()
     world.log.epochs.assign(9, world.log.log_end_offset)  # an election without a record
     assert not world.log.needs_close
@@ -310,7 +310,7 @@ def test_corrupt_checkpoints_and_indexes_only_cost_a_scan() -> None:
 def test_clean_shutdown_marker_is_durably_removed_before_ready() -> None:
     """D9: after the startup, any exit other than a clean shutdown counts as unclean, including a power failure."""
     world = filled()
-    world.stop_cleanly(broker_epoch=3)
+    world.shut_down_cleanly(broker_epoch=3)
     world.disk.kill()
     manager = LogManager(disk=world.disk, log_dirs=["data"])
     manager.load(0)
@@ -329,7 +329,7 @@ def test_log_start_offset_survives_through_its_checkpoint() -> None:
     world = filled()
     world.log.advance_log_start(33)
     world.manager.checkpoint({KEY: 40})
-    world.settle()
+    world.process_pending()
     world.restart()
     assert world.log.log_start_offset == 33
     assert world.manager.checkpointed_high_watermark(KEY) == 40
@@ -338,7 +338,7 @@ def test_log_start_offset_survives_through_its_checkpoint() -> None:
 
 def test_preallocated_index_tail_of_zeros_is_ignored() -> None:
     world = filled()
-    world.stop_cleanly()
+    world.shut_down_cleanly()
     for name in index_files(world):
         world.disk.open(f"{DIRECTORY}/{name}").append([bytes(240)])
     world.restart()
@@ -377,7 +377,7 @@ def test_missing_time_index_is_rebuilt_from_the_batches() -> None:
     world = LogWorld(attrs.evolve(SMALL, retention_ms=100_000))
     for index in range(20):
         world.append(b"%d" % index, timestamp=1000)
-    world.stop_cleanly()
+    world.shut_down_cleanly()
     for name in world.disk.list_dir(DIRECTORY):
         if name.endswith(".timeindex"):
             world.disk.delete(f"{DIRECTORY}/{name}")

@@ -7,7 +7,7 @@ import pytest
 
 from raftkafka.base.ids import PartitionKey, TopicId
 from raftkafka.storage.config import LogConfig
-from raftkafka.storage.log_retention import SEGMENTS_PER_SLICE
+from raftkafka.storage.log_retention import SEGMENTS_PER_STEP
 from tests.storage.log_world import DIRECTORY, SMALL, LogWorld, produced
 
 DAY_MS = 24 * 3_600_000
@@ -41,7 +41,7 @@ def test_records_without_a_time_do_not_roll_a_segment() -> None:
 def test_time_of_the_first_batch_is_known_after_a_restart() -> None:
     world = LogWorld(ROLLING)
     world.append(b"a", timestamp=5_000)
-    world.stop_cleanly()
+    world.shut_down_cleanly()
     world.restart()
     world.append(b"b", timestamp=5_900)
     world.append(b"c", timestamp=6_001)
@@ -109,10 +109,10 @@ def test_segment_files_are_deleted_after_the_delay() -> None:
         world.append(b"a")
         world.log.roll()
     world.manager.checkpoint({world.log.key: 2})
-    world.settle()
+    world.process_pending()
     world.manager.tick(5_000, DAY_MS)
     assert not [name for name in world.disk.list_dir(DIRECTORY) if name.endswith(".deleted")], "a crash may leave any of them"
-    world.settle()
+    world.process_pending()
     retired = [name for name in world.disk.list_dir(DIRECTORY) if name.endswith(".deleted")]
     assert f"{0:020d}.log.deleted" in retired and f"{1:020d}.log.deleted" in retired
     assert world.log.log_start_offset == 2
@@ -146,7 +146,7 @@ def test_producer_of_deleted_records_is_known_after_a_restart() -> None:
     world.append(b"other")
     world.log.advance_log_start(4)
     world.manager.checkpoint({})
-    world.settle()
+    world.process_pending()
     world.restart()
     assert world.log.log_start_offset == 4
     assert world.append(b"2", producer_id=7, producer_epoch=0, base_sequence=2).duplicate
@@ -176,12 +176,12 @@ def test_retention_check_of_many_logs_runs_in_steps() -> None:
         log = world.manager.create(key, "many", attrs.evolve(SMALL, retention_ms=1_000), 0)
         log.append_as_leader(memoryview(bytearray(produced(b"a"))), leader_epoch=0, wall_ms=1000)
     world.manager.checkpoint(dict.fromkeys(keys, 1))
-    world.settle()
+    world.process_pending()
     slices = 0
     world.manager.tick(5_000, DAY_MS)
     while world.manager.retention.next_deadline_ms() == 0:
         slices += 1
-        assert 0 < sum(log.log_start_offset for log in world.manager) <= (slices) * SEGMENTS_PER_SLICE
+        assert 0 < sum(log.log_start_offset for log in world.manager) <= (slices) * SEGMENTS_PER_STEP
         world.manager.tick(5_000, DAY_MS)
     assert slices == 2
     assert sum(log.log_start_offset for log in world.manager) == 50
@@ -192,7 +192,7 @@ def test_in_flight_batches_are_recognised_after_a_clean_shutdown_and_retention()
     world = LogWorld(attrs.evolve(SMALL, retention_ms=1_000))
     for sequence in range(4):
         world.append(b"%d" % sequence, producer_id=7, producer_epoch=0, base_sequence=sequence)
-    world.stop_cleanly()
+    world.shut_down_cleanly()
     world.restart()
     assert world.log.retention(DAY_MS, 4) > 0
     assert world.log.log_start_offset == 4

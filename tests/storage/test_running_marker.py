@@ -28,7 +28,7 @@ def running(*, epoch: int = 17) -> LogWorld:
     return world
 
 
-def cut_tail(world: LogWorld, size_bytes: int) -> None:
+def truncate_tail(world: LogWorld, size_bytes: int) -> None:
     file = world.disk.open(world.log.segments[-1].log_path)
     file.truncate(file.size_bytes - size_bytes)
 
@@ -58,7 +58,7 @@ def test_power_failure_is_an_unclean_shutdown(seed: int) -> None:
 
 def test_clean_shutdown_survives_a_power_failure() -> None:
     world = running()
-    world.stop_cleanly(17)
+    world.shut_down_cleanly(17)
     world.power_failure(1)
     assert world.manager.previous_broker_epoch == 17
 
@@ -77,7 +77,7 @@ def test_write_that_the_kill_interrupted_is_no_loss() -> None:
 DAMAGES: dict[str, Callable[[LogWorld], None]] = {
     "zeros at the end": lambda world: append_to_tail(world, bytes(200)),
     "garbage at the end": lambda world: append_to_tail(world, random.Random(1).randbytes(200)),
-    "a flipped bit in the last batch": lambda world: (cut_tail(world, 1), append_to_tail(world, b"\xff"))[1],
+    "a flipped bit in the last batch": lambda world: (truncate_tail(world, 1), append_to_tail(world, b"\xff"))[1],
 }
 
 

@@ -54,10 +54,10 @@ class Broker:
         self.disk.make_dir("data")
         self.logs = LogManager(disk=self.disk, log_dirs=["data"], settings=LogManagerSettings(default_config=CONFIG))
         self.logs.load(0)
-        self.settle()
+        self.process_pending()
         self.log: PartitionLog = self.logs.create(KEY, "events", CONFIG, 0)
 
-    def settle(self) -> None:
+    def process_pending(self) -> None:
         while outputs := self.logs.drain():
             for output in outputs:
                 if isinstance(output, Persist):
@@ -69,7 +69,7 @@ class Broker:
             batch = produced(b"x" * 30, producer_id=7, producer_epoch=0, base_sequence=self.log.log_end_offset)
             self.log.append_as_leader(bytearray(batch), leader_epoch=epoch, wall_ms=1_000)
             self.logs.tick(0, 0)
-            self.settle()
+            self.process_pending()
 
     def state(self) -> tuple[object, ...]:
         log = self.log
@@ -83,9 +83,9 @@ def test_replacements_are_synced_and_recovery_needs_no_unsynced_file(tmp_path: P
     for epoch in (1, 2, 3):
         broker.append(15, epoch=epoch)
         broker.logs.checkpoint({KEY: broker.log.log_end_offset})
-        broker.settle()
+        broker.process_pending()
     broker.logs.tick(10_000_000, DAY_MS)  # retention
-    broker.settle()
+    broker.process_pending()
     assert broker.log.log_start_offset > 0
     broker.append(10, epoch=4)
     assert synced.renamed_too_early == []

@@ -73,9 +73,9 @@ class DirectoryReports:
     def process_pending(self, now_ms: int) -> None:
         """Tells what there is to tell."""
         self._now_ms = now_ms
-        if self._placement.news:
-            self._doubtful.update(self._placement.news)
-            self._placement.news.clear()
+        if self._placement.changed:
+            self._doubtful.update(self._placement.changed)
+            self._placement.changed.clear()
         self._watch_failures(now_ms)
         if self._sent is not None or now_ms < self._retry_ms or not (self._doubtful or self._must_tell_cordoned()):
             return
@@ -115,9 +115,9 @@ class DirectoryReports:
             if partition is None or directory == NO_DIRECTORY_ID or self._node_id not in partition.replicas:
                 continue
             if partition.directory(self._node_id) == directory:
-                self._placement.is_known(key)
+                self._placement.mark_reported(key)
             else:
-                made_anew = self._placement.is_made_anew(key)
+                made_anew = self._placement.is_recreated(key)
                 found.append(AssignedReplica(topic_id=key.topic_id, partition=key.partition, directory=directory, made_anew=made_anew))
         return tuple(found)
 
@@ -134,7 +134,7 @@ class DirectoryReports:
             self._doubtful.update(dict.fromkeys(keys))
             return
         for key in keys:
-            self._placement.is_known(key)  # that it was made anew: where it is may be another place by now
+            self._placement.mark_reported(key)  # that it was made anew: where it is may be another place by now
 
     def _watch_failures(self, now_ms: int) -> None:
         """A failure is told with a heartbeat, at once."""

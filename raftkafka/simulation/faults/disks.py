@@ -16,7 +16,7 @@ from raftkafka.simulation.events import US_PER_MS
 from raftkafka.simulation.faults.values import Fault
 from raftkafka.simulation.spectator import others_have_all, others_vote_with_their_disks, running_nodes
 from raftkafka.simulation.world import World
-from raftkafka.storage import landmarks
+from raftkafka.storage import recovery_checkpoint
 from raftkafka.storage.record_batch import CRC_START, batches
 from raftkafka.storage.segment import LOG_SUFFIX
 
@@ -195,7 +195,7 @@ def _looked_at(disk: SimDisk, path: str) -> tuple[int, int]:
     """Returns the range of unsynced bytes that recovery scans after a kill, which is the part after the log's recovery checkpoint."""
     start, end = disk.unstable_range(path)
     directory, _, name = path.rpartition("/")
-    landmark = landmarks.find(disk, directory)
+    landmark = recovery_checkpoint.find(disk, directory)
     base_offset = int(name.removesuffix(LOG_SUFFIX))
     if landmark is None or base_offset > landmark.base_offset:
         return start, end

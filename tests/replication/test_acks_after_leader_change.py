@@ -15,33 +15,33 @@ from raftkafka.base.ids import NodeId
 from raftkafka.base.rules import Rule
 from raftkafka.metadata.records import PartitionChangeRecord
 from raftkafka.replication.values import ReplicaSettings
-from tests.replication.world import KEY, Answer, Node, World, batch
+from tests.replication.world import KEY, Node, Response, World, batch
 
 
-def world_with_unheard_followers(*, nodes: int = 3, settings: ReplicaSettings | None = None) -> World:
+def world_with_blocked_fetches(*, nodes: int = 3, settings: ReplicaSettings | None = None) -> World:
     """Returns a cluster in which broker 1 leads. Its appends reach brokers 2 and 3, but their fetch requests do not reach it."""
     world = World(nodes=nodes, settings=settings or ReplicaSettings(replica_lag_time_max_ms=1_000))
     world.create_topic()
     world.produce(1, "a")
     world.advance(20)
-    world.cut |= {(2, 1), (3, 1)}
+    world.blocked |= {(2, 1), (3, 1)}
     return world
 
 
 def reassign(world: World, *replicas: int, leader: int) -> None:
     ids = tuple(NodeId(node_id) for node_id in replicas)
-    world.decide(PartitionChangeRecord(topic_id=KEY.topic_id, partition=0, leader=NodeId(leader), replicas=ids, isr=ids))
+    world.commit_metadata(PartitionChangeRecord(topic_id=KEY.topic_id, partition=0, leader=NodeId(leader), replicas=ids, isr=ids))
 
 
 def test_former_leader_acknowledges_records_that_the_new_leader_has() -> None:
-    world = world_with_unheard_followers()
-    answer = world.produce(1, "b")
+    world = world_with_blocked_fetches()
+    response = world.produce(1, "b")
     world.run()
     world.elect(2)
-    assert answer.times == 0
+    assert response.times == 0
     world.heal()
     world.advance(20)
-    assert (answer.produced.error_code, answer.produced.base_offset) == (0, 1)
+    assert (response.produced.error_code, response.produced.base_offset) == (0, 1)
     assert [world[n].values() for n in (1, 2, 3)] == [["a", "b"]] * 3
 
 
@@ -51,22 +51,22 @@ def test_former_leader_rejects_records_after_truncating_them() -> None:
     world.create_topic()
     world.produce(1, "a")
     world.advance(20)
-    world.separate((1, 2), (1, 3))
-    answer = world.produce(1, "b")
+    world.partition_network((1, 2), (1, 3))
+    response = world.produce(1, "b")
     world.elect(2)
     world.advance(100)
-    assert answer.times == 0, "it does not know yet"
+    assert response.times == 0, "it does not know yet"
     world.heal()
     world.advance(20)
-    assert (answer.produced.error_code, answer.produced.current_leader) == (ErrorCode.NOT_LEADER_OR_FOLLOWER, (2, 1))
+    assert (response.produced.error_code, response.produced.current_leader) == (ErrorCode.NOT_LEADER_OR_FOLLOWER, (2, 1))
     assert world[1].values() == ["a"]
 
 
 def test_each_request_gets_the_outcome_of_its_own_records() -> None:
-    world = world_with_unheard_followers()
+    world = world_with_blocked_fetches()
     kept = world.produce(1, "b")
     world.run()
-    world.separate((1, 2), (1, 3))
+    world.partition_network((1, 2), (1, 3))
     lost = world.produce(1, "c")
     world.elect(2)
     taken = world.produce(2, "d")  # The same offset that "c" has on the old leader.
@@ -84,7 +84,7 @@ class SlowWorld(World):
     def process_pending(self, node: Node) -> None:
         if node.node_id == self.busy:
             for output in node.manager.drain():
-                self._carry_out(node, output)
+                self._execute(node, output)
         else:
             super().process_pending(node)
 
@@ -93,7 +93,7 @@ def test_other_records_at_the_same_offset_do_not_acknowledge_truncated_ones() ->
     world = SlowWorld()
     world.create_topic()
     world.advance(20)
-    world.separate((1, 2), (1, 3))
+    world.partition_network((1, 2), (1, 3))
     lost = world.produce(1, "b")
     world.elect(2)
     world.produce(2, "c")
@@ -108,20 +108,20 @@ def test_other_records_at_the_same_offset_do_not_acknowledge_truncated_ones() ->
 
 
 def test_reelected_leader_completes_its_waiting_requests() -> None:
-    world = world_with_unheard_followers()
-    answer = world.produce(1, "b")
+    world = world_with_blocked_fetches()
+    response = world.produce(1, "b")
     for leader in (2, 3, 1):
         world.elect(leader)
-    assert answer.times == 0
+    assert response.times == 0
     world.heal()
     world.advance(50)
-    assert answer.produced.error_code == 0
+    assert response.produced.error_code == 0
     assert [world[n].values() for n in (1, 2, 3)] == [["a", "b"]] * 3
 
 
 def test_request_survives_several_leader_changes() -> None:
-    world = world_with_unheard_followers()
-    answer = world.produce(1, "b")
+    world = world_with_blocked_fetches()
+    response = world.produce(1, "b")
     world.run()
     world.elect(2)
     world.elect(3)
@@ -130,7 +130,7 @@ def test_request_survives_several_leader_changes() -> None:
     world.elect(3)
     world.heal()
     world.advance(50)
-    assert answer.produced.error_code == 0
+    assert response.produced.error_code == 0
     assert world[3].values() == ["a", "b"]
 
 
@@ -140,46 +140,46 @@ def test_truncated_records_restored_by_a_later_leader_are_acknowledged() -> None
     world.create_topic()
     world.produce(1, "a")
     world.advance(20)
-    world.cut |= {(2, 1), (1, 3)}
-    answer = world.produce(1, "b")
+    world.blocked |= {(2, 1), (1, 3)}
+    response = world.produce(1, "b")
     world.advance(20)
-    world.separate((2, 3))
-    world.cut -= {(1, 3)}
+    world.partition_network((2, 3))
+    world.blocked -= {(1, 3)}
     world.elect(3)
     world.advance(50)
     assert [world[n].values() for n in (1, 2, 3)] == [["a"], ["a", "b"], ["a"]]
-    assert answer.times == 0
+    assert response.times == 0
     world.elect(2)
     world.heal()
     world.advance(50)
-    assert answer.produced.error_code == 0
+    assert response.produced.error_code == 0
     assert world[1].values() == ["a", "b"]
 
 
 def test_request_on_a_former_leader_times_out() -> None:
-    world = world_with_unheard_followers()
-    answer = world.produce(1, "b", timeout_ms=300)
+    world = world_with_blocked_fetches()
+    response = world.produce(1, "b", timeout_ms=300)
     world.elect(2)
     world.advance(400)
-    assert answer.produced.error_code == ErrorCode.REQUEST_TIMED_OUT
+    assert response.produced.error_code == ErrorCode.REQUEST_TIMED_OUT
     world.heal()
     world.advance(50)
-    assert answer.times == 1
+    assert response.times == 1
     assert not world[1].partition().acks
 
 
 def test_deleting_the_partition_fails_waiting_requests() -> None:
-    world = world_with_unheard_followers()
-    answer = world.produce(1, "b")
+    world = world_with_blocked_fetches()
+    response = world.produce(1, "b")
     world.elect(2)
     world.delete_topic()
-    assert answer.produced.error_code == ErrorCode.NOT_LEADER_OR_FOLLOWER
+    assert response.produced.error_code == ErrorCode.NOT_LEADER_OR_FOLLOWER
     assert world[1].manager.partition(KEY) is None
 
 
 def test_removed_leader_replica_stays_until_its_requests_complete() -> None:
     """This is the last step of a reassignment in which the leader is not among the remaining replicas."""
-    world = world_with_unheard_followers(nodes=4)
+    world = world_with_blocked_fetches(nodes=4)
     kept = world.produce(1, "b")
     world.run()
     reassign(world, 2, 3, leader=2)
@@ -197,7 +197,7 @@ def test_removed_replica_learns_of_truncation_from_a_later_leader() -> None:
     world = World()
     world.create_topic()
     world.advance(20)
-    world.separate((1, 2), (1, 3))
+    world.partition_network((1, 2), (1, 3))
     lost = world.produce(1, "b")
     reassign(world, 2, 3, leader=2)
     world.elect(3)
@@ -208,37 +208,37 @@ def test_removed_replica_learns_of_truncation_from_a_later_leader() -> None:
 
 
 def test_removed_replica_is_deleted_when_its_requests_time_out() -> None:
-    world = world_with_unheard_followers()
-    answer = world.produce(1, "b", timeout_ms=300)
+    world = world_with_blocked_fetches()
+    response = world.produce(1, "b", timeout_ms=300)
     reassign(world, 2, 3, leader=2)
     world.advance(400)
-    assert answer.produced.error_code == ErrorCode.REQUEST_TIMED_OUT
+    assert response.produced.error_code == ErrorCode.REQUEST_TIMED_OUT
     assert world[1].manager.partition(KEY) is None
 
 
 def test_removed_and_readded_replica_rejoins_the_isr() -> None:
-    world = world_with_unheard_followers()
-    answer = world.produce(1, "b")
+    world = world_with_blocked_fetches()
+    response = world.produce(1, "b")
     world.run()
     reassign(world, 2, 3, leader=2)
-    world.decide(PartitionChangeRecord(topic_id=KEY.topic_id, partition=0, replicas=(NodeId(2), NodeId(3), NodeId(1))))
+    world.commit_metadata(PartitionChangeRecord(topic_id=KEY.topic_id, partition=0, replicas=(NodeId(2), NodeId(3), NodeId(1))))
     world.heal()
     world.advance(600)
-    assert answer.produced.error_code == 0
+    assert response.produced.error_code == 0
     assert sorted(world.isr()) == [1, 2, 3]
 
 
 def test_disk_failure_on_a_former_leader_times_out_its_requests() -> None:
     """The new leader may have the record, so the response must not claim that it was not stored."""
-    world = world_with_unheard_followers()
-    answer = world.produce(1, "b")
+    world = world_with_blocked_fetches()
+    response = world.produce(1, "b")
     world[1].partition().log.offline_reason = "the disk is gone"
     world.elect(2)
-    assert answer.produced.error_code == ErrorCode.REQUEST_TIMED_OUT
+    assert response.produced.error_code == ErrorCode.REQUEST_TIMED_OUT
 
 
 def test_idempotent_retry_gets_the_original_offset() -> None:
-    world = world_with_unheard_followers()
+    world = world_with_blocked_fetches()
     records = batch("b", producer_id=7, producer_epoch=0, base_sequence=0)
     first = world.produce(1, records=bytearray(records))
     world.run()
@@ -249,14 +249,14 @@ def test_idempotent_retry_gets_the_original_offset() -> None:
     assert first.produced.base_offset == again.produced.base_offset == 1
 
 
-def doubles_after_moves(seed: int, *, settings: ReplicaSettings, pause: int) -> Counter[str]:
+def duplicates_after_leader_changes(seed: int, *, settings: ReplicaSettings, pause: int) -> Counter[str]:
     """Runs non-idempotent producers while the leader changes every `pause` steps. Returns the duplicated values."""
     rng = random.Random(seed)
     world = World(settings=settings)
     world.create_topic()
     world.advance(20)
     leader, sent = 1, 0
-    waiting: dict[str, Answer] = {}
+    waiting: dict[str, Response] = {}
     for step in range(5_000):
         if step > 1_200 and not waiting:
             break
@@ -268,10 +268,10 @@ def doubles_after_moves(seed: int, *, settings: ReplicaSettings, pause: int) -> 
             sent += 1
         if not world.deliver_any(rng):
             world.advance(5)
-        for value, answer in list(waiting.items()):
-            if answer.times:
+        for value, response in list(waiting.items()):
+            if response.times:
                 del waiting[value]
-                if answer.produced.error_code:
+                if response.produced.error_code:
                     waiting[value] = world.produce(leader, value)
     assert not waiting
     world.advance(1_000)
@@ -284,23 +284,23 @@ def doubles_after_moves(seed: int, *, settings: ReplicaSettings, pause: int) -> 
 @pytest.mark.parametrize("pause", [6, 10, 60])
 @pytest.mark.parametrize("seed", range(3))
 def test_leader_changes_do_not_duplicate_non_idempotent_records(seed: int, pause: int) -> None:
-    assert not doubles_after_moves(seed, settings=ReplicaSettings(), pause=pause)
+    assert not duplicates_after_leader_changes(seed, settings=ReplicaSettings(), pause=pause)
 
 
 def test_rejecting_on_leader_change_duplicates_records() -> None:
     broken = ReplicaSettings(disabled_rules=frozenset({Rule.ANSWERS_OUTLIVE_LEADERSHIP}))
-    assert any(doubles_after_moves(seed, settings=broken, pause=60) for seed in range(3))
+    assert any(duplicates_after_leader_changes(seed, settings=broken, pause=60) for seed in range(3))
 
 
 def test_fetch_of_a_leaving_replica_does_not_count_after_it_is_readded() -> None:
     """The former leader has not heard that it was added again, so it deletes its log as soon as its producers have their responses."""
-    world = world_with_unheard_followers()
+    world = world_with_blocked_fetches()
     world.produce(1, "b")
     world.run()
     reassign(world, 2, 3, leader=2)
     apply = world.apply
     world.apply = lambda node: None if node is world[1] else apply(node)
-    world.decide(PartitionChangeRecord(topic_id=KEY.topic_id, partition=0, replicas=(NodeId(2), NodeId(3), NodeId(1))))
+    world.commit_metadata(PartitionChangeRecord(topic_id=KEY.topic_id, partition=0, replicas=(NodeId(2), NodeId(3), NodeId(1))))
     world.heal()
     world.advance(600)
     assert world[1].logs.get(KEY) is None

@@ -32,7 +32,7 @@ from raftkafka.storage.keyed_records import (
 from raftkafka.storage.partition_log import PartitionLog
 from raftkafka.storage.record_batch import CONTROL_FLAG, BatchHeader, EndTransactionMarker, read_end_transaction_marker
 
-RECORDS_PER_PART = 250
+RECORDS_PER_STEP = 250
 BATCH_COST_US = 16
 RECORD_COST_US = 3
 BYTES_PER_COST_US = 500
@@ -40,14 +40,14 @@ KEY_OVERHEAD_BYTES = 150
 """The memory that one key takes in addition to its own bytes."""
 
 
-class Worked(NamedTuple):
+class StepCost(NamedTuple):
     """The cost of one completed step: its estimated time (this code reads no clock) and the bytes that it read or wrote."""
 
     cost_us: int
     io_bytes: int = 0
 
 
-class KeyOffsets:
+class OffsetMap:
     """The offset map: the latest offset of each key below `end_offset` (exclusive). The range ends early if memory runs out."""
 
     __slots__ = ("_free_bytes", "_limit_bytes", "end_offset", "latest")
@@ -72,19 +72,19 @@ class KeyOffsets:
         self.latest[key] = offset
 
 
-def gather_keys(batch: bytes, header: BatchHeader, keys: KeyOffsets, transactions: CleanedTransactions) -> Generator[Worked, None, None]:
+def gather_keys(batch: bytes, header: BatchHeader, keys: OffsetMap, transactions: CleanedTransactions) -> Generator[StepCost, None, None]:
     """Adds the keys of a batch to the offset map, unless its transaction was aborted."""
-    yield Worked(BATCH_COST_US + len(batch) // BYTES_PER_COST_US, len(batch))
+    yield StepCost(BATCH_COST_US + len(batch) // BYTES_PER_COST_US, len(batch))
     if header.attributes & CONTROL_FLAG:
         transactions.is_dispensable(header, marker_in(batch, header))
     elif not transactions.is_aborted(header) and (plain := readable_records(batch, header)) is not None:
-        yield Worked(len(plain) // BYTES_PER_COST_US)
+        yield StepCost(len(plain) // BYTES_PER_COST_US)
         for count, record in enumerate(keyed_records(plain, header), 1):
             if record.key is not None:
                 keys.put(record.key, record.offset)
-            if count % RECORDS_PER_PART == 0:
-                yield Worked(RECORDS_PER_PART * RECORD_COST_US)
-        yield Worked(header.record_count % RECORDS_PER_PART * RECORD_COST_US)
+            if count % RECORDS_PER_STEP == 0:
+                yield StepCost(RECORDS_PER_STEP * RECORD_COST_US)
+        yield StepCost(header.record_count % RECORDS_PER_STEP * RECORD_COST_US)
     keys.end_offset = header.next_offset
 
 
@@ -93,10 +93,10 @@ def marker_in(batch: bytes, header: BatchHeader) -> EndTransactionMarker | None:
     return read_end_transaction_marker(batch) if header.record_count else None
 
 
-class Retention:
+class BatchFilter:
     """Filters the batches of one log in one cleaning round."""
 
-    def __init__(self, log: PartitionLog, keys: KeyOffsets, *, wall_ms: int, disabled_rules: Rules) -> None:
+    def __init__(self, log: PartitionLog, keys: OffsetMap, *, wall_ms: int, disabled_rules: Rules) -> None:
         self._latest = keys.latest
         self._end_offset = keys.end_offset
         self._wall_ms = wall_ms
@@ -104,18 +104,18 @@ class Retention:
         self._unsafe_drop_tombstones = Rule.KEEP_TOMBSTONES in disabled_rules
         self._epoch_starts = dict.fromkeys(start_offset for _, start_offset in log.epochs.entries)
         self._producer_batches: dict[int, tuple[int, ...]] = {}
-        self._bare_producers: dict[int, int] = {}
+        self._producers_without_batches: dict[int, int] = {}
         unsafe_drop_producer_batches = Rule.KEEP_PRODUCER_BATCHES in disabled_rules
         for entry in () if unsafe_drop_producer_batches else log.producers.entries:
             self._producer_batches[entry.producer_id] = tuple(batch.last_offset for batch in entry.batches)
             if not entry.batches:
-                self._bare_producers[entry.producer_id] = entry.producer_epoch
+                self._producers_without_batches[entry.producer_id] = entry.producer_epoch
 
     def clean(
         self, batch: bytes, header: BatchHeader, transactions: CleanedTransactions, *, is_last: bool
-    ) -> Generator[Worked, None, bytes]:
+    ) -> Generator[StepCost, None, bytes]:
         """Returns the cleaned batch: the same object if it is unchanged, a rewritten batch, or empty bytes if it is removed."""
-        yield Worked(BATCH_COST_US + len(batch) // BYTES_PER_COST_US, len(batch))
+        yield StepCost(BATCH_COST_US + len(batch) // BYTES_PER_COST_US, len(batch))
         if header.attributes & CONTROL_FLAG:
             left = self._clean_marker(batch, header, dispensable=transactions.is_dispensable(header, marker_in(batch, header)))
         elif transactions.is_aborted(header) and header.base_offset < self._end_offset:
@@ -126,15 +126,15 @@ class Retention:
             left = yield from self._clean_records(batch, header)
         if left:
             return left
-        if not (is_last or self._must_stay(header)):
+        if not (is_last or self._must_keep_header(header)):
             return b""
         return batch if header.record_count == 0 else empty_batch(header)
 
     def _clean_marker(self, batch: bytes, header: BatchHeader, *, dispensable: bool) -> bytes:
         if header.record_count == 0:
             return b""
-        is_last_word = self._bare_producers.get(header.producer_id) == header.producer_epoch
-        if not dispensable or is_last_word or header.base_offset >= self._end_offset:
+        is_only_state = self._producers_without_batches.get(header.producer_id) == header.producer_epoch
+        if not dispensable or is_only_state or header.base_offset >= self._end_offset:
             return batch
         horizon_ms = delete_horizon_ms(header)
         if horizon_ms is None:
@@ -142,14 +142,14 @@ class Retention:
             return batch_of(list(keyed_records(plain, header)), plain, header, new_horizon_ms=self._new_horizon_ms)
         return b"" if horizon_ms <= self._wall_ms else batch
 
-    def _clean_records(self, batch: bytes, header: BatchHeader) -> Generator[Worked, None, bytes]:
+    def _clean_records(self, batch: bytes, header: BatchHeader) -> Generator[StepCost, None, bytes]:
         horizon_ms = delete_horizon_ms(header)
         tombstones_stay = not self._unsafe_drop_tombstones and (horizon_ms is None or horizon_ms > self._wall_ms)
         latest = self._latest
         plain = readable_records(batch, header)
         if plain is None:
             return batch
-        yield Worked(len(plain) // BYTES_PER_COST_US)
+        yield StepCost(len(plain) // BYTES_PER_COST_US)
         kept: list[KeyedRecord] = []
         with_tombstones = False
         for count, record in enumerate(keyed_records(plain, header), 1):
@@ -157,9 +157,9 @@ class Retention:
             if key is not None and latest.get(key, -1) <= record.offset and (record.has_value or tombstones_stay):
                 kept.append(record)
                 with_tombstones = with_tombstones or not record.has_value
-            if count % RECORDS_PER_PART == 0:
-                yield Worked(RECORDS_PER_PART * RECORD_COST_US)
-        yield Worked(header.record_count % RECORDS_PER_PART * RECORD_COST_US)
+            if count % RECORDS_PER_STEP == 0:
+                yield StepCost(RECORDS_PER_STEP * RECORD_COST_US)
+        yield StepCost(header.record_count % RECORDS_PER_STEP * RECORD_COST_US)
         if not kept:
             return b""
         new_horizon_ms = self._new_horizon_ms if with_tombstones and horizon_ms is None else None
@@ -167,5 +167,5 @@ class Retention:
             return batch
         return batch_of(kept, plain, header, new_horizon_ms=new_horizon_ms)
 
-    def _must_stay(self, header: BatchHeader) -> bool:
+    def _must_keep_header(self, header: BatchHeader) -> bool:
         return header.base_offset in self._epoch_starts or header.last_offset in self._producer_batches.get(header.producer_id, ())

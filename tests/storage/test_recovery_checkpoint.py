@@ -7,7 +7,7 @@ import random
 import msgpack
 import pytest
 
-from raftkafka.storage import landmarks
+from raftkafka.storage import recovery_checkpoint
 from raftkafka.storage.config import LogConfig
 from raftkafka.storage.record_batch import ControlType
 from tests.storage.log_world import DIRECTORY, LogWorld
@@ -81,49 +81,49 @@ def test_checkpoint_from_another_boot_is_ignored(world: LogWorld) -> None:
     fill(world)
     world.flush()
     world.disk.crash(random.Random(0))
-    assert landmarks.find(world.disk, DIRECTORY) is None
+    assert recovery_checkpoint.find(world.disk, DIRECTORY) is None
 
 
 def test_torn_checkpoint_is_ignored(world: LogWorld) -> None:
     fill(world)
     before = state(world)
-    file = world.disk.open(f"{DIRECTORY}/{landmarks.LANDMARK_FILE}")
+    file = world.disk.open(f"{DIRECTORY}/{recovery_checkpoint.FILE_NAME}")
     for size_bytes in (file.size_bytes - 1, 20, 0):
         file.truncate(size_bytes)
-        assert landmarks.find(world.disk, DIRECTORY) is None
+        assert recovery_checkpoint.find(world.disk, DIRECTORY) is None
     world.restart()
     assert state(world) == before
 
 
 def test_checkpoint_with_any_corrupt_byte_is_ignored(world: LogWorld) -> None:
     fill(world)
-    path = f"{DIRECTORY}/{landmarks.LANDMARK_FILE}"
+    path = f"{DIRECTORY}/{recovery_checkpoint.FILE_NAME}"
     for position in range(len(world.disk.peek(path))):
-        assert landmarks.find(world.disk, DIRECTORY) is not None
+        assert recovery_checkpoint.find(world.disk, DIRECTORY) is not None
         world.disk.flip_bit(path, position)
-        assert landmarks.find(world.disk, DIRECTORY) is None
+        assert recovery_checkpoint.find(world.disk, DIRECTORY) is None
         world.disk.flip_bit(path, position)
 
 
 def test_checkpoint_of_version_1_is_ignored(world: LogWorld) -> None:
     fill(world)
     before = state(world)
-    world.disk.replace_file(f"{DIRECTORY}/{landmarks.LANDMARK_FILE}", msgpack.packb((1, world.disk.boot_id, 0, 0, 7, [], b"")))
+    world.disk.replace_file(f"{DIRECTORY}/{recovery_checkpoint.FILE_NAME}", msgpack.packb((1, world.disk.boot_id, 0, 0, 7, [], b"")))
     world.restart()
     assert state(world) == before
 
 
 def test_truncation_below_the_checkpoint_deletes_it(world: LogWorld) -> None:
     fill(world)
-    landmark = landmarks.find(world.disk, DIRECTORY)
-    assert landmark is not None
-    world.log.truncate_to(landmark.end_offset)
-    assert landmarks.find(world.disk, DIRECTORY) == landmark
-    world.log.truncate_to(landmark.end_offset - 1)
-    assert landmarks.find(world.disk, DIRECTORY) is None
+    checkpoint = recovery_checkpoint.find(world.disk, DIRECTORY)
+    assert checkpoint is not None
+    world.log.truncate_to(checkpoint.end_offset)
+    assert recovery_checkpoint.find(world.disk, DIRECTORY) == checkpoint
+    world.log.truncate_to(checkpoint.end_offset - 1)
+    assert recovery_checkpoint.find(world.disk, DIRECTORY) is None
 
 
 def test_no_checkpoint_when_the_log_has_too_many_producers(world: LogWorld, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(landmarks, "MAX_PRODUCERS", 2)
+    monkeypatch.setattr(recovery_checkpoint, "MAX_PRODUCERS", 2)
     fill(world)
-    assert landmarks.find(world.disk, DIRECTORY) is None
+    assert recovery_checkpoint.find(world.disk, DIRECTORY) is None

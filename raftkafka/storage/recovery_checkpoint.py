@@ -22,7 +22,7 @@ from crc32c import crc32c
 
 from raftkafka.base.disk import Disk, write_new_file
 
-LANDMARK_FILE = "landmark"
+FILE_NAME = "landmark"
 VERSION = 2
 INDEX_INTERVALS = 4096
 """A checkpoint is written after this many times `index.interval.bytes`, which is 16 MiB by default."""
@@ -33,7 +33,7 @@ MAX_PRODUCERS = 1000
 
 
 @attrs.frozen(kw_only=True)
-class Landmark:
+class RecoveryCheckpoint:
     """The log was intact up to `end_offset`, which is at `position` in the segment that starts at `base_offset`."""
 
     base_offset: int
@@ -44,14 +44,14 @@ class Landmark:
     """The producer state, in the format of a producer snapshot."""
 
 
-def leave(disk: Disk, directory: str, landmark: Landmark) -> None:
+def write(disk: Disk, directory: str, checkpoint: RecoveryCheckpoint) -> None:
     """Writes the checkpoint, replacing the previous one."""
-    fields = (landmark.base_offset, landmark.position, landmark.end_offset, landmark.epochs, landmark.producers)
+    fields = (checkpoint.base_offset, checkpoint.position, checkpoint.end_offset, checkpoint.epochs, checkpoint.producers)
     body = msgpack.packb((disk.boot_id, *fields))
     write_new_file(disk, _path(directory), msgpack.packb((VERSION, crc32c(body), body)))
 
 
-def find(disk: Disk, directory: str) -> Landmark | None:
+def find(disk: Disk, directory: str) -> RecoveryCheckpoint | None:
     """Returns the log's checkpoint if it is valid and was written during the current boot."""
     if not disk.boot_id or not disk.exists(_path(directory)):
         return None
@@ -62,7 +62,7 @@ def find(disk: Disk, directory: str) -> Landmark | None:
         boot, base_offset, position, end_offset, epochs, producers = msgpack.unpackb(body)
         if boot != disk.boot_id:
             return None
-        return Landmark(
+        return RecoveryCheckpoint(
             base_offset=base_offset,
             position=position,
             end_offset=end_offset,
@@ -79,4 +79,4 @@ def remove(disk: Disk, directory: str) -> None:
 
 
 def _path(directory: str) -> str:
-    return f"{directory}/{LANDMARK_FILE}"
+    return f"{directory}/{FILE_NAME}"

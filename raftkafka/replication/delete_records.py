@@ -95,12 +95,16 @@ class DeleteRecordsService:
         partition = leader.partition
         config = partition.log.config
         if config.compact and not config.delete:
-            raise ApiError(ErrorCode.POLICY_VIOLATION, f"the records of {partition} are compacted, not deleted")
+            raise ApiError(
+                ErrorCode.POLICY_VIOLATION,
+                f"cannot delete records from {partition}: its cleanup.policy is compact and does not include delete",
+            )
         if offset == TO_HIGH_WATERMARK:
             offset = partition.high_watermark
         if not 0 <= offset <= partition.high_watermark:
             raise ApiError(
-                ErrorCode.OFFSET_OUT_OF_RANGE, f"{partition} is committed up to {partition.high_watermark}, it cannot begin at {offset}"
+                ErrorCode.OFFSET_OUT_OF_RANGE,
+                f"offset {offset} is not between 0 and the high watermark {partition.high_watermark} of {partition}",
             )
         if partition.log.advance_log_start(offset):
             self._replicas.log_starts_moved = True

@@ -209,9 +209,13 @@ class FetchSessions:
         context = self._sessions.get(request.session_id)
         # Only the follower that created a session may use it.
         if context is None or (context.replica_id >= 0 and context.replica_id != request.replica_id):
-            raise ApiError(ErrorCode.FETCH_SESSION_ID_NOT_FOUND, f"no fetch session {request.session_id}")
+            raise ApiError(
+                ErrorCode.FETCH_SESSION_ID_NOT_FOUND, f"fetch session {request.session_id} was not found; send a full fetch request"
+            )
         if context.epoch != request.session_epoch:
-            raise ApiError(ErrorCode.INVALID_FETCH_SESSION_EPOCH, f"expected epoch {context.epoch}, got {request.session_epoch}")
+            raise ApiError(
+                ErrorCode.INVALID_FETCH_SESSION_EPOCH, f"expected fetch session epoch {context.epoch}, got {request.session_epoch}"
+            )
         if context.uses_topic_ids != (version >= 13):
             raise ApiError(ErrorCode.FETCH_SESSION_TOPIC_ID_ERROR, "a session cannot change between topic names and topic ids")
         if (
@@ -220,7 +224,7 @@ class FetchSessions:
             and len(context.partitions) + len(request.partitions) > MAX_PARTITIONS_PER_SESSION
         ):
             self._end(context)
-            raise ApiError(ErrorCode.FETCH_SESSION_ID_NOT_FOUND, "the session has grown too large and has ended")
+            raise ApiError(ErrorCode.FETCH_SESSION_ID_NOT_FOUND, "the fetch session was closed because it has too many partitions")
         context.epoch = context.epoch + 1 if context.epoch < LAST_EPOCH else 1
         context.full = False
         self._sessions.move_to_end(context.session_id)

@@ -24,7 +24,7 @@ from raftkafka.replication.preferred_replica import preferred_read_replica
 from raftkafka.replication.replicas import LEADER_HINT_ERRORS, Replicas
 
 READ_COMMITTED = 1
-SESSION_EXPIRED = "this broker is cut off from the controller, and others may have more"
+SESSION_EXPIRED = "this broker's session with the controller has expired, so another broker may be the leader"
 
 
 def find_partition(replicas: Replicas, fetched: FetchedPartition) -> Partition:
@@ -128,7 +128,9 @@ def _read(
                 return
     else:
         if leader is None and offset > high_watermark:
-            raise ApiError(ErrorCode.OFFSET_NOT_AVAILABLE, f"{partition} is known here only up to {high_watermark}")
+            raise ApiError(
+                ErrorCode.OFFSET_NOT_AVAILABLE, f"offset {offset} is above this follower's high watermark {high_watermark} for {partition}"
+            )
         if leader is not None and context.rack_id:
             result.preferred_read_replica = preferred_read_replica(replicas, leader, rack=context.rack_id, fetch_offset=offset)
             if result.preferred_read_replica != -1:
@@ -178,10 +180,10 @@ def _check(partition: Partition, context: FetchContext, requested: FetchPartitio
     if leader is None:
         if context.allow_follower and partition.leader_id >= 0:
             return None
-        raise ApiError(ErrorCode.NOT_LEADER_OR_FOLLOWER, f"this broker does not lead {partition}")
+        raise ApiError(ErrorCode.NOT_LEADER_OR_FOLLOWER, f"this broker is not the leader of {partition}")
     if context.replica_id >= 0 and context.replica_id not in leader.followers and requested.log_start_offset != NO_REPLICA:
         raise ApiError(
-            ErrorCode.UNKNOWN_LEADER_EPOCH, f"broker {context.replica_id} is no replica of {partition} as far as this leader knows"
+            ErrorCode.UNKNOWN_LEADER_EPOCH, f"broker {context.replica_id} is not a replica of {partition} in this leader's metadata"
         )
     return leader
 
@@ -198,7 +200,7 @@ def diverging_epoch(partition: Partition, requested: FetchPartition) -> tuple[in
         return None
     epoch, end_offset = log.epochs.end_offset_for(last_fetched_epoch)
     if epoch < 0:
-        raise ApiError(ErrorCode.OFFSET_OUT_OF_RANGE, f"{partition} knows nothing of epoch {last_fetched_epoch}")
+        raise ApiError(ErrorCode.OFFSET_OUT_OF_RANGE, f"leader epoch {last_fetched_epoch} is unknown to {partition}")
     return (epoch, end_offset) if epoch < last_fetched_epoch or end_offset < requested.fetch_offset else None
 
 
@@ -206,7 +208,8 @@ def _check_bounds(partition: Partition, fetch_offset: int) -> None:
     log = partition.log
     if not log.log_start_offset <= fetch_offset <= log.log_end_offset:
         raise ApiError(
-            ErrorCode.OFFSET_OUT_OF_RANGE, f"{partition} holds {log.log_start_offset} to {log.log_end_offset}, not {fetch_offset}"
+            ErrorCode.OFFSET_OUT_OF_RANGE,
+            f"offset {fetch_offset} is outside the range {log.log_start_offset} to {log.log_end_offset} of {partition}",
         )
 
 

@@ -51,7 +51,7 @@ def list_offset(
         case _ if timestamp >= 0:
             found = log.offset_for_timestamp(timestamp)
         case _:
-            raise ApiError(ErrorCode.UNSUPPORTED_VERSION, f"no such timestamp: {timestamp}")
+            raise ApiError(ErrorCode.UNSUPPORTED_VERSION, f"unsupported special timestamp {timestamp}")
     if found is not None and found[1] < end_offset:
         return ListedOffset(timestamp=found[0], offset=found[1], leader_epoch=log.epochs.epoch_at(found[1]))
     if lagging:

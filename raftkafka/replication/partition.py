@@ -106,8 +106,12 @@ class Partition:
         if current_leader_epoch < 0 or current_leader_epoch == self.leader_epoch:
             return
         if current_leader_epoch < self.leader_epoch:
-            raise ApiError(ErrorCode.FENCED_LEADER_EPOCH, f"{self} is in leader epoch {self.leader_epoch}")
-        raise ApiError(ErrorCode.UNKNOWN_LEADER_EPOCH, f"{self} is only in leader epoch {self.leader_epoch}")
+            raise ApiError(
+                ErrorCode.FENCED_LEADER_EPOCH, f"leader epoch {current_leader_epoch} is older than epoch {self.leader_epoch} of {self}"
+            )
+        raise ApiError(
+            ErrorCode.UNKNOWN_LEADER_EPOCH, f"leader epoch {current_leader_epoch} is newer than epoch {self.leader_epoch} of {self}"
+        )
 
     def require_online(self) -> None:
         """Raises KAFKA_STORAGE_ERROR if the log is offline because of a disk failure or corruption.
@@ -118,7 +122,7 @@ class Partition:
         if self.log.offline_reason is None:
             return
         if self.log.offline_reason == STOPPING and self.leader is None:
-            raise ApiError(ErrorCode.NOT_LEADER_OR_FOLLOWER, f"this broker is stopping, and does not lead {self}")
+            raise ApiError(ErrorCode.NOT_LEADER_OR_FOLLOWER, f"this broker is shutting down and is not the leader of {self}")
         raise ApiError(ErrorCode.KAFKA_STORAGE_ERROR, f"the log of {self} is offline: {self.log.offline_reason}")
 
     def require_leader(self) -> Leader[Partition]:
@@ -128,7 +132,7 @@ class Partition:
         self.require_online()
         leader = self.leader
         if leader is None:
-            raise ApiError(ErrorCode.NOT_LEADER_OR_FOLLOWER, f"this broker does not lead {self}")
+            raise ApiError(ErrorCode.NOT_LEADER_OR_FOLLOWER, f"this broker is not the leader of {self}")
         return leader
 
     @property

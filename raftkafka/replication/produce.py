@@ -124,7 +124,8 @@ class ProduceService:
         if needs_min_isr and leader.short_of_replicas:
             live = sum(node_id not in self._replicas.unreachable.down for node_id in leader.isr)
             raise ApiError(
-                ErrorCode.NOT_ENOUGH_REPLICAS, f"the ISR of {partition} has {live} live members, the minimum is {leader.min_isr}"
+                ErrorCode.NOT_ENOUGH_REPLICAS,
+                f"the ISR of {partition} has {live} live members, but min.insync.replicas requires {leader.min_isr}",
             )
         end_offset = partition.log.log_end_offset
         appended = partition.log.append_as_leader(

@@ -156,7 +156,9 @@ class TransactionalProduce:
             leader, header = beginning
             is_unknown = leader.partition.log.producers.get(header.producer_id) is None
             if is_unknown and header.base_sequence != 0 and request.transaction.has_own_epoch:
-                text = f"the first batch of producer {header.producer_id} here has sequence {header.base_sequence}"
+                text = (
+                    f"the first batch of producer {header.producer_id} in this partition has sequence {header.base_sequence} instead of 0"
+                )
                 error = self._replicas.gaps.error_for(entry, leader.partition.log.producers)
                 self._reject(request, index, error or ApiError(ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER, text))
                 continue
@@ -166,7 +168,7 @@ class TransactionalProduce:
         return asked
 
     def _verify(self, producer_id: int, request: _Request, asked: Sequence[_Verification]) -> None:
-        assert self.ask is not None, "a batch waits for an answer to what nobody asked"
+        assert self.ask is not None, "verification needs a transaction coordinator"
         verification_request = TransactionQuestion(
             transactional_id=request.transaction.transactional_id,
             producer_id=producer_id,
@@ -202,7 +204,11 @@ class TransactionalProduce:
         """
         for index, entry in enumerate(request.entries):
             if index not in asked and request.results[index] is None and self._beginning(entry) is not None:
-                self._reject(request, index, ApiError(ErrorCode.NOT_ENOUGH_REPLICAS, "the coordinator was not asked for this partition"))
+                self._reject(
+                    request,
+                    index,
+                    ApiError(ErrorCode.NOT_ENOUGH_REPLICAS, "the transaction has not been verified for this partition; retry the batch"),
+                )
 
     def _apply_verification(self, asked: _Verification, transaction: ProducerTransaction, code: ErrorCode, instant: Instant) -> None:
         """Applies the coordinator's response to one batch. Raises `ApiError` if the batch must be rejected."""
@@ -213,9 +219,9 @@ class TransactionalProduce:
         if code is not ErrorCode.NONE:
             raise _producer_error(code, transaction)
         if leader.partition.leader is not leader:
-            raise ApiError(ErrorCode.NOT_LEADER_OR_FOLLOWER, "the leader has changed while the coordinator was asked")
+            raise ApiError(ErrorCode.NOT_LEADER_OR_FOLLOWER, "the leader changed while the transaction was being verified")
         if not is_guarded:
-            raise ApiError(ErrorCode.INVALID_TXN_STATE, "the transaction has ended while its coordinator was asked")
+            raise ApiError(ErrorCode.INVALID_TXN_STATE, "the transaction ended while it was being verified")
         entry = leader.partition.log.producers.get(producer_id)
         if entry is not None and entry.has_open_transaction and entry.producer_epoch < asked.header.producer_epoch:
             self._markers.append(
@@ -262,9 +268,11 @@ def _problem(entries: Sequence[ProduceEntry]) -> ApiError | None:
     """Returns an error if a single verification request cannot cover all of these batches."""
     headers = [read_header(entry.records) for entry in entries if len(entry.records) >= HEADER_SIZE]
     if len({(header.producer_id, header.producer_epoch) for header in headers}) > 1:
-        return ApiError(ErrorCode.INVALID_PRODUCER_ID_MAPPING, "the batches of a transactional request are of one producer in one epoch")
+        return ApiError(
+            ErrorCode.INVALID_PRODUCER_ID_MAPPING, "all batches of a transactional request must have the same producer id and epoch"
+        )
     if len({entry.key for entry in entries}) < len(entries):
-        return ApiError(ErrorCode.INVALID_REQUEST, "a transactional request has one batch for each partition")
+        return ApiError(ErrorCode.INVALID_REQUEST, "a transactional request must have only one batch per partition")
     return None
 
 
@@ -277,7 +285,7 @@ def _producer_error(code: ErrorCode, transaction: ProducerTransaction) -> ApiErr
     if code in COORDINATOR_UNAVAILABLE or (code is ErrorCode.CONCURRENT_TRANSACTIONS and not transaction.has_own_epoch):
         return ApiError(ErrorCode.NOT_ENOUGH_REPLICAS, f"Unable to verify the partition has been added to the transaction: {code.name}")
     if code is ErrorCode.PRODUCER_FENCED:
-        return ApiError(ErrorCode.INVALID_PRODUCER_EPOCH, "the coordinator knows a newer epoch of the producer")
+        return ApiError(ErrorCode.INVALID_PRODUCER_EPOCH, "the producer has been fenced by a newer producer epoch")
     if code is ErrorCode.TRANSACTION_ABORTABLE and not transaction.knows_abortable:
         return ApiError(ErrorCode.INVALID_TXN_STATE, "Partition was not added to the transaction")
-    return ApiError(code, "the coordinator of the transaction does not know of this partition")
+    return ApiError(code, "the transaction coordinator did not verify this partition")

@@ -170,7 +170,11 @@ class Transitions:
         for log in list(self._logs):
             registration = self._replicas.image.partition(log.key)
             if registration is None or self._replicas.node_id not in registration.replicas:
-                why = "the metadata does not know it" if registration is None else "the metadata has no replica of it on this broker"
+                why = (
+                    "the partition is not in the cluster metadata"
+                    if registration is None
+                    else "the cluster metadata does not assign the partition to this broker"
+                )
                 self._logs.set_aside(log.key, self._now_ms, why=why)
                 yield REMOVE_US
             yield CHECK_US

@@ -84,7 +84,7 @@ def timed_records(batch: Buffer, header: BatchHeader, position: int = 0) -> Iter
             yield TimedRecord(header.max_timestamp if header.is_log_append_time else timestamp, header.base_offset + offset_delta)
     except (CorruptRecord, IndexError, ValueError):
         if not crc_matches(batch, header, position):
-            raise CorruptRecord(f"wrong checksum of the batch at offset {header.base_offset}") from None
+            raise CorruptRecord(f"wrong checksum in the batch at offset {header.base_offset}") from None
 
 
 def _time(record: TimedRecord) -> int:

@@ -117,5 +117,5 @@ def _decode_lines(data: bytes) -> list[str]:
     except (ValueError, IndexError):
         raise CorruptRecord("the checkpoint has no header") from None
     if version != VERSION or count != len(lines) - 2:
-        raise CorruptRecord(f"a checkpoint of version {version} with {len(lines) - 2} of {count} lines")
+        raise CorruptRecord(f"invalid checkpoint: version {version}, with {len(lines) - 2} of {count} expected lines")
     return lines[2:]

@@ -232,6 +232,6 @@ def _batches(segment: LogSegment) -> Iterator[tuple[bytes, BatchHeader]]:
             inside = start + header.size_bytes
             yield chunk[start:inside], header
         if inside == 0 and len(chunk) < wanted_bytes:
-            raise CorruptRecord(f"{segment.log_path}: no whole batch at position {position}")
+            raise CorruptRecord(f"{segment.log_path}: no complete batch at position {position}")
         wanted_bytes = READ_CHUNK_BYTES if inside else max(read_header(chunk).size_bytes, READ_CHUNK_BYTES + 1)
         position += inside

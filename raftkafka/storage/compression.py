@@ -65,7 +65,7 @@ def decompress(codec: Compression, data: Buffer, limit_bytes: int = DEFAULT_LIMI
     """Decompresses the records of a batch. Raises `CorruptRecord` if the data is corrupt or the output exceeds `limit_bytes`."""
     plain = inflate(codec, data, limit_bytes)
     if plain is None:
-        raise CorruptRecord(f"the {codec.name.lower()} data inflates to more than {limit_bytes} bytes")
+        raise CorruptRecord(f"the {codec.name.lower()} data decompresses to more than {limit_bytes} bytes")
     return plain
 
 

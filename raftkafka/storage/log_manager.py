@@ -313,7 +313,7 @@ class LogManager:
         """
         target = self.placement.named(path)
         if target is None:
-            raise ApiError(ErrorCode.LOG_DIR_NOT_FOUND, f"{path} is no log directory of this broker")
+            raise ApiError(ErrorCode.LOG_DIR_NOT_FOUND, f"{path} is not a log directory of this broker; see log.dirs")
         if target.offline_reason is not None:
             raise ApiError(ErrorCode.KAFKA_STORAGE_ERROR, f"the log directory {path} is offline: {target.offline_reason}")
         log = next((log for log in self._logs.values() if (log.topic, log.partition) == place), None)
@@ -408,7 +408,7 @@ class LogManager:
         if flush.directory is not None and self.placement.several:
             self._directory_failed(flush.directory, str(error))
         elif not self.ready:
-            self.failure = f"the marker of the last clean stop cannot be withdrawn: {error}"
+            self.failure = f"cannot remove the clean shutdown marker: {error}"
         self.cleaner.persist_failed(token, error)
 
     def clean_shutdown(self, broker_epoch: int) -> None:
@@ -474,7 +474,7 @@ class LogManager:
         yield from directory.loading_checkpoints(self._disk, self._observe)
         yield from finding_logs(self._disk, directory, found, self._observe, with_generations=self.placement.several)
         for name in found.without_topic_id:  # Free the name: the log may be in another directory and move here later.
-            self._removal.set_aside(directory, name, name, why="it does not tell which topic it is of")
+            self._removal.set_aside(directory, name, name, why="its partition.metadata file has no readable topic id")
 
     def _open_logs(self, directory: LogDirectory, logs: Sequence[FoundLog], progress: LoadingProgress) -> Generator[int, None, None]:
         for each in logs:
@@ -570,9 +570,9 @@ class LogManager:
         if not found:
             return
         for other in [log.key for log in self._logs.values() if (log.topic, log.partition) == place]:
-            self.set_aside(other, now_ms, why="another topic of this name has come, and nobody has deleted the old one")
+            self.set_aside(other, now_ms, why="a new topic has the same name, and the old topic's log was never deleted")
         for directory, name in found:
-            self._removal.set_aside(directory, name, str(place), why="no topic that is known has it")
+            self._removal.set_aside(directory, name, str(place), why="it does not belong to any known topic")
 
     # Failures.
 
@@ -625,7 +625,7 @@ class LogManager:
         self.moves.give_up(directory)
         self._withdrawing.pop(directory, None)  # The marker left there will have a different epoch from that of the next clean shutdown.
         if not any(True for _ in self.placement.online()) and not self._stopping:
-            self.failure = f"every log directory has failed, the last one with: {reason}"
+            self.failure = f"every log directory has failed; the last error was: {reason}"
 
     # Background work.
 

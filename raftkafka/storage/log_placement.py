@@ -133,7 +133,7 @@ class LogPlacement:
         """Returns the directory for a new log. Raises KAFKA_STORAGE_ERROR if none is online or the log may be in a failed directory."""
         working = list(self.online())
         if not working or (len(working) < len(self.directories) and not is_new):
-            raise ApiError(ErrorCode.KAFKA_STORAGE_ERROR, f"{place} may lie in a log directory that has failed")
+            raise ApiError(ErrorCode.KAFKA_STORAGE_ERROR, f"{place} may be in a log directory that has failed")
         wanted = self._wanted.pop(place, None)
         if wanted is not None and wanted.offline_reason is None:
             return wanted

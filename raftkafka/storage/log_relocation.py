@@ -89,7 +89,7 @@ class LogRelocation:
         if move is not None and move.target is target:
             return
         if move is not None:
-            self._moves.discard(move, f"it is to go to {target.path}")
+            self._moves.discard(move, f"a move to {target.path} was requested instead")
         if self._placement.of(log.key) is target:
             return
         if log.offline_reason is not None:
@@ -109,7 +109,7 @@ class LogRelocation:
         for copy in copies:
             log = self._ports.log_of(PartitionKey(copy.topic_id, copy.place.partition))
             if log is None or log.offline_reason is not None:
-                self._removal.set_aside(copy.directory, copy.name, str(copy.place), why="its log is missing")
+                self._removal.set_aside(copy.directory, copy.name, str(copy.place), why="the source log of the move is missing")
             else:
                 self._disk.delete(copy.path)
                 # `move` has already handled a full or failed target directory, and no client waits for the error.
@@ -130,7 +130,7 @@ class LogRelocation:
                 self._moves.discard(move, f"{directory.path} has failed")
             elif self._placement.get(move.log.key) is directory:
                 self._moves.end(move)
-                self._keep(move, why=f"{directory.path} has failed, which has the log")
+                self._keep(move, why=f"the source directory {directory.path} has failed")
 
     def _keep(self, move: LogMove, *, why: str) -> None:
         for segment in move.copy.segments:
@@ -164,7 +164,7 @@ class LogRelocation:
             if old.has_moved:
                 self._removal.schedule(old.directory, old.path, old.name, due_ms=now_ms + delete_delay_ms)
             else:
-                self._removal.set_aside(old.directory, old.name, old.name, why="the partition was created anew in another log directory")
+                self._removal.set_aside(old.directory, old.name, old.name, why="the partition was recreated in another log directory")
         move = self._moves.work(now_ms)
         if move is not None:
             self._copied(move)

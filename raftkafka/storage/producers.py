@@ -185,7 +185,7 @@ class ProducerStates:
         if is_repeated and entry.transaction_first_offset != NO_OFFSET:
             raise ApiError(
                 ErrorCode.INVALID_PRODUCER_EPOCH,
-                f"Epoch {header.producer_epoch} of producer {header.producer_id} has a transaction open, which its own marker cannot end",
+                f"Epoch {header.producer_epoch} of producer {header.producer_id} has an open transaction; its marker needs the next epoch",
             )
         if entry.coordinator_epoch > marker.coordinator_epoch:
             raise ApiError(

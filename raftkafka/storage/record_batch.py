@@ -165,7 +165,7 @@ def check_header(header: BatchHeader) -> None:
     if header.batch_length < HEADER_SIZE - LENGTH_OVERHEAD:
         raise CorruptRecord(f"batch length {header.batch_length} at offset {header.base_offset} is too small")
     if header.base_offset < 0 or header.last_offset_delta < 0 or header.record_count < 0:
-        raise CorruptRecord(f"impossible offsets: base {header.base_offset}, last delta {header.last_offset_delta}")
+        raise CorruptRecord(f"invalid offsets: base {header.base_offset}, last delta {header.last_offset_delta}")
 
 
 def crc_matches(buffer: Buffer, header: BatchHeader, position: int = 0) -> bool:
@@ -176,13 +176,13 @@ def crc_matches(buffer: Buffer, header: BatchHeader, position: int = 0) -> bool:
 def validate(buffer: Buffer, position: int = 0) -> BatchHeader:
     """Returns the header of the batch at `position`. Raises `CorruptRecord` if the batch is incomplete or corrupt."""
     if len(buffer) - position < HEADER_SIZE:
-        raise CorruptRecord(f"{len(buffer) - position} bytes are less than a batch header")
+        raise CorruptRecord(f"{len(buffer) - position} bytes are too short for a batch header")
     header = read_header(buffer, position)
     check_header(header)
     if position + header.size_bytes > len(buffer):
-        raise CorruptRecord(f"the batch at offset {header.base_offset} is cut off")
+        raise CorruptRecord(f"the batch at offset {header.base_offset} is incomplete")
     if not crc_matches(buffer, header, position):
-        raise CorruptRecord(f"wrong checksum of the batch at offset {header.base_offset}")
+        raise CorruptRecord(f"wrong checksum in the batch at offset {header.base_offset}")
     return header
 
 
@@ -216,7 +216,7 @@ def decode_records(buffer: Buffer, position: int = 0, *, limit_bytes: int = DEFA
     except IndexError as error:
         raise CorruptRecord(f"a record of the batch at offset {header.base_offset} is damaged: {error}") from None
     if start != len(plain):
-        raise CorruptRecord(f"{len(plain) - start} bytes behind the last record of the batch at offset {header.base_offset}")
+        raise CorruptRecord(f"{len(plain) - start} extra bytes after the last record of the batch at offset {header.base_offset}")
     return records
 
 

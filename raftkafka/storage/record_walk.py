@@ -156,7 +156,7 @@ def _walk_each(plain: bytes, position: int, done: int, count: int, seen: WalkedR
         else:
             position += 1
         if position << 1 != end:
-            raise IndexError("lengths that do not fit")
+            raise IndexError("the field lengths do not match the record length")
     seen.latest = latest
     return start, position
 
@@ -277,4 +277,4 @@ def _read(plain: bytes, position: int, max_bytes: int = MAX_LENGTH_BYTES) -> tup
         value |= (byte & 0x7F) << shift
         if byte < 0x80:
             return value, position
-    raise IndexError("a number that is too long")
+    raise IndexError("a varint is too long")

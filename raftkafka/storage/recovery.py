@@ -322,7 +322,7 @@ class _Recovery:
         """Handles invalid data. Raises if it is below the recovery point. Otherwise reports it, and the caller truncates it."""
         if found.next_offset < self._recovery_point:
             raise CorruptRecord(
-                f"records that were stable, up to offset {self._recovery_point}, are damaged from offset {found.next_offset} on "
+                f"durable records are corrupt from offset {found.next_offset}, below the recovery point {self._recovery_point} "
                 f"({segment.log_path} at position {found.end}): {found.problem}"
             )
         truncated_bytes = segment.file_size_bytes() - found.end
@@ -361,7 +361,12 @@ class _Recovery:
         segment.truncate_to(following.base_offset)
         found.epochs = [each for each in found.epochs if each[1] < following.base_offset]
         self._observe(
-            observed("log-tail-cut", directory=self._directory, end_offset=following.base_offset, reason="the next segment is newer")
+            observed(
+                "log-tail-cut",
+                directory=self._directory,
+                end_offset=following.base_offset,
+                reason="the segment overlaps a segment of a newer leader epoch",
+            )
         )
 
     def _continues(self, index: int) -> bool:
@@ -380,7 +385,7 @@ class _Recovery:
         """
         end_offset = self._segments[index - 1].next_offset
         if end_offset < self._recovery_point:
-            raise CorruptRecord(f"records that were stable are missing in {self._directory} from offset {end_offset} on")
+            raise CorruptRecord(f"durable records are missing in {self._directory} from offset {end_offset}")
         self.before_loss()
         for segment in reversed(self._segments[index:]):
             self._observe(observed("log-segment-dropped", directory=self._directory, base_offset=segment.base_offset))

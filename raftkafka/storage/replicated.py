@@ -45,7 +45,7 @@ def portions(view: memoryview, *, next_offset: int, epoch: int, room_bytes: int,
         for position, header in batches(view):
             _check(header, next_offset, epoch)
             if not crc_matches(view, header, position):
-                raise CorruptRecord(f"wrong checksum of the batch at offset {header.base_offset}")
+                raise CorruptRecord(f"wrong checksum in the batch at offset {header.base_offset}")
             if found and (
                 position + header.size_bytes - start > room_bytes or header.last_offset - found[0][1].base_offset > MAX_RELATIVE_OFFSET // 2
             ):

@@ -157,7 +157,7 @@ def _examine(
     If both the problem and the header are None, the chunk is too short, and the size is the number of bytes needed.
     """
     if remaining < HEADER_SIZE:
-        return f"{remaining} bytes are less than a batch header", None, 0
+        return f"{remaining} bytes are too short for a batch header", None, 0
     if len(chunk) - inside < HEADER_SIZE:
         return None, None, HEADER_SIZE
     header = read_header(chunk, inside)
@@ -167,13 +167,13 @@ def _examine(
         return str(error), None, 0
     size_bytes = header.size_bytes
     if size_bytes > remaining:
-        return f"a batch of {size_bytes} bytes is cut off after {remaining}", None, 0
+        return f"a batch of {size_bytes} bytes is incomplete: only {remaining} are present", None, 0
     if header.base_offset < next_offset:
         return f"offset {header.base_offset} follows {next_offset - 1}", None, 0
     if size_bytes > len(chunk) - inside:
         return None, None, size_bytes
     if not unsafe_skip_crc and not crc_matches(chunk, header, inside):
-        return f"wrong checksum of the batch at offset {header.base_offset}", None, 0
+        return f"wrong checksum in the batch at offset {header.base_offset}", None, 0
     if header.partition_leader_epoch < epoch:
         return f"epoch {header.partition_leader_epoch} follows epoch {epoch} at offset {header.base_offset}", None, 0
     return None, header, size_bytes
@@ -189,8 +189,8 @@ def _blame_last_batch(last: _ValidBatch | None, following: memoryview, epochs: S
     header = read_header(following)
     place = last.end_offset_before
     if last.base_offset != place and header.base_offset == place + last.last_offset - last.base_offset + 1:
-        return f"the base offset {last.base_offset} does not fit to the batches around it"
+        return f"the base offset {last.base_offset} is inconsistent with the adjacent batches"
     (epoch_before, _), (epoch, begins_at) = epochs[-2:]
     if begins_at == last.base_offset and epoch_before <= header.partition_leader_epoch < epoch:
-        return f"the epoch {epoch} of the batch at offset {last.base_offset} does not fit to the batches around it"
+        return f"the epoch {epoch} of the batch at offset {last.base_offset} is inconsistent with the adjacent batches"
     return None

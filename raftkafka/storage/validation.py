@@ -149,7 +149,9 @@ def _inflated(payload: Buffer, codec: Compression, record_count: int, config: Lo
 def _check_framing(records: Buffer, header: BatchHeader, whole: int) -> None:
     if whole < HEADER_SIZE or header.magic > MAGIC:
         flaw = Flaw.MAGIC if header.magic > MAGIC else None
-        raise ApiError(ErrorCode.CORRUPT_MESSAGE, f"No batch has {whole} bytes and magic version {header.magic}", flaw=flaw)
+        raise ApiError(
+            ErrorCode.CORRUPT_MESSAGE, f"Invalid record batch header: size {whole} bytes, magic version {header.magic}", flaw=flaw
+        )
     if whole > len(records):
         raise ApiError(ErrorCode.CORRUPT_MESSAGE, f"The record batch claims {whole} bytes, but there are {len(records)}")
     if header.magic != MAGIC:

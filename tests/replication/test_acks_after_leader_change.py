@@ -55,7 +55,7 @@ def test_former_leader_rejects_records_after_truncating_them() -> None:
     response = world.produce(1, "b")
     world.elect(2)
     world.advance(100)
-    assert response.times == 0, "it does not know yet"
+    assert response.times == 0, "the former leader does not know the outcome yet"
     world.heal()
     world.advance(20)
     assert (response.produced.error_code, response.produced.current_leader) == (ErrorCode.NOT_LEADER_OR_FOLLOWER, (2, 1))
@@ -190,7 +190,7 @@ def test_removed_leader_replica_stays_until_its_requests_complete() -> None:
     assert kept.produced.error_code == 0
     assert world[1].manager.partition(KEY) is None
     assert world[1].logs.get(KEY) is None
-    assert set(world[2].leader().followers) == {3}, "the leader does not count on it"
+    assert set(world[2].leader().followers) == {3}, "the new leader does not track the removed replica"
 
 
 def test_removed_replica_learns_of_truncation_from_a_later_leader() -> None:

@@ -53,7 +53,7 @@ def test_acks_all_is_rejected_when_isr_members_seem_down() -> None:
     world[1].manager.unreachable.refused(NodeId(2), world.now_ms)
     waiting = world.produce(1, "b", timeout_ms=300)
     world.advance(10)
-    assert waiting.times == 0, "one member of the minimum may still be there"
+    assert waiting.times == 0, "broker 3 may still be alive, which would satisfy min.insync.replicas"
     world[1].manager.unreachable.refused(NodeId(3), world.now_ms)
     rejected = world.produce(1, "c").produced
     assert (rejected.error_code, rejected.base_offset) == (ErrorCode.NOT_ENOUGH_REPLICAS, -1)

@@ -173,7 +173,7 @@ def test_batch_is_rejected_if_its_transaction_ends_while_it_waits() -> None:
     late = producer.send_together(entry(KEY, 1), entry(OTHER_KEY, 0))
     producer.end(epoch=0)
     producer.respond(ErrorCode.INVALID_TXN_STATE)
-    assert [each.error_code for each in late] == [ErrorCode.NOT_ENOUGH_REPLICAS, ErrorCode.INVALID_TXN_STATE], "sent again, it is asked for"
+    assert [each.error_code for each in late] == [ErrorCode.NOT_ENOUGH_REPLICAS, ErrorCode.INVALID_TXN_STATE], "a retry is verified"
     assert producer.stable_end == (2, 2)
 
 

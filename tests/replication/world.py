@@ -345,7 +345,7 @@ class World:
         for _ in range(limit):
             if not self.deliver():
                 return
-        raise AssertionError("the nodes do not come to rest")
+        raise AssertionError("the nodes never stop sending messages")
 
     def deliver(self) -> bool:
         """Delivers the oldest message that can be delivered."""

@@ -168,7 +168,7 @@ class CompactWorld:
         offset = self.log.log_start_offset
         while offset < self.log.log_end_offset:
             read = self.log.read(offset, max_bytes=300)
-            assert read.next_offset > offset, "a reader does not get on"
+            assert read.next_offset > offset, "the read made no progress"
             for buffer in read.records:
                 found += [bytes(buffer[position : position + header.size_bytes]) for position, header in batches(buffer)]
             offset = read.next_offset

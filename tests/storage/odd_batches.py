@@ -138,7 +138,7 @@ def odd_batches(time_ms: int) -> dict[str, bytes]:
         "a leader epoch": altered(good, partition_leader_epoch=99),
         "the flag of the broker's time": altered(good, attributes=8),
         "the flag of a delete horizon": altered(good, attributes=0x40),
-        "flags that nobody has defined": altered(good, attributes=0x180),
+        "undefined flags": altered(good, attributes=0x180),
     }
     for codec in Compression:
         batch = build_batch(several, compression=codec)

@@ -88,7 +88,7 @@ class TestTombstones:
         world.pass_time(5)
         filled(world=world, keys=1)
         world.clean()
-        assert header in world.headers(), "it is set once"
+        assert header in world.headers(), "the delete horizon is set only once"
 
 
 class TestLimits:

@@ -47,7 +47,7 @@ def test_log_that_may_be_in_a_failed_directory_is_not_recreated() -> None:
     node = TwoDirectories()
     where = node.create(KEY).directory[0]
     manager = node.restart(failing=(where,))
-    with pytest.raises(ApiError, match="may lie in a log directory that has failed"):
+    with pytest.raises(ApiError, match="may be in a log directory that has failed"):
         node.create(KEY, is_new=False)
     assert manager.placement.assignment(KEY) == LOST_DIRECTORY_ID
     assert node.create(OTHER_KEY).directory[0] != where

@@ -399,7 +399,7 @@ def test_a_checkpoint_file_that_could_not_be_written_is_written_the_next_time(mo
 
 def test_a_directory_whose_topic_is_unknown_is_set_aside_and_not_written_to() -> None:
     world = LogWorld()
-    world.append(b"of nobody knows which topic")
+    world.append(b"of an unknown topic")
     world.disk.delete("data/events-0/partition.metadata")
     world.restart()
     world.append(b"a")

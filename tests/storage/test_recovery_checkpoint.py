@@ -64,7 +64,7 @@ def test_restart_after_a_kill_reads_little_and_recovers_everything(world: LogWor
     world.restart()
     moved_bytes = world.disk.moved_bytes - moved_bytes
     assert state(world) == before
-    assert moved_bytes < world.log.size_bytes / 2, "a scan reads all of it"
+    assert moved_bytes < world.log.size_bytes / 2, "a full scan would read the whole log"
 
 
 def test_data_after_the_checkpoint_is_scanned(world: LogWorld) -> None:

@@ -111,7 +111,9 @@ def test_segment_files_are_deleted_after_the_delay() -> None:
     world.manager.checkpoint({world.log.key: 2})
     world.process_pending()
     world.manager.tick(5_000, DAY_MS)
-    assert not [name for name in world.disk.list_dir(DIRECTORY) if name.endswith(".deleted")], "a crash may leave any of them"
+    assert not [name for name in world.disk.list_dir(DIRECTORY) if name.endswith(".deleted")], (
+        "files are renamed only after the checkpoint is durable"
+    )
     world.process_pending()
     retired = [name for name in world.disk.list_dir(DIRECTORY) if name.endswith(".deleted")]
     assert f"{0:020d}.log.deleted" in retired and f"{1:020d}.log.deleted" in retired

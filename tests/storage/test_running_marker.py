@@ -88,7 +88,7 @@ def test_data_loss_is_remembered_across_two_restarts(damage: str) -> None:
     world.restart()
     assert world.manager.previous_broker_epoch == -1
     world.restart()
-    assert world.manager.previous_broker_epoch == -1, "what was cut by a process that was killed at once is still missing"
+    assert world.manager.previous_broker_epoch == -1, "the data that the previous process truncated is still missing"
 
 
 def test_failed_sync_is_a_loss() -> None:

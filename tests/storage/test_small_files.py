@@ -94,5 +94,5 @@ def test_replacements_are_synced_and_recovery_needs_no_unsynced_file(tmp_path: P
     emptied = [path for path in small if path not in synced and path.stat().st_size]
     for path in emptied:
         path.write_bytes(b"")
-    assert emptied, "the active segment has indexes that are not stable yet"
+    assert emptied, "the active segment has indexes that are not durable yet"
     assert Broker(tmp_path).state() == before

@@ -171,7 +171,7 @@ class Balancer:
             return view, self._plan_preferred_elections(view)
         if not view.has_enough_reports:
             return view, attrs.evolve(plan_preferred_elections(view, []), verdict="the brokers have not reported their loads yet")
-        plan = plan_round(view, self._away(view), self._limits)
+        plan = plan_round(view, self._displaced(view), self._limits)
         if self._settings.balance.moves_replicas and not plan.moves and self._is_hot(view):
             plan = plan_replica(view, plan, self._limits)
         return view, plan
@@ -193,12 +193,12 @@ class Balancer:
         in_cooldown = {key for key in self._moved if self.remaining_cooldown_ms(key, now_ms)}
         return LoadView(image, self._loads, in_cooldown, self._settings.disabled_rules)
 
-    def _away(self, view: LoadView) -> list[DisplacedLeader]:
+    def _displaced(self, view: LoadView) -> list[DisplacedLeader]:
         percentage = self._settings.balance.imbalance_percentage
         return displaced_leaders(view.image, imbalance_percentage=percentage, disabled_rules=self._settings.disabled_rules)
 
     def _plan_preferred_elections(self, view: LoadView) -> BalanceRound:
-        return plan_preferred_elections(view, self._away(view))
+        return plan_preferred_elections(view, self._displaced(view))
 
     def _round(self, view: LoadView) -> BalanceRound | None:
         """Plans a round of the `load` strategy. Returns None if there is nothing to do yet."""
@@ -211,7 +211,7 @@ class Balancer:
                 self._stuck_rounds = 0
                 self._logged_reasons.clear()
             return None
-        away = self._away(view) if self._preferred_elections_due else displaced_with_traffic(view)
+        away = self._displaced(view) if self._preferred_elections_due else displaced_with_traffic(view)
         plan = plan_round(view, away, self._limits, spreads=spreads)
         if plan.moves or not spreads:
             self._stuck_rounds = 0

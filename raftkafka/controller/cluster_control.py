@@ -57,7 +57,7 @@ def decide_register(
         record = _registration_record(request, broker_epoch=old.broker_epoch, fenced=old.fenced)
         record = attrs.evolve(record, in_controlled_shutdown=old.in_controlled_shutdown)
         changes = []
-        if old.fenced and request.previous_broker_epoch < 0 and settings.applies(Rule.EXCLUDE_UNCLEAN_FROM_ELR):
+        if old.fenced and request.previous_broker_epoch < 0 and not settings.unsafe_skips(Rule.EXCLUDE_UNCLEAN_FROM_ELR):
             # The broker has opened its logs since it first registered, and found that records are missing.
             changes = changes_without(image, settings, request.node_id, unclean=True)
         return Decision(
@@ -72,7 +72,8 @@ def decide_register(
         )
         raise ApiError(ErrorCode.DUPLICATE_BROKER_REGISTRATION, reason)
     unclean = old is None or request.previous_broker_epoch != old.broker_epoch
-    unclean = unclean and settings.applies(Rule.EXCLUDE_UNCLEAN_FROM_ELR)
+    if settings.unsafe_skips(Rule.EXCLUDE_UNCLEAN_FROM_ELR):
+        unclean = False
     before = Decision()
     if old is not None and old.is_active and not unclean:
         image, before = decide_correlated_failure(image, request.node_id, sessions, settings, now_ms)
@@ -191,8 +192,9 @@ def decide_fence(image: MetadataImage, node_id: NodeId, settings: ControllerSett
     broker = image.brokers.get(node_id)
     if broker is None or broker.fenced:
         return Decision()
-    together = settings.applies(Rule.FENCE_AND_MOVE_TOGETHER)
-    changes = changes_without(image, settings, node_id, unclean=False) if together else []
+    changes = changes_without(image, settings, node_id, unclean=False)
+    if settings.unsafe_skips(Rule.FENCE_AND_MOVE_TOGETHER):
+        changes = []
     record = BrokerRegistrationChangeRecord(node_id=node_id, broker_epoch=broker.broker_epoch, fenced=True)
     return Decision(
         records=[*changes, record],

@@ -150,9 +150,9 @@ class QuorumController:
         self._unreachable: dict[NodeId, bytes] = {}
         """The incarnation ids of the processes that refuse connections and have none to this node."""
         self._observed: list[Observed] = []
-        self._unsafe_respond_before_commit = not settings.applies(Rule.ANSWER_AFTER_COMMIT)
-        self._bumps_leader_epochs = settings.applies(Rule.BUMP_LEADER_EPOCH)
-        self._unsafe_delay_leader_moves = not settings.applies(Rule.FENCE_AND_MOVE_TOGETHER)
+        self._unsafe_respond_before_commit = settings.unsafe_skips(Rule.ANSWER_AFTER_COMMIT)
+        self._unsafe_keep_leader_epochs = settings.unsafe_skips(Rule.BUMP_LEADER_EPOCH)
+        self._unsafe_delay_leader_moves = settings.unsafe_skips(Rule.FENCE_AND_MOVE_TOGETHER)
         self._unsafe_delayed_moves_ms = FAR_FUTURE_MS
 
     @property
@@ -432,7 +432,7 @@ class QuorumController:
     def _append(self, records: Sequence[Record], now_ms: int) -> int:
         """Replays a decision, appends it as one entry and returns its offset. Without records, returns the last appended offset."""
         if records:
-            if not self._bumps_leader_epochs:
+            if self._unsafe_keep_leader_epochs:
                 records = unsafe_without_epoch_bumps(self._pending, records)
             expected = self._appended_offset + 1
             pending, _ = self._pending.apply(records, expected, self._epoch)

@@ -125,7 +125,8 @@ class _Change:
 
     def update_elr(self, min_isr: int, unclean_shutdown: NodeIds) -> None:
         """Moves former ISR members into the ELR if the ISR is below the minimum size, and otherwise clears the ELR (rule 2)."""
-        if len(self.isr) >= min(min_isr, len(self.replicas)) or Rule.KEEP_REMOVED_IN_ELR in self.disabled_rules:
+        unsafe_no_elr = Rule.KEEP_REMOVED_IN_ELR in self.disabled_rules
+        if len(self.isr) >= min(min_isr, len(self.replicas)) or unsafe_no_elr:
             self.elr = ()
             return
         candidates = dict.fromkeys((*self.old.elr, *self.old.isr))
@@ -192,7 +193,8 @@ class _Change:
     def to_record(self, key: PartitionKey) -> PartitionChangeRecord | None:
         """Returns a record with the fields that differ from the old state. Setting `leader` bumps the leader epoch (rule 5)."""
         old = self.old
-        removes = not set(self.replicas).issuperset(old.replicas) and Rule.BUMP_EPOCH_ON_REMOVAL not in self.disabled_rules
+        unsafe_keep_epoch = Rule.BUMP_EPOCH_ON_REMOVAL in self.disabled_rules
+        removes = not set(self.replicas).issuperset(old.replicas) and not unsafe_keep_epoch
         changes_leader = self.leader != old.leader or removes
         changes_state = self.recovery_state != old.leader_recovery_state
         isr, elr = _unless_equal(self.isr, old.isr), _unless_equal(self.elr, old.elr)

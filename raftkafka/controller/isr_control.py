@@ -63,7 +63,7 @@ def _decide_one(
     if partition is None:
         raise ApiError(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)
     _reject_newer_epochs(partition, item)
-    if settings.applies(Rule.REFUSE_STALE_PROPOSALS):
+    if not settings.unsafe_skips(Rule.REFUSE_STALE_PROPOSALS):
         _reject_stale_proposal(partition, sender, item)
     _validate_isr(image, partition, sender, item, settings.disabled_rules)
     change = change_partition(

@@ -37,7 +37,7 @@ def decide_leader_moves(image: MetadataImage, wanted: Sequence[WantedLeader], se
     live = active_brokers(image)
     policy = TopicPolicy(image, settings)
     disabled_rules = settings.disabled_rules
-    if Rule.MOVE_INSIDE_ISR in disabled_rules:
+    if Rule.MOVE_INSIDE_ISR in disabled_rules:  # Unsafe: lets the election below choose a replica outside the ISR.
         disabled_rules |= {Rule.ELECT_FROM_ISR}
     changes: list[PartitionChangeRecord] = []
     events: list[Observed] = []

@@ -63,7 +63,8 @@ def displaced_leaders(image: MetadataImage, *, imbalance_percentage: int = 0, di
 
 def candidates(partition: PartitionRegistration, disabled_rules: Rules) -> NodeIds:
     """Returns the replicas to which the balancer may move leadership. The caller must still check that they are live."""
-    return partition.isr if Rule.MOVE_INSIDE_ISR not in disabled_rules else partition.replicas
+    unsafe_ignore_isr = Rule.MOVE_INSIDE_ISR in disabled_rules
+    return partition.replicas if unsafe_ignore_isr else partition.isr
 
 
 class PreferredLeaderElections:

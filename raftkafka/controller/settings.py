@@ -66,6 +66,6 @@ class ControllerSettings:
     disabled_rules: Rules = NO_RULES
     """Safety rules to turn off, for lessons and tests only. See `base.rules`."""
 
-    def applies(self, rule: Rule) -> bool:
+    def unsafe_skips(self, rule: Rule) -> bool:
         """Returns whether the safety rule has been turned off. This is always False outside lessons and tests."""
-        return rule not in self.disabled_rules
+        return rule in self.disabled_rules

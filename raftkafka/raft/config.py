@@ -50,6 +50,6 @@ class RaftConfig:
     disabled_rules: Rules = NO_RULES
     """Safety rules to turn off. Only lessons, and tests that prove that the simulator detects the violation, set this."""
 
-    def applies(self, rule: Rule) -> bool:
+    def unsafe_skips(self, rule: Rule) -> bool:
         """Returns whether the safety rule has been turned off. This is always False outside lessons and tests."""
-        return rule not in self.disabled_rules
+        return rule in self.disabled_rules

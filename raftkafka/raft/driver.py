@@ -76,7 +76,7 @@ class RaftDriver:
         an observer.
         """
         self._node = RaftNode(node_id=node_id, directory_id=directory_id, voters=voters, config=config, rng=rng)
-        self._store = RaftStore(disk, directory, syncs_before_renaming=config.applies(Rule.SYNC_BEFORE_RENAMING))
+        self._store = RaftStore(disk, directory, unsafe_rename_before_fsync=config.unsafe_skips(Rule.SYNC_BEFORE_RENAMING))
         self._queue: deque[_Queued] = deque()
         self._at_once: list[ApplicationEffect] = []
         self._next_token = 1

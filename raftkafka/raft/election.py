@@ -67,7 +67,7 @@ def send_leader_hint(state: RaftState, to: NodeId) -> None:
 
 def start_pre_vote(state: RaftState, now_ms: int) -> None:
     """Becomes Prospective and asks the voters whether they would vote for this node. The epoch does not change. (Thesis 9.6, KIP-996)"""
-    if not state.config.applies(Rule.PRE_VOTE):
+    if state.config.unsafe_skips(Rule.PRE_VOTE):
         start_election(state, now_ms)
         return
     state.set_leader(None)
@@ -219,14 +219,15 @@ def _respond(state: RaftState, source: NodeId, request: VoteRequest, rejection: 
 
 def _rejection_reason(state: RaftState, source: NodeId, request: VoteRequest, now_ms: int) -> str | None:
     """Returns the reason to reject the vote request, or None if this node grants it."""
-    rules = state.config
     if request.epoch < state.epoch:
         return f"its epoch is below {state.epoch}"
     if not request.transfer and state.follows_live_leader(now_ms):
         return "a leader is alive"
-    if rules.applies(Rule.COMPARE_LOGS) and _candidate_log(request) < _own_log(state):
+    if _candidate_log(request) < _own_log(state) and not state.config.unsafe_skips(Rule.COMPARE_LOGS):
         return f"this log goes further, to {state.log.end_offset} in epoch {state.log.last_epoch}"
-    if request.pre_vote or request.epoch > state.epoch or not rules.applies(Rule.VOTE_ONCE_PER_EPOCH):
+    if request.pre_vote or request.epoch > state.epoch:
+        return None  # This node cannot have voted in the epoch that the sender wants to lead.
+    if state.config.unsafe_skips(Rule.VOTE_ONCE_PER_EPOCH):
         return None
     if state.leader_id is not None:
         return f"node {state.leader_id} leads this epoch"

@@ -81,8 +81,9 @@ def _has_previous(state: RaftState, request: AppendRequest) -> bool:
     """The consistency check: returns whether this log has the entry before `base_offset` with the expected epoch. (Paper 5.3)"""
     if request.base_offset > state.log.end_offset:
         return False
-    matches = state.log.epoch_at(request.base_offset - 1) == request.previous_epoch
-    return matches or not state.config.applies(Rule.CHECK_PREVIOUS_ENTRY)
+    if state.config.unsafe_skips(Rule.CHECK_PREVIOUS_ENTRY):
+        return True
+    return state.log.epoch_at(request.base_offset - 1) == request.previous_epoch
 
 
 def _append_entries(state: RaftState, request: AppendRequest) -> None:
@@ -95,17 +96,23 @@ def _append_entries(state: RaftState, request: AppendRequest) -> None:
         skipped += 1
     entries = request.entries[skipped:]
     start_offset = request.base_offset + skipped
-    if not entries and state.config.applies(Rule.TRUNCATE_ON_CONFLICT):
+    if not entries:
+        if state.config.unsafe_skips(Rule.TRUNCATE_ON_CONFLICT):
+            _unsafe_truncate_without_conflict(state, start_offset)
         return
     if start_offset < log.end_offset:
         state.truncate(start_offset)
-        if not entries:
-            state.emit(WriteEntries(start_offset, ()))  # Reached only if the safety rule is turned off.
-    if entries:
-        log.append(entries)
-        state.apply_voter_entries(entries)
-        state.emit(WriteEntries(start_offset, entries))
-        state.barrier()
+    log.append(entries)
+    state.apply_voter_entries(entries)
+    state.emit(WriteEntries(start_offset, entries))
+    state.barrier()
+
+
+def _unsafe_truncate_without_conflict(state: RaftState, end_offset: int) -> None:
+    """Truncates the log at the end of a request, which can discard acknowledged entries if the request was delayed."""
+    if end_offset < state.log.end_offset:
+        state.truncate(end_offset)
+        state.emit(WriteEntries(end_offset, ()))
 
 
 def _reject(state: RaftState, source: NodeId, request: AppendRequest) -> None:

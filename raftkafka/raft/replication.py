@@ -71,7 +71,7 @@ def _append(state: RaftState, entries: list[Entry]) -> None:
     state.log.append(entries)
     state.apply_voter_entries(entries)
     state.emit(WriteEntries(entries[0].offset, tuple(entries)))
-    if not state.config.applies(Rule.LEADER_COUNTS_ITSELF):
+    if state.config.unsafe_skips(Rule.LEADER_COUNTS_ITSELF):
         state.persisted_end_offset = state.log.end_offset
 
 
@@ -227,8 +227,8 @@ def maybe_commit(state: RaftState) -> None:
         return
     offsets.sort(reverse=True)
     majority_offset = offsets[state.majority - 1]
-    own_epoch_only = state.config.applies(Rule.COMMIT_ONLY_OWN_EPOCH)
-    if majority_offset > (role.start_offset if own_epoch_only else state.high_watermark):
+    includes_own_epoch = majority_offset > role.start_offset
+    if includes_own_epoch or state.config.unsafe_skips(Rule.COMMIT_ONLY_OWN_EPOCH):
         state.advance_high_watermark(majority_offset)
 
 
@@ -264,7 +264,7 @@ def _resign_after_removal(state: RaftState, role: Leader, now_ms: int) -> None:
 
 def check_quorum(state: RaftState, role: Leader, now_ms: int) -> None:
     """Resigns if a majority has not responded recently. Such a leader cannot commit, and may already have been replaced. (Thesis 6.2)"""
-    if not state.config.applies(Rule.CHECK_QUORUM):
+    if state.config.unsafe_skips(Rule.CHECK_QUORUM):
         return
     oldest_ms = now_ms - state.check_quorum_timeout_ms
     responding = int(state.is_voter) + sum(1 for replica in role.replicas.values() if replica.is_voter and replica.contact_ms > oldest_ms)

@@ -100,7 +100,7 @@ class RaftState:
 
     def _is_in(self, voters: VoterSet) -> bool:
         own = voters.get(self.node_id)
-        return own is not None and (own.matches_directory(self.directory_id) or not self.config.applies(Rule.VOTER_NEEDS_ITS_DIRECTORY))
+        return own is not None and (own.matches_directory(self.directory_id) or self.config.unsafe_skips(Rule.VOTER_NEEDS_ITS_DIRECTORY))
 
     def counts_as_voter(self, node_id: NodeId, directory_id: bytes | None) -> bool:
         """Returns whether the node with this directory id is a voter, so that its votes and acknowledgements count.
@@ -108,7 +108,7 @@ class RaftState:
         An unknown directory id (None) is assumed to match until the node responds.
         """
         voter = self.voters.get(node_id)
-        return voter is not None and (voter.matches_directory(directory_id) or not self.config.applies(Rule.VOTER_NEEDS_ITS_DIRECTORY))
+        return voter is not None and (voter.matches_directory(directory_id) or self.config.unsafe_skips(Rule.VOTER_NEEDS_ITS_DIRECTORY))
 
     def own_vote(self) -> dict[NodeId, bool]:
         """Returns the votes that a round starts with: this node's own vote, if it is a voter."""
@@ -139,7 +139,7 @@ class RaftState:
 
     def barrier(self, rule: Rule = Rule.FSYNC_RAFT_LOG) -> None:
         """Holds back all later effects until the earlier writes are durable. `rule` is the safety rule that requires this."""
-        if self.config.applies(rule):
+        if not self.config.unsafe_skips(rule):
             self.effects.append(Barrier())
 
     def take_effects(self) -> list[NodeEffect]:
@@ -262,7 +262,7 @@ class RaftState:
         match self.role:
             case Leader():
                 return True
-            case Follower(leader_lost=False, contact_ms=contact_ms) if self.config.applies(Rule.LEADER_STICKINESS):
+            case Follower(leader_lost=False, contact_ms=contact_ms) if not self.config.unsafe_skips(Rule.LEADER_STICKINESS):
                 return now_ms - contact_ms < self.config.election_timeout_min_ms + self.slack_ms
             case _:
                 return False

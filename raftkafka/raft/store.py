@@ -71,9 +71,9 @@ class RaftStore:
     The driver calls `begin_persist` before each `Persist` and `complete_persist` after it. Only one `Persist` is in flight at a time.
     """
 
-    def __init__(self, disk: Disk, directory: str, *, syncs_before_renaming: bool = True) -> None:
+    def __init__(self, disk: Disk, directory: str, *, unsafe_rename_before_fsync: bool = False) -> None:
         self._disk = disk
-        self._syncs_before_renaming = syncs_before_renaming
+        self._unsafe_rename_before_fsync = unsafe_rename_before_fsync
         self._directory = directory
         self._segments: list[_Segment] = []
         self._next_sequence = 1
@@ -208,12 +208,12 @@ class RaftStore:
 
     def _replace(self, name: str, data: bytes) -> None:
         path = f"{self._directory}/{name}"
-        if self._syncs_before_renaming:
-            self._pending_writes[name] = FileWrite(path, data)
-        else:
+        if self._unsafe_rename_before_fsync:
             write_new_file(self._disk, f"{path}.new", data)
             self._disk.rename(f"{path}.new", path)
             self._pending_syncs[path] = None
+        else:
+            self._pending_writes[name] = FileWrite(path, data)
         self.written += 1
 
     # -- durability

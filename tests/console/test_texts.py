@@ -8,9 +8,7 @@ import re
 from collections.abc import Iterator
 from pathlib import Path
 
-from raftkafka.controller import auto_reassignment as auto_reassignment
-from raftkafka.controller import balance_round, load_balance
-from raftkafka.controller import replica_offloading as replica_offloading
+from raftkafka.controller import auto_reassignment, balance_round, load_balance, replica_offloading
 from raftkafka.tools.balance.pages import HOW_TO_MOVE, balance_page
 from tests.tools.test_balance import ONE_MOVE
 

@@ -7,16 +7,13 @@ Each invariant covers all nodes and the whole run, including crashes.
 from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import TYPE_CHECKING
 
 from raftkafka.base.ids import NodeId
 from raftkafka.raft.effects import Committed, DriverEffect, LeadershipGained, SendMessage, SnapshotLoaded
 from raftkafka.raft.messages import AppendRequest, Entry, VoteRequest, VoteResponse
 from raftkafka.raft.roles import Leader
 from raftkafka.raft.voters import Voter, VoterSet
-
-if TYPE_CHECKING:
-    from tests.raft.sim_node import Identity, SimNode
+from tests.raft.sim_node import Identity, SimNode
 
 
 class Violation(AssertionError):

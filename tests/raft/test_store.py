@@ -178,7 +178,7 @@ def test_file_from_newer_release_is_rejected_and_left_unchanged(name: str) -> No
     disk.replace_file(f"raft/{name}", b"".join(encode_frame([3, "what", "nobody", "here", "knows", "yet"])))
     before = files(disk)
     with pytest.raises(NewerFormat, match=NEWER.format(name) + r" \(format 3; this one reads up to 1\)"):
-        RaftStore(disk, "raft", syncs_before_renaming=False).load()
+        RaftStore(disk, "raft", unsafe_rename_before_fsync=True).load()
     assert files(disk) == before
 
 

@@ -80,29 +80,29 @@ class BalanceRound:
     """The replica move, if there is one. A round with a replica move has no other moves."""
 
 
-def plan_preferred_elections(view: LoadView, away: Sequence[DisplacedLeader]) -> BalanceRound:
+def plan_preferred_elections(view: LoadView, displaced: Sequence[DisplacedLeader]) -> BalanceRound:
     """Plans preferred leader elections for these partitions regardless of load, up to the limit per decision."""
     loads = broker_loads(view.brokers, view.partitions, view.rest)
-    left_over, away = away[MAX_PREFERRED_ELECTIONS:], away[:MAX_PREFERRED_ELECTIONS]
-    moves = tuple(_preferred_move(view, each, "") for each in away)
-    targets = {each.key: each.preferred for each in away}
+    left_over, displaced = displaced[MAX_PREFERRED_ELECTIONS:], displaced[:MAX_PREFERRED_ELECTIONS]
+    moves = tuple(_preferred_move(view, each, "") for each in displaced)
+    targets = {each.key: each.preferred for each in displaced}
     after = broker_loads(view.brokers, _led_by(view.partitions, targets), view.rest)
     verdict = "every partition that should is led by its first replica" if not moves else "the first replicas of these can lead again"
     return BalanceRound(moves=moves, before=loads, after=after, verdict=verdict, has_more_elections=bool(left_over))
 
 
-def plan_round(view: LoadView, away: Sequence[DisplacedLeader], limits: BalanceLimits, *, spreads: bool = True) -> BalanceRound:
+def plan_round(view: LoadView, displaced: Sequence[DisplacedLeader], limits: BalanceLimits, *, spreads: bool = True) -> BalanceRound:
     """Moves leadership back to preferred replicas where the load allows it. Then, if `spreads` is set, moves leaders to even
     out the load.
     """
     before = broker_loads(view.brokers, view.partitions, view.rest)
     loads = dict(before)
-    returning = _preferred_within_limits(view, away, limits, loads)
-    targets = {each.key: each.preferred for each in away if each.key in returning}
+    returning = _preferred_within_limits(view, displaced, limits, loads)
+    targets = {each.key: each.preferred for each in displaced if each.key in returning}
     shifting = [each.key for each in view.partitions if each.key in returning]
     left = attrs.evolve(limits, max_moves=max(limits.max_moves - len(shifting), 0) if spreads else 0)
     plan = plan_leaders(view.brokers, _led_by(view.partitions, targets), left, fixed=view.rest, racks=view.racks)
-    moves = [_preferred_move(view, each, returning[each.key]) for each in away if each.key in returning]
+    moves = [_preferred_move(view, each, returning[each.key]) for each in displaced if each.key in returning]
     moves += [_load_move(view, each, before) for each in plan.moves]
     return BalanceRound(
         moves=tuple(moves),
@@ -171,15 +171,15 @@ def displaced_with_traffic(view: LoadView) -> list[DisplacedLeader]:
 
 
 def _preferred_within_limits(
-    view: LoadView, away: Sequence[DisplacedLeader], limits: BalanceLimits, loads: dict[NodeId, float]
+    view: LoadView, displaced: Sequence[DisplacedLeader], limits: BalanceLimits, loads: dict[NodeId, float]
 ) -> dict[PartitionKey, str]:
     """Returns the partitions that may return to their preferred leader, each with a note on the resulting load, and updates `loads`.
 
     Idle partitions may always return.
     """
     loaded = {each.key: each for each in view.partitions}
-    returning = {each.key: "" for each in [each for each in away if each.key not in loaded][:MAX_PREFERRED_ELECTIONS]}
-    moving = [loaded[each.key] for each in away if each.key in loaded and not loaded[each.key].pinned]
+    returning = {each.key: "" for each in [each for each in displaced if each.key not in loaded][:MAX_PREFERRED_ELECTIONS]}
+    moving = [loaded[each.key] for each in displaced if each.key in loaded and not loaded[each.key].pinned]
     if not moving:
         return returning
     mean = mean_load(loads)
@@ -208,9 +208,11 @@ def _led_by(partitions: Sequence[LoadedPartition], targets: Mapping[PartitionKey
     return [attrs.evolve(each, leader=targets[each.key], pinned=True) if each.key in targets else each for each in partitions]
 
 
-def _preferred_move(view: LoadView, away: DisplacedLeader, load_note: str) -> PlannedMove:
-    why = f"broker {away.preferred} is its first replica and in sync{load_note}"
-    return PlannedMove(key=away.key, topic=view.topic_name(away.key), source=away.partition.leader, target=away.preferred, why=why)
+def _preferred_move(view: LoadView, displaced: DisplacedLeader, load_note: str) -> PlannedMove:
+    why = f"broker {displaced.preferred} is its first replica and in sync{load_note}"
+    return PlannedMove(
+        key=displaced.key, topic=view.topic_name(displaced.key), source=displaced.partition.leader, target=displaced.preferred, why=why
+    )
 
 
 def _load_move(view: LoadView, move: LeaderMove, before: Mapping[NodeId, float]) -> PlannedMove:

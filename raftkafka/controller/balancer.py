@@ -211,8 +211,8 @@ class Balancer:
                 self._stuck_rounds = 0
                 self._logged_reasons.clear()
             return None
-        away = self._displaced(view) if self._preferred_elections_due else displaced_with_traffic(view)
-        plan = plan_round(view, away, self._limits, spreads=spreads)
+        displaced = self._displaced(view) if self._preferred_elections_due else displaced_with_traffic(view)
+        plan = plan_round(view, displaced, self._limits, spreads=spreads)
         if plan.moves or not spreads:
             self._stuck_rounds = 0
             return plan

@@ -267,10 +267,10 @@ class QuorumController:
                 decision = attrs.evolve(decision, applied_by_ms=now_ms + self._sessions.longest_timeout_ms)
             offset = self._append(decision.records, now_ms)
         except Exception as error:  # This is safe to catch, because a decision changes nothing until it is appended.
-            refusal = (
+            rejection = (
                 error if isinstance(error, ApiError) else self._failures.refusal(error, part="controller", request=type(request).__name__)
             )
-            self._respond(request, Decision(reply=error_reply(request, refusal)), self._appended_offset, done, now_ms)
+            self._respond(request, Decision(reply=error_reply(request, rejection)), self._appended_offset, done, now_ms)
             return
         self._observed.extend(decision.observed)
         if isinstance(request, BrokerHeartbeat) and not decision.records and self._is_plain_renewal(request):

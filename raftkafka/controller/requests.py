@@ -84,12 +84,12 @@ ControllerReply = Any
 """The reply or response message for a `ControllerRequest`."""
 
 
-def error_reply(request: ControllerRequest, refusal: ApiError) -> ControllerReply:
+def error_reply(request: ControllerRequest, error: ApiError) -> ControllerReply:
     """Returns a response that fails the whole request. APIs without a top-level error code get the error on each item."""
-    code, message = refusal.code, refusal.message or None
+    code, message = error.code, error.message or None
     match request:
         case RegisterBroker():
-            return RegisterBrokerReply(error=code, message=refusal.message)
+            return RegisterBrokerReply(error=code, message=error.message)
         case BrokerHeartbeat():
             return BrokerHeartbeatReply(error=code)
         case AlterPartition():

@@ -83,8 +83,8 @@ class _Creation:
     def result(self, topic: CreatableTopic) -> CreatableTopicResult:
         try:
             return self._create(topic)
-        except ApiError as refusal:
-            return _error(topic.name, refusal)
+        except ApiError as error:
+            return _error(topic.name, error)
 
     def _create(self, topic: CreatableTopic) -> CreatableTopicResult:
         self._validate_name(topic.name)
@@ -145,8 +145,8 @@ class _Creation:
         return _placed(self._image, partition_count, replication_factor, self._rng)
 
 
-def _error(name: str, refusal: ApiError) -> CreatableTopicResult:
-    return CreatableTopicResult(name=name, error_code=refusal.code, error_message=refusal.message or None, configs=[])
+def _error(name: str, error: ApiError) -> CreatableTopicResult:
+    return CreatableTopicResult(name=name, error_code=error.code, error_message=error.message or None, configs=[])
 
 
 def validate_topic_name(name: str) -> None:
@@ -296,8 +296,8 @@ def decide_create_partitions(
             if topic.name in named_twice:
                 raise ApiError(ErrorCode.INVALID_REQUEST, "Duplicate topic name.")
             added = _added_partitions(image, topic, settings, rng)
-        except ApiError as refusal:
-            result.error_code, result.error_message = refusal.code, refusal.message or None
+        except ApiError as error:
+            result.error_code, result.error_message = error.code, error.message or None
             continue
         records.extend(added)
         observations.append(observed("partitions-created", topic=topic.name, count=topic.count))

@@ -18,6 +18,7 @@ from raftkafka.broker.config.broker_config import BrokerConfig
 from raftkafka.broker.coordinators.coordinator_log import GroupLog
 from raftkafka.broker.coordinators.group_configs import SettingsInEffect, consumer_group_settings, share_group_settings
 from raftkafka.broker.coordinators.producer_ids import ProducerIds
+from raftkafka.broker.coordinators.share_groups import ShareGroups
 from raftkafka.broker.effects import CloseConnection, NodeEffect
 from raftkafka.broker.membership.adaptive_timeout import AdaptiveTimeout
 from raftkafka.broker.membership.directory_reports import DirectoryReports
@@ -278,6 +279,18 @@ def build_components(
         authorizer=authorizer_of(config.security_keys, lambda: services.image.acls),
         has_current_acls=has_current_acls,
     )
+    peers = PeerRequests(
+        node_id=config.node_id,
+        incarnation_id=incarnation_id,
+        endpoint_of=lambda node_id: services.endpoint(node_id, config.inter_broker_listener_name),
+        emit=ports.emit,
+        failures=failures,
+    )
+    services.share = ShareGroups(
+        services, peers=peers, scheduler=slices, session_lost=session_lost, session_expired=session_expired, emit=ports.emit
+    )
+    groups.ask_share_states = services.share.ask
+    groups.ask_end_offsets = services.share.ask_end_offsets
     if config.is_broker:
         lifecycle = BrokerLifecycle(
             _lifecycle_settings(config, meta, incarnation_id, logs),
@@ -312,13 +325,7 @@ def build_components(
         group_log=group_log,
         transactions=transactions,
         transaction_log=transaction_log,
-        peers=PeerRequests(
-            node_id=config.node_id,
-            incarnation_id=incarnation_id,
-            endpoint_of=lambda node_id: services.endpoint(node_id, config.inter_broker_listener_name),
-            emit=ports.emit,
-            failures=failures,
-        ),
+        peers=peers,
         channel=channel,
         links=ControlLinks(
             hello=Hello(cluster_id=meta.cluster_id, node_id=config.node_id, incarnation_id=incarnation_id),

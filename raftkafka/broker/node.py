@@ -29,13 +29,12 @@ from raftkafka.base.lane import Lane
 from raftkafka.base.observed import Observed, observed
 from raftkafka.broker.components import Components, Ports, build_components
 from raftkafka.broker.config.broker_config import BrokerConfig
-from raftkafka.broker.coordinators.share_groups import ShareGroups
 from raftkafka.broker.coordinators.transaction_bridge import TransactionFlow
 from raftkafka.broker.effects import CloseConnection, Flush, Halt, LinkId, NodeEffect
 from raftkafka.broker.membership.session import SessionState
 from raftkafka.broker.membership.shutdown import Shutdown, Step
 from raftkafka.broker.metrics.request_counts import rounded
-from raftkafka.broker.network.authentication import Login
+from raftkafka.broker.network.authentication_state import Login
 from raftkafka.broker.network.connection import Connection
 from raftkafka.broker.quorum.control_frames import ControlMessage, ControlReply, ControlRequest, Forward, ForwardReply, RaftFrame
 from raftkafka.broker.quorum.control_links import Received
@@ -122,7 +121,7 @@ class BrokerNode:
             request_timer=request_timer,
             clock_ms=clock_ms,
         )
-        self._share = self._components.services.share = ShareGroups(self._components)
+        self._share = self._components.services.share
         self._transactions = TransactionFlow(self._components)
         self._metadata = MetadataFlow(self._components, self._transactions)
         self._early = EarlyRequests()

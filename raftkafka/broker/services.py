@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Mapping, Sequence
-from typing import TYPE_CHECKING
 
 import attrs
 
@@ -12,6 +11,7 @@ from raftkafka.base.ids import NodeId, TopicId
 from raftkafka.base.log_levels import LogLevels
 from raftkafka.broker.config.broker_config import BrokerConfig
 from raftkafka.broker.coordinators.producer_ids import ProducerIds
+from raftkafka.broker.coordinators.share_groups import ShareGroups
 from raftkafka.broker.membership.suspects import Suspects
 from raftkafka.broker.metrics.replica_counts import ReplicaCounts
 from raftkafka.broker.metrics.request_counts import PartitionResult, RequestCounts
@@ -32,9 +32,6 @@ from raftkafka.replication.replica_manager import ReplicaManager
 from raftkafka.security.authorizer import Authorizer
 from raftkafka.storage.log_manager import LogManager
 from raftkafka.transaction.coordinator import TransactionCoordinator
-
-if TYPE_CHECKING:  # it works with these services itself
-    from raftkafka.broker.coordinators.share_groups import ShareGroups
 
 
 @attrs.define(eq=False, kw_only=True)

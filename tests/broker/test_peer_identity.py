@@ -7,7 +7,7 @@ from typing import Any, cast
 import pytest
 
 from raftkafka.base.ids import NodeId
-from raftkafka.broker.network.authentication import Login
+from raftkafka.broker.network.authentication_state import Login
 from raftkafka.broker.network.connection import Connection
 from raftkafka.broker.network.inter_broker_client import CLIENT_PREFIX
 from raftkafka.broker.network.peer_identity import NODE_CLIENT_ID, NotAPeer, identify_peer

@@ -4,21 +4,36 @@ from __future__ import annotations
 
 import contextlib
 from collections.abc import Callable, Mapping, Sequence
+from typing import Protocol
 
 from raftkafka.base.errors import ApiError, ErrorCode
 from raftkafka.base.ids import NO_NODE, NodeId, PartitionKey
-from raftkafka.broker.components import Components
+from raftkafka.broker.network.inter_broker_client import PeerRequests
+from raftkafka.metadata.image import MetadataImage
 from raftkafka.protocol.messages.list_offsets import ListOffsetsPartition, ListOffsetsRequest, ListOffsetsResponse, ListOffsetsTopic
 from raftkafka.replication.offset_queries import LATEST
+from raftkafka.replication.replica_manager import ReplicaManager
 
 LIST_OFFSETS_KEY = 2
 
 
+class EndOffsetServices(Protocol):
+    """The subset of `broker.services.Services` that the lookup of end offsets uses."""
+
+    node_id: NodeId
+    image: MetadataImage
+    replicas: ReplicaManager
+
+
 def ask_end_offsets(
-    components: Components, keys: Sequence[PartitionKey], done: Callable[[Mapping[PartitionKey, int]], None], *, deadline_ms: int
+    services: EndOffsetServices,
+    peers: PeerRequests,
+    keys: Sequence[PartitionKey],
+    done: Callable[[Mapping[PartitionKey, int]], None],
+    *,
+    deadline_ms: int,
 ) -> None:
     """`done` gets the ends that are known by then; a partition whose leader cannot say it is left out."""
-    services = components.services
     found: dict[PartitionKey, int] = {}
     by_leader: dict[NodeId, list[PartitionKey]] = {}
     for key in keys:
@@ -50,4 +65,4 @@ def ask_end_offsets(
             asked = ListOffsetsPartition(partition_index=number, timestamp=LATEST)
             topics.setdefault(services.image.topics.by_id[topic_id].name, []).append(asked)
         request = ListOffsetsRequest(topics=[ListOffsetsTopic(name=name, partitions=partitions) for name, partitions in topics.items()])
-        components.peers.ask(leader, LIST_OFFSETS_KEY, request, answered, deadline_ms=deadline_ms)
+        peers.ask(leader, LIST_OFFSETS_KEY, request, answered, deadline_ms=deadline_ms)

@@ -12,21 +12,24 @@ from __future__ import annotations
 from collections import deque
 from collections.abc import Callable, Collection, Mapping, Sequence
 from functools import partial
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Protocol
 
 from raftkafka.base.errors import ApiError, ErrorCode
+from raftkafka.base.failures import Failures
 from raftkafka.base.ids import NO_NODE, NodeId, PartitionKey, TopicId
+from raftkafka.base.slices import Slices
 from raftkafka.broker.coordinators.coordinator_log import GroupLog
-from raftkafka.broker.coordinators.end_offsets import ask_end_offsets
+from raftkafka.broker.coordinators.end_offsets import EndOffsetServices, ask_end_offsets
 from raftkafka.broker.coordinators.group_configs import SettingsInEffect, share_settings
+from raftkafka.broker.effects import NodeEffect
+from raftkafka.broker.network.inter_broker_client import PeerRequests
 from raftkafka.broker.quorum.controller_channel import FAR_FUTURE_MS
-from raftkafka.broker.requests.auto_topic_creation import create_topics
+from raftkafka.broker.requests.auto_topic_creation import TopicCreationServices, create_topics
 from raftkafka.coordinator.partitions import partition_for
 from raftkafka.coordinator.share_states import SHARE_STATE_TOPIC, Answered, Questions, ShareKey, StateAnswer, StateApi
 from raftkafka.coordinator.timers import Instant
 
 if TYPE_CHECKING:
-    from raftkafka.broker.components import Components
     from raftkafka.broker.network.connection import Connection
     from raftkafka.share.coordinator import ShareCoordinator
     from raftkafka.share.leader import ShareLeader
@@ -35,18 +38,36 @@ TIMEOUT_MS = 5_000
 """So long a broker waits for the answer of another. One that has died is noticed much sooner."""
 
 
+class ShareServices(TopicCreationServices, EndOffsetServices, Protocol):
+    """The subset of `broker.services.Services` that share groups use."""
+
+    failures: Failures
+
+
 class ShareGroups:
     """The two machines of share groups, and the questions under way between them."""
 
-    def __init__(self, components: Components) -> None:
-        self._components = components
-        self.log = GroupLog(components.replicas)
+    def __init__(
+        self,
+        services: ShareServices,
+        *,
+        peers: PeerRequests,
+        scheduler: Slices,
+        session_lost: Callable[[int], bool],
+        session_expired: Callable[[int], bool],
+        emit: Callable[[NodeEffect], None],
+    ) -> None:
+        self._services = services
+        self._peers = peers
+        self._scheduler = scheduler
+        self._session_lost = session_lost
+        self._session_expired = session_expired
+        self._emit = emit
+        self.log = GroupLog(services.replicas)
         """`__share_group_state`, as far as this broker leads it."""
         self._leader: ShareLeader | None = None
         self._coordinator: ShareCoordinator | None = None
         self._local: deque[Callable[[Instant], None]] = deque()
-        components.groups.ask_share_states = self.ask
-        components.groups.ask_end_offsets = self.ask_end_offsets
 
     @property
     def leader(self) -> ShareLeader:
@@ -55,9 +76,9 @@ class ShareGroups:
             from raftkafka.broker.coordinators.share_log_reader import ReplicasAsSharedLog
             from raftkafka.share.leader import ShareLeader
 
-            services = self._components.services
+            services = self._services
             self._leader = ShareLeader(
-                log=ReplicasAsSharedLog(self._components.replicas),
+                log=ReplicasAsSharedLog(services.replicas),
                 ask=self.ask,
                 settings=SettingsInEffect(share_settings, lambda: services.config, lambda: services.image),
                 session_limit=lambda: services.config.group_share_max_share_sessions,
@@ -75,11 +96,11 @@ class ShareGroups:
         if self._coordinator is None:
             from raftkafka.share.coordinator import ShareCoordinator
 
-            services = self._components.services
+            services = self._services
             self._coordinator = ShareCoordinator(
                 log=self.log,
                 partition_count=self._partition_count,
-                slices=self._components.slices,
+                slices=self._scheduler,
                 commit_timeout_ms=services.config.share_coordinator_write_timeout_ms,
                 session_lost=self._session_lost,
                 session_expired=self._session_expired,
@@ -93,16 +114,8 @@ class ShareGroups:
         """Those that somebody has needed until now, for who only looks."""
         return self._leader, self._coordinator
 
-    def _session_lost(self, now_ms: int) -> bool:
-        """Whether the controller may take this broker for dead."""
-        return self._components.lifecycle is not None and self._components.lifecycle.session.is_lost(now_ms)
-
-    def _session_expired(self, now_ms: int) -> bool:
-        """Whether the session has lapsed for longer than requests wait for it."""
-        return self._components.lifecycle is not None and self._components.lifecycle.session.is_expired(now_ms)
-
     def _partition_count(self) -> int:
-        topic = self._components.services.image.topics.by_name.get(SHARE_STATE_TOPIC)
+        topic = self._services.image.topics.by_name.get(SHARE_STATE_TOPIC)
         return 0 if topic is None else len(topic.partitions)
 
     # --- the node's side
@@ -116,12 +129,12 @@ class ShareGroups:
         """Does what concerns this node; whether anything has moved."""
         moved = self.has_work
         while self._local:
-            self._components.services.failures.call(self._local.popleft(), instant, part="share-groups")
+            self._services.failures.call(self._local.popleft(), instant, part="share-groups")
         if self._leader is not None:
             self._leader.process_pending(instant)
         if self._coordinator is not None:
             for event in self._coordinator.drain():
-                self._components.emit(event)
+                self._emit(event)
         return moved
 
     def tick(self, now_ms: int, wall_ms: int) -> None:
@@ -170,7 +183,7 @@ class ShareGroups:
         if not self._partition_count():
             self._create_topic(api, group_id, questions, answered, instant)
             return
-        topic = self._components.services.image.topics.by_name[SHARE_STATE_TOPIC]
+        topic = self._services.image.topics.by_name[SHARE_STATE_TOPIC]
         by_leader: dict[NodeId, list[PartitionKey]] = {}
         for key in questions:
             number = partition_for(str(ShareKey(group_id, key)), len(topic.partitions))
@@ -196,7 +209,7 @@ class ShareGroups:
             answer = _not_available(f"{SHARE_STATE_TOPIC} is being created" if refusal is None else refusal.message)
             self._local.append(partial(answered, dict.fromkeys(questions, answer)))
 
-        create_topics(self._components.services, [SHARE_STATE_TOPIC], created, now_ms=instant.now_ms)
+        create_topics(self._services, [SHARE_STATE_TOPIC], created, now_ms=instant.now_ms)
 
     def _ask_node(
         self,
@@ -209,7 +222,7 @@ class ShareGroups:
     ) -> None:
         if leader == NO_NODE:
             done(dict.fromkeys(questions, _not_available("the share coordinator's partition has no leader now")), instant)
-        elif leader == self._components.services.node_id:
+        elif leader == self._services.node_id:
 
             def told(answers: Mapping[PartitionKey, StateAnswer], _: Instant) -> None:
                 self._local.append(partial(done, answers))
@@ -222,13 +235,15 @@ class ShareGroups:
                 lost = dict.fromkeys(questions, _not_available("the share coordinator did not answer"))
                 self._local.append(partial(done, lost if response is None else {**lost, **answers_in(response)}))
 
-            self._components.peers.ask(leader, api, request_of(api, group_id, questions), answered, deadline_ms=instant.now_ms + TIMEOUT_MS)
+            self._peers.ask(leader, api, request_of(api, group_id, questions), answered, deadline_ms=instant.now_ms + TIMEOUT_MS)
 
     # --- asking where logs end
 
     def ask_end_offsets(self, keys: Sequence[PartitionKey], done: Callable[[Mapping[PartitionKey, int]], None]) -> None:
         """See `group.group_table.AskEndOffsets`."""
-        self._local.append(lambda instant: ask_end_offsets(self._components, keys, done, deadline_ms=instant.now_ms + TIMEOUT_MS))
+        self._local.append(
+            lambda instant: ask_end_offsets(self._services, self._peers, keys, done, deadline_ms=instant.now_ms + TIMEOUT_MS)
+        )
 
 
 def _not_available(reason: str) -> StateAnswer:

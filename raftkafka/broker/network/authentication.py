@@ -23,39 +23,23 @@ import attrs
 
 from raftkafka.base.errors import DecodeError, ErrorCode, PeerError
 from raftkafka.base.observed import Observed, observed
+from raftkafka.broker.network.authentication_state import MIN_REAUTH_MS, Login
 from raftkafka.broker.network.connection import Connection, ResponseSlot
 from raftkafka.broker.quorum.controller_channel import FAR_FUTURE_MS
 from raftkafka.protocol.framing import RequestHeader, encode_response, read_request_body, read_request_header
 from raftkafka.protocol.messages.sasl_authenticate import SaslAuthenticateResponse
 from raftkafka.protocol.messages.sasl_handshake import SaslHandshakeResponse
 from raftkafka.protocol.registry import APIS
-from raftkafka.security.exchange import LoginDeferred, LoginRefused, ServerExchange
+from raftkafka.security.exchange import LoginDeferred, LoginRefused
 from raftkafka.security.oauth import TokenKeys
 from raftkafka.security.sasl import CredentialOf, SaslSettings
 from raftkafka.security.scram_decoys import Decoys
 
 HANDSHAKE, API_VERSIONS, AUTHENTICATE = 17, 18, 36
-MIN_REAUTH_MS = 1_000
-"""A client that begins anew more often is refused."""
 MAX_DEFERRAL_MS = 30_000
 DEFERRAL_POLL_MS = 50
 _RAW = RequestHeader(AUTHENTICATE, -1, 0, None)
 """Of a token after version 0 of the handshake: it has no header, and its answer has none."""
-
-
-@attrs.define(eq=False)
-class Login:
-    """What is known of one connection. `of_nodes`: on the listener of controllers, where no other request of Kafka's comes."""
-
-    settings: SaslSettings
-    token_keys: TokenKeys
-    of_nodes: bool
-    mechanism: str = ""
-    raw: bool = False
-    exchange: ServerExchange | None = None
-    principal: str = ""
-    begun_ms: int = -MIN_REAUTH_MS
-    ends_ms: int = FAR_FUTURE_MS
 
 
 @attrs.frozen

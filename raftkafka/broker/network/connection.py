@@ -11,13 +11,10 @@ from __future__ import annotations
 
 from collections import deque
 from collections.abc import Callable, Sequence
-from typing import TYPE_CHECKING
 
 from raftkafka.base.disk import Buffer
 from raftkafka.base.ids import NO_NODE
-
-if TYPE_CHECKING:
-    from raftkafka.broker.network.authentication import Login
+from raftkafka.broker.network.authentication_state import Login
 
 UNLIMITED_BYTES = 1 << 62
 ANONYMOUS = "User:ANONYMOUS"

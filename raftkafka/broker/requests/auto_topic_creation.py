@@ -6,11 +6,13 @@ The request goes to the active controller like any client's, so its checks and i
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
+from typing import Protocol
 
 from raftkafka.base.errors import ApiError, ErrorCode
+from raftkafka.base.ids import NodeId
 from raftkafka.broker.config.broker_config import BrokerConfig
 from raftkafka.broker.quorum.control_frames import NODE, ControlReply, Forward, ForwardReply
-from raftkafka.broker.services import Services
+from raftkafka.broker.quorum.controller_channel import ControllerChannel
 from raftkafka.controller.topic_control import validate_topic_name
 from raftkafka.coordinator.share_states import SHARE_STATE_TOPIC
 from raftkafka.group.coordinator import OFFSETS_TOPIC
@@ -23,6 +25,14 @@ CREATE_TOPICS_VERSION = 7
 TIMEOUT_MS = 15_000
 
 Created = Callable[[dict[str, ApiError]], None]
+
+
+class TopicCreationServices(Protocol):
+    """The subset of `broker.services.Services` that topic creation uses."""
+
+    node_id: NodeId
+    config: BrokerConfig
+    channel: ControllerChannel
 
 
 def is_internal(topic: str) -> bool:
@@ -39,7 +49,7 @@ def code_of_missing(topic: str) -> ErrorCode:
     return ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
 
 
-def create_topics(services: Services, names: Sequence[str], done: Created, *, now_ms: int) -> None:
+def create_topics(services: TopicCreationServices, names: Sequence[str], done: Created, *, now_ms: int) -> None:
     """Creates topics with the broker's defaults (a coordinator's topic with its own); `done` gets the refusals by name.
 
     A topic that exists already by then is no refusal.
@@ -96,7 +106,7 @@ def _creatable_share_state(config: BrokerConfig) -> CreatableTopic:
     )
 
 
-def _creatable(services: Services, name: str) -> CreatableTopic:
+def _creatable(services: TopicCreationServices, name: str) -> CreatableTopic:
     config = services.config
     if name == TRANSACTIONS_TOPIC:
         return CreatableTopic(

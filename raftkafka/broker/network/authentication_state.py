@@ -1,0 +1,28 @@
+"""The SASL state of one connection. `authentication.py` runs the exchange that changes it."""
+
+from __future__ import annotations
+
+import attrs
+
+from raftkafka.broker.quorum.controller_channel import FAR_FUTURE_MS
+from raftkafka.security.exchange import ServerExchange
+from raftkafka.security.oauth import TokenKeys
+from raftkafka.security.sasl import SaslSettings
+
+MIN_REAUTH_MS = 1_000
+"""The broker rejects a client that starts to re-authenticate more often than this."""
+
+
+@attrs.define(eq=False)
+class Login:
+    """The authentication state of one connection. `of_nodes` is true on the controller listener, which serves no other Kafka requests."""
+
+    settings: SaslSettings
+    token_keys: TokenKeys
+    of_nodes: bool
+    mechanism: str = ""
+    raw: bool = False
+    exchange: ServerExchange | None = None
+    principal: str = ""
+    begun_ms: int = -MIN_REAUTH_MS
+    ends_ms: int = FAR_FUTURE_MS

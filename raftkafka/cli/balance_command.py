@@ -57,7 +57,7 @@ def balance(
     as_json: bool,
     timeout_s: float,
 ) -> None:
-    r"""Show broker load and the moves that would balance it.
+    """Show broker load and the moves that would balance it.
 
     Each planned move of a leader or a replica is listed with its reason.
 

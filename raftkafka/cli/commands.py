@@ -37,7 +37,7 @@ class CommandsAndTools(click.Group):
 @click.group(cls=CommandsAndTools, context_settings=CONTEXT)
 @click.version_option(metadata.version("raftkafka"), prog_name="raftkafka")
 def commands() -> None:
-    r"""A Kafka-compatible broker cluster with an embedded Raft quorum.
+    """A Kafka-compatible broker cluster with an embedded Raft quorum.
 
     \b
     Examples:

@@ -37,7 +37,7 @@ def console(
     read_only: bool,
     listen_fd: int | None,
 ) -> None:
-    r"""Serve the web console of a running cluster.
+    """Serve the web console of a running cluster.
 
     The console shows the activity and the contents of the cluster, and can inject faults.
 

@@ -1,6 +1,6 @@
-"""kafka-topics: create, delete, describe, list and alter topics.
+"""kafka-topics: creates, deletes, describes, lists and alters topics.
 
-Sources: kafka-topics of Apache Kafka 4.3.1: its options, which of them exclude each other, its output.
+Sources: kafka-topics of Apache Kafka 4.3.1: its options, their valid combinations, and its output.
 """
 
 from __future__ import annotations
@@ -81,7 +81,7 @@ PARSER = OptionParser(
 
 
 def main(arguments: Sequence[str]) -> int:
-    """Runs the tool. What fails after the command line was understood is said on stdout and logged on stderr, as Apache's tool does."""
+    """Runs the tool. Like Apache Kafka's tool, it prints a failure after option parsing to stdout and also logs it to stderr."""
     options = PARSER.parse(arguments)
     _check(options)
     settings = command_config(options.text("command-config"))
@@ -100,7 +100,7 @@ def main(arguments: Sequence[str]) -> int:
 
 
 def _work(options: Options) -> Callable[[ClusterClient], Awaitable[None]]:
-    """What is to be done with the cluster; what is wrong with the values is refused before it is asked."""
+    """Returns the action to run on the cluster. Invalid values are rejected before the tool connects."""
     if options.has("create"):
         wanted = new_topic(options)
         return lambda cluster: create_topic(cluster, wanted, options)
@@ -115,7 +115,7 @@ def _work(options: Options) -> Callable[[ClusterClient], Awaitable[None]]:
 
 
 def _check(options: Options) -> None:
-    """Refuses what Apache's tool refuses, in its order."""
+    """Rejects the same command lines as Apache Kafka's tool, with the checks in the same order."""
     if sum(options.has(action) for action in _ACTIONS) != 1:
         raise UsageError("Command must include exactly one action: --list, --describe, --create, --alter or --delete")
     if options.has("delete-config"):
@@ -141,7 +141,7 @@ def _check(options: Options) -> None:
 
 
 def _check_combinations(options: Options) -> None:
-    """Refuses options that do not go with the action, or with each other."""
+    """Rejects options that conflict with the action or with each other."""
     for used, actions in (
         ("config", ("alter", "create")),
         ("partitions", ("alter", "create")),

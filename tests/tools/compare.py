@@ -1,10 +1,10 @@
-"""Runs a tool of ours and Apache's tool of the same name on one cluster, and compares what a script would read of them.
+"""Runs one of our tools and the same Apache Kafka tool on one cluster, and compares their output and exit codes.
 
     ours, apaches = both(cluster, "kafka-topics", "--describe", "--topic", "orders")
     assert_same(ours, apaches)
 
-`--bootstrap-server` is added where the tool wants it. What must differ is made equal before comparing: times, the stack traces and the
-connection warnings that only Java prints, the help that Apache prints below a usage error, and whatever `normalise` replaces.
+`--bootstrap-server` is added where the tool expects it. The comparison ignores timestamps, the stack traces and connection warnings that
+only Java prints, the help that follows a usage error, and anything that `normalise` replaces.
 """
 
 from __future__ import annotations
@@ -62,14 +62,14 @@ Normalise = Callable[[str], str]
 
 
 class HasBootstrap(Protocol):
-    """A cluster, ours or Apache's."""
+    """A raftkafka or Apache Kafka cluster."""
 
     @property
     def bootstrap(self) -> str: ...
 
 
 def run_ours(tool: str, *arguments: str, stdin: str = "", environ: Mapping[str, str] | None = None) -> ToolResult:
-    """Runs our tool of that name, as a process if it does more than ask a cluster."""
+    """Runs our tool. Admin tools run in this process, and all other tools in a subprocess."""
     assert tool in SCRIPTS, f"there is no tool {tool}"
     if tool in _ASK_A_CLUSTER and environ is None:
         return run_here(tool, *arguments, stdin=stdin)
@@ -79,7 +79,7 @@ def run_ours(tool: str, *arguments: str, stdin: str = "", environ: Mapping[str, 
 
 
 def run_here(tool: str, *arguments: str, stdin: str = "") -> ToolResult:
-    """Runs our tool in this process: a process of its own costs some 0.3 s. A bug is raised here."""
+    """Runs our tool in this process, which saves about 0.3 s. An unexpected exception propagates to the test."""
     stdout, stderr = io.BytesIO(), io.BytesIO()
     with (
         contextlib.redirect_stdout(io.TextIOWrapper(stdout, encoding="utf-8", write_through=True)),
@@ -96,13 +96,13 @@ def ours_only(cluster: HasBootstrap, tool: str, *arguments: str, stdin: str = ""
 
 
 def both(cluster: HasBootstrap, tool: str, *arguments: str, stdin: str = "") -> tuple[ToolResult, ToolResult]:
-    """Runs our tool, then Apache's, with the same arguments on the same cluster."""
+    """Runs our tool and then Apache Kafka's, with the same arguments on the same cluster."""
     full = with_bootstrap(cluster, tool, arguments)
     return run_ours(tool, *full, stdin=stdin), run_tool(tool, *full, stdin=stdin)
 
 
 def with_bootstrap(cluster: HasBootstrap, tool: str, arguments: tuple[str, ...]) -> tuple[str, ...]:
-    """The arguments with the cluster's address, where the tool wants it, unless it is there already."""
+    """Adds the cluster's address to the arguments at the position that the tool expects, unless it is already present."""
     if tool in _WITHOUT_BOOTSTRAP or any(argument.startswith("--bootstrap-") for argument in arguments):
         return arguments
     address = ("--bootstrap-server", cluster.bootstrap)
@@ -110,7 +110,7 @@ def with_bootstrap(cluster: HasBootstrap, tool: str, arguments: tuple[str, ...])
 
 
 def assert_same(ours: ToolResult, apaches: ToolResult, *, normalise: Normalise = lambda text: text, stderr: str = "first") -> None:
-    """The same exit code and stdout; of stderr the first line ("first"), all lines ("all") or nothing ("ignore") is compared."""
+    """Asserts equal exit codes and stdout. `stderr` selects how much of stderr is compared: "first" line, "all", or "ignore"."""
     shown = f"--- ours: {ours}\n--- Apache's: {apaches}"
     assert ours.exit_code == apaches.exit_code, shown
     assert normalise(without_times(ours.stdout)) == normalise(without_times(apaches.stdout)), shown
@@ -123,27 +123,27 @@ def assert_same(ours: ToolResult, apaches: ToolResult, *, normalise: Normalise =
 
 
 def without_times(text: str) -> str:
-    """The text with every time of a log line replaced."""
+    """Replaces the timestamps of log lines with a placeholder."""
     return _TIME.sub("TIME", text)
 
 
 def significant_lines(stderr: str) -> list[str]:
-    """The lines of stderr that say what went wrong."""
+    """Returns the lines of stderr that describe the error."""
     all_lines = _STACK_TRACE.sub("", without_times(stderr)).splitlines()
     lines = [line for line in all_lines if line.strip() and not _ONLY_JAVA.match(line) and not _OUR_HINT.match(line)]
     wrapped = _ARGPARSE_ERROR.search("\n".join(lines))
     if wrapped is not None:
-        # Apache's tools wrap and justify such a sentence.
+        # Apache Kafka's tools wrap and justify these messages.
         return [re.sub(r"\s+", " ", wrapped[0]).replace(" -- ", " --")]
     return [_UNCAUGHT.sub("", line) for line in lines]
 
 
 def sorted_lines(text: str) -> str:
-    """A `normalise` for what Apache's tools print in the order of a hash table."""
+    """A `normalise` function for output that Apache Kafka's tools print in hash table order."""
     return "\n".join(sorted(text.splitlines()))
 
 
 def replacing(*names: str, by: str = "NAME") -> Normalise:
-    """A `normalise` that makes names equal: those of what one implementation changes, and the other changes beside it."""
+    """Returns a `normalise` function that maps several names to one, for tests in which each tool changes its own resource."""
     pattern = re.compile("|".join(re.escape(name) for name in sorted(names, key=len, reverse=True)))
     return lambda text: pattern.sub(by, text)

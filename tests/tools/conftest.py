@@ -1,4 +1,4 @@
-"""Clusters for the tests of the tools: three of our brokers, one of them alone, and one of Apache Kafka's."""
+"""Cluster fixtures for the tests of the tools: three raftkafka brokers, and one Apache Kafka broker."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ from tests.java.apache_kafka import kafka_home
 
 @pytest.fixture(scope="module")
 def our_cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[RealCluster]:
-    """Three of our brokers for the tests of one module, which may change everything but the nodes."""
+    """Three raftkafka brokers shared by one test module. Tests may change data and configs, but must not stop nodes."""
     cluster = RealCluster(tmp_path_factory.mktemp("ours"))
     try:
         cluster.up()
@@ -27,7 +27,7 @@ def our_cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[RealCluste
 
 @pytest.fixture(scope="session")
 def apache_cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[systems.System]:
-    """One broker of Apache Kafka 4.3.1, where everything is allowed that no ACL forbids; skips where it cannot be had."""
+    """One Apache Kafka 4.3.1 broker that allows everything for resources without ACLs. Tests are skipped if it is unavailable."""
     kafka_home()
     authorizer = {
         "authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer",

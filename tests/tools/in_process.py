@@ -1,4 +1,4 @@
-"""Runs our tools inside the test process, for matrices of many calls: a call costs what it does, not the start of an interpreter.
+"""Runs our tools inside the test process, so that tests with many calls do not pay for starting an interpreter each time.
 
 ours, apaches = both_here(cluster, "kafka-consumer-groups", "--list")
 """
@@ -14,7 +14,7 @@ from tests.tools.compare import run_here as run_here
 
 
 def both_here(cluster: HasBootstrap, tool: str, *arguments: str, stdin: str = "") -> tuple[ToolResult, ToolResult]:
-    """Runs our tool, then Apache's, with the same arguments on the same cluster."""
+    """Runs our tool and then Apache Kafka's, with the same arguments on the same cluster."""
     full = with_bootstrap(cluster, tool, arguments)
     return run_here(tool, *full, stdin=stdin), run_tool(tool, *full, stdin=stdin)
 
@@ -22,6 +22,6 @@ def both_here(cluster: HasBootstrap, tool: str, *arguments: str, stdin: str = ""
 def each_on_its_own(
     cluster: HasBootstrap, tool: str, names: tuple[str, str], arguments: Callable[[str], tuple[str, ...]]
 ) -> tuple[ToolResult, ToolResult]:
-    """Runs our tool on the first name, then Apache's on the second: for what changes the thing that it is done to."""
+    """Runs our tool on the first resource and Apache Kafka's on the second, for commands that modify their resource."""
     ours, apaches = (with_bootstrap(cluster, tool, arguments(name)) for name in names)
     return run_here(tool, *ours), run_tool(tool, *apaches)

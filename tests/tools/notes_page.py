@@ -1,14 +1,14 @@
-"""Reads a page of commands and what they print, and runs it: a block of `console` is one command after the other, as at a terminal.
+"""Parses a Markdown page of commands with their expected output. A `console` block is a terminal session.
 
     $ kafka-console-producer.sh --bootstrap-server my-kafka:9092 --topic hello.kafka
-    >hello                     what is typed at the producer's prompt; the input ends with the block or with ^C
+    >hello                     input at the producer's prompt, which ends with the block or with ^C
     $ kafka-console-consumer.sh --bootstrap-server my-kafka:9092 --topic hello.kafka --from-beginning
     hello
-    ^C                         the command is interrupted when it has printed what is above
+    ^C                         interrupts the command after it has printed the lines above
     Processed a total of 1 messages
 
-In the output `...` stands for any lines, and `<something>` for anything without a blank. Standard output is expected before standard
-error. A block of `json NAME` or `properties NAME` is a file.
+In expected output, `...` matches any lines, and `<something>` matches any text without spaces. Standard output comes before standard error.
+A `json NAME` or `properties NAME` block defines a file.
 """
 
 from __future__ import annotations
@@ -37,7 +37,7 @@ class NotedFile:
 
 @attrs.define(kw_only=True)
 class NotedCommand:
-    """A command with what is typed to it and what it prints before and after it is interrupted."""
+    """A command with its input, and its expected output before and after an interrupt."""
 
     line_number: int
     text: str
@@ -47,7 +47,7 @@ class NotedCommand:
 
     @property
     def tool(self) -> str:
-        """The name of Apache's script, without its path and suffix."""
+        """The name of the script, without its path and suffix."""
         return shlex.split(self.text)[0].rpartition("/")[2].removesuffix(".sh")
 
     @property
@@ -64,7 +64,7 @@ class NotedCommand:
 
 
 def read_page(path: Path) -> Iterator[NotedCommand | NotedFile]:
-    """The files and commands of a page, in its order."""
+    """Yields the files and commands of a page in order."""
     kind = name = ""
     block: list[tuple[int, str]] = []
     for number, line in enumerate(path.read_text(encoding="utf-8").splitlines(), start=1):
@@ -105,7 +105,7 @@ def _commands(block: Sequence[tuple[int, str]]) -> Iterator[NotedCommand]:
 
 
 def matches(expected: Sequence[str], printed: Sequence[str]) -> bool:
-    """Whether the lines are what the page says."""
+    """Returns whether the printed lines match the expected ones."""
     if not expected:
         return not printed
     if expected[0] == ANY_LINES:

@@ -1,4 +1,4 @@
-"""Files of a log for the tests of kafka-dump-log: whole ones as our storage writes them, and damaged ones."""
+"""Creates log files for the tests of kafka-dump-log: valid ones written by our storage layer, and corrupt ones."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ ONE_SEGMENT = LogConfig(segment_bytes=1 << 20, index_interval_bytes=300)
 
 
 def varied_records(index: int) -> list[Record]:
-    """Two records of a batch: with headers or none, without a key, without a value."""
+    """Returns two records for a batch. Depending on `index`, they lack headers, a key or a value."""
     headers = [("header", b"x"), ("h2", None)] if index % 2 else []
     key = b"key%d" % index if index % 3 else None
     value = f"값{index}".encode() if index % 4 else None
@@ -45,7 +45,7 @@ def write_log(
     marker_every: int = 10,
     records: Callable[[int], list[Record]] = varied_records,
 ) -> Path:
-    """The directory of a partition after a clean stop: every compression, transactions that end every few batches, an epoch for each 30."""
+    """Writes a partition directory and shuts down gracefully. It uses every codec, aborts transactions, and has 30 batches per epoch."""
     disk = PosixDisk(str(root))
     manager = LogManager(disk=disk, log_dirs=[""])
     manager.load(0)
@@ -74,7 +74,7 @@ def write_log(
 
 
 def write_damaged(whole: Path, root: Path) -> Path:
-    """A directory of what a crash, a disk or a careless hand may leave of such a log; its names say what."""
+    """Writes a directory with corrupt variants of a log, such as a crash, a bad disk or an operator's mistake can cause."""
     root.mkdir()
     data = (whole / f"{NAME}.log").read_bytes()
     starts = [position for position, _ in batches(data)]
@@ -103,7 +103,7 @@ def write_damaged(whole: Path, root: Path) -> Path:
 
 
 def special_batches() -> bytes:
-    """Batches with a delete horizon, with the broker's time, with gaps as compaction leaves them, and one without records."""
+    """Returns four batches: with a delete horizon, with LogAppendTime, with offset gaps from compaction, and without records."""
     horizon = bytearray(build_batch([Record(0, TIME, b"k", None)], base_offset=0))
     (attributes,) = struct.unpack_from(">h", horizon, CRC_START)
     struct.pack_into(">h", horizon, CRC_START, attributes | DELETE_HORIZON_FLAG)

@@ -1,4 +1,4 @@
-"""kafka-acls, ours and Apache's, on one closed broker: what a script reads of them is the same, but for the order of rules."""
+"""Compares kafka-acls with Apache Kafka's tool on one secured broker. The output is the same except for the order of ACLs."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ Tool = Callable[..., ToolResult]
 
 @pytest.fixture(scope="module")
 def access(tmp_path_factory: pytest.TempPathFactory) -> Iterator[tuple[str, ...]]:
-    """The arguments with which an administrator gets in."""
+    """The arguments that authenticate as the administrator."""
     directory = tmp_path_factory.mktemp("acls")
     path = directory / "admin.properties"
     path.write_text("".join(f"{key}={value}\n" for key, value in client_keys(ADMIN).items()))
@@ -36,7 +36,7 @@ def _clear(access: tuple[str, ...]) -> None:
 
 
 def _sorted(text: str) -> str:
-    """Java prints rules in the order of a hash table, the first of them behind a blank."""
+    """Sorts and strips the lines, because Java prints ACLs in hash table order and indents the first one."""
     return "\n".join(sorted(line.strip() for line in text.splitlines()))
 
 
@@ -99,5 +99,5 @@ def test_what_makes_no_sense_is_refused_alike(access: tuple[str, ...], arguments
 
 
 def _words(sentence: str) -> list[str]:
-    """Java names operations in another order each time."""
+    """Returns the sorted words of a message, because Java lists operations in a different order on each run."""
     return sorted(re.findall(r"[\w-]+", sentence))

@@ -1,6 +1,6 @@
-"""Our tools on a broker of Apache Kafka 4.3.1, beside Apache's own: the main commands of every tool.
+"""Compares the main commands of every tool with Apache Kafka's tools on an Apache Kafka 4.3.1 broker.
 
-The other matrices run both on our brokers; here the broker is Apache's too, so nothing of ours but the tool is tried.
+Most other comparisons use raftkafka brokers. Here the tool is the only raftkafka code under test.
 """
 
 from __future__ import annotations
@@ -27,7 +27,7 @@ Arguments = str
 
 @pytest.fixture(scope="module")
 def apache(apache_cluster: System) -> System:
-    """The broker with two topics of records, and a group that has read one of them."""
+    """The broker with two topics that contain records, and a group that has consumed one of them."""
     for topic in ("read.ours", "read.java"):
         assert ours_only(apache_cluster, "kafka-topics", "--create", "--topic", topic, "--partitions", "3").exit_code == 0
         lines = "".join(f"key{number}\tvalue{number}\n" for number in range(20))
@@ -88,7 +88,7 @@ def test_a_question_has_the_same_answer(apache: System, tool: str, arguments: Ar
 
 
 def test_both_partition_by_the_same_hash(apache: System) -> None:
-    """Keys that our producer sends lie where Apache's puts them, which sends its last records when its process ends."""
+    """Both producers map keys to the same partitions. Apache Kafka's runs as a process, because it flushes only on exit."""
     lines = "".join(f"key{number}\tvalue{number}\n" for number in range(20))
     ours_only(apache, "kafka-topics", "--create", "--topic", "hashed", "--partitions", "3")
     sent = run_as_process(
@@ -105,7 +105,7 @@ def test_both_partition_by_the_same_hash(apache: System) -> None:
 
 
 def test_what_each_tool_changes_is_the_same(apache: System, tmp_path: Path) -> None:
-    """A topic's life by the hands of each implementation: settings, records, more partitions, the end."""
+    """Each implementation creates a topic, changes its configs, produces and deletes records, adds partitions and deletes it."""
     same = replacing("life.ours", "life.java")
 
     def do(tool: str, arguments: str, *, stdin: str = "") -> None:
@@ -134,7 +134,7 @@ def test_what_each_tool_changes_is_the_same(apache: System, tmp_path: Path) -> N
 
 @pytest.fixture(scope="module")
 def denied(apache: System) -> System:
-    """The broker with the topic `secret` and the group `secrets`, which nobody may touch."""
+    """The broker with ACLs that deny all access to the topic `secret` and the group `secrets`."""
     ours_only(apache, "kafka-topics", "--create", "--topic", "secret")
     everything = ResourcePatternType.LITERAL, "User:*", "*", AclOperation.ALL, AclPermissionType.DENY
     rules = [AclBinding(ResourceType.TOPIC, "secret", *everything), AclBinding(ResourceType.GROUP, "secrets", *everything)]
@@ -168,7 +168,7 @@ def test_a_denied_operation_ends_in_the_same_sentence(denied: System, tool: str,
 
 
 def test_records_of_a_forbidden_topic_are_not_deleted(denied: System, tmp_path: Path) -> None:
-    """Ours says why; Apache's tool waits a minute for a leader of a topic that it may not see."""
+    """Our tool reports the error. Apache Kafka's waits a minute for the leader of a topic that it may not describe."""
     path = tmp_path / "offsets.json"
     path.write_text('{"partitions": [{"topic": "secret", "partition": 0, "offset": 1}]}')
     done = ours_only(denied, "kafka-delete-records", "--offset-json-file", str(path))
@@ -176,7 +176,6 @@ def test_records_of_a_forbidden_topic_are_not_deleted(denied: System, tmp_path: 
 
 
 def test_what_a_broker_cannot_do_is_told(apache: System) -> None:
-    """A voter that is not there cannot be removed."""
     voter = "remove-controller --controller-id 9 --controller-directory-id 3kFHlYBASI2ehLdkxqIQRA"
     ours, apaches = both(apache, "kafka-metadata-quorum", *shlex.split(voter))
     assert ours.exit_code == apaches.exit_code == 1

@@ -1,4 +1,4 @@
-"""`raftkafka balance` over answers of a controller that are made up here: what is shown, what is refused, and Apache Kafka's silence."""
+"""Tests `raftkafka balance` with fake controller responses: the report, errors, and clusters without BalanceCluster."""
 
 from __future__ import annotations
 
@@ -119,7 +119,7 @@ def test_amounts_have_three_digits(size_bytes: float, text: str) -> None:
 
 
 class FakeCluster:
-    """Stands in for a cluster client: answers with a response, or closes the connection, the first `broken` times or always."""
+    """A fake cluster client. It closes the connection on the first `broken` requests, or on all of them if `response` is None."""
 
     def __init__(self, response: BalanceClusterResponse | None, *, broken: int = 0) -> None:
         self.response = response

@@ -1,4 +1,4 @@
-"""`raftkafka balance` as a program, on real brokers of ours under load and on one of Apache Kafka's."""
+"""Runs `raftkafka balance` as a process against raftkafka brokers under load, and against an Apache Kafka broker."""
 
 from __future__ import annotations
 
@@ -35,7 +35,7 @@ def balance_json(bootstrap: str, *options: str) -> dict[str, Any]:
 
 @contextmanager
 def load_on(cluster: RealCluster, topic: str, partitions: int) -> Iterator[None]:
-    """About 2 MB a second, evenly."""
+    """Produces about 2 MB per second, spread evenly over the partitions."""
     producer = Producer({"bootstrap.servers": cluster.bootstrap, "acks": "all", "linger.ms": 5})
     stop = threading.Event()
 
@@ -57,7 +57,7 @@ def load_on(cluster: RealCluster, topic: str, partitions: int) -> Iterator[None]
 
 
 def test_balance_shows_a_load_and_has_nothing_to_do_where_it_is_even(our_cluster: RealCluster) -> None:
-    """The controller balances by itself: in the end there is nothing to move, and --execute moves nothing."""
+    """The controller balances the load automatically, so eventually the plan is empty and --execute moves nothing."""
     our_cluster.create_topic("orders", partitions=6, replicas=3)
     with load_on(our_cluster, "orders", 6):
 

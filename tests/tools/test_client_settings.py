@@ -1,4 +1,4 @@
-"""Settings of clients as Java knows them, and what librdkafka makes of them."""
+"""Tests how Java client configs are parsed and translated for librdkafka."""
 
 from __future__ import annotations
 

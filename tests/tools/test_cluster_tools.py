@@ -1,6 +1,6 @@
-"""The small tools that ask a cluster about itself, ours beside Apache's on one cluster of ours.
+"""Compares the small admin tools with Apache Kafka's tools on one raftkafka cluster.
 
-Sources: transcripts of Apache's tools on Apache Kafka 4.3.1.
+Sources: transcripts of the tools of Apache Kafka 4.3.1.
 """
 
 from __future__ import annotations
@@ -26,7 +26,7 @@ DELETE = "kafka-delete-records"
 
 @pytest.fixture(scope="module")
 def filled(our_cluster: RealCluster) -> RealCluster:
-    """The cluster with twelve partitions of `many` (partition n has n records at 1000, 2000 ... ms), and the pair `ours`, `java`."""
+    """The cluster with the topics `ours`, `java` and `many`. Partition n of `many` has n records with timestamps 1000, 2000, ..."""
     our_cluster.create_topic("many", partitions=12, replicas=3)
     our_cluster.create_topic("ours", partitions=3, replicas=3)
     our_cluster.create_topic("java", partitions=3, replicas=3)
@@ -95,7 +95,7 @@ def test_offsets_that_cannot_be_had_end_in_the_same_sentence(filled: RealCluster
 
 
 def test_records_are_deleted_alike(filled: RealCluster, tmp_path: Path) -> None:
-    """Below an offset, all of them, beyond the end, twice; each tool on a topic of its own."""
+    """Covers an offset, all records, an offset beyond the end, and a duplicate partition. Each tool uses its own topic."""
     same = replacing("ours", "java")
 
     def delete(*entries: tuple[int, int]) -> None:
@@ -139,7 +139,7 @@ def test_a_wrong_offset_file_is_told_in_a_sentence_and_its_reason(filled: RealCl
 
 
 def test_api_versions_of_each_broker_are_the_same(filled: RealCluster) -> None:
-    """Apache's tool names the brokers in any order, ours by their ids."""
+    """Apache Kafka's tool lists the brokers in any order, and ours sorts them by id."""
     ours, apaches = both(filled, "kafka-broker-api-versions")
     assert ours.exit_code == 0
     paragraphs = [re.findall(r".*?\n\)\n", each.stdout, re.DOTALL) for each in (ours, apaches)]
@@ -172,6 +172,6 @@ def test_api_versions_of_each_broker_are_the_same(filled: RealCluster) -> None:
     ],
 )
 def test_clusters_and_features_are_told_alike(filled: RealCluster, tool: str, arguments: str) -> None:
-    """A command that ends its JVM for wrong usage is slow to compare: there is one, at the end."""
+    """Only the last case is a usage error, because such an error exits the JVM and is slow to compare."""
     normalise = lambda text: re.sub(r"Epoch: \d+", "Epoch: N", text)  # noqa: E731
     assert_same(*both(filled, tool, *shlex.split(arguments)), normalise=normalise)

@@ -1,6 +1,6 @@
-"""kafka-configs, ours beside Apache's, on one cluster of ours: every entity and option group, with what it prints and how it ends.
+"""Compares the output and exit codes of kafka-configs with Apache Kafka's tool, for every entity type, on one raftkafka cluster.
 
-Sources: transcripts of Apache's tool on Apache Kafka 4.3.1.
+Sources: transcripts of the tool of Apache Kafka 4.3.1.
 """
 
 from __future__ import annotations
@@ -39,7 +39,7 @@ def matrix(cluster: HasBootstrap, *lines: str, stderr: str = "all") -> None:
 
 
 def without_passwords(result: Any) -> Any:
-    """Apache's tool repeats them in its errors."""
+    """Removes passwords from stderr, because Apache Kafka's tool echoes them in its errors."""
     return attrs.evolve(result, stderr=re.sub("(with args .*?password=).*", r"\1", result.stderr))
 
 
@@ -66,7 +66,7 @@ def test_what_is_no_pair_is_refused(text: str) -> None:
 @pytest.mark.java
 @requires_java
 def test_the_help_names_the_keys_that_apaches_names() -> None:
-    """Its help is a column of 40 characters, in which a key begins with a tab and may go on in the next line."""
+    """In Apache Kafka's help the column is 40 characters wide. Each key starts with a tab and may wrap to the next line."""
     column = run_tool(TOOL, "--help").stderr.partition("--add-config <")[2].partition("Entity types")[0]
     unwrapped = re.sub(r"\n {39,41}(?! *\t|For)", "", re.sub(r" +$", "", column, flags=re.MULTILINE))
     theirs = {part.partition("':")[0]: [key.strip() for key in part.split("\t")[1:]] for part in unwrapped.split("For entity-type '")[1:]}

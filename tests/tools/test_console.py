@@ -1,4 +1,4 @@
-"""kafka-console-producer and kafka-console-consumer beside Apache's: records, keys, partitions, groups, and how they end."""
+"""Compares kafka-console-producer and kafka-console-consumer with Apache Kafka's tools: records, keys, partitions, groups, exits."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ KEYS = ("--reader-property", "parse.key=true", "--reader-property", "key.separat
 
 @pytest.fixture(scope="module")
 def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[RealCluster]:
-    """One of our brokers, as a reader of docs/notes.md has one."""
+    """A single raftkafka broker."""
     started = RealCluster(tmp_path_factory.mktemp("console"), node_count=1)
     try:
         started.up()
@@ -44,7 +44,7 @@ def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[RealCluster]:
 
 @pytest.fixture(scope="module")
 def topic(cluster: RealCluster) -> str:
-    """A topic with a partition, whose records have every shape."""
+    """A topic with one partition, whose records cover null, empty and binary keys and values, and headers."""
     fill(cluster.bootstrap, MATRIX_TOPIC)
     return MATRIX_TOPIC
 
@@ -60,7 +60,7 @@ def fill(bootstrap: str, topic: str) -> None:
 
 
 def consume(cluster: RealCluster, topic: str, *arguments: str) -> list[str]:
-    """The lines that our consumer prints from the beginning until nothing comes any more."""
+    """Returns the lines that our consumer prints from the beginning of a topic until it times out."""
     result = ours_only(cluster, CONSUMER, "--topic", topic, "--from-beginning", "--timeout-ms", "1500", *arguments)
     assert result.exit_code == 0, result
     return result.stdout.splitlines()
@@ -130,7 +130,7 @@ def test_an_interrupted_consumer_says_how_much_it_has_printed(
 
 
 def test_a_consumer_whose_reader_has_gone_ends_quietly(cluster: RealCluster, fresh_name: Callable[[str], str]) -> None:
-    """It is told so by its next record."""
+    """The consumer notices the closed pipe when it prints the next record."""
     gone = fresh_name("gone")
     producer = Producer({"bootstrap.servers": cluster.bootstrap})
     producer.produce(gone, b"first")
@@ -156,7 +156,7 @@ def test_topics_may_be_chosen_by_a_pattern(cluster: RealCluster, fresh_name: Cal
 def test_an_unreachable_broker_is_told_of_in_one_line_each() -> None:
     nowhere = ("--bootstrap-server", "127.0.0.1:1", "--topic", "t")
     produced = run_ours(PRODUCER, *nowhere, "--max-block-ms", "700", stdin="hello\n")
-    assert produced.exit_code == 0  # as Apache's: the record is lost, and said to be
+    assert produced.exit_code == 0  # As in Apache Kafka's tool, the lost record is only logged.
     warning, *rest = produced.stderr.splitlines()
     assert "WARN [console-producer] A broker cannot be reached: Connect to ipv4#127.0.0.1:1 failed: Connection refused" in warning
     assert rest[1] == "org.apache.kafka.common.errors.TimeoutException: Topic t not present in metadata after 700 ms."
@@ -177,7 +177,7 @@ def test_a_host_without_address_ends_it(tool: str, capsys: pytest.CaptureFixture
     assert capsys.readouterr().err.startswith("Please provide valid host:port like host1:9091,host2:9092\n")
 
 
-# --- beside Apache's tools
+# --- comparisons with Apache Kafka's tools
 
 COLUMNS = tuple(
     word
@@ -309,7 +309,7 @@ PRODUCER_MATRIX: list[tuple[tuple[str, ...], str]] = [
 @pytest.mark.java
 @requires_java
 def test_records_land_where_apaches_producer_puts_them(cluster: RealCluster, fresh_name: Callable[[str], str]) -> None:
-    """Each option group by both tools into topics of their own: the output, and every record with its partition, key and headers."""
+    """Each tool produces to its own topics. The test compares the output, and each record's partition, key, value and headers."""
     stem = fresh_name("p")
     names = [(f"{stem}-{number}-o", f"{stem}-{number}-a") for number in range(len(PRODUCER_MATRIX))]
     admin = AdminClient({"bootstrap.servers": cluster.bootstrap})
@@ -326,7 +326,7 @@ def test_records_land_where_apaches_producer_puts_them(cluster: RealCluster, fre
 @pytest.mark.java
 @requires_java
 def test_what_can_never_be_consumed_ends_the_consumer(cluster: RealCluster) -> None:
-    """Without --timeout-ms: librdkafka alone would ask for ever."""
+    """Without --timeout-ms, librdkafka itself would retry forever."""
     ours, apaches = both(cluster, CONSUMER, "--topic", "bad topic")
     assert (ours.exit_code, ours.stdout) == (apaches.exit_code, apaches.stdout) == (0, "")
     error, said = ours.stderr.splitlines()[-2:]
@@ -369,7 +369,7 @@ def processed(result: ToolResult) -> list[str]:
 
 
 def landed_records(cluster: RealCluster, topic: str, count: int) -> list[tuple[object, ...]]:
-    """The records of a topic with their partitions; those without a key may be in any."""
+    """Returns the records of a topic. The partition is included only for records with a key, since the others can be in any."""
     consumer = Consumer({"bootstrap.servers": cluster.bootstrap, "group.id": "landed"})
     consumer.assign([TopicPartition(topic, partition, OFFSET_BEGINNING) for partition in range(PARTITIONS)])
     try:
@@ -382,14 +382,14 @@ def landed_records(cluster: RealCluster, topic: str, count: int) -> list[tuple[o
 
 
 def records_of(result: ToolResult, group: str) -> list[str]:
-    """The JSON objects about a group, without what stands between them (nothing)."""
+    """Returns the JSON objects in the output that mention a group. The output has no separator between objects."""
     objects = result.stdout.replace('}{"key"', '}\n{"key"').splitlines()
     return sorted(text for text in objects if f'"{group}"' in text)
 
 
 @contextmanager
 def consumer(cluster: RealCluster, *arguments: str) -> Iterator[subprocess.Popen[str]]:
-    """Our consumer as a process that runs on."""
+    """Runs our consumer as a background process."""
     command = [sys.executable, "-m", "raftkafka.cli.main", CONSUMER, "--bootstrap-server", cluster.bootstrap, *arguments]
     process = subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True)
     try:
@@ -400,7 +400,7 @@ def consumer(cluster: RealCluster, *arguments: str) -> Iterator[subprocess.Popen
 
 
 def read_until(descriptor: int, text: str) -> str:
-    """What a terminal shows, up to this text."""
+    """Reads from a terminal until the text appears, and returns everything that was read."""
     seen = ""
 
     def look() -> bool:

@@ -1,6 +1,6 @@
-"""kafka-consumer-groups, ours beside Apache's, on one cluster of ours: every option group, with what it prints and how it ends.
+"""Compares the output and exit codes of kafka-consumer-groups with Apache Kafka's tool on one raftkafka cluster.
 
-Sources: transcripts of Apache's tool on Apache Kafka 4.3.1.
+Sources: transcripts of the tool of Apache Kafka 4.3.1.
 """
 
 from __future__ import annotations
@@ -50,7 +50,7 @@ class Members:
 
 
 def commit(cluster: HasBootstrap, group: str, offsets: list[tuple[str, int, int]]) -> None:
-    """Tries again while the first use of groups makes the topic of offsets, which librdkafka does not hide."""
+    """Commits offsets. It retries while the offsets topic is being created, because librdkafka does not retry that error."""
     consumer = Consumer({"bootstrap.servers": cluster.bootstrap, "group.id": group, "enable.auto.commit": False})
 
     def committed() -> bool:
@@ -65,7 +65,7 @@ def commit(cluster: HasBootstrap, group: str, offsets: list[tuple[str, int, int]
 
 
 def fill(cluster: HasBootstrap) -> None:
-    """Topics of which partition `n` has 5 + n records; groups with offsets and without members."""
+    """Creates topics in which partition `n` has 5 + n records, and empty groups with committed offsets."""
     for topic, partitions in TOPICS.items():
         made = run_here(
             "kafka-topics", "--bootstrap-server", cluster.bootstrap, "--create", "--topic", topic, "--partitions", str(partitions)
@@ -82,7 +82,7 @@ def fill(cluster: HasBootstrap) -> None:
 
 
 def wait_until_all_is_read(cluster: HasBootstrap, group: str, *, members: int) -> None:
-    """Until so many members have shared, read and committed everything, so that nothing changes between two tools."""
+    """Waits until `members` consumers have committed all records, so that the state cannot change between the two tools."""
 
     def settled() -> bool:
         shown = run_here(TOOL, "--bootstrap-server", cluster.bootstrap, "--describe", "--group", group)
@@ -95,7 +95,7 @@ def wait_until_all_is_read(cluster: HasBootstrap, group: str, *, members: int) -
 
 @pytest.fixture(scope="module")
 def groups(our_cluster: RealCluster) -> Iterator[RealCluster]:
-    """The cluster with the groups that the tests describe, two of them alive."""
+    """The cluster with the groups that the tests describe. Two of the groups have active members."""
     fill(our_cluster)
     members = Members(
         our_cluster.bootstrap,
@@ -163,7 +163,7 @@ def test_what_is_said_of_a_group_goes_to_stderr(groups: RealCluster) -> None:
     ],
 )
 def test_what_it_prints_is_the_same(groups: RealCluster, arguments: str) -> None:
-    """Where a hash table decides between groups of one bucket, the order is Java's whim; these names lie in buckets of their own."""
+    """The order within one hash bucket is not predictable, so the group names are chosen to fall into different buckets."""
     assert_same(*both_here(groups, TOOL, *shlex.split(arguments)), stderr="ignore")
 
 
@@ -188,7 +188,7 @@ def test_what_it_prints_is_the_same(groups: RealCluster, arguments: str) -> None
     ],
 )
 def test_plans_are_the_same(groups: RealCluster, scenario: str) -> None:
-    """For all that the group has read, and for one partition."""
+    """Covers all topics of the group, and a single partition."""
     for scope in ("--all-topics", "--topic alpha:1"):
         arguments = f"--reset-offsets --group g-empty {scope} {scenario} --dry-run"
         assert_same(*both_here(groups, TOOL, *shlex.split(arguments)), stderr="ignore" if "nonsense" in scenario else "all")
@@ -227,7 +227,7 @@ def test_a_plan_goes_out_as_csv_and_comes_in_again(groups: RealCluster, tmp_path
 
 
 def test_what_is_executed_is_the_same(groups: RealCluster) -> None:
-    """Two groups of one length, one for each tool, through all that changes a group."""
+    """Each tool applies every modifying command to its own group. The group names have the same length."""
     names = ("life-1", "life-2")
     same = replacing(*names)
     for group in names:
@@ -275,14 +275,14 @@ def test_what_is_executed_is_the_same(groups: RealCluster) -> None:
     ],
 )
 def test_wrong_usage_is_refused_in_the_same_words(groups: RealCluster, arguments: str) -> None:
-    """Java names the options of a set in an order that changes from start to start, so the words are compared sorted."""
+    """Java lists options in a different order on each run, so the test compares sorted words."""
     ours, apaches = both_here(groups, TOOL, *shlex.split(arguments))
     assert_same(ours, apaches, normalise=lambda text: " ".join(sorted(re.sub(r"[,.]", " ", text).split())))
     assert ours.exit_code == 1
 
 
 def test_a_plan_without_execute_warns(groups: RealCluster) -> None:
-    """As a transcript of Apache's tool has it."""
+    """The expected text comes from a transcript of Apache Kafka's tool."""
     ours, apaches = both_here(groups, TOOL, *["--reset-offsets", "--group", "g-empty", "--topic", "alpha", "--to-earliest"])
     assert_same(ours, apaches, stderr="all")
     assert ours.stderr.startswith(NO_EXECUTE)
@@ -290,7 +290,7 @@ def test_a_plan_without_execute_warns(groups: RealCluster) -> None:
 
 @pytest.mark.parametrize("whose", ["apache_cluster", "groups"])
 def test_a_group_of_the_new_protocol(request: pytest.FixtureRequest, whose: str) -> None:
-    """KIP-848, on Apache Kafka and on ours."""
+    """Tests a KIP-848 group on an Apache Kafka broker and on raftkafka."""
     cluster: HasBootstrap = request.getfixturevalue(whose)
     if whose != "groups":
         fill(cluster)

@@ -1,4 +1,4 @@
-"""kafka-dump-log: our lines are Apache's, for whole files, for damaged ones, and for the logs of internal topics."""
+"""Tests that kafka-dump-log matches Apache Kafka's tool for valid files, corrupt files and the logs of internal topics."""
 
 from __future__ import annotations
 
@@ -60,7 +60,7 @@ def internal(tmp_path_factory: pytest.TempPathFactory) -> Path:
 
 
 def dump(capsys: pytest.CaptureFixture[str], *arguments: str) -> tuple[int, str, str]:
-    """Runs our tool in this process: exit code, stdout, stderr."""
+    """Runs our tool in this process, and returns the exit code, stdout and stderr."""
     code = run_tool("dump-log", list(arguments))
     captured = capsys.readouterr()
     return code, captured.out, captured.err
@@ -129,7 +129,7 @@ def test_an_unknown_decoder_is_refused(whole: Path, capsys: pytest.CaptureFixtur
 
 
 def test_our_metadata_log_is_shown_record_by_record(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
-    """Its files are not Apache's; the lines are in the same manner."""
+    """The file format differs from Apache Kafka's, but the output follows the same style."""
     segment, snapshot = _metadata_log(tmp_path)
     _, out, err = dump(capsys, "--cluster-metadata-decoder", "--files", f"{segment},{snapshot},{tmp_path / 'meta' / 'vote'}")
     lines = out.splitlines()
@@ -210,7 +210,7 @@ def test_lines_are_those_of_apaches_tool(
 def test_a_log_of_kraft_metadata_is_read_as_far_as_its_types(
     apache_cluster: systems.System, tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    """What the records say is Apache Kafka's own; the batches, control records, types and versions are shown."""
+    """Our tool prints the batches, control records, record types and versions, but does not decode the records' fields."""
     growing = next(apache_cluster.nodes[0].directory.rglob(f"__cluster_metadata-0/{NAME}.log"))
     (tmp_path / f"{NAME}.log").write_bytes(growing.read_bytes())
     arguments = ("--cluster-metadata-decoder", "--files", str(tmp_path / f"{NAME}.log"))
@@ -226,7 +226,7 @@ def test_a_log_of_kraft_metadata_is_read_as_far_as_its_types(
 def test_the_log_of_apaches_group_coordinator_is_shown_alike(
     apache_cluster: systems.System, tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    """Groups of both protocols, as Apache Kafka's broker wrote them."""
+    """The log contains groups of both protocols."""
     bootstrap = {"bootstrap.servers": apache_cluster.bootstrap}
     producer = Producer(bootstrap)
     producer.produce("dumped", b"x")
@@ -252,7 +252,7 @@ def _type_of(line: str) -> str:
 
 
 def _without_exception(line: str) -> str:
-    """Apache's line without the name of the exception before its message."""
+    """Removes the exception name from a line of Apache Kafka's output."""
     _, found, message = line.partition("Exception: ")
     return message if found else line
 

@@ -1,4 +1,4 @@
-"""What kafka-console-consumer prints of a record: the formatters of Kafka and its deserializers, without a cluster."""
+"""Tests the formatters and deserializers of kafka-console-consumer without a cluster."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What kafka-consumer-groups works out without a cluster: times, plans as CSV, regular expressions, tables."""
+"""Tests the parts of kafka-consumer-groups that need no cluster: times, CSV plans, regular expressions and tables."""
 
 from __future__ import annotations
 
@@ -120,7 +120,7 @@ GROUP = Group(group_id="hello-group-848", state="Stable", assignor="uniform", me
 
 
 def test_tables_are_those_of_the_transcripts(capsys: pytest.CaptureFixture[str]) -> None:
-    """As a transcript of Apache's tool has it."""
+    """The expected text comes from a transcript of Apache Kafka's tool."""
     row = OffsetRow(partition=TopicPartition("hello.kafka", 9), committed=Committed(offset=8, leader_epoch=0), end_offset=10, member=MEMBER)
     print_offsets(GROUP, [row], verbose=False)
     print_members(GROUP, verbose=True)

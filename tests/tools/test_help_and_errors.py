@@ -1,4 +1,4 @@
-"""What every tool has in common: help leads with an example, and whatever goes wrong ends in one sentence and Apache's exit code."""
+"""Tests that apply to every tool: the help starts with an example, and failures give a short message and Apache Kafka's exit code."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from raftkafka.tools.run import run_program, run_tool
 from tests.tools.compare import run_ours
 
 HELP_EXITS_0 = frozenset({"features", "metadata-quorum", "server-start", "storage"})
-"""Of Apache's tools those on argparse4j, but for kafka-cluster and kafka-producer-perf-test; all others end with 1 after their help."""
+"""The tools that exit with 0 after --help. As in Apache Kafka, all others exit with 1."""
 WITHOUT_CLUSTER = frozenset({"dump-log", "server-start", "server-stop", "storage"})
 
 ASKING = {
@@ -43,7 +43,7 @@ ASKING = {
     "topics": "--list",
     "transactions": "list",
 }
-"""For each tool that asks a cluster the arguments of a simple question."""
+"""The arguments of a simple command for each tool that connects to a cluster."""
 BY_LIBRDKAFKA = frozenset(
     {
         "console-consumer",
@@ -55,7 +55,7 @@ BY_LIBRDKAFKA = frozenset(
         "share-consumer-perf-test",
     }
 )
-"""These have time-outs of their own."""
+"""The tools that use librdkafka, which has its own timeouts."""
 
 
 def test_every_tool_that_asks_a_cluster_is_tried() -> None:
@@ -98,7 +98,7 @@ def test_a_host_that_does_not_exist_is_told_at_once(subcommand: str, tmp_path: P
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("subcommand", sorted(BY_LIBRDKAFKA - {"e2e-latency"}))  # It waits a minute, as Apache's.
+@pytest.mark.parametrize("subcommand", sorted(BY_LIBRDKAFKA - {"e2e-latency"}))  # It waits a minute, like Apache Kafka's tool.
 def test_an_unreachable_broker_ends_a_client_without_a_traceback(subcommand: str, tmp_path: Path) -> None:
     (port,) = unused_ports(1)
     try:
@@ -167,12 +167,12 @@ def test_a_protected_listener_is_not_spoken_to_in_clear(tmp_path: Path, capsys: 
 
 
 def _exit_code_of_failure(subcommand: str) -> int:
-    """Apache's tools of groups end with 0 whatever went wrong after their options were read."""
+    """Returns the exit code of a failed command. Apache Kafka's group tools exit with 0 on any failure after option parsing."""
     return 0 if subcommand in ("consumer-groups", "share-groups") else 1
 
 
 def _question(subcommand: str, address: str, directory: Path) -> list[str]:
-    """The arguments of a question with short time-outs."""
+    """Returns the arguments of a simple command with short timeouts."""
     settings = directory / "client.properties"
     settings.write_text("default.api.timeout.ms=300\nrequest.timeout.ms=300\ndelivery.timeout.ms=700\nmax.block.ms=700\n")
     offsets = directory / "offsets.json"

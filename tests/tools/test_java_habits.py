@@ -1,4 +1,4 @@
-"""Java's order of hash maps and its text of numbers, as the transcripts of Apache's tools show them."""
+"""Tests Java's HashMap order and number formatting against transcripts of Apache Kafka's tools."""
 
 from __future__ import annotations
 
@@ -10,7 +10,6 @@ from raftkafka.tools.java_order import in_hash_map_order, partition_hash, string
 
 
 def test_groups_come_in_the_order_of_a_transcript() -> None:
-    """As a transcript of Apache's tool has it."""
     shown = [
         "console-consumer-12784",
         "console-consumer-16405",
@@ -24,7 +23,6 @@ def test_groups_come_in_the_order_of_a_transcript() -> None:
 
 
 def test_partitions_come_in_the_order_of_a_transcript() -> None:
-    """As a transcript of Apache's tool has it."""
     partitions = [TopicPartition("hello.kafka", number) for number in range(10)]
     assert [each.partition for each in in_hash_map_order(partitions, partition_hash)] == [7, 6, 5, 4, 9, 8, 3, 2, 1, 0]
 

@@ -1,4 +1,4 @@
-"""Lines as records: keys, headers, null markers, and the errors of Kafka's LineMessageReader."""
+"""Tests the line parser: keys, headers, null markers, and the error messages of Kafka's LineMessageReader."""
 
 from __future__ import annotations
 

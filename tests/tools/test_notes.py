@@ -1,7 +1,6 @@
-"""docs/notes.md, run from top to bottom on a fresh node: with our tools, and with Apache's.
+"""Runs every command of the command walkthrough in the docs on a new node, once with our tools and once with Apache Kafka's.
 
-`python -m tests.tools.test_notes` prints the page with what Apache's tools print, marked, where the page says something else: for whoever
-writes it.
+To update the page, run `python -m tests.tools.test_notes`. It prints the page and marks where the output of Apache Kafka's tools differs.
 """
 
 from __future__ import annotations
@@ -34,14 +33,14 @@ PAGE = Path(__file__).parents[2] / "docs" / "notes.md"
 CLIENT_PORT, CONTROLLER_PORT = ":9092", ":19092"
 TIMEOUT_S = 60
 NODE_TOOLS = ("kafka-storage", "kafka-server-start")
-"""These prepare and run the node that all others are tried on: Apache's would run another."""
+"""The tools that format and start the node. These are always ours, because Apache Kafka's would start an Apache Kafka node."""
 OUR_TOOL = (sys.executable, "-m", "raftkafka.cli.main")
 FILE_OPTION = re.compile(r"-file$|^--files$")
 
 
 @attrs.define(eq=False, kw_only=True)
 class Terminal:
-    """A directory with the page's files, its node, and the tools of one of the two."""
+    """A working directory with the page's files and its node. It runs either our tools or Apache Kafka's."""
 
     directory: Path
     apaches: bool
@@ -60,7 +59,7 @@ class Terminal:
         (self.directory / file.name).write_text(text)
 
     def run(self, command: NotedCommand) -> list[str]:
-        """Runs a command, interrupted where the page says so; the lines that it prints, with the names of the page."""
+        """Runs a command and returns its output lines, with addresses and paths written as on the page."""
         arguments = self._arguments(command)
         if command.tool == "kafka-server-start":
             return self._start_node(arguments)
@@ -73,7 +72,7 @@ class Terminal:
             done = run_ours(command.tool, *arguments, stdin=command.stdin)
             stdout, stderr = done.stdout, done.stderr
         assert "Traceback" not in stderr, stderr
-        # The producer's prompts, where it prints them, are on the page in front of what is typed.
+        # The page shows the producer's prompts as part of the input, so remove them from the output.
         lines = [line.lstrip(">") for line in stdout.splitlines()] if command.tool == "kafka-console-producer" else stdout.splitlines()
         return [self._as_on_page(line) for line in (*(each for each in lines if each or not command.typed), *significant_lines(stderr))]
 
@@ -107,7 +106,7 @@ class Terminal:
         return log.read_text().splitlines()
 
     def _run_and_interrupt(self, command: NotedCommand, arguments: list[str]) -> tuple[str, str]:
-        """Waits for what the page shows above ^C, or for the group to be joined where that is nothing, and interrupts."""
+        """Waits for the output above ^C and for the consumer to join its group, if it has one. Then it sends SIGINT."""
         if self.apaches:
             process = apache_kafka.start_tool(command.tool, *arguments)
         else:
@@ -175,7 +174,7 @@ def test_every_command_of_the_page_prints_what_the_page_says(at_terminal: Termin
 
 
 def page_with_outputs(directory: Path) -> str:
-    """The page, with what Apache's tools print below each command of which it says something else."""
+    """Returns the page with the output of Apache Kafka's tools added below each command whose output differs."""
     opened = terminal(directory, apaches=True)
     added: dict[int, list[str]] = {}
     try:

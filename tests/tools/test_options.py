@@ -1,4 +1,4 @@
-"""The command lines of the tools, read as joptsimple and argparse4j read them."""
+"""Tests that the option parsers behave like joptsimple and argparse4j."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The perf tools beside Apache's: the same lines, but for the numbers that were measured."""
+"""Compares the perf tools with Apache Kafka's. The output is the same except for the measured numbers."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ RECORDS = 2000
 
 @pytest.fixture(scope="module")
 def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[RealCluster]:
-    """One of our brokers."""
+    """A single raftkafka broker."""
     started = RealCluster(tmp_path_factory.mktemp("perf"), node_count=1)
     try:
         started.up()
@@ -43,7 +43,7 @@ def load(records: int = RECORDS, *, throughput: int = -1) -> tuple[str, ...]:
 
 
 def without_numbers(text: str) -> str:
-    """The text without its numbers; times and names of topics are made equal too."""
+    """Replaces numbers, timestamps and topic suffixes with placeholders."""
     text = re.sub(r"\d{4}-\d\d-\d\d \d\d:\d\d:\d\d:\d{3}", "TIME", text)
     text = re.sub(r"-[0-9a-f]{8}\b", "-ID", text)
     return re.sub(r"\d+\.\d+(E-?\d+)?|\d+", lambda found: "N" + "." * ("." in found[0]), text)
@@ -171,14 +171,14 @@ def test_the_lines_of_latencies_are_apaches(cluster: RealCluster, fresh_name: Ca
 def test_wrong_usage_is_refused_alike(cluster: RealCluster, tool: str, arguments: tuple[str, ...]) -> None:
     ours, apaches = both(cluster, tool, *arguments)
     assert (ours.exit_code, ours.stdout) == (apaches.exit_code, apaches.stdout), (ours, apaches)
-    # argparse4j breaks its sentences at the terminal's width.
+    # argparse4j wraps its messages at the terminal width.
     ours_words, apaches_words = (" ".join(each.stderr.split()).replace("-- ", "--") for each in (ours, apaches))
     sentence = ours_words.partition(" Try kafka-")[0].removeprefix("kafka-producer-perf-test: error: ")
     assert sentence in apaches_words
 
 
 def steady_once(text: str) -> str:
-    """Progress lines come by the clock, and the steady state may begin before or after one."""
+    """Removes the progress lines, whose number and position depend on timing."""
     return "\n".join(line for line in text.splitlines() if "max latency." not in line)
 
 

@@ -1,4 +1,4 @@
-"""The numbers of the perf tools: percentiles, sampling, dates, payloads."""
+"""Tests the parts of the perf tools that need no cluster: percentiles, sampling, dates and payloads."""
 
 from __future__ import annotations
 

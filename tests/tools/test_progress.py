@@ -1,4 +1,4 @@
-"""Progress is for eyes: a bar on a terminal, and nothing where output is piped."""
+"""Tests that the progress bar appears on a terminal and not in a pipe."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What kafka-reassign-partitions works out without a cluster: plans as JSON, moves for throttles, how far a move of a directory is."""
+"""Tests the parts of kafka-reassign-partitions that need no cluster: JSON plans, throttled moves, and log directory moves."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ def plan_of(*partitions: dict[str, object], **fields: object) -> str:
 
 
 def test_a_plan_is_read_back_from_its_json() -> None:
-    """As a transcript of Apache's tool has it."""
+    """The expected JSON comes from a transcript of Apache Kafka's tool."""
     text = plan_as_json({SECOND: (2, 3), FIRST: (1, 2)}, {Replica(2, "foo", 0): "/data"})
     assert text == (
         '{"version":1,"partitions":[{"topic":"foo","partition":0,"replicas":[1,2],"log_dirs":["any","/data"]},'
@@ -106,7 +106,7 @@ def test_why_a_file_cannot_be_read_is_told_below_the_sentence_of_apaches_tool(tm
 
 
 def test_moves_go_from_those_that_have_the_partition_to_those_that_do_not() -> None:
-    """A move under way counts from where it began, also when it is changed."""
+    """A reassignment in progress keeps its original sources, even when its target changes."""
     moving = {
         SECOND: Moving(replicas=(2, 1, 3), adding=(2,), removing=(3,)),
         TopicPartition("bar", 0): Moving(replicas=(1, 2), adding=(2,), removing=()),
@@ -138,7 +138,7 @@ def test_a_move_between_directories_is_told_in_a_sentence(place: Place, is_done:
 
 @pytest.mark.slow
 def test_a_plan_for_a_large_cluster_is_checked_entry_by_entry() -> None:
-    """Were each entry compared with all before it, this would take minutes."""
+    """A quadratic duplicate check would take minutes here."""
     plan = parse_plan(plan_of(*({"topic": "foo", "partition": number, "replicas": [1]} for number in range(50_000))))
     assert len(check_executable(plan)) == 50_000
 

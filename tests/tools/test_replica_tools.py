@@ -1,6 +1,6 @@
-"""kafka-reassign-partitions, kafka-leader-election, kafka-log-dirs and kafka-metadata-quorum, ours beside Apache's, on one cluster of ours.
+"""Compares kafka-reassign-partitions, kafka-leader-election, kafka-log-dirs and kafka-metadata-quorum with Apache Kafka's tools.
 
-Sources: transcripts of Apache's tools on Apache Kafka 4.3.1.
+Sources: transcripts of the tools of Apache Kafka 4.3.1.
 """
 
 from __future__ import annotations
@@ -30,7 +30,7 @@ _JAVA_TRACE = re.compile(r"^(\tat |\t\.\.\. |Caused by: |java\.|org\.apache\.|co
 
 
 def without_trace(text: str) -> str:
-    """kafka-reassign-partitions prints stack traces to stdout."""
+    """Removes the stack traces that Apache Kafka's kafka-reassign-partitions prints to stdout."""
     shown = _JAVA_TRACE.sub("", text)
     return shown.rstrip("\n") if "Error: " in shown else shown
 
@@ -48,7 +48,7 @@ def our_cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[TwoDirecto
 
 @pytest.fixture(scope="module")
 def replicas(our_cluster: TwoDirectories) -> TwoDirectories:
-    """The cluster with a topic of some bytes, and two of equal names' length with so many that a throttled move takes its time."""
+    """The cluster with one small topic, and two topics with names of equal length that are large enough for a slow throttled move."""
     for topic, assignment in (("still", "1:2,2:3,3:1"), *((name, "1:2,2:3") for name in NAMES)):
         made = run_here(
             "kafka-topics", "--bootstrap-server", our_cluster.bootstrap, "--create", "--topic", topic, "--replica-assignment", assignment
@@ -64,12 +64,12 @@ def replicas(our_cluster: TwoDirectories) -> TwoDirectories:
 
 
 def without_directories(text: str) -> str:
-    """The replicas of two topics may lie in different directories."""
+    """Replaces log directory paths, because the replicas of two topics may be in different directories."""
     return re.sub(r"/[^ \",.]*/node\d/data(-2)?", "DIR", text)
 
 
 def same(text: str) -> str:
-    """What differs between what is done to one topic and to the other."""
+    """Removes the expected differences between the outputs for the two topics."""
     return without_directories(replacing(*NAMES)(text))
 
 
@@ -81,7 +81,7 @@ def plan_file(directory: Path, topic: str, targets: Mapping[int, Sequence[int]],
 
 
 class Pair:
-    """One plan for each tool, each for a topic of its own; what they print is compared at every step."""
+    """One plan per tool, each for its own topic. `step` runs both tools and compares their output."""
 
     def __init__(self, cluster: RealCluster, directory: Path, targets: Mapping[int, Sequence[int]]) -> None:
         self.cluster = cluster
@@ -95,7 +95,7 @@ class Pair:
         return ours
 
     def one(self, index: int, arguments: str) -> str:
-        """The step of one tool alone, for what only one may do at a time."""
+        """Runs only one tool, for steps that the two tools cannot run at the same time."""
         full = ("--bootstrap-server", self.cluster.bootstrap, "--reassignment-json-file", self.files[index], *arguments.split())
         results = run_here(REASSIGN, *full) if index == 0 else run_tool(REASSIGN, *full)
         assert significant_lines(results.stderr) == [], results
@@ -146,7 +146,7 @@ def test_a_throttled_move_is_listed_changed_and_cancelled_the_same(replicas: Two
 
 
 def _settings(cluster: RealCluster, topic: str) -> str:
-    """What throttles there are on a topic and on the brokers."""
+    """Returns the dynamic configs of a topic and of the brokers, which include the throttles."""
     shown = [
         run_here("kafka-configs", "--bootstrap-server", cluster.bootstrap, "--describe", *entity).stdout
         for entity in (("--topic", topic), ("--entity-type", "brokers"))
@@ -159,7 +159,7 @@ def _is_at_home(part: Mapping[str, object], topic: str) -> bool:
 
 
 def test_moves_between_directories_are_started_and_finished_the_same(replicas: TwoDirectories, tmp_path: Path) -> None:
-    """On broker 2, which has partition 0 of both topics in one of its two directories."""
+    """The moves happen on broker 2, which has partition 0 of both topics."""
     first, second = (str(path) for path in (replicas.node(2).data_dir, replicas.second(2)))
 
     def directory_of(topic: str) -> str:
@@ -183,7 +183,7 @@ def test_moves_between_directories_are_started_and_finished_the_same(replicas: T
 
 
 def test_proposals_begin_with_what_is(replicas: TwoDirectories, tmp_path: Path) -> None:
-    """The proposal is drawn by lot, so only its shape is compared."""
+    """The proposal is random, so the test compares only its structure."""
     path = tmp_path / "topics.json"
     path.write_text(json.dumps({"topics": [{"topic": "still"}], "version": 1}))
     for arguments in ("--broker-list 1,2,3 --generate", "--broker-list 1,2,3 --generate --disable-rack-aware"):
@@ -218,7 +218,7 @@ def test_plans_that_cannot_be_carried_out_are_refused_the_same(replicas: TwoDire
 
 
 def test_throttles_of_a_broker_that_is_not_alive_are_told_of_at_once(replicas: TwoDirectories, tmp_path: Path) -> None:
-    """Apache's tool waits for it for a minute."""
+    """Apache Kafka's tool waits a minute for the broker."""
     path = plan_file(tmp_path, "still", {0: [9]})
     said = run_here(REASSIGN, "--bootstrap-server", replicas.bootstrap, "--reassignment-json-file", path, "--verify")
     assert said.exit_code == 1
@@ -279,7 +279,6 @@ def test_elections_end_the_same(replicas: TwoDirectories, tmp_path: Path) -> Non
 
 
 def test_a_leader_is_sent_home(replicas: TwoDirectories) -> None:
-    """After a move the first replica leads again when it is asked for."""
     for run, topic in ((run_here, "home-1"), (run_tool, "home-2")):
         address = ("--bootstrap-server", replicas.bootstrap)
         run_here("kafka-topics", *address, "--create", "--topic", topic, "--replica-assignment", "1:2")
@@ -311,7 +310,7 @@ def test_log_directories_are_shown_the_same(replicas: TwoDirectories, arguments:
 
 
 def changing(text: str) -> str:
-    """What changes from one moment to the next: offsets, lags and times."""
+    """Replaces the values that change over time: offsets, lags and timestamps."""
     text = re.sub(r"(HighWatermark|MaxFollowerLag|MaxFollowerLagTimeMs):\s+-?\d+", r"\1: N", text)
     text = re.sub(r"\b\d{13}\b *", "TIME", re.sub(r"-?\d+ ms ago *", "AGO", text))
     return re.sub(r"^(\d+ *\t\S+\t)\d+ *\t-?\d+ *\t", r"\1N\tN\t", text, flags=re.MULTILINE)

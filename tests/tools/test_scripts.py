@@ -1,4 +1,4 @@
-"""The scripts in `bin/`, and a node's life by them: format, start in the background, ask, stop."""
+"""Tests the scripts in `bin/`, and uses them to format, start, query and stop a node."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ PROGRAM = Path(sys.executable).parent / "raftkafka"
 
 @pytest.fixture(scope="module")
 def scripts(tmp_path_factory: pytest.TempPathFactory) -> Path:
-    """A folder of scripts as the set-up writes it."""
+    """A directory of scripts like the one that `make setup` writes."""
     directory = tmp_path_factory.mktemp("set-up") / "bin"
     write_scripts(directory, PROGRAM)
     return directory
@@ -51,7 +51,7 @@ def test_only_what_we_wrote_is_removed(tmp_path: Path) -> None:
 
 @pytest.mark.slow
 def test_a_script_runs_from_anywhere_and_by_a_link(scripts: Path, tmp_path: Path) -> None:
-    """Names in the working directory that shadow a module are of no consequence."""
+    """A file in the working directory must not shadow a module."""
     (tmp_path / "trio.py").write_text("raise ImportError")
     link = tmp_path / "topics"
     link.symlink_to(scripts / "kafka-topics.sh")
@@ -82,7 +82,7 @@ def test_a_checkout_may_be_moved(tmp_path: Path) -> None:
 
 
 def test_a_tool_starts_fast(scripts: Path) -> None:
-    """Most of the time is the interpreter's: a tool imports nothing that it does not need."""
+    """A tool imports only what it needs, so most of its startup time is the interpreter's."""
     code = (
         "import sys; from raftkafka.cli.main import main\ntry: main(['kafka-topics', '--version'])\nexcept SystemExit: print(*sys.modules)"
     )
@@ -145,7 +145,7 @@ def test_the_life_of_a_node(scripts: Path, tmp_path: Path) -> None:
 
 
 def test_only_processes_that_run_a_node_are_stopped() -> None:
-    """A process that only has a node's name among its arguments is none."""
+    """A process that merely has a node's command among its arguments is not a node."""
     from raftkafka.tools.server_stop import running_nodes
 
     bystander = subprocess.Popen([sys.executable, "-c", "import time; time.sleep(20)", "kafka.Kafka", "raftkafka", "broker", "x"])

@@ -1,6 +1,6 @@
-"""kafka-share-groups, the console consumer and the bench of share groups, ours beside Apache's, on one cluster of ours.
+"""Compares kafka-share-groups, the console share consumer and its perf test with Apache Kafka's tools on one raftkafka cluster.
 
-Sources: transcripts of Apache's tools on Apache Kafka 4.3.1.
+Sources: transcripts of the tools of Apache Kafka 4.3.1.
 """
 
 from __future__ import annotations
@@ -28,14 +28,14 @@ DESCRIPTIONS = ["", "--offsets", "--verbose", "--members", "--members --verbose"
 
 
 def from_the_start(cluster: HasBootstrap, *groups: str) -> None:
-    """Lets the groups begin at the first record, which is not what a share group does by itself."""
+    """Makes the groups start at the earliest offset. By default a share group starts at the latest."""
     for group in groups:
         given = ("--alter", "--entity-type", "groups", "--entity-name", group, "--add-config", "share.auto.offset.reset=earliest")
         assert run_here("kafka-configs", "--bootstrap-server", cluster.bootstrap, *given).exit_code == 0
 
 
 def read(cluster: HasBootstrap, group: str, stop: threading.Event) -> None:
-    """One member that reads the first topic until it is told to stop; poll acknowledges what the poll before it gave."""
+    """Consumes the first topic until `stop` is set. Each poll acknowledges the records of the previous poll."""
     consumer = ShareConsumer({"bootstrap.servers": cluster.bootstrap, "group.id": group, "client.id": "reader"})
     consumer.subscribe(["alpha"])
     while not stop.is_set():
@@ -44,7 +44,7 @@ def read(cluster: HasBootstrap, group: str, stop: threading.Event) -> None:
 
 
 def wait_until_all_is_read(cluster: HasBootstrap, group: str) -> None:
-    """Until the group has accepted everything, so that nothing changes between two tools."""
+    """Waits until the group has accepted all records, so that the state cannot change between the two tools."""
 
     def settled() -> bool:
         shown = run_here(TOOL, "--bootstrap-server", cluster.bootstrap, "--describe", "--group", group)
@@ -56,7 +56,7 @@ def wait_until_all_is_read(cluster: HasBootstrap, group: str) -> None:
 
 @pytest.fixture(scope="module")
 def groups(our_cluster: RealCluster) -> Iterator[RealCluster]:
-    """The cluster with a group that has a member and one that has none any more."""
+    """The cluster with one group that has a member, and one empty group."""
     for topic, partitions in TOPICS.items():
         made = ("--create", "--topic", topic, "--partitions", str(partitions))
         assert run_here("kafka-topics", "--bootstrap-server", our_cluster.bootstrap, *made).exit_code == 0
@@ -124,7 +124,7 @@ def test_kafka_groups_shows_them_the_same(groups: RealCluster, arguments: str) -
 
 
 def test_what_is_executed_is_the_same(groups: RealCluster) -> None:
-    """Two groups of one length, one for each tool, through all that changes a group."""
+    """Each tool applies every modifying command to its own group. The group names have the same length."""
     names = ("life-1", "life-2")
     for arguments in (
         "--reset-offsets --group NAME --topic alpha --to-latest --execute",
@@ -163,7 +163,7 @@ def test_what_is_executed_is_the_same(groups: RealCluster) -> None:
     ],
 )
 def test_wrong_usage_is_refused_in_the_same_words(groups: RealCluster, arguments: str) -> None:
-    """Java names the options of a set in an order that changes from start to start, so the words are compared sorted."""
+    """Java lists options in a different order on each run, so the test compares sorted words."""
     ours, apaches = both_here(groups, TOOL, *shlex.split(arguments))
     assert_same(ours, apaches, normalise=lambda text: " ".join(sorted(re.sub(r"[,.]", " ", text).split())))
     assert ours.exit_code == 1
@@ -181,7 +181,7 @@ def test_wrong_usage_is_refused_in_the_same_words(groups: RealCluster, arguments
     ],
 )
 def test_the_console_shows_records_the_same(groups: RealCluster, options: str) -> None:
-    """Each tool has a group of its own, which begins at the first record."""
+    """Each tool uses its own group, which starts at the earliest offset."""
     number = zlib.crc32(options.encode())
     names = (f"console-1-{number}", f"console-2-{number}")
     from_the_start(groups, *names)
@@ -193,7 +193,7 @@ def test_the_console_shows_records_the_same(groups: RealCluster, options: str) -
 
 
 def test_the_share_states_of_a_log_are_read_the_same(groups: RealCluster) -> None:
-    """Apache's tool reads what our coordinators have written."""
+    """Apache Kafka's tool can decode the records that our share coordinators write."""
     directories = [groups.node(node_id).data_dir for node_id in groups.node_ids]
     logs = ",".join(str(path) for each in directories for path in sorted(each.glob("__share_group_state-*/*.log")))
     ours, apaches = both_here(groups, "kafka-dump-log", "--share-group-state-decoder", "--files", logs)
@@ -202,7 +202,7 @@ def test_the_share_states_of_a_log_are_read_the_same(groups: RealCluster) -> Non
 
 
 def test_the_bench_tells_what_it_has_consumed(groups: RealCluster) -> None:
-    """In the columns of Apache's, where every number but the count of records is of its own run."""
+    """The columns match Apache Kafka's. Only the record count is checked, because the other numbers vary between runs."""
     names = ("bench-1", "bench-2")
     from_the_start(groups, *names)
     options = ("--topic", "alpha", "--num-records", str(RECORDS), "--timeout", "15000")

@@ -1,4 +1,4 @@
-"""kafka-storage, ours beside Apache's, on directories in a temporary folder; and directories that one has formatted shown by the other."""
+"""Compares kafka-storage with Apache Kafka's tool, and checks that each accepts the directories that the other has formatted."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ CLUSTER_ID = "MkU3OEVBNTcwNTJENDM2Qg"
 
 
 def properties(directory: Path, *, directories: int = 2, node_id: int = 5) -> str:
-    """A properties file for one combined node."""
+    """Writes a properties file for a node that is both broker and controller."""
     names = ",".join(str(directory / f"data{number}") for number in range(directories))
     directory.mkdir(exist_ok=True)
     path = directory / "server.properties"
@@ -105,7 +105,7 @@ ONE, TWO = "3Db5QLSqSZieL3rJBUUegA", "JEXY6aqzQY-32P5TStzaFg"
 )
 @pytest.mark.parametrize("kind", ["dynamic", "static", "broker"])
 def test_first_voters_are_formatted_as_by_apache(tmp_path: Path, kind: str, options: str) -> None:
-    """Apache's prints its bootstrap records first, and the directories in an order of its own."""
+    """Apache Kafka's tool prints its bootstrap records first, and lists the directories in a different order."""
     done = {}
     for name, run in (("ours", run_ours), ("apaches", run_tool)):
         path = properties(tmp_path / name)
@@ -119,7 +119,7 @@ def test_first_voters_are_formatted_as_by_apache(tmp_path: Path, kind: str, opti
         printed = (result.stdout + result.stderr).replace(str(tmp_path / name), "D").splitlines()
         done[name] = (result.exit_code, sorted(line for line in printed if line and not line.startswith("Bootstrap metadata:")))
         if result.exit_code == 0:
-            # What the one has formatted the other shows alike: also the directory id that --initial-controllers gave it.
+            # Both tools describe the formatted directories alike, including the directory id from --initial-controllers.
             assert_same(run_ours(TOOL, "info", "-c", path), run_tool(TOOL, "info", "-c", path), stderr="all")
             assert (ONE in (tmp_path / name / "data0" / "meta.properties").read_text()) == (ONE in options)
     assert done["ours"] == done["apaches"]

@@ -1,4 +1,4 @@
-r"""Patterns of topics in librdkafka's dialect: what Java's say in another way is translated, what POSIX cannot say is refused."""
+"""Tests the translation of Java topic patterns to librdkafka's POSIX syntax, and the rejection of untranslatable ones."""
 
 from __future__ import annotations
 

@@ -1,6 +1,6 @@
-"""kafka-topics, ours beside Apache's, on one cluster of ours: every option group, with what it prints and how it ends.
+"""Compares the output and exit codes of kafka-topics with Apache Kafka's tool on one raftkafka cluster.
 
-Sources: transcripts of Apache's tool on Apache Kafka 4.3.1.
+Sources: transcripts of the tool of Apache Kafka 4.3.1.
 """
 
 from __future__ import annotations
@@ -79,7 +79,7 @@ def test_what_succeeds_prints_the_same(topics: RealCluster, arguments: str) -> N
     ],
 )
 def test_many_topics_are_described_in_the_same_lines_and_order(topics: RealCluster, arguments: str) -> None:
-    """In the order of a hash table, as Apache's tool prints several topics."""
+    """Apache Kafka's tool prints several topics in hash table order."""
     assert_same(*both(topics, TOOL, *shlex.split(arguments)), stderr="all")
 
 
@@ -117,7 +117,7 @@ def test_many_topics_are_described_in_the_same_lines_and_order(topics: RealClust
 )
 def test_refusals_are_the_same_sentence(topics: RealCluster, arguments: str) -> None:
     ours, apaches = both(topics, TOOL, *shlex.split(arguments))
-    # Apache's names the class of joptsimple's error; a script reads the sentence on stdout.
+    # Apache Kafka's tool logs joptsimple's exception class to stderr. Scripts read the message on stdout.
     assert_same(ours, apaches, stderr="ignore" if "joptsimple" in apaches.stderr else "first")
     assert ours.exit_code == 1
     assert "Error while executing topic command : " in ours.stdout
@@ -151,7 +151,7 @@ def test_usage_errors_are_the_same_sentence(topics: RealCluster, arguments: str)
 
 
 def test_settings_are_not_altered_here(topics: RealCluster) -> None:
-    """Java names the two options of the combination in any order."""
+    """Java lists the two options in either order."""
     ours, apaches = both(topics, TOOL, "--alter", "--topic", "x", "--config", "a=b", "--partitions", "3")
     assert_same(ours, apaches, normalise=lambda text: text.replace("[[config], [bootstrap-server]]", "[[bootstrap-server], [config]]"))
 
@@ -162,7 +162,7 @@ def test_the_bootstrap_server_must_be_named(topics: RealCluster) -> None:
 
 
 def test_a_topic_created_altered_and_deleted_by_either_tool_is_the_same(topics: RealCluster) -> None:
-    """Two topics with names of equal length live the same life, each by the hands of one tool."""
+    """Each tool applies the same commands to its own topic. The topic names have the same length."""
     from tests.java.tool_server import run_tool
 
     same = replacing("life.of.ours", "life.of.java")
@@ -181,7 +181,6 @@ def test_a_topic_created_altered_and_deleted_by_either_tool_is_the_same(topics: 
 
 
 def test_the_lines_of_the_transcripts(topics: RealCluster) -> None:
-    """The lines that Apache's tool prints, word for word."""
     created = ours_only(topics, TOOL, "--create", "--topic", "hello.kafka")
     assert created.stdout == f"{WARNING}\nCreated topic hello.kafka.\n"
     altered = ours_only(topics, TOOL, "--alter", "--topic", "hello.kafka", "--partitions", "10")
@@ -198,7 +197,7 @@ def test_the_lines_of_the_transcripts(topics: RealCluster) -> None:
 
 
 def test_a_partition_without_its_brokers_is_reported(topics: RealCluster, own_cluster: object, tmp_path: Path) -> None:
-    """Reports of a cluster that has lost a node, compared with Apache's."""
+    """Compares the filters of --describe with Apache Kafka's tool on a cluster that has lost a node."""
     from collections.abc import Callable
     from typing import cast
 

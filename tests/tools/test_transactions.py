@@ -1,6 +1,6 @@
-"""kafka-transactions, ours beside Apache's, on a broker of Apache Kafka and on three of ours.
+"""Compares kafka-transactions with Apache Kafka's tool, on an Apache Kafka broker and on three raftkafka brokers.
 
-Sources: transcripts of Apache's tool on Apache Kafka 4.3.1; KIP-664.
+Sources: transcripts of the tool of Apache Kafka 4.3.1; KIP-664.
 """
 
 from __future__ import annotations
@@ -25,7 +25,7 @@ TOPIC = "in.transactions"
 
 @pytest.fixture(scope="module", params=["apache_cluster", "our_cluster"])
 def cluster(request: pytest.FixtureRequest) -> Iterator[HasBootstrap]:
-    """With a transaction that is done, one that is open, and one that hangs in partition 0."""
+    """A cluster with a committed transaction, an open one, and a hanging one in partition 0."""
     cluster: HasBootstrap = request.getfixturevalue(request.param)
     made = ours_only(cluster, "kafka-topics", "--create", "--topic", TOPIC, "--partitions", "2")
     assert made.exit_code == 0, made
@@ -48,7 +48,7 @@ def set_verification(cluster: HasBootstrap, value: str) -> None:
 
 
 def without_durations(text: str) -> str:
-    """The milliseconds that the open transaction has lasted are other ones at each look."""
+    """Replaces the duration of the open transaction, which changes between calls."""
     return re.sub(r"(\t\d{13} *\t)\d+ *\t", r"\1N\t", text)
 
 
@@ -85,7 +85,7 @@ def test_a_question_has_the_same_answer(cluster: HasBootstrap, arguments: str) -
 
 
 def test_a_transaction_that_hangs_is_found_and_aborted_so_that_consumers_go_on(cluster: HasBootstrap) -> None:
-    """The open transaction, which its coordinator will end, is not among those that hang."""
+    """The open transaction is not reported as hanging, because its coordinator will complete it."""
     search = ("find-hanging", "--topic", TOPIC, "--max-transaction-timeout", "0")
     [_, hanging] = ours_only(cluster, TOOL, *search).stdout.splitlines()
     _, partition, _, _, _, start_offset, _, _ = (cell.strip() for cell in hanging.rstrip("\t").split("\t"))
@@ -98,7 +98,7 @@ def test_a_transaction_that_hangs_is_found_and_aborted_so_that_consumers_go_on(c
 
 
 def last_stable_offset(cluster: HasBootstrap) -> int:
-    """Where a consumer of committed records has to wait in partition 0."""
+    """Returns the last stable offset of partition 0."""
     consumer = Consumer({"bootstrap.servers": cluster.bootstrap, "group.id": "none", "isolation.level": "read_committed"})
     try:
         _, end = consumer.get_watermark_offsets(TopicPartition(TOPIC, 0), timeout=10)
@@ -118,7 +118,7 @@ def test_a_producer_is_fenced_when_its_transaction_is_terminated(cluster: HasBoo
 
 
 def test_a_consumer_of_committed_records_sees_what_apaches_sees(cluster: HasBootstrap) -> None:
-    """Partition 1 holds a record of the open transaction only."""
+    """Partition 1 contains only a record of the open transaction."""
     read = ("--topic", TOPIC, "--partition", "1", "--offset", "earliest", "--timeout-ms", "1500")
     ours, apaches = both(cluster, "kafka-console-consumer", *read, "--isolation-level", "read_committed")
     assert_same(ours, apaches)
@@ -138,7 +138,7 @@ def test_the_perf_test_commits_what_it_sends(cluster: HasBootstrap) -> None:
 
 
 def test_what_does_not_exist_is_told_at_once(cluster: HasBootstrap) -> None:
-    """Apache's tool waits for a minute."""
+    """Apache Kafka's tool waits for a minute in these cases."""
     for arguments, reason in (
         (f"describe-producers --topic {TOPIC} --partition 9", f"{TOPIC}-9 does not exist"),
         (f"describe-producers --topic {TOPIC} --partition 0 --broker-id 9", "there is no live broker 9"),

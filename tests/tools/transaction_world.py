@@ -1,4 +1,4 @@
-"""Transactions in every state that kafka-transactions tells of, on any cluster: finished, open, and one that no coordinator knows."""
+"""Creates committed, open and hanging transactions on any cluster, for the tests of kafka-transactions."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ OPEN_ID, DONE_ID = "open-one", "done-one"
 
 
 def transactional_producer(bootstrap: str, transactional_id: str) -> Producer:
-    """A producer that has its id."""
+    """Returns a producer whose transactions are initialized."""
     producer = Producer({"bootstrap.servers": bootstrap, "transactional.id": transactional_id, "log_level": 0})
     producer.init_transactions(30)
     return producer
@@ -34,7 +34,7 @@ def begin(producer: Producer, topic: str, partitions: int) -> None:
 
 
 async def new_producer_id(cluster: ClusterClient) -> int:
-    """An id that no transactional id has; a broker that has just started has none at hand yet."""
+    """Returns a producer id without a transactional id. It retries, because a broker that has just started has no ids yet."""
     with trio.fail_after(20):
         while True:
             answer = await cluster.ask(InitProducerIdRequest(transactional_id=None, transaction_timeout_ms=-1))
@@ -44,9 +44,9 @@ async def new_producer_id(cluster: ClusterClient) -> int:
 
 
 def leave_hanging(bootstrap: str, topic: str) -> int:
-    """Writes to partition 0 as if in a transaction, of which no coordinator hears; the id of the producer.
+    """Writes a transactional batch to partition 0 without informing a coordinator, and returns the producer id.
 
-    The brokers accept it only while `transaction.partition.verification.enable` is false, as those before Kafka 3.6 always did.
+    Brokers accept the batch only while `transaction.partition.verification.enable` is false, which was the behaviour before Kafka 3.6.
     """
 
     async def write() -> int:
@@ -68,7 +68,7 @@ def leave_hanging(bootstrap: str, topic: str) -> int:
             )
             code = ErrorCode.NOT_ENOUGH_REPLICAS
             with trio.fail_after(20):
-                while code == ErrorCode.NOT_ENOUGH_REPLICAS:  # on a busy machine one may be late
+                while code == ErrorCode.NOT_ENOUGH_REPLICAS:  # On a busy host a follower may join the ISR late.
                     response = await cluster.ask(request, leader_id, max_version=LAST_PRODUCE_BEFORE_TV2)
                     code = response.responses[0].partition_responses[0].error_code
             assert code == ErrorCode.NONE, f"{TopicPartition(topic, 0)} refuses the batch: {code}"

@@ -1,7 +1,9 @@
-"""kafka-transactions: which transactions there are, who is writing to a partition, and ending one that hangs.
+"""kafka-transactions: lists and describes transactions and active producers, and finds and aborts hanging transactions.
 
-Differences: `force-terminate --transactional-id` is another name of `forceTerminateTransaction --transactionalId`. What does not exist (a
-broker, a partition, an empty id) is told at once, where Apache's tool waits for a minute.
+`queries.py` sends the requests that the commands share. `describing.py`, `hanging.py` and `aborting.py` implement the commands.
+
+Differences from Apache Kafka's tool: `force-terminate --transactional-id` is an alias of `forceTerminateTransaction --transactionalId`. An
+unknown broker or partition, or an empty id, fails immediately instead of after a minute.
 
 Sources: the output of Apache Kafka 4.3.1's kafka-transactions; KIP-664, KIP-994 (filters), KIP-939 (forceTerminateTransaction).
 """
@@ -35,7 +37,7 @@ def main(arguments: Sequence[str]) -> int:
 
 
 def _work(given: argparse.Namespace) -> Callable[[ClusterClient], Awaitable[None]]:
-    """What the command does; refuses what cannot be meant before a broker is asked."""
+    """Returns the action for the command. Invalid options are rejected before the tool connects."""
     match given.command:
         case "list":
             return lambda cluster: list_transactions(

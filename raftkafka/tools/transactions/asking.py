@@ -1,4 +1,4 @@
-"""What a cluster knows of its transactions, asked of the coordinators and of the replicas."""
+"""Queries transaction coordinators for transactions, and replicas for producer state."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ _LOADING = frozenset({ErrorCode.COORDINATOR_LOAD_IN_PROGRESS, ErrorCode.COORDINA
 
 @contextlib.contextmanager
 def failing(what: str) -> Iterator[None]:
-    """Lets an error from outside end the tool as Apache's: what was tried, and the reason."""
+    """Converts a request failure to a `ToolError` in Apache Kafka's format: the attempted operation, then the reason."""
     try:
         yield
     except (JavaError, PeerError, RequestFailed) as error:
@@ -37,7 +37,7 @@ def failing(what: str) -> Iterator[None]:
 async def listed(
     cluster: ClusterClient, *, duration_ms: int = -1, transactional_id_pattern: str | None = None, producer_ids: Collection[int] = ()
 ) -> dict[int, list[Listing]]:
-    """The transactional ids of each coordinator that pass every filter."""
+    """Returns the transactions that match all filters, by coordinator id."""
     needed = 2 if transactional_id_pattern else 1 if duration_ms >= 0 else 0
     request = ListTransactionsRequest(
         duration_filter=duration_ms, transactional_id_pattern=transactional_id_pattern, producer_id_filters=sorted(producer_ids)
@@ -61,7 +61,7 @@ async def listed(
 
 
 async def described(cluster: ClusterClient, transactional_id: str) -> tuple[int, TransactionState]:
-    """The coordinator of a transactional id, and the state of the id there."""
+    """Returns the coordinator id and the state of a transactional id."""
     if not transactional_id:
         raise refusal(ErrorCode.INVALID_REQUEST, "the transactional id is empty")
     response = await cluster.ask_coordinator(
@@ -80,7 +80,7 @@ async def described(cluster: ClusterClient, transactional_id: str) -> tuple[int,
 async def producers_of(
     cluster: ClusterClient, partitions: Sequence[TopicPartition], broker_id: int | None = None
 ) -> dict[TopicPartition, list[ProducerState]]:
-    """The active producers of partitions, as their leaders know them, or the replicas on one broker."""
+    """Returns the active producers of partitions, according to their leaders or to the replicas on `broker_id`."""
     if broker_id is not None:
         if all(broker.node_id != broker_id for broker in await cluster.brokers()):
             raise refusal(ErrorCode.BROKER_NOT_AVAILABLE, f"there is no live broker {broker_id}")

@@ -1,7 +1,7 @@
-"""`abort` and `forceTerminateTransaction`: ending a transaction from outside.
+"""`abort` and `forceTerminateTransaction`: end a transaction without its producer.
 
-`abort` writes an ABORT marker into one partition, past the coordinator: it is for a transaction that no coordinator knows.
-`forceTerminateTransaction` has the coordinator abort the transaction of an id, and fences its producer.
+`abort` bypasses the coordinator and writes an ABORT marker to one partition. It is meant for a transaction that no coordinator knows.
+`forceTerminateTransaction` makes the coordinator abort the transaction of a transactional id and fence its producer.
 """
 
 from __future__ import annotations
@@ -22,12 +22,12 @@ from raftkafka.tools.java_errors import refusal
 from raftkafka.tools.transactions.asking import failing, producers_of
 
 FENCE_TIMEOUT_MS = 30_000
-"""How long the ending may take, and the time-out that the id is left with, as Apache's admin client sets it."""
+"""The timeout of both commands. As in Apache Kafka's admin client, it also becomes the transaction timeout of a fenced id."""
 
 
 @attrs.frozen(kw_only=True)
 class MarkerWishes:
-    """Which transaction of a partition to abort: by its start offset, or by what its marker must say."""
+    """Identifies the transaction to abort in a partition, either by its start offset or by the producer id and the epochs."""
 
     partition: TopicPartition
     start_offset: int | None
@@ -37,7 +37,7 @@ class MarkerWishes:
 
 
 def marker_wishes(given: argparse.Namespace) -> MarkerWishes:
-    """What the options of `abort` name; refuses half of it."""
+    """Parses the options of `abort`, and rejects an incomplete set."""
     if given.start_offset is None:
         if given.producer_id is None:
             raise ToolError(
@@ -57,7 +57,7 @@ def marker_wishes(given: argparse.Namespace) -> MarkerWishes:
 
 
 async def abort(cluster: ClusterClient, wishes: MarkerWishes) -> None:
-    """Writes the marker; prints nothing when it is in."""
+    """Writes the ABORT marker, and prints nothing on success."""
     marker = await _marker(cluster, wishes)
     with failing(
         f"Failed to abort transaction AbortTransactionSpec(topicPartition={wishes.partition}, producerId={marker.producer_id},"
@@ -67,7 +67,7 @@ async def abort(cluster: ClusterClient, wishes: MarkerWishes) -> None:
 
 
 async def force_terminate(cluster: ClusterClient, transactional_id: str) -> None:
-    """Has the coordinator abort what is open under an id; whoever used it is fenced. Prints nothing when it is done."""
+    """Makes the coordinator abort the open transaction of an id and fence its producer. It prints nothing on success."""
     with failing(f"Failed to force terminate transactionalId `{transactional_id}`"):
         if not transactional_id:
             raise refusal(ErrorCode.INVALID_REQUEST, "the transactional id is empty")
@@ -87,7 +87,7 @@ async def force_terminate(cluster: ClusterClient, transactional_id: str) -> None
 
 
 async def _marker(cluster: ClusterClient, wishes: MarkerWishes) -> WritableTxnMarker:
-    """A producer that never saw a marker has the coordinator epoch -1; 0 is as old as any coordinator's can be."""
+    """Builds the marker. A producer without an earlier marker has coordinator epoch -1, which becomes 0, the lowest valid epoch."""
     producer_id, producer_epoch, coordinator_epoch = wishes.producer_id, wishes.producer_epoch, wishes.coordinator_epoch
     if wishes.start_offset is not None:
         with failing(f"Failed to validate producer state for partition {wishes.partition}"):

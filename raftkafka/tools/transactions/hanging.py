@@ -1,7 +1,7 @@
-"""`find-hanging`: open transactions that no coordinator will end, so that nobody who reads committed records gets past them.
+"""`find-hanging`: finds open transactions that no coordinator will complete, and that therefore block read_committed consumers.
 
-A transaction hangs when it has been open in a partition for longer than any may last, and no coordinator has that partition in the
-transaction of that producer.
+A transaction is hanging if it has been open in a partition for longer than the maximum transaction timeout, and no coordinator lists that
+partition in the producer's transaction.
 """
 
 from __future__ import annotations
@@ -21,14 +21,14 @@ from raftkafka.tools.transactions.asking import described, failing, listed, prod
 from raftkafka.tools.transactions.showing import print_rows
 
 DEFAULT_TIMEOUT_MIN = 15
-"""`transaction.max.timeout.ms` of a broker by default."""
+"""The broker's default `transaction.max.timeout.ms`, in minutes."""
 BATCH_PARTITIONS = 500
-"""So many partitions are asked for at a time."""
+"""The maximum number of partitions per DescribeProducers request."""
 
 
 @attrs.frozen(kw_only=True)
 class HangingSearch:
-    """Where to search: a topic or one partition of it, or all replicas of a broker."""
+    """The scope of the search: a topic, one partition, or all replicas on a broker."""
 
     topic: str | None
     partition: int | None
@@ -45,7 +45,7 @@ class OpenTransaction:
 
 
 async def find_hanging(cluster: ClusterClient, search: HangingSearch) -> None:
-    """Prints the transactions that hang."""
+    """Prints the hanging transactions."""
     partitions = await _partitions(cluster, search)
     candidates: list[OpenTransaction] = []
     for first in range(0, len(partitions), BATCH_PARTITIONS):
@@ -101,7 +101,7 @@ async def _long_open(cluster: ClusterClient, search: HangingSearch, partitions: 
 
 
 async def _hanging(cluster: ClusterClient, candidates: Sequence[OpenTransaction]) -> list[OpenTransaction]:
-    """Those that no coordinator will end."""
+    """Returns the candidates that no coordinator will complete."""
     if not candidates:
         return []
     by_producer: dict[int, list[OpenTransaction]] = {}
@@ -119,7 +119,7 @@ async def _hanging(cluster: ClusterClient, candidates: Sequence[OpenTransaction]
 
 
 async def _still_to_be_marked(cluster: ClusterClient, transactional_id: str) -> frozenset[TopicPartition]:
-    """The partitions to which the coordinator will yet write the end of the transaction."""
+    """Returns the partitions to which the coordinator will still write a transaction marker."""
     try:
         _, state = await described(cluster, transactional_id)
     except JavaError as error:

@@ -1,4 +1,4 @@
-"""The tables of `list`, `describe` and `describe-producers`."""
+"""Prints the tables of `list`, `describe` and `describe-producers`."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ async def list_transactions(cluster: ClusterClient, *, duration_ms: int, transac
 
 
 async def describe_transaction(cluster: ClusterClient, transactional_id: str) -> None:
-    """Prints what the coordinator knows of one transactional id."""
+    """Prints the coordinator's state for one transactional id."""
     with failing(f"Failed to describe transaction state of transactional-id `{transactional_id}`"):
         coordinator_id, state = await described(cluster, transactional_id)
     started_ms = state.transaction_start_time_ms
@@ -58,7 +58,7 @@ async def describe_transaction(cluster: ClusterClient, transactional_id: str) ->
 
 
 async def describe_producers(cluster: ClusterClient, topic: str, partition: int, broker_id: int | None) -> None:
-    """Prints who has written to a partition, and where the transactions that are open there begin."""
+    """Prints the active producers of a partition, and the start offsets of their open transactions."""
     asked = TopicPartition(topic, partition)
     whom = "leader" if broker_id is None else f"broker {broker_id}"
     with failing(f"Failed to describe producers for partition {asked} on {whom}"):
@@ -80,6 +80,6 @@ async def describe_producers(cluster: ClusterClient, topic: str, partition: int,
 
 
 def print_rows(header: Sequence[str], rows: Sequence[Sequence[object]]) -> None:
-    """Prints a table as this tool does: columns of one width, a tab after each."""
+    """Prints a table with aligned columns and a tab after each cell."""
     for line in aligned([header, *rows], gap="\t"):
         print(line + "\t")

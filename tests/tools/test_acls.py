@@ -49,7 +49,7 @@ WISHES = [
 
 
 @pytest.mark.parametrize("wish", WISHES)
-def test_rules_are_added_listed_and_removed_alike(access: tuple[str, ...], wish: tuple[str, ...]) -> None:
+def test_add_list_and_remove_match_apache_kafka(access: tuple[str, ...], wish: tuple[str, ...]) -> None:
     def both(*arguments: str) -> None:
         results = []
         for run in (run_ours, run_tool):
@@ -91,7 +91,7 @@ def test_rules_are_added_listed_and_removed_alike(access: tuple[str, ...], wish:
         ("--remove",),
     ],
 )
-def test_what_makes_no_sense_is_refused_alike(access: tuple[str, ...], arguments: tuple[str, ...]) -> None:
+def test_invalid_options_match_apache_kafka(access: tuple[str, ...], arguments: tuple[str, ...]) -> None:
     ours, apaches = (run("kafka-acls", *access, *arguments) for run in (run_ours, run_tool))
     assert ours.exit_code == apaches.exit_code == 1
     said = (apaches.stderr + apaches.stdout).strip().splitlines()[0]

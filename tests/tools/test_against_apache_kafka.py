@@ -80,14 +80,14 @@ def apache(apache_cluster: System) -> System:
         ("kafka-metadata-quorum", "describe --replication"),
     ],
 )
-def test_a_question_has_the_same_answer(apache: System, tool: str, arguments: Arguments) -> None:
+def test_output_matches_apache_kafka(apache: System, tool: str, arguments: Arguments) -> None:
     changing = re.compile(r"Epoch: \d+|\b\d{13}\b")
     if tool == "kafka-metadata-quorum":
         changing = re.compile(r"\b\d{2,}\b")
     assert_same(*both(apache, tool, *shlex.split(arguments)), normalise=lambda text: changing.sub("N", text))
 
 
-def test_both_partition_by_the_same_hash(apache: System) -> None:
+def test_producers_use_the_same_partitioner(apache: System) -> None:
     """Both producers map keys to the same partitions. Apache Kafka's runs as a process, because it flushes only on exit."""
     lines = "".join(f"key{number}\tvalue{number}\n" for number in range(20))
     ours_only(apache, "kafka-topics", "--create", "--topic", "hashed", "--partitions", "3")
@@ -104,7 +104,7 @@ def test_both_partition_by_the_same_hash(apache: System) -> None:
     assert counts[0] == counts[1]
 
 
-def test_what_each_tool_changes_is_the_same(apache: System, tmp_path: Path) -> None:
+def test_modifying_commands_match_apache_kafka(apache: System, tmp_path: Path) -> None:
     """Each implementation creates a topic, changes its configs, produces and deletes records, adds partitions and deletes it."""
     same = replacing("life.ours", "life.java")
 
@@ -163,11 +163,11 @@ def denied(apache: System) -> System:
         ("kafka-console-consumer", "--topic read.ours --group secrets --timeout-ms 3000"),
     ],
 )
-def test_a_denied_operation_ends_in_the_same_sentence(denied: System, tool: str, arguments: Arguments) -> None:
+def test_authorization_errors_match_apache_kafka(denied: System, tool: str, arguments: Arguments) -> None:
     assert_same(*both(denied, tool, *shlex.split(arguments)))
 
 
-def test_records_of_a_forbidden_topic_are_not_deleted(denied: System, tmp_path: Path) -> None:
+def test_delete_records_reports_authorization_failure(denied: System, tmp_path: Path) -> None:
     """Our tool reports the error. Apache Kafka's waits a minute for the leader of a topic that it may not describe."""
     path = tmp_path / "offsets.json"
     path.write_text('{"partitions": [{"topic": "secret", "partition": 0, "offset": 1}]}')
@@ -175,7 +175,7 @@ def test_records_of_a_forbidden_topic_are_not_deleted(denied: System, tmp_path: 
     assert "secret-0\terror: org.apache.kafka.common.errors.TopicAuthorizationException: " in done.stdout, done
 
 
-def test_what_a_broker_cannot_do_is_told(apache: System) -> None:
+def test_removing_an_unknown_voter_fails(apache: System) -> None:
     voter = "remove-controller --controller-id 9 --controller-directory-id 3kFHlYBASI2ehLdkxqIQRA"
     ours, apaches = both(apache, "kafka-metadata-quorum", *shlex.split(voter))
     assert ours.exit_code == apaches.exit_code == 1

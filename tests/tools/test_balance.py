@@ -80,7 +80,7 @@ def test_page_shows_brokers_moves_with_their_reasons_partitions_and_recent_moves
     assert plain_text(balance_page(ONE_MOVE, executed=False, partitions_shown=10)) == SHOWN
 
 
-def test_page_says_what_was_done_and_why_nothing_is_to_do() -> None:
+def test_page_reports_executed_moves_and_why_no_move_is_needed() -> None:
     assert "1 move made; then: no broker" in plain_text(balance_page(ONE_MOVE, executed=True, partitions_shown=0))
     at_rest = BalanceClusterResponse(strategy="load", verdict="the load is too small to matter", brokers=[broker(1, 0, 0, rack="a")])
     shown = plain_text(balance_page(at_rest, executed=False, partitions_shown=10))
@@ -90,7 +90,7 @@ def test_page_says_what_was_done_and_why_nothing_is_to_do() -> None:
     assert "traffic" not in shown
 
 
-def test_move_of_a_replica_tells_where_the_replicas_will_be() -> None:
+def test_replica_move_shows_the_new_assignment() -> None:
     move = BalanceClusterMove(
         topic="t", partition=1, kind="replica", source=1, target=3, replicas_after=[3, 2], reason="no leader can move"
     )
@@ -100,7 +100,7 @@ def test_move_of_a_replica_tells_where_the_replicas_will_be() -> None:
     )
 
 
-def test_page_for_a_terminal_says_the_same() -> None:
+def test_terminal_page_has_the_same_content() -> None:
     from rich.console import Console
 
     console = Console(width=200, record=True, file=None, force_terminal=False)
@@ -141,7 +141,7 @@ class FakeCluster:
         return MetadataResponse(brokers=brokers, topics=[MetadataResponseTopic(name="t", partitions=partitions)])
 
 
-async def test_brokers_that_close_the_connection_do_not_know_the_request() -> None:
+async def test_repeated_disconnects_mean_the_api_is_unsupported() -> None:
     cluster: Any = FakeCluster(None)
     with pytest.raises(NotServed):
         await ask_balance(cluster, execute=False, timeout_ms=1_000)
@@ -151,7 +151,7 @@ async def test_brokers_that_close_the_connection_do_not_know_the_request() -> No
     assert "1 leadership is not with its preferred replica:" in shown
 
 
-async def test_brokers_are_asked_to_execute_only_when_they_know_the_request_and_only_once() -> None:
+async def test_execute_is_sent_once_and_only_if_supported() -> None:
     ignorant: Any = FakeCluster(None)
     with pytest.raises(NotServed):
         await ask_balance(ignorant, execute=True, timeout_ms=1_000)
@@ -161,24 +161,24 @@ async def test_brokers_are_asked_to_execute_only_when_they_know_the_request_and_
     assert [request.execute for request in knowing.asked] == [False, True]
 
 
-async def test_one_broken_connection_is_a_broker_that_stops() -> None:
+async def test_a_single_disconnect_is_retried() -> None:
     cluster: Any = FakeCluster(ONE_MOVE, broken=1)
     assert await ask_balance(cluster, execute=False, timeout_ms=1_000) is ONE_MOVE
 
 
-async def test_refusal_of_the_controller_is_told_in_its_words() -> None:
+async def test_controller_error_message_is_reported() -> None:
     cluster: Any = FakeCluster(BalanceClusterResponse(error_code=ErrorCode.NOT_CONTROLLER, error_message="no controller is active"))
     with pytest.raises(ToolError, match="no controller is active"):
         await ask_balance(cluster, execute=False, timeout_ms=1_000)
 
 
 @pytest.mark.parametrize("other", [["--dry-run"], ["--watch"], ["--watch", "1"]])
-def test_execute_stands_alone(other: list[str]) -> None:
+def test_execute_conflicts_with_dry_run_and_watch(other: list[str]) -> None:
     result = CliRunner().invoke(commands, ["balance", "--execute", *other])
     assert (result.exit_code, "--execute goes neither with" in result.output) == (2, True)
 
 
-def test_nobody_who_listens_is_one_sentence() -> None:
+def test_unreachable_broker_gives_a_short_error() -> None:
     result = CliRunner().invoke(commands, ["balance", "--bootstrap-server", "127.0.0.1:1", "--timeout", "0.3"])
     assert result.exit_code == 1
     assert "nobody listens on 127.0.0.1:1" in result.output

@@ -56,7 +56,7 @@ def load_on(cluster: RealCluster, topic: str, partitions: int) -> Iterator[None]
         producer.flush(20)
 
 
-def test_balance_shows_a_load_and_has_nothing_to_do_where_it_is_even(our_cluster: RealCluster) -> None:
+def test_balance_shows_load_and_plans_no_moves_when_balanced(our_cluster: RealCluster) -> None:
     """The controller balances the load automatically, so eventually the plan is empty and --execute moves nothing."""
     our_cluster.create_topic("orders", partitions=6, replicas=3)
     with load_on(our_cluster, "orders", 6):
@@ -84,7 +84,7 @@ def test_balance_shows_a_load_and_has_nothing_to_do_where_it_is_even(our_cluster
 
 @pytest.mark.java
 @requires_java
-def test_apache_kafka_does_not_know_the_request(apache_cluster: systems.System) -> None:
+def test_apache_kafka_gets_the_metadata_only_report(apache_cluster: systems.System) -> None:
     shown = balance(apache_cluster.bootstrap)
     assert shown.returncode == 0, shown
     assert shown.stdout.startswith("These brokers do not know BalanceCluster, which is raftkafka's own: nothing is known of their load.")

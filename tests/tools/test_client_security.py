@@ -294,7 +294,7 @@ def key_store(form: str, folder: Path) -> dict[str, str]:
 @pytest.mark.cluster
 @pytest.mark.slow
 @pytest.mark.parametrize(("store", "login"), [("inline", "endpoint"), ("pkcs12", "provider"), ("librdkafka", "token-file")])
-def test_one_file_serves_both_kinds_of_tools(
+def test_one_config_file_works_for_both_kinds_of_tools(
     address: str, folder: Path, issuer: Issuer, monkeypatch: pytest.MonkeyPatch, store: str, login: str
 ) -> None:
     monkeypatch.setenv("APP_PASSWORD", PASSWORDS[ADMIN])

@@ -20,13 +20,13 @@ def test_a_file_is_read_as_java_reads_it(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("name", ["missing", "."])
-def test_a_file_that_cannot_be_read_is_named(tmp_path: Path, name: str) -> None:
+def test_unreadable_file_is_named_in_the_error(tmp_path: Path, name: str) -> None:
     with pytest.raises(ToolError, match=str(tmp_path)):
         read_properties(str(tmp_path / name))
 
 
 @pytest.mark.parametrize("encoding", ["utf-8-sig", "utf-16"])
-def test_a_file_that_an_editor_has_saved_is_the_same(tmp_path: Path, encoding: str) -> None:
+def test_byte_order_marks_and_crlf_are_accepted(tmp_path: Path, encoding: str) -> None:
     path = tmp_path / "client.properties"
     path.write_bytes("client.id=größe\r\nacks=1\r\n".encode(encoding))
     assert read_properties(str(path)) == {"client.id": "größe", "acks": "1"}
@@ -40,13 +40,13 @@ def test_a_file_in_latin_1_is_read_as_java_reads_it(tmp_path: Path) -> None:
     assert read_properties(str(path)) == {"acks": "1", "client.id": "größe"}
 
 
-def test_single_settings() -> None:
+def test_key_value_arguments_are_parsed() -> None:
     assert parse_settings(["a=1", "b=x=y", "c"]) == {"a": "1", "b": "x=y", "c": ""}
     with pytest.raises(UsageError):
         parse_settings(["=1"])
 
 
-def test_settings_of_java_that_librdkafka_has_by_another_name(capsys: pytest.CaptureFixture[str]) -> None:
+def test_java_configs_are_renamed_for_librdkafka(capsys: pytest.CaptureFixture[str]) -> None:
     given = {
         "acks": "all",
         "buffer.memory": "1048576",
@@ -72,19 +72,19 @@ def test_settings_of_java_that_librdkafka_has_by_another_name(capsys: pytest.Cap
     assert capsys.readouterr().err == ""
 
 
-def test_a_setting_that_librdkafka_lacks_is_warned_of(capsys: pytest.CaptureFixture[str]) -> None:
+def test_config_that_librdkafka_lacks_causes_a_warning(capsys: pytest.CaptureFixture[str]) -> None:
     assert librdkafka_settings({"compression.gzip.level": "3"}) == {}
     assert "compression.gzip.level is ignored" in capsys.readouterr().err
 
 
-def test_librdkafka_takes_what_it_is_given() -> None:
+def test_librdkafka_accepts_the_translated_configs() -> None:
     settings = librdkafka_settings({"acks": "-1", "linger.ms": "5", "batch.size": "1000", "max.request.size": "2000000"})
     Producer({"bootstrap.servers": "127.0.0.1:1", "log_level": 0} | settings)
     settings = librdkafka_settings({"auto.offset.reset": "EARLIEST", "isolation.level": "READ_COMMITTED", "fetch.min.bytes": "1"})
     Consumer({"bootstrap.servers": "127.0.0.1:1", "group.id": "g", "log_level": 0} | settings).close()
 
 
-def test_errors_have_the_names_that_people_know() -> None:
+def test_errors_have_java_exception_names() -> None:
     assert exception_name(ErrorCode.INVALID_PARTITIONS) == "org.apache.kafka.common.errors.InvalidPartitionsException"
     assert exception_name(ErrorCode.INVALID_RECORD) == "org.apache.kafka.common.InvalidRecordException"
     assert default_message(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION) == "This server does not host this topic-partition."
@@ -94,7 +94,7 @@ def test_errors_have_the_names_that_people_know() -> None:
 
 
 @pytest.mark.parametrize("code", [code for code in ErrorCode if code != ErrorCode.NONE])
-def test_every_error_code_has_a_name_and_a_sentence(code: ErrorCode) -> None:
+def test_every_error_code_has_a_name_and_a_message(code: ErrorCode) -> None:
     assert exception_name(code).startswith("org.apache.kafka.common.")
     assert default_message(code)
 

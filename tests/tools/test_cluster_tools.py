@@ -68,7 +68,7 @@ def filled(our_cluster: RealCluster) -> RealCluster:
         "",
     ],
 )
-def test_offsets_are_the_same(filled: RealCluster, arguments: str) -> None:
+def test_offsets_match_apache_kafka(filled: RealCluster, arguments: str) -> None:
     ours, apaches = both(filled, OFFSETS, *shlex.split(arguments))
     assert_same(ours, apaches, stderr="all")
     assert ours.exit_code == 0
@@ -88,13 +88,13 @@ def test_offsets_are_the_same(filled: RealCluster, arguments: str) -> None:
         "--topic",
     ],
 )
-def test_offsets_that_cannot_be_had_end_in_the_same_sentence(filled: RealCluster, arguments: str) -> None:
+def test_get_offsets_errors_match_apache_kafka(filled: RealCluster, arguments: str) -> None:
     ours, apaches = both(filled, OFFSETS, *shlex.split(arguments))
     assert_same(ours, apaches)
     assert ours.exit_code == 1
 
 
-def test_records_are_deleted_alike(filled: RealCluster, tmp_path: Path) -> None:
+def test_delete_records_matches_apache_kafka(filled: RealCluster, tmp_path: Path) -> None:
     """Covers an offset, all records, an offset beyond the end, and a duplicate partition. Each tool uses its own topic."""
     same = replacing("ours", "java")
 
@@ -129,7 +129,7 @@ def test_records_are_deleted_alike(filled: RealCluster, tmp_path: Path) -> None:
         '{"partitions": [{"topic": "a"}]}',
     ],
 )
-def test_a_wrong_offset_file_is_told_in_a_sentence_and_its_reason(filled: RealCluster, tmp_path: Path, text: str) -> None:
+def test_invalid_offset_file_gives_a_short_error(filled: RealCluster, tmp_path: Path, text: str) -> None:
     path = tmp_path / "offsets.json"
     path.write_text(text)
     ours, apaches = both(filled, DELETE, "--offset-json-file", str(path))
@@ -138,7 +138,7 @@ def test_a_wrong_offset_file_is_told_in_a_sentence_and_its_reason(filled: RealCl
     assert "Traceback" not in ours.stderr
 
 
-def test_api_versions_of_each_broker_are_the_same(filled: RealCluster) -> None:
+def test_api_versions_match_apache_kafka(filled: RealCluster) -> None:
     """Apache Kafka's tool lists the brokers in any order, and ours sorts them by id."""
     ours, apaches = both(filled, "kafka-broker-api-versions")
     assert ours.exit_code == 0
@@ -171,7 +171,7 @@ def test_api_versions_of_each_broker_are_the_same(filled: RealCluster) -> None:
         ("kafka-cluster", "bogus"),
     ],
 )
-def test_clusters_and_features_are_told_alike(filled: RealCluster, tool: str, arguments: str) -> None:
+def test_cluster_and_features_output_matches_apache_kafka(filled: RealCluster, tool: str, arguments: str) -> None:
     """Only the last case is a usage error, because such an error exits the JVM and is slow to compare."""
     normalise = lambda text: re.sub(r"Epoch: \d+", "Epoch: N", text)  # noqa: E731
     assert_same(*both(filled, tool, *shlex.split(arguments)), normalise=normalise)

@@ -52,12 +52,12 @@ def without_passwords(result: Any) -> Any:
         ("k=[a=b,c=d]", {"k": "a=b,c=d"}),
     ],
 )
-def test_pairs_are_read_with_brackets_around_commas(text: str, pairs: dict[str, str]) -> None:
+def test_brackets_enclose_values_with_commas(text: str, pairs: dict[str, str]) -> None:
     assert parse_pairs(text) == pairs
 
 
 @pytest.mark.parametrize("text", ["k", "a=b,k", "k=v=w"])
-def test_what_is_no_pair_is_refused(text: str) -> None:
+def test_invalid_pair_is_rejected(text: str) -> None:
     with pytest.raises(ToolError, match="must be in the format"):
         parse_pairs(text)
 
@@ -65,7 +65,7 @@ def test_what_is_no_pair_is_refused(text: str) -> None:
 @pytest.mark.slow
 @pytest.mark.java
 @requires_java
-def test_the_help_names_the_keys_that_apaches_names() -> None:
+def test_help_lists_the_same_keys_as_apache_kafka() -> None:
     """In Apache Kafka's help the column is 40 characters wide. Each key starts with a tab and may wrap to the next line."""
     column = run_tool(TOOL, "--help").stderr.partition("--add-config <")[2].partition("Entity types")[0]
     unwrapped = re.sub(r"\n {39,41}(?! *\t|For)", "", re.sub(r" +$", "", column, flags=re.MULTILINE))
@@ -84,7 +84,7 @@ def configured(our_cluster: RealCluster) -> RealCluster:
 
 
 @on_a_cluster
-def test_settings_of_topics_are_added_shown_and_deleted(configured: RealCluster, tmp_path: Path) -> None:
+def test_topic_configs_are_added_described_and_deleted(configured: RealCluster, tmp_path: Path) -> None:
     path = tmp_path / "add.properties"
     path.write_text("# some\nretention.ms=5000\nflush.ms = 900\n")
     matrix(
@@ -109,7 +109,7 @@ def test_all_topics_are_described(configured: RealCluster) -> None:
 
 
 @on_a_cluster
-def test_topics_that_are_not_there_and_wrong_settings_are_refused(configured: RealCluster) -> None:
+def test_unknown_topics_and_invalid_configs_are_rejected(configured: RealCluster) -> None:
     matrix(
         configured,
         "--describe --topic missing",
@@ -126,7 +126,7 @@ def test_topics_that_are_not_there_and_wrong_settings_are_refused(configured: Re
 
 
 @on_a_cluster
-def test_settings_of_one_broker_and_of_all_are_shown_and_changed(configured: RealCluster) -> None:
+def test_broker_and_default_configs_are_described_and_altered(configured: RealCluster) -> None:
     matrix(
         configured,
         "--describe --broker 1",
@@ -146,7 +146,7 @@ def test_settings_of_one_broker_and_of_all_are_shown_and_changed(configured: Rea
 
 
 @on_a_cluster
-def test_what_a_broker_cannot_change_is_refused(configured: RealCluster) -> None:
+def test_invalid_broker_config_changes_are_rejected(configured: RealCluster) -> None:
     matrix(
         configured,
         "--describe --broker x",
@@ -158,7 +158,7 @@ def test_what_a_broker_cannot_change_is_refused(configured: RealCluster) -> None
 
 
 @on_a_cluster
-def test_loggers_are_shown_and_unknown_ones_refused(configured: RealCluster) -> None:
+def test_loggers_are_described_and_unknown_ones_rejected(configured: RealCluster) -> None:
     matrix(
         configured,
         "--describe --broker-logger 1",
@@ -170,7 +170,7 @@ def test_loggers_are_shown_and_unknown_ones_refused(configured: RealCluster) -> 
 
 
 @on_a_cluster
-def test_settings_of_groups_and_metrics_live_without_them(configured: RealCluster) -> None:
+def test_group_and_client_metrics_configs_need_no_existing_entity(configured: RealCluster) -> None:
     matrix(
         configured,
         "--describe --group nobody",
@@ -233,7 +233,7 @@ def test_quotas_are_deleted(configured: RealCluster) -> None:
 
 
 @on_a_cluster
-def test_what_is_no_quota_is_refused(configured: RealCluster) -> None:
+def test_invalid_quotas_are_rejected(configured: RealCluster) -> None:
     matrix(
         configured,
         "--alter --user alice --add-config bogus=1",
@@ -280,13 +280,13 @@ def test_a_user_is_added_and_removed(configured: RealCluster) -> None:
     "change",
     ["--user alice --add-config SCRAM-SHA-256=[iteration=1,password=sesame]", "--broker 1 --add-config ssl.keystore.password=sesame"],
 )
-def test_an_error_repeats_no_password(configured: RealCluster, change: str) -> None:
+def test_errors_do_not_contain_passwords(configured: RealCluster, change: str) -> None:
     ours = run_here(TOOL, "--bootstrap-server", configured.bootstrap, "--alter", *change.split())
     assert ours.exit_code == 1 and "sesame" not in ours.stderr
 
 
 @on_a_cluster
-def test_what_does_not_go_together_is_refused(configured: RealCluster) -> None:
+def test_invalid_option_combinations_are_rejected(configured: RealCluster) -> None:
     matrix(
         configured,
         "",

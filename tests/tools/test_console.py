@@ -66,7 +66,7 @@ def consume(cluster: RealCluster, topic: str, *arguments: str) -> list[str]:
     return result.stdout.splitlines()
 
 
-def test_lines_become_records_and_records_lines(cluster: RealCluster, fresh_name: Callable[[str], str]) -> None:
+def test_produced_lines_are_consumed(cluster: RealCluster, fresh_name: Callable[[str], str]) -> None:
     topic = fresh_name("hello.kafka")
     result = ours_only(cluster, PRODUCER, "--topic", topic, stdin="hello, world!\nfirst message\nsecond message\n")
     assert (result.exit_code, result.stdout, result.stderr) == (0, "", "")
@@ -75,7 +75,7 @@ def test_lines_become_records_and_records_lines(cluster: RealCluster, fresh_name
     assert (one.exit_code, one.stdout, one.stderr) == (0, "hello, world!\n", "Processed a total of 1 messages\n")
 
 
-def test_a_group_goes_on_where_it_was(cluster: RealCluster, fresh_name: Callable[[str], str]) -> None:
+def test_group_resumes_from_its_committed_offset(cluster: RealCluster, fresh_name: Callable[[str], str]) -> None:
     topic, group = fresh_name("orders"), fresh_name("group")
     ours_only(cluster, PRODUCER, "--topic", topic, stdin="1\n2\n3\n4\n")
     first = ours_only(cluster, CONSUMER, "--topic", topic, "--group", group, "--from-beginning", "--max-messages", "3")
@@ -84,7 +84,7 @@ def test_a_group_goes_on_where_it_was(cluster: RealCluster, fresh_name: Callable
     assert consume(cluster, topic, "--group", group) == []
 
 
-def test_a_line_that_is_wrong_ends_it_after_those_before(cluster: RealCluster, fresh_name: Callable[[str], str]) -> None:
+def test_invalid_line_stops_the_producer_after_earlier_lines_are_sent(cluster: RealCluster, fresh_name: Callable[[str], str]) -> None:
     topic = fresh_name("wrong")
     result = ours_only(cluster, PRODUCER, "--topic", topic, *KEYS, stdin="k:good\nno separator here\nk:never\n")
     assert (result.exit_code, result.stdout) == (1, "")
@@ -94,7 +94,7 @@ def test_a_line_that_is_wrong_ends_it_after_those_before(cluster: RealCluster, f
 
 @pytest.mark.usefixtures("interruptible")
 @pytest.mark.parametrize(("number", "exit_code"), [(signal.SIGINT, 130), (signal.SIGTERM, 143)])
-def test_records_are_asked_for_on_a_terminal_and_sent_when_interrupted(
+def test_producer_prompts_on_a_terminal_and_flushes_on_a_signal(
     cluster: RealCluster, fresh_name: Callable[[str], str], number: signal.Signals, exit_code: int
 ) -> None:
     topic = fresh_name("typed")
@@ -116,7 +116,7 @@ def test_records_are_asked_for_on_a_terminal_and_sent_when_interrupted(
 
 @pytest.mark.usefixtures("interruptible")
 @pytest.mark.parametrize(("number", "exit_code"), [(signal.SIGINT, 130), (signal.SIGTERM, 143)])
-def test_an_interrupted_consumer_says_how_much_it_has_printed(
+def test_interrupted_consumer_prints_its_record_count(
     cluster: RealCluster, topic: str, fresh_name: Callable[[str], str], number: signal.Signals, exit_code: int
 ) -> None:
     with consumer(cluster, "--topic", topic, "--from-beginning", "--group", fresh_name("group"), "--enable-systest-events") as process:
@@ -129,7 +129,7 @@ def test_an_interrupted_consumer_says_how_much_it_has_printed(
         assert process.stdout.read().endswith("shutdown_complete\n")
 
 
-def test_a_consumer_whose_reader_has_gone_ends_quietly(cluster: RealCluster, fresh_name: Callable[[str], str]) -> None:
+def test_consumer_exits_quietly_when_stdout_is_closed(cluster: RealCluster, fresh_name: Callable[[str], str]) -> None:
     """The consumer notices the closed pipe when it prints the next record."""
     gone = fresh_name("gone")
     producer = Producer({"bootstrap.servers": cluster.bootstrap})
@@ -145,7 +145,7 @@ def test_a_consumer_whose_reader_has_gone_ends_quietly(cluster: RealCluster, fre
         assert process.stderr.read().startswith("Unable to write to standard out, closing consumer.\nProcessed a total of ")
 
 
-def test_topics_may_be_chosen_by_a_pattern(cluster: RealCluster, fresh_name: Callable[[str], str]) -> None:
+def test_include_selects_topics_by_pattern(cluster: RealCluster, fresh_name: Callable[[str], str]) -> None:
     stem = fresh_name("pattern")
     for suffix in ("a", "b", "c"):
         ours_only(cluster, PRODUCER, "--topic", f"{stem}.{suffix}", stdin=f"{suffix}\n")
@@ -153,7 +153,7 @@ def test_topics_may_be_chosen_by_a_pattern(cluster: RealCluster, fresh_name: Cal
     assert sorted(ours_only(cluster, CONSUMER, *arguments).stdout.split()) == ["a", "b"]
 
 
-def test_an_unreachable_broker_is_told_of_in_one_line_each() -> None:
+def test_unreachable_broker_is_logged_once() -> None:
     nowhere = ("--bootstrap-server", "127.0.0.1:1", "--topic", "t")
     produced = run_ours(PRODUCER, *nowhere, "--max-block-ms", "700", stdin="hello\n")
     assert produced.exit_code == 0  # As in Apache Kafka's tool, the lost record is only logged.
@@ -170,7 +170,7 @@ def test_an_unreachable_broker_is_told_of_in_one_line_each() -> None:
 
 
 @pytest.mark.parametrize("tool", ["console-producer", "console-consumer"])
-def test_a_host_without_address_ends_it(tool: str, capsys: pytest.CaptureFixture[str]) -> None:
+def test_unresolvable_host_fails_immediately(tool: str, capsys: pytest.CaptureFixture[str]) -> None:
     assert run_tool(tool, ["--bootstrap-server", "nowhere.invalid:9092", "--topic", "t"]) == 1
     assert capsys.readouterr().err.startswith("No resolvable bootstrap urls given in bootstrap.servers")
     assert run_tool(tool, ["--bootstrap-server", "nocolon", "--topic", "t"]) == 1
@@ -206,7 +206,7 @@ CONSUMER_MATRIX: list[tuple[str, ...]] = [
 @pytest.mark.java
 @requires_java
 @pytest.mark.parametrize("arguments", CONSUMER_MATRIX, ids=" ".join)
-def test_records_are_printed_as_apaches_consumer_prints_them(cluster: RealCluster, topic: str, arguments: tuple[str, ...]) -> None:
+def test_consumer_output_matches_apache_kafka(cluster: RealCluster, topic: str, arguments: tuple[str, ...]) -> None:
     limit = "3" if "2" in arguments else "2" if "3" in arguments else "5"
     full = ["--topic", topic, "--max-messages", limit, "--timeout-ms", "20000", *arguments]
     ours = ours_only(cluster, CONSUMER, *(word.replace("old-names", "new-names") for word in full))
@@ -235,7 +235,7 @@ def test_records_are_printed_as_apaches_consumer_prints_them(cluster: RealCluste
     ],
     ids=" ".join,
 )
-def test_wrong_usage_of_the_consumer_is_refused_alike(cluster: RealCluster, arguments: tuple[str, ...]) -> None:
+def test_consumer_usage_errors_match_apache_kafka(cluster: RealCluster, arguments: tuple[str, ...]) -> None:
     assert_same(*both(cluster, CONSUMER, *arguments))
 
 
@@ -252,7 +252,7 @@ def test_wrong_usage_of_the_consumer_is_refused_alike(cluster: RealCluster, argu
     ],
     ids=" ".join,
 )
-def test_wrong_usage_of_the_producer_is_refused_alike(cluster: RealCluster, arguments: tuple[str, ...]) -> None:
+def test_producer_usage_errors_match_apache_kafka(cluster: RealCluster, arguments: tuple[str, ...]) -> None:
     assert_same(*both(cluster, PRODUCER, *arguments))
 
 
@@ -273,7 +273,7 @@ def test_wrong_usage_of_the_producer_is_refused_alike(cluster: RealCluster, argu
         (CONSUMER, ("--command-property", "fetch.min.bytes=abc")),
     ],
 )
-def test_settings_that_java_refuses_are_refused_in_its_words(cluster: RealCluster, tool: str, arguments: tuple[str, ...]) -> None:
+def test_invalid_client_configs_give_java_messages(cluster: RealCluster, tool: str, arguments: tuple[str, ...]) -> None:
     ours, apaches = both(cluster, tool, "--topic", "t", *arguments)
     assert (ours.exit_code, ours.stdout) == (apaches.exit_code, apaches.stdout) == (1, "")
     (sentence,) = ours.stderr.splitlines()
@@ -282,7 +282,7 @@ def test_settings_that_java_refuses_are_refused_in_its_words(cluster: RealCluste
 
 @pytest.mark.java
 @requires_java
-def test_separators_that_cannot_be_told_apart_are_refused_alike(cluster: RealCluster) -> None:
+def test_conflicting_separators_match_apache_kafka(cluster: RealCluster) -> None:
     ours, apaches = both(cluster, PRODUCER, "--topic", "a", "--reader-property", "null.marker=,")
     assert (ours.exit_code, ours.stdout) == (apaches.exit_code, apaches.stdout) == (1, "")
     assert ours.stderr.splitlines() == apaches.stderr.splitlines()[:1]
@@ -308,7 +308,7 @@ PRODUCER_MATRIX: list[tuple[tuple[str, ...], str]] = [
 
 @pytest.mark.java
 @requires_java
-def test_records_land_where_apaches_producer_puts_them(cluster: RealCluster, fresh_name: Callable[[str], str]) -> None:
+def test_produced_records_match_apache_kafka(cluster: RealCluster, fresh_name: Callable[[str], str]) -> None:
     """Each tool produces to its own topics. The test compares the output, and each record's partition, key, value and headers."""
     stem = fresh_name("p")
     names = [(f"{stem}-{number}-o", f"{stem}-{number}-a") for number in range(len(PRODUCER_MATRIX))]
@@ -325,7 +325,7 @@ def test_records_land_where_apaches_producer_puts_them(cluster: RealCluster, fre
 
 @pytest.mark.java
 @requires_java
-def test_what_can_never_be_consumed_ends_the_consumer(cluster: RealCluster) -> None:
+def test_invalid_topic_name_stops_the_consumer(cluster: RealCluster) -> None:
     """Without --timeout-ms, librdkafka itself would retry forever."""
     ours, apaches = both(cluster, CONSUMER, "--topic", "bad topic")
     assert (ours.exit_code, ours.stdout) == (apaches.exit_code, apaches.stdout) == (0, "")
@@ -336,7 +336,7 @@ def test_what_can_never_be_consumed_ends_the_consumer(cluster: RealCluster) -> N
 
 @pytest.mark.java
 @requires_java
-def test_committed_offsets_are_printed_alike(cluster: RealCluster, topic: str, fresh_name: Callable[[str], str]) -> None:
+def test_offsets_formatter_matches_apache_kafka(cluster: RealCluster, topic: str, fresh_name: Callable[[str], str]) -> None:
     group = fresh_name("watched")
     ours_only(cluster, CONSUMER, "--topic", topic, "--group", group, "--from-beginning", "--max-messages", "5")
     arguments = (
@@ -350,7 +350,7 @@ def test_committed_offsets_are_printed_alike(cluster: RealCluster, topic: str, f
 
 @pytest.mark.java
 @requires_java
-def test_our_tools_work_with_apaches_broker(apache_cluster: systems.System, fresh_name: Callable[[str], str]) -> None:
+def test_console_tools_work_with_an_apache_kafka_broker(apache_cluster: systems.System, fresh_name: Callable[[str], str]) -> None:
     topic, group = fresh_name("foreign"), fresh_name("group")
     produced = ours_only(apache_cluster, PRODUCER, "--topic", topic, *KEYS, stdin="k1:one\nk2:two\n")
     assert (produced.exit_code, produced.stderr) == (0, "")

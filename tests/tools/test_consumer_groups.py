@@ -122,12 +122,12 @@ DESCRIPTIONS = ["", "--offsets", "--verbose", "--members", "--members --verbose"
 
 
 @pytest.mark.parametrize("group", ["g-empty", "g-live", "g-static", "g-missing"])
-def test_a_group_is_described_the_same(groups: RealCluster, group: str) -> None:
+def test_describe_matches_apache_kafka(groups: RealCluster, group: str) -> None:
     for options in DESCRIPTIONS:
         assert_same(*both_here(groups, TOOL, "--describe", "--group", group, *options.split()), stderr="ignore")
 
 
-def test_what_is_said_of_a_group_goes_to_stderr(groups: RealCluster) -> None:
+def test_empty_group_warning_goes_to_stderr(groups: RealCluster) -> None:
     ours, apaches = both_here(groups, TOOL, "--describe", "--group", "g-empty")
     assert_same(ours, apaches, stderr="all")
     assert ours.stderr == "\nConsumer group 'g-empty' has no active members.\n"
@@ -162,7 +162,7 @@ def test_what_is_said_of_a_group_goes_to_stderr(groups: RealCluster) -> None:
         "--validate-regex a(?=b)",
     ],
 )
-def test_what_it_prints_is_the_same(groups: RealCluster, arguments: str) -> None:
+def test_output_matches_apache_kafka(groups: RealCluster, arguments: str) -> None:
     """The order within one hash bucket is not predictable, so the group names are chosen to fall into different buckets."""
     assert_same(*both_here(groups, TOOL, *shlex.split(arguments)), stderr="ignore")
 
@@ -187,7 +187,7 @@ def test_what_it_prints_is_the_same(groups: RealCluster, arguments: str) -> None
         "--to-offset x",
     ],
 )
-def test_plans_are_the_same(groups: RealCluster, scenario: str) -> None:
+def test_reset_plans_match_apache_kafka(groups: RealCluster, scenario: str) -> None:
     """Covers all topics of the group, and a single partition."""
     for scope in ("--all-topics", "--topic alpha:1"):
         arguments = f"--reset-offsets --group g-empty {scope} {scenario} --dry-run"
@@ -209,11 +209,11 @@ def test_plans_are_the_same(groups: RealCluster, scenario: str) -> None:
         "--group g-empty --topic '' --to-earliest --dry-run",
     ],
 )
-def test_plans_of_other_scopes_are_the_same(groups: RealCluster, arguments: str) -> None:
+def test_reset_plans_for_other_scopes_match_apache_kafka(groups: RealCluster, arguments: str) -> None:
     assert_same(*both_here(groups, TOOL, "--reset-offsets", *shlex.split(arguments)), stderr="ignore")
 
 
-def test_a_plan_goes_out_as_csv_and_comes_in_again(groups: RealCluster, tmp_path: Path) -> None:
+def test_reset_plan_is_exported_and_imported_as_csv(groups: RealCluster, tmp_path: Path) -> None:
     path = tmp_path / "offsets.csv"
     reset = ("--reset-offsets", "--group", "g-empty")
     ours, apaches = both_here(groups, TOOL, *reset, "--topic", "alpha", "--to-latest", "--export", "--dry-run")
@@ -226,7 +226,7 @@ def test_a_plan_goes_out_as_csv_and_comes_in_again(groups: RealCluster, tmp_path
     assert_same(*both_here(groups, TOOL, *reset, "--from-file", "/nowhere", "--dry-run"), stderr="ignore")
 
 
-def test_what_is_executed_is_the_same(groups: RealCluster) -> None:
+def test_modifying_commands_match_apache_kafka(groups: RealCluster) -> None:
     """Each tool applies every modifying command to its own group. The group names have the same length."""
     names = ("life-1", "life-2")
     same = replacing(*names)
@@ -274,14 +274,14 @@ def test_what_is_executed_is_the_same(groups: RealCluster) -> None:
         "--reset-offsets --group g-new --topic alpha --shift-by 1 --dry-run",
     ],
 )
-def test_wrong_usage_is_refused_in_the_same_words(groups: RealCluster, arguments: str) -> None:
+def test_usage_errors_match_apache_kafka(groups: RealCluster, arguments: str) -> None:
     """Java lists options in a different order on each run, so the test compares sorted words."""
     ours, apaches = both_here(groups, TOOL, *shlex.split(arguments))
     assert_same(ours, apaches, normalise=lambda text: " ".join(sorted(re.sub(r"[,.]", " ", text).split())))
     assert ours.exit_code == 1
 
 
-def test_a_plan_without_execute_warns(groups: RealCluster) -> None:
+def test_reset_without_execute_warns(groups: RealCluster) -> None:
     """The expected text comes from a transcript of Apache Kafka's tool."""
     ours, apaches = both_here(groups, TOOL, *["--reset-offsets", "--group", "g-empty", "--topic", "alpha", "--to-earliest"])
     assert_same(ours, apaches, stderr="all")
@@ -289,7 +289,7 @@ def test_a_plan_without_execute_warns(groups: RealCluster) -> None:
 
 
 @pytest.mark.parametrize("whose", ["apache_cluster", "groups"])
-def test_a_group_of_the_new_protocol(request: pytest.FixtureRequest, whose: str) -> None:
+def test_consumer_protocol_group_matches_apache_kafka(request: pytest.FixtureRequest, whose: str) -> None:
     """Tests a KIP-848 group on an Apache Kafka broker and on raftkafka."""
     cluster: HasBootstrap = request.getfixturevalue(whose)
     if whose != "groups":

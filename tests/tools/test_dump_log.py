@@ -66,7 +66,7 @@ def dump(capsys: pytest.CaptureFixture[str], *arguments: str) -> tuple[int, str,
     return code, captured.out, captured.err
 
 
-def test_a_batch_and_its_records_are_lines(whole: Path, capsys: pytest.CaptureFixture[str]) -> None:
+def test_batches_and_records_are_printed(whole: Path, capsys: pytest.CaptureFixture[str]) -> None:
     code, out, err = dump(capsys, "--print-data-log", "--files", str(whole / f"{NAME}.log"))
     assert (code, err) == (0, "")
     lines = out.splitlines()
@@ -98,13 +98,13 @@ def test_records_of_consumer_offsets_are_json(internal: Path, capsys: pytest.Cap
     assert texts[-2] == "key: Unknown record type 99 at offset 6, skipping."
 
 
-def test_what_is_damaged_is_told_at_the_end(damaged: Path, capsys: pytest.CaptureFixture[str]) -> None:
+def test_offset_gaps_are_reported_at_the_end(damaged: Path, capsys: pytest.CaptureFixture[str]) -> None:
     code, _, err = dump(capsys, "--deep-iteration", "--files", str(damaged / "00000000000000000007.log"))
     assert code == 0
     assert err.splitlines()[1:] == ["  3 is followed by 8", "  17 is followed by 23"]
 
 
-def test_what_cannot_be_a_batch_ends_the_dump(damaged: Path, capsys: pytest.CaptureFixture[str]) -> None:
+def test_invalid_batch_header_aborts_the_dump(damaged: Path, capsys: pytest.CaptureFixture[str]) -> None:
     path = damaged / "00000000000000000004.log"
     code, out, err = dump(capsys, "--files", str(path))
     assert code == 1
@@ -112,17 +112,17 @@ def test_what_cannot_be_a_batch_ends_the_dump(damaged: Path, capsys: pytest.Capt
     assert err == f"Found record size 0 smaller than minimum record overhead (14) in file {path}.\n"
 
 
-def test_a_file_that_is_not_there_is_one_sentence(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+def test_missing_file_gives_a_short_error(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     code, _, err = dump(capsys, "--files", str(tmp_path / f"{NAME}.log"))
     assert (code, err) == (1, f"{tmp_path}/{NAME}.log: no such file or directory\n")
 
 
-def test_files_must_be_named(capsys: pytest.CaptureFixture[str]) -> None:
+def test_files_option_is_required(capsys: pytest.CaptureFixture[str]) -> None:
     code, _, err = dump(capsys, "--print-data-log")
     assert (code, err.splitlines()[0]) == (1, 'Missing required argument "[files]"')
 
 
-def test_an_unknown_decoder_is_refused(whole: Path, capsys: pytest.CaptureFixture[str]) -> None:
+def test_unknown_decoder_is_rejected(whole: Path, capsys: pytest.CaptureFixture[str]) -> None:
     code, _, err = dump(capsys, "--key-decoder-class", "my.Decoder", "--files", str(whole / f"{NAME}.log"))
     assert code == 1
     assert err.startswith("Failed to load decoder class my.Decoder")
@@ -152,7 +152,7 @@ def test_our_metadata_log_is_shown_record_by_record(tmp_path: Path, capsys: pyte
     assert lines[-1] == "epoch: 1 votedFor: 1"
 
 
-def test_damage_in_our_metadata_log_is_passed_over(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+def test_corrupt_bytes_in_our_metadata_log_are_skipped(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     segment, _ = _metadata_log(tmp_path)
     data = bytearray(segment.read_bytes())
     data[20] ^= 1
@@ -193,7 +193,7 @@ MATRIX = [
 @pytest.mark.java
 @requires_java
 @pytest.mark.parametrize(("directory", "names", "options"), MATRIX, ids=lambda value: "-".join(value) if isinstance(value, tuple) else None)
-def test_lines_are_those_of_apaches_tool(
+def test_output_matches_apache_kafka(
     directory: str, names: list[str], options: tuple[str, ...], request: pytest.FixtureRequest, capsys: pytest.CaptureFixture[str]
 ) -> None:
     root: Path = request.getfixturevalue(directory)
@@ -207,9 +207,7 @@ def test_lines_are_those_of_apaches_tool(
 
 @pytest.mark.java
 @requires_java
-def test_a_log_of_kraft_metadata_is_read_as_far_as_its_types(
-    apache_cluster: systems.System, tmp_path: Path, capsys: pytest.CaptureFixture[str]
-) -> None:
+def test_kraft_metadata_log_shows_record_types(apache_cluster: systems.System, tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     """Our tool prints the batches, control records, record types and versions, but does not decode the records' fields."""
     growing = next(apache_cluster.nodes[0].directory.rglob(f"__cluster_metadata-0/{NAME}.log"))
     (tmp_path / f"{NAME}.log").write_bytes(growing.read_bytes())
@@ -223,7 +221,7 @@ def test_a_log_of_kraft_metadata_is_read_as_far_as_its_types(
 
 @pytest.mark.java
 @requires_java
-def test_the_log_of_apaches_group_coordinator_is_shown_alike(
+def test_offsets_log_written_by_apache_kafka_is_decoded(
     apache_cluster: systems.System, tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     """The log contains groups of both protocols."""

@@ -33,19 +33,19 @@ def test_columns_come_in_kafkas_order() -> None:
     assert shown(message(), print_value="false") == ""
 
 
-def test_separators_and_the_word_for_null_can_be_chosen() -> None:
+def test_separators_and_null_literal_are_configurable() -> None:
     assert shown(message(value=None), print_key="true", key_separator=":", line_separator="|") == "null:null|"
     assert shown(message(value=None), print_key="true", null_literal="-") == "-\t-\n"
 
 
-def test_plain_values_take_the_short_way() -> None:
+def test_plain_values_use_the_fast_path() -> None:
     assert shows_only_values(DEFAULT, {}) == b"\n"
     assert shows_only_values(DEFAULT, {"line.separator": "|"}) == b"|"
     assert shows_only_values(DEFAULT, {"print.key": "true"}) is None
     assert shows_only_values(DEFAULT, {"value.deserializer": "org.apache.kafka.common.serialization.LongDeserializer"}) is None
 
 
-def test_offsets_and_groups_are_json_and_others_are_passed_over() -> None:
+def test_internal_topic_formatters_print_json_and_skip_other_types() -> None:
     committed = offset_record("g", "t", 2, CommittedOffset(offset=5, commit_timestamp_ms=1))
     group = group_record("g", GroupMetadata(protocol_type="consumer"))
     offsets = make_formatter("org.apache.kafka.tools.consumer.OffsetsMessageFormatter", {})
@@ -63,7 +63,7 @@ def test_offsets_and_groups_are_json_and_others_are_passed_over() -> None:
         offsets(message(b"", committed.key))
 
 
-def test_only_kafkas_formatters_are_known() -> None:
+def test_unknown_formatter_is_rejected() -> None:
     assert make_formatter("org.apache.kafka.tools.consumer.NoOpMessageFormatter", {})(message()) == b""
     with pytest.raises(KeyError):
         make_formatter("my.Formatter", {})
@@ -92,7 +92,7 @@ def test_numbers_are_written_as_java_writes_them(name: str, data: bytes, text: s
     assert decode(data).decode() == text
 
 
-def test_bytes_of_a_wrong_size_are_refused_in_kafkas_words() -> None:
+def test_wrong_size_gives_kafkas_error_message() -> None:
     decode = deserializer("LongDeserializer")
     assert decode is not None
     with pytest.raises(SerializationError, match=r"^Size of data received by LongDeserializer is not 8$"):

@@ -31,7 +31,7 @@ def test_datetimes_are_read_as_java_reads_them(text: str, expected_ms: int) -> N
 @pytest.mark.parametrize(
     "text", ["2026-01-01", "2026-01-01T", "2026-01-01T00:00:00", "2026-13-01T00:00:00.000", "2026-01-01T00:00:00.1234"]
 )
-def test_what_is_no_datetime_is_refused(text: str) -> None:
+def test_invalid_datetime_is_rejected(text: str) -> None:
     with pytest.raises(CommandFailed, match="ParseException"):
         timestamp_ms(text)
 
@@ -53,7 +53,7 @@ def test_durations_are_read_as_java_reads_them(text: str, expected_ms: int) -> N
 
 
 @pytest.mark.parametrize("text", ["", "P", "PT", "1D", "P1Y", "P1W", "PT1H5"])
-def test_what_is_no_duration_is_refused(text: str) -> None:
+def test_invalid_duration_is_rejected(text: str) -> None:
     with pytest.raises(CommandFailed):
         duration_ms(text)
 
@@ -77,11 +77,11 @@ def test_a_plan_is_read_back_from_its_csv() -> None:
         "Group;Topic;Partition;Offset\nbilling;orders;0.0;5.0\n",
     ],
 )
-def test_a_plan_that_a_spreadsheet_has_saved_is_the_same(saved: str) -> None:
+def test_plan_saved_by_a_spreadsheet_is_accepted(saved: str) -> None:
     assert plan_from_csv(saved, group_id="billing") == {"billing": {TopicPartition("orders", 0): 5}}
 
 
-def test_a_line_that_is_no_plan_is_refused() -> None:
+def test_invalid_plan_line_is_rejected() -> None:
     for line in ("garbage", ",0,5", "orders,0,1.234", 'orders,0,"1,234"', "orders,0,1.2E+12", "orders,0,5\ntopic,partition,offset"):
         with pytest.raises(CommandFailed, match="topic,partition,offset"):
             plan_from_csv(f"{line}\n", group_id="g")
@@ -100,7 +100,7 @@ def test_a_line_that_is_no_plan_is_refused() -> None:
         ("a)", "unexpected )"),
     ],
 )
-def test_regular_expressions_are_judged_as_re2_judges_them(expression: str, reason: str | None) -> None:
+def test_regular_expressions_are_validated_like_re2(expression: str, reason: str | None) -> None:
     verdict = "is valid." if reason is None else f"is invalid: {reason}."
     assert describe_regex(expression) == f"The regular expression `{expression}` {verdict}"
 
@@ -119,7 +119,7 @@ MEMBER = Member(
 GROUP = Group(group_id="hello-group-848", state="Stable", assignor="uniform", members=(MEMBER,), epoch=4, target_epoch=4)
 
 
-def test_tables_are_those_of_the_transcripts(capsys: pytest.CaptureFixture[str]) -> None:
+def test_tables_match_the_transcripts(capsys: pytest.CaptureFixture[str]) -> None:
     """The expected text comes from a transcript of Apache Kafka's tool."""
     row = OffsetRow(partition=TopicPartition("hello.kafka", 9), committed=Committed(offset=8, leader_epoch=0), end_offset=10, member=MEMBER)
     print_offsets(GROUP, [row], verbose=False)

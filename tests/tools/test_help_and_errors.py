@@ -58,12 +58,12 @@ BY_LIBRDKAFKA = frozenset(
 """The tools that use librdkafka, which has its own timeouts."""
 
 
-def test_every_tool_that_asks_a_cluster_is_tried() -> None:
+def test_every_tool_is_covered() -> None:
     assert set(ASKING) | WITHOUT_CLUSTER == set(TOOLS)
 
 
 @pytest.mark.parametrize("subcommand", TOOLS)
-def test_help_leads_with_an_example(subcommand: str, capsys: pytest.CaptureFixture[str]) -> None:
+def test_help_starts_with_an_example(subcommand: str, capsys: pytest.CaptureFixture[str]) -> None:
     assert run_tool(subcommand, ["--help"]) == (0 if subcommand in HELP_EXITS_0 else 1)
     said = capsys.readouterr()
     first, second, *_ = (said.out + said.err).splitlines()
@@ -72,7 +72,7 @@ def test_help_leads_with_an_example(subcommand: str, capsys: pytest.CaptureFixtu
 
 
 @pytest.mark.parametrize("subcommand", TOOLS)
-def test_an_unknown_option_is_one_sentence(subcommand: str, capsys: pytest.CaptureFixture[str]) -> None:
+def test_unknown_option_gives_a_short_error(subcommand: str, capsys: pytest.CaptureFixture[str]) -> None:
     assert run_tool(subcommand, ["--no-such-option"]) == 1
     said = capsys.readouterr()
     assert said.out == ""
@@ -82,7 +82,7 @@ def test_an_unknown_option_is_one_sentence(subcommand: str, capsys: pytest.Captu
 
 
 @pytest.mark.parametrize("subcommand", sorted(set(ASKING) - BY_LIBRDKAFKA))
-def test_an_unreachable_broker_is_one_sentence(subcommand: str, tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+def test_unreachable_broker_gives_a_short_error(subcommand: str, tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     (port,) = unused_ports(1)
     code = run_tool(subcommand, _question(subcommand, f"127.0.0.1:{port}", tmp_path))
     said = capsys.readouterr()
@@ -91,7 +91,7 @@ def test_an_unreachable_broker_is_one_sentence(subcommand: str, tmp_path: Path, 
 
 
 @pytest.mark.parametrize("subcommand", sorted(set(ASKING) - BY_LIBRDKAFKA))
-def test_a_host_that_does_not_exist_is_told_at_once(subcommand: str, tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+def test_unknown_host_fails_immediately(subcommand: str, tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     run_tool(subcommand, _question(subcommand, "no-such-host.invalid:9092", tmp_path))
     said = capsys.readouterr()
     assert "the host name no-such-host.invalid cannot be resolved" in said.out + said.err
@@ -99,7 +99,7 @@ def test_a_host_that_does_not_exist_is_told_at_once(subcommand: str, tmp_path: P
 
 @pytest.mark.slow
 @pytest.mark.parametrize("subcommand", sorted(BY_LIBRDKAFKA - {"e2e-latency"}))  # It waits a minute, like Apache Kafka's tool.
-def test_an_unreachable_broker_ends_a_client_without_a_traceback(subcommand: str, tmp_path: Path) -> None:
+def test_unreachable_broker_causes_no_traceback_in_librdkafka_tools(subcommand: str, tmp_path: Path) -> None:
     (port,) = unused_ports(1)
     try:
         done = run_ours(TOOLS[subcommand].script, *_question(subcommand, f"127.0.0.1:{port}", tmp_path), stdin="a\n")
@@ -110,7 +110,7 @@ def test_an_unreachable_broker_ends_a_client_without_a_traceback(subcommand: str
 
 @pytest.mark.parametrize("subcommand", sorted(set(ASKING) - BY_LIBRDKAFKA))
 @pytest.mark.parametrize("address", ["localhost", "localhost:99999"])
-def test_an_address_that_is_none_is_one_sentence(subcommand: str, address: str, tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+def test_invalid_address_gives_a_short_error(subcommand: str, address: str, tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     code = run_tool(subcommand, _question(subcommand, address, tmp_path))
     said = capsys.readouterr()
     assert address in said.err + said.out or "host1:9091" in said.err
@@ -118,7 +118,7 @@ def test_an_address_that_is_none_is_one_sentence(subcommand: str, address: str, 
 
 
 @pytest.mark.parametrize("subcommand", sorted(ASKING))
-def test_a_settings_file_that_does_not_exist_is_named(subcommand: str, tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+def test_missing_config_file_is_named_in_the_error(subcommand: str, tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     arguments = _question(subcommand, "127.0.0.1:1", tmp_path)
     (tmp_path / "client.properties").unlink()
     assert run_tool(subcommand, arguments) == _exit_code_of_failure(subcommand)
@@ -127,20 +127,20 @@ def test_a_settings_file_that_does_not_exist_is_named(subcommand: str, tmp_path:
 
 
 @pytest.mark.linux("it writes to /dev/full")
-def test_output_that_cannot_be_written_is_one_sentence() -> None:
+def test_unwritable_stdout_gives_a_short_error() -> None:
     command = [sys.executable, "-m", "raftkafka.cli.main", "storage", "version-mapping"]
     with Path("/dev/full").open("w") as full:
         done = subprocess.run(command, stdout=full, stderr=subprocess.PIPE, text=True)
     assert (done.returncode, done.stderr) == (1, "The output cannot be written: no space left on device\n")
 
 
-def test_a_reader_that_has_seen_enough_is_no_error() -> None:
+def test_closed_pipe_is_not_an_error() -> None:
     command = f"{sys.executable} -m raftkafka.cli.main features --help | head -1"
     done = subprocess.run(["bash", "-o", "pipefail", "-c", command], capture_output=True, text=True)
     assert (done.returncode, done.stdout, done.stderr) == (0, "Example:\n", "")
 
 
-def test_a_bug_is_one_sentence_too(monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]) -> None:
+def test_unexpected_exception_gives_a_short_error(monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]) -> None:
     def broken(_: object) -> int:
         raise KeyError("x")
 
@@ -151,7 +151,7 @@ def test_a_bug_is_one_sentence_too(monkeypatch: pytest.MonkeyPatch, capsys: pyte
         run_tool("topics", [])
 
 
-def test_an_interrupt_ends_as_of_any_program(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_interrupt_exits_with_130(monkeypatch: pytest.MonkeyPatch) -> None:
     def interrupted(_: object) -> int:
         raise KeyboardInterrupt
 
@@ -159,7 +159,7 @@ def test_an_interrupt_ends_as_of_any_program(monkeypatch: pytest.MonkeyPatch) ->
     assert run_tool("topics", []) == 130
 
 
-def test_a_protected_listener_is_not_spoken_to_in_clear(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+def test_incomplete_sasl_config_does_not_fall_back_to_plaintext(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     path = tmp_path / "client.properties"
     path.write_text("security.protocol=SASL_SSL\n")
     assert run_tool("get-offsets", ["--bootstrap-server", "127.0.0.1:1", "--command-config", str(path)]) == 1

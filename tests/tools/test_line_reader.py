@@ -20,13 +20,13 @@ def test_a_line_is_a_value_without_key() -> None:
     ]
 
 
-def test_keys_end_at_a_tab_unless_told_otherwise() -> None:
+def test_default_key_separator_is_a_tab() -> None:
     assert read("k\tv:w\n", parse_key="true")[0] == LineRecord(key=b"k", value=b"v:w", headers=[])
     assert read("k:v:w\n", parse_key="TRUE ", key_separator=":")[0] == LineRecord(key=b"k", value=b"v:w", headers=[])
     assert read("한:글\n", parse_key="true", key_separator=":")[0] == LineRecord(key="한".encode(), value="글".encode(), headers=[])
 
 
-def test_a_line_without_separator_is_refused_with_its_number() -> None:
+def test_missing_separator_is_reported_with_the_line_number() -> None:
     with pytest.raises(ReaderError, match=r"^No key separator found on line number 2: 'no separator here'$"):
         read("a:b\nno separator here\n", parse_key="true", key_separator=":")
     assert read("none\n", parse_key="true", ignore_error="true")[0] == LineRecord(key=None, value=b"none", headers=[])

@@ -37,11 +37,11 @@ def test_a_value_may_look_like_an_option() -> None:
     assert (options.text("topic"), options.has("list")) == ("--list", False)
 
 
-def test_an_old_name_means_the_new_option() -> None:
+def test_alias_selects_the_same_option() -> None:
     assert read("--property", "a=1", "--command-property=b=2").texts("command-property") == ["a=1", "b=2"]
 
 
-def test_a_default_is_a_value_that_was_not_given() -> None:
+def test_default_does_not_count_as_given() -> None:
     options = read("rest")
     assert (options.number("count"), options.has("count"), options.rest) == (7, False, ("rest",))
 
@@ -65,31 +65,31 @@ def test_an_optional_value_may_be_left_out(arguments: tuple[str, ...], values: l
         (("--topic",), "Option topic requires an argument"),
     ],
 )
-def test_errors_are_joptsimples(arguments: tuple[str, ...], sentence: str) -> None:
+def test_errors_match_joptsimple(arguments: tuple[str, ...], sentence: str) -> None:
     with pytest.raises(UsageError, match=f"^{sentence}$"):
         read(*arguments)
 
 
 @pytest.mark.parametrize("text", ["many", "1.5", "1_000", "99999999999", " 1"])
-def test_a_number_that_is_none_is_told_when_it_is_read(text: str) -> None:
+def test_invalid_number_is_reported_on_access(text: str) -> None:
     options = read("--count", text)
     with pytest.raises(UsageError, match=f"^Cannot parse argument '{text}' of option count$"):
         options.number("count")
 
 
-def test_one_value_is_asked_for() -> None:
+def test_repeated_single_value_option_is_rejected() -> None:
     with pytest.raises(UsageError, match="Found multiple arguments for option topic, but you asked for only one"):
         read("--topic", "a", "--topic", "b").text("topic")
 
 
-def test_options_that_exclude_each_other() -> None:
+def test_conflicting_and_missing_options_are_rejected() -> None:
     with pytest.raises(UsageError, match=r'^Option "\[topic\]" can\'t be used with option "\[list\]"$'):
         read("--list", "--topic", "a").refuse("topic", "count", "list")
     with pytest.raises(UsageError, match=r'^Missing required argument "\[topic\]"$'):
         read("--list").require("list", "topic")
 
 
-def test_version_is_that_of_the_tools_it_is_like(capsys: pytest.CaptureFixture[str]) -> None:
+def test_version_is_the_apache_kafka_version(capsys: pytest.CaptureFixture[str]) -> None:
     with pytest.raises(SystemExit) as ended:
         PARSER.parse(["--version"])
     assert (ended.value.code, capsys.readouterr().out) == (0, "4.3.1\n")
@@ -111,7 +111,7 @@ def command_parser() -> CommandParser:
         (["show", "--bogus"], "kafka-sample: error: unrecognized arguments: '--bogus'"),
     ],
 )
-def test_errors_are_argparse4js(arguments: list[str], sentence: str) -> None:
+def test_errors_match_argparse4j(arguments: list[str], sentence: str) -> None:
     with pytest.raises(UsageError, match=f"^{sentence}$"):
         command_parser().parse_args(arguments)
 
@@ -119,7 +119,7 @@ def test_errors_are_argparse4js(arguments: list[str], sentence: str) -> None:
 @pytest.mark.parametrize(
     ("arguments", "example"), [(["-h"], "kafka-sample.sh show\n"), (["show", "--help"], "kafka-sample.sh show --id 1\n")]
 )
-def test_help_of_a_command_leads_with_its_example(arguments: list[str], example: str, capsys: pytest.CaptureFixture[str]) -> None:
+def test_help_of_a_command_starts_with_its_example(arguments: list[str], example: str, capsys: pytest.CaptureFixture[str]) -> None:
     with pytest.raises(SystemExit) as ended:
         command_parser().parse_args(arguments)
     assert ended.value.code == 0

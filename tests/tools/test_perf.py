@@ -49,7 +49,7 @@ def without_numbers(text: str) -> str:
     return re.sub(r"\d+\.\d+(E-?\d+)?|\d+", lambda found: "N" + "." * ("." in found[0]), text)
 
 
-def test_records_of_a_perf_test_are_there(cluster: RealCluster, filled: str) -> None:
+def test_produced_records_are_consumed(cluster: RealCluster, filled: str) -> None:
     result = ours_only(cluster, CONSUME, "--topic", filled, "--num-records", str(RECORDS))
     header, line = result.stdout.splitlines()
     assert header.startswith("start.time, end.time, data.consumed.in.MB, MB.sec, data.consumed.in.nMsg, nMsg.sec, rebalance.time.ms")
@@ -58,21 +58,21 @@ def test_records_of_a_perf_test_are_there(cluster: RealCluster, filled: str) -> 
     assert int(fields[6]) + int(fields[7]) > 0
 
 
-def test_a_full_buffer_is_waited_for(cluster: RealCluster, fresh_name: Callable[[str], str]) -> None:
+def test_producer_waits_when_its_buffer_is_full(cluster: RealCluster, fresh_name: Callable[[str], str]) -> None:
     small = ("--command-property", "buffer.memory=50000", "linger.ms=1")
     result = ours_only(cluster, PRODUCE, "--topic", fresh_name("small"), *load(), *small)
     assert result.stdout.startswith(f"{RECORDS} records sent"), result
     assert result.stderr == ""
 
 
-def test_a_rate_is_held(cluster: RealCluster, fresh_name: Callable[[str], str]) -> None:
+def test_throughput_limit_is_respected(cluster: RealCluster, fresh_name: Callable[[str], str]) -> None:
     result = ours_only(cluster, PRODUCE, "--topic", fresh_name("rate"), *load(1500, throughput=1000), "--reporting-interval", "500")
     *windows, total = result.stdout.splitlines()
     assert windows
     assert float(total.split()[3]) == pytest.approx(1000, rel=0.25)
 
 
-def test_a_time_out_is_told_of(cluster: RealCluster, filled: str) -> None:
+def test_consumer_timeout_prints_a_warning(cluster: RealCluster, filled: str) -> None:
     result = ours_only(cluster, CONSUME, "--topic", filled, "--num-records", "1000000", "--timeout", "300", "--hide-header")
     warning, line = result.stdout.splitlines()
     assert warning == (
@@ -89,7 +89,7 @@ def test_records_are_sent_in_transactions_of_a_given_length(cluster: RealCluster
     assert "\tCompleteCommit" in state.stdout
 
 
-def test_our_perf_tools_work_with_apaches_broker(apache_cluster: systems.System, fresh_name: Callable[[str], str]) -> None:
+def test_perf_tools_work_with_an_apache_kafka_broker(apache_cluster: systems.System, fresh_name: Callable[[str], str]) -> None:
     topic = fresh_name("foreign")
     produced = ours_only(apache_cluster, PRODUCE, "--topic", topic, *load())
     assert produced.stdout.startswith(f"{RECORDS} records sent, "), produced
@@ -111,7 +111,7 @@ PRODUCE_MATRIX: list[tuple[str, ...]] = [
 @pytest.mark.java
 @requires_java
 @pytest.mark.parametrize("arguments", PRODUCE_MATRIX, ids=" ".join)
-def test_the_producers_lines_are_apaches(
+def test_producer_output_matches_apache_kafka(
     cluster: RealCluster, filled: str, fresh_name: Callable[[str], str], arguments: tuple[str, ...]
 ) -> None:
     ours, apaches = both(cluster, PRODUCE, "--topic", fresh_name("p"), *arguments)
@@ -133,7 +133,7 @@ def test_the_producers_lines_are_apaches(
     ],
     ids=" ".join,
 )
-def test_the_consumers_lines_are_apaches(cluster: RealCluster, filled: str, arguments: tuple[str, ...]) -> None:
+def test_consumer_output_matches_apache_kafka(cluster: RealCluster, filled: str, arguments: tuple[str, ...]) -> None:
     topic = () if "--include" in arguments else ("--topic", filled)
     count = () if "--num-records" in arguments else ("--num-records", str(RECORDS))
     assert_same(*both(cluster, CONSUME, *topic, *count, *arguments), normalise=without_numbers, stderr="ignore")
@@ -141,7 +141,7 @@ def test_the_consumers_lines_are_apaches(cluster: RealCluster, filled: str, argu
 
 @pytest.mark.java
 @requires_java
-def test_the_lines_of_latencies_are_apaches(cluster: RealCluster, fresh_name: Callable[[str], str]) -> None:
+def test_latency_output_matches_apache_kafka(cluster: RealCluster, fresh_name: Callable[[str], str]) -> None:
     arguments = ("--num-records", "20", "--producer-acks", "all", "--record-size", "10", "--record-key-size", "3", "--num-headers", "1")
     assert_same(*both(cluster, LATENCY, "--topic", fresh_name("l"), *arguments), normalise=without_topic_creation, stderr="ignore")
     by_position = (cluster.bootstrap, fresh_name("l"), "5", "1", "10")
@@ -168,7 +168,7 @@ def test_the_lines_of_latencies_are_apaches(cluster: RealCluster, fresh_name: Ca
         (LATENCY, ("--topic", "t", "--num-records", "5", "--producer-acks", "1")),
     ],
 )
-def test_wrong_usage_is_refused_alike(cluster: RealCluster, tool: str, arguments: tuple[str, ...]) -> None:
+def test_usage_errors_match_apache_kafka(cluster: RealCluster, tool: str, arguments: tuple[str, ...]) -> None:
     ours, apaches = both(cluster, tool, *arguments)
     assert (ours.exit_code, ours.stdout) == (apaches.exit_code, apaches.stdout), (ours, apaches)
     # argparse4j wraps its messages at the terminal width.

@@ -23,7 +23,7 @@ def workload(*arguments: str) -> object:
     return read_command_line(make_parser(), [*WORKLOAD, *arguments])
 
 
-def test_the_summary_is_apaches_line(capsys: pytest.CaptureFixture[str]) -> None:
+def test_summary_has_apache_kafkas_format(capsys: pytest.CaptureFixture[str]) -> None:
     stats = Stats(expected_records=100, interval_ms=None)
     stats.add(list(range(60)), 600)
     stats.add(list(range(60, 100)), 400)
@@ -54,17 +54,17 @@ def test_long_runs_are_sampled_evenly() -> None:
         ),
     ],
 )
-def test_wrong_usage_is_refused_in_apaches_words(arguments: tuple[str, ...], message: str) -> None:
+def test_usage_errors_have_apache_kafkas_messages(arguments: tuple[str, ...], message: str) -> None:
     with pytest.raises(UsageError, match=re.escape(message)):
         workload(*arguments)
 
 
-def test_properties_are_pairs() -> None:
+def test_property_without_value_is_rejected() -> None:
     with pytest.raises(ToolError, match=r"^Invalid property: nonsense$"):
         workload("--record-size", "5", "--producer-props", "acks=1", "nonsense")
 
 
-def test_payloads_of_a_file_are_divided(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+def test_payload_file_is_split_at_the_delimiter(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     path = tmp_path / "payloads"
     path.write_text("a,b,,c,,")
     assert workload("--payload-file", str(path), "--payload-delimiter", ",").payloads == (b"a", b"b", b"", b"c")  # type: ignore[attr-defined]
@@ -80,14 +80,14 @@ def test_payloads_are_the_same_however_the_file_was_saved(tmp_path: Path, encodi
     assert workload("--payload-file", str(path)).payloads == ("größe".encode(), b"b")  # type: ignore[attr-defined]
 
 
-def test_payloads_in_another_encoding_are_refused_with_the_line(tmp_path: Path) -> None:
+def test_payload_file_in_latin_1_is_rejected_with_the_line_number(tmp_path: Path) -> None:
     path = tmp_path / "payloads"
     path.write_bytes("a\ngröße\n".encode("latin-1"))
     with pytest.raises(ToolError, match="line 2 is not text in UTF-8"):
         workload("--payload-file", str(path))
 
 
-def test_dates_are_shown_by_javas_patterns() -> None:
+def test_dates_are_formatted_with_java_patterns() -> None:
     seconds = 1_700_000_000.123
     assert re.fullmatch(r"2023-11-1[45] \d\d:\d\d:20:123", date_format("yyyy-MM-dd HH:mm:ss:SSS")(seconds))
     assert date_format("yy/MMM 'at' ss''")(seconds) == "23/Nov at 20'"

@@ -69,13 +69,13 @@ def test_a_plan_is_read_back_from_its_json() -> None:
         ('{"partitions": 1}', "`partitions` is not a list of objects"),
     ],
 )
-def test_a_plan_that_cannot_be_carried_out_is_refused(text: str, reason: str) -> None:
+def test_invalid_plan_is_rejected(text: str, reason: str) -> None:
     with pytest.raises(Failed) as refused:
         check_executable(parse_plan(text))
     assert str(refused.value) == reason
 
 
-def test_topics_and_brokers_are_named_once() -> None:
+def test_duplicate_or_invalid_topics_and_brokers_are_rejected() -> None:
     assert parse_topics('{"topics": [{"topic": "foo"}, {"topic": "bar"}]}') == ["foo", "bar"]
     assert parse_brokers("3,1") == [3, 1]
     for refused in (
@@ -88,7 +88,7 @@ def test_topics_and_brokers_are_named_once() -> None:
             refused()
 
 
-def test_why_a_file_cannot_be_read_is_told_below_the_sentence_of_apaches_tool(tmp_path: Path) -> None:
+def test_file_errors_add_the_cause_on_a_second_line(tmp_path: Path) -> None:
     path = tmp_path / "plan.json"
     read = (
         lambda: parse_topics(read_json_file(str(path))),
@@ -105,7 +105,7 @@ def test_why_a_file_cannot_be_read_is_told_below_the_sentence_of_apaches_tool(tm
             each()
 
 
-def test_moves_go_from_those_that_have_the_partition_to_those_that_do_not() -> None:
+def test_moves_go_from_current_replicas_to_new_replicas() -> None:
     """A reassignment in progress keeps its original sources, even when its target changes."""
     moving = {
         SECOND: Moving(replicas=(2, 1, 3), adding=(2,), removing=(3,)),
@@ -131,18 +131,18 @@ def test_moves_go_from_those_that_have_the_partition_to_those_that_do_not() -> N
         ),
     ],
 )
-def test_a_move_between_directories_is_told_in_a_sentence(place: Place, is_done: bool, sentence: str) -> None:
+def test_log_directory_move_status(place: Place, is_done: bool, sentence: str) -> None:
     move = DirectoryMove(replica=Replica(1, "foo", 0), target="/a", place=place)
     assert (move.is_done, move.describe()) == (is_done, sentence)
 
 
 @pytest.mark.slow
-def test_a_plan_for_a_large_cluster_is_checked_entry_by_entry() -> None:
+def test_large_plan_is_checked_in_linear_time() -> None:
     """A quadratic duplicate check would take minutes here."""
     plan = parse_plan(plan_of(*({"topic": "foo", "partition": number, "replicas": [1]} for number in range(50_000))))
     assert len(check_executable(plan)) == 50_000
 
 
-def test_a_plan_with_too_many_brackets_is_refused_in_a_sentence() -> None:
+def test_deeply_nested_plan_gives_a_short_error() -> None:
     with pytest.raises(Failed, match="The reassignment is not valid JSON: it has too many brackets"):
         parse_plan("[" * 100_000)

@@ -109,7 +109,7 @@ class Pair:
         )
 
 
-def test_moves_are_started_watched_and_finished_the_same(replicas: TwoDirectories, tmp_path: Path) -> None:
+def test_execute_and_verify_match_apache_kafka(replicas: TwoDirectories, tmp_path: Path) -> None:
     pair = Pair(replicas, tmp_path, {0: [2, 3], 1: [3, 1]})
     pair.step("--verify")
     started = [pair.one(index, "--execute --additional") for index in (0, 1)]
@@ -120,7 +120,7 @@ def test_moves_are_started_watched_and_finished_the_same(replicas: TwoDirectorie
     assert_same(*both_here(replicas, REASSIGN, "--list"), stderr="all")
 
 
-def test_a_throttled_move_is_listed_changed_and_cancelled_the_same(replicas: TwoDirectories, tmp_path: Path) -> None:
+def test_throttled_reassignment_matches_apache_kafka(replicas: TwoDirectories, tmp_path: Path) -> None:
     pair = Pair(replicas, tmp_path, {0: [1, 2, 3], 1: [2, 1]})
     seen: list[list[str]] = [[], []]
     for index in (0, 1):
@@ -158,7 +158,7 @@ def _is_at_home(part: Mapping[str, object], topic: str) -> bool:
     return part["partition"] == f"{topic}-0" and not part["isFuture"]
 
 
-def test_moves_between_directories_are_started_and_finished_the_same(replicas: TwoDirectories, tmp_path: Path) -> None:
+def test_log_directory_moves_match_apache_kafka(replicas: TwoDirectories, tmp_path: Path) -> None:
     """The moves happen on broker 2, which has partition 0 of both topics."""
     first, second = (str(path) for path in (replicas.node(2).data_dir, replicas.second(2)))
 
@@ -182,7 +182,7 @@ def test_moves_between_directories_are_started_and_finished_the_same(replicas: T
     assert refused == without_trace(pair.one(1, "--execute")) + "\n"
 
 
-def test_proposals_begin_with_what_is(replicas: TwoDirectories, tmp_path: Path) -> None:
+def test_generate_matches_apache_kafka(replicas: TwoDirectories, tmp_path: Path) -> None:
     """The proposal is random, so the test compares only its structure."""
     path = tmp_path / "topics.json"
     path.write_text(json.dumps({"topics": [{"topic": "still"}], "version": 1}))
@@ -208,7 +208,7 @@ def test_proposals_begin_with_what_is(replicas: TwoDirectories, tmp_path: Path) 
         {"version": 3},
     ],
 )
-def test_plans_that_cannot_be_carried_out_are_refused_the_same(replicas: TwoDirectories, tmp_path: Path, document: object) -> None:
+def test_invalid_plan_errors_match_apache_kafka(replicas: TwoDirectories, tmp_path: Path, document: object) -> None:
     path = tmp_path / "plan.json"
     path.write_text(json.dumps(document))
     only_execute_minds = document == {"partitions": []} or "[9]" in path.read_text()
@@ -217,7 +217,7 @@ def test_plans_that_cannot_be_carried_out_are_refused_the_same(replicas: TwoDire
         assert_same(*results, normalise=without_trace, stderr="all")
 
 
-def test_throttles_of_a_broker_that_is_not_alive_are_told_of_at_once(replicas: TwoDirectories, tmp_path: Path) -> None:
+def test_clearing_throttles_on_a_dead_broker_fails_immediately(replicas: TwoDirectories, tmp_path: Path) -> None:
     """Apache Kafka's tool waits a minute for the broker."""
     path = plan_file(tmp_path, "still", {0: [9]})
     said = run_here(REASSIGN, "--bootstrap-server", replicas.bootstrap, "--reassignment-json-file", path, "--verify")
@@ -225,7 +225,7 @@ def test_throttles_of_a_broker_that_is_not_alive_are_told_of_at_once(replicas: T
     assert said.stdout.splitlines()[-1].endswith("TimeoutException: Broker 9 is not alive, so its throttles cannot be changed.")
 
 
-def test_a_replication_factor_is_kept_when_it_must_be(replicas: TwoDirectories, tmp_path: Path) -> None:
+def test_disallow_replication_factor_change_matches_apache_kafka(replicas: TwoDirectories, tmp_path: Path) -> None:
     path = plan_file(tmp_path, "still", {2: [1, 2, 3]})
     arguments = ("--reassignment-json-file", path, "--execute", "--disallow-replication-factor-change")
     assert_same(*both_here(replicas, REASSIGN, *arguments), stderr="all")
@@ -245,14 +245,14 @@ def test_a_replication_factor_is_kept_when_it_must_be(replicas: TwoDirectories, 
         "--list --bootstrap-controller x:1 --bootstrap-server x:1",
     ],
 )
-def test_wrong_usage_of_reassign_partitions_is_refused_the_same(replicas: TwoDirectories, arguments: str) -> None:
+def test_reassign_partitions_usage_errors_match_apache_kafka(replicas: TwoDirectories, arguments: str) -> None:
     assert_same(*both_here(replicas, REASSIGN, *shlex.split(arguments)), normalise=without_trace)
 
 
 # --- leaders
 
 
-def test_elections_end_the_same(replicas: TwoDirectories, tmp_path: Path) -> None:
+def test_elections_match_apache_kafka(replicas: TwoDirectories, tmp_path: Path) -> None:
     path = tmp_path / "elections.json"
 
     def named(*partitions: tuple[str, int]) -> None:
@@ -278,7 +278,7 @@ def test_elections_end_the_same(replicas: TwoDirectories, tmp_path: Path) -> Non
         assert_same(*both_here(replicas, ELECT, "--election-type", "preferred", "--path-to-json-file", str(path)))
 
 
-def test_a_leader_is_sent_home(replicas: TwoDirectories) -> None:
+def test_preferred_election_is_not_needed_for_a_preferred_leader(replicas: TwoDirectories) -> None:
     for run, topic in ((run_here, "home-1"), (run_tool, "home-2")):
         address = ("--bootstrap-server", replicas.bootstrap)
         run_here("kafka-topics", *address, "--create", "--topic", topic, "--replica-assignment", "1:2")
@@ -302,7 +302,7 @@ def test_a_leader_is_sent_home(replicas: TwoDirectories) -> None:
         "",
     ],
 )
-def test_log_directories_are_shown_the_same(replicas: TwoDirectories, arguments: str) -> None:
+def test_log_dirs_output_matches_apache_kafka(replicas: TwoDirectories, arguments: str) -> None:
     assert_same(*both_here(replicas, LOG_DIRS, *arguments.split()))
 
 
@@ -332,16 +332,16 @@ def changing(text: str) -> str:
         "--command-config /nowhere add-controller",
     ],
 )
-def test_the_quorum_is_shown_the_same(replicas: TwoDirectories, arguments: str) -> None:
+def test_metadata_quorum_output_matches_apache_kafka(replicas: TwoDirectories, arguments: str) -> None:
     assert_same(*both_here(replicas, QUORUM, *arguments.split()), normalise=changing, stderr="all")
 
 
-def test_a_controller_file_is_read_the_same(replicas: TwoDirectories) -> None:
+def test_add_controller_dry_run_matches_apache_kafka(replicas: TwoDirectories) -> None:
     path = str(replicas.node(2).properties_path)
     assert_same(*both_here(replicas, QUORUM, "--command-config", path, "add-controller", "--dry-run"), stderr="all")
 
 
-def test_a_voter_that_there_is_not_is_refused_the_same(replicas: TwoDirectories) -> None:
+def test_removing_an_unknown_voter_matches_apache_kafka(replicas: TwoDirectories) -> None:
     arguments = "remove-controller -i 9 -d AAAAAAAAAAAAAAAAAAAAAQ"
     ours, apaches = both_here(replicas, QUORUM, *arguments.split())
     assert ours.exit_code == apaches.exit_code == 1

@@ -40,7 +40,7 @@ def test_every_tool_has_its_script_with_and_without_sh(scripts: Path) -> None:
     assert {path.name for path in scripts.iterdir()} == {f"{name}{ending}" for name in SCRIPTS for ending in ("", ".sh")}
 
 
-def test_only_what_we_wrote_is_removed(tmp_path: Path) -> None:
+def test_only_generated_scripts_are_removed(tmp_path: Path) -> None:
     write_scripts(tmp_path, PROGRAM)
     (tmp_path / "kafka-topics.sh").rename(tmp_path / "kafka-old.sh")
     (tmp_path / "kafka-mirror-maker.sh").write_text("#!/bin/sh\n")
@@ -50,7 +50,7 @@ def test_only_what_we_wrote_is_removed(tmp_path: Path) -> None:
 
 
 @pytest.mark.slow
-def test_a_script_runs_from_anywhere_and_by_a_link(scripts: Path, tmp_path: Path) -> None:
+def test_script_runs_from_any_directory_and_through_a_symlink(scripts: Path, tmp_path: Path) -> None:
     """A file in the working directory must not shadow a module."""
     (tmp_path / "trio.py").write_text("raise ImportError")
     link = tmp_path / "topics"
@@ -95,7 +95,7 @@ def test_help_of_the_program_names_the_tools() -> None:
     assert all(f"\n  {subcommand} " in done.stdout for subcommand in SCRIPTS.values())
 
 
-def test_the_page_on_the_tools_names_each_and_no_other() -> None:
+def test_docs_list_exactly_the_existing_tools() -> None:
     text = (Path(__file__).parents[2] / "docs" / "tools.md").read_text()
     rows = dict(re.findall(r"^\| `(kafka-[a-z0-9-]+)` \| `raftkafka ([a-z0-9-]+)` \|", text, re.MULTILINE))
     assert rows == dict(SCRIPTS)
@@ -104,7 +104,7 @@ def test_the_page_on_the_tools_names_each_and_no_other() -> None:
 
 
 @pytest.mark.cluster
-def test_the_life_of_a_node(scripts: Path, tmp_path: Path) -> None:
+def test_node_is_formatted_started_and_stopped(scripts: Path, tmp_path: Path) -> None:
     port, controller_port = unused_ports(2)
     properties = tmp_path / "server.properties"
     properties.write_text(

@@ -84,7 +84,7 @@ def groups(our_cluster: RealCluster) -> Iterator[RealCluster]:
 
 
 @pytest.mark.parametrize("group", ["g-empty", "g-live", "g-missing"])
-def test_a_group_is_described_the_same(groups: RealCluster, group: str) -> None:
+def test_describe_matches_apache_kafka(groups: RealCluster, group: str) -> None:
     for options in DESCRIPTIONS:
         assert_same(*both_here(groups, TOOL, "--describe", "--group", group, *options.split()), stderr="ignore")
 
@@ -114,16 +114,16 @@ def test_a_group_is_described_the_same(groups: RealCluster, group: str) -> None:
         "--version",
     ],
 )
-def test_what_it_prints_is_the_same(groups: RealCluster, arguments: str) -> None:
+def test_output_matches_apache_kafka(groups: RealCluster, arguments: str) -> None:
     assert_same(*both_here(groups, TOOL, *shlex.split(arguments)), stderr="ignore")
 
 
 @pytest.mark.parametrize("arguments", ["--list", "--list --share", "--list --group-type share", "--list --protocol share"])
-def test_kafka_groups_shows_them_the_same(groups: RealCluster, arguments: str) -> None:
+def test_kafka_groups_matches_apache_kafka(groups: RealCluster, arguments: str) -> None:
     assert_same(*both_here(groups, "kafka-groups", *arguments.split()), stderr="ignore")
 
 
-def test_what_is_executed_is_the_same(groups: RealCluster) -> None:
+def test_modifying_commands_match_apache_kafka(groups: RealCluster) -> None:
     """Each tool applies every modifying command to its own group. The group names have the same length."""
     names = ("life-1", "life-2")
     for arguments in (
@@ -162,7 +162,7 @@ def test_what_is_executed_is_the_same(groups: RealCluster) -> None:
         "--reset-offsets --group g-empty --topic alpha --to-earliest --execute --dry-run",
     ],
 )
-def test_wrong_usage_is_refused_in_the_same_words(groups: RealCluster, arguments: str) -> None:
+def test_usage_errors_match_apache_kafka(groups: RealCluster, arguments: str) -> None:
     """Java lists options in a different order on each run, so the test compares sorted words."""
     ours, apaches = both_here(groups, TOOL, *shlex.split(arguments))
     assert_same(ours, apaches, normalise=lambda text: " ".join(sorted(re.sub(r"[,.]", " ", text).split())))
@@ -180,7 +180,7 @@ def test_wrong_usage_is_refused_in_the_same_words(groups: RealCluster, arguments
         "",
     ],
 )
-def test_the_console_shows_records_the_same(groups: RealCluster, options: str) -> None:
+def test_console_share_consumer_matches_apache_kafka(groups: RealCluster, options: str) -> None:
     """Each tool uses its own group, which starts at the earliest offset."""
     number = zlib.crc32(options.encode())
     names = (f"console-1-{number}", f"console-2-{number}")
@@ -192,7 +192,7 @@ def test_the_console_shows_records_the_same(groups: RealCluster, options: str) -
     assert_same(*results, stderr="ignore")
 
 
-def test_the_share_states_of_a_log_are_read_the_same(groups: RealCluster) -> None:
+def test_share_state_dump_matches_apache_kafka(groups: RealCluster) -> None:
     """Apache Kafka's tool can decode the records that our share coordinators write."""
     directories = [groups.node(node_id).data_dir for node_id in groups.node_ids]
     logs = ",".join(str(path) for each in directories for path in sorted(each.glob("__share_group_state-*/*.log")))
@@ -201,7 +201,7 @@ def test_the_share_states_of_a_log_are_read_the_same(groups: RealCluster) -> Non
     assert '"groupId":"g-live"' in ours.stdout
 
 
-def test_the_bench_tells_what_it_has_consumed(groups: RealCluster) -> None:
+def test_perf_test_reports_consumed_records(groups: RealCluster) -> None:
     """The columns match Apache Kafka's. Only the record count is checked, because the other numbers vary between runs."""
     names = ("bench-1", "bench-2")
     from_the_start(groups, *names)

@@ -30,7 +30,7 @@ def properties(directory: Path, *, directories: int = 2, node_id: int = 5) -> st
 
 
 @pytest.mark.parametrize("directories", [1, 2])
-def test_what_ours_formats_apaches_accepts(tmp_path: Path, directories: int) -> None:
+def test_apache_kafka_accepts_directories_that_we_format(tmp_path: Path, directories: int) -> None:
     path = properties(tmp_path, directories=directories)
     assert_same(run_ours(TOOL, "info", "-c", path), run_tool(TOOL, "info", "-c", path))
     formatted = run_ours(TOOL, "format", "-c", path, "-t", CLUSTER_ID)
@@ -44,7 +44,7 @@ def test_what_ours_formats_apaches_accepts(tmp_path: Path, directories: int) -> 
     assert "is already formatted. Use --ignore-formatted to ignore this directory and format the others." in ours.stderr
 
 
-def test_what_apaches_formats_ours_accepts(tmp_path: Path) -> None:
+def test_we_accept_directories_that_apache_kafka_formats(tmp_path: Path) -> None:
     path = properties(tmp_path)
     assert run_tool(TOOL, "format", "-c", path, "-t", CLUSTER_ID).exit_code == 0
     assert_same(run_ours(TOOL, "info", "-c", path), run_tool(TOOL, "info", "-c", path), stderr="all")
@@ -61,7 +61,7 @@ def test_what_apaches_formats_ours_accepts(tmp_path: Path) -> None:
         "version-mapping -r 1.0",
     ],
 )
-def test_feature_levels_are_looked_up_alike(arguments: str) -> None:
+def test_feature_level_lookups_match_apache_kafka(arguments: str) -> None:
     assert_same(run_ours(TOOL, *shlex.split(arguments)), run_tool(TOOL, *shlex.split(arguments)))
 
 
@@ -85,7 +85,7 @@ def test_random_uuids_are_ids() -> None:
         ),
     ],
 )
-def test_wrong_usage_is_told_in_apaches_words(arguments: str, sentence: str) -> None:
+def test_usage_errors_have_apache_kafkas_messages(arguments: str, sentence: str) -> None:
     done = run_ours(TOOL, *shlex.split(arguments))
     assert (done.exit_code, done.stderr.splitlines()[0]) == (1, sentence)
 
@@ -104,7 +104,7 @@ ONE, TWO = "3Db5QLSqSZieL3rJBUUegA", "JEXY6aqzQY-32P5TStzaFg"
     ],
 )
 @pytest.mark.parametrize("kind", ["dynamic", "static", "broker"])
-def test_first_voters_are_formatted_as_by_apache(tmp_path: Path, kind: str, options: str) -> None:
+def test_initial_voters_match_apache_kafka(tmp_path: Path, kind: str, options: str) -> None:
     """Apache Kafka's tool prints its bootstrap records first, and lists the directories in a different order."""
     done = {}
     for name, run in (("ours", run_ours), ("apaches", run_tool)):
@@ -140,7 +140,7 @@ def test_first_voters_are_formatted_as_by_apache(tmp_path: Path, kind: str, opti
         f"1@h:1:{ONE},1@h:2:{TWO}",
     ],
 )
-def test_bad_initial_controllers_are_told_in_apaches_words(tmp_path: Path, voters: str) -> None:
+def test_invalid_initial_controllers_give_apache_kafkas_messages(tmp_path: Path, voters: str) -> None:
     path = properties(tmp_path)
     Path(path).write_text(Path(path).read_text().replace("controller.quorum.voters=5@", "controller.quorum.bootstrap.servers="))
     arguments = ("format", "-c", path, "-t", CLUSTER_ID, "--initial-controllers", voters)
@@ -151,7 +151,7 @@ def test_bad_initial_controllers_are_told_in_apaches_words(tmp_path: Path, voter
 
 
 @pytest.mark.parametrize("option", ["--feature group.version=1", "--release-version 3.9"])
-def test_what_our_clusters_cannot_do_is_refused(tmp_path: Path, option: str) -> None:
+def test_unsupported_feature_options_are_rejected(tmp_path: Path, option: str) -> None:
     done = run_ours(TOOL, "format", "-c", properties(tmp_path), "-t", CLUSTER_ID, *shlex.split(option))
     assert done.exit_code == 1
     assert done.stderr.startswith(f"{option.split()[0]} ")

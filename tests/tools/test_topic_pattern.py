@@ -23,7 +23,7 @@ from raftkafka.tools.topic_pattern import subscription_of
         (".*-[0-9]{2}", "^(.*-[0-9]{2})$"),
     ],
 )
-def test_what_posix_can_say_is_translated(pattern: str, translated: str) -> None:
+def test_supported_patterns_are_translated(pattern: str, translated: str) -> None:
     assert subscription_of(pattern) == translated
 
 
@@ -34,6 +34,6 @@ def test_the_translation_matches_what_the_pattern_matches(pattern: str, name: st
 
 
 @pytest.mark.parametrize("pattern", ["(?i)a", "a(?=b)", r"(a)\1", r"a\b", "(", "[a"])
-def test_the_rest_is_refused(pattern: str) -> None:
+def test_unsupported_patterns_are_rejected(pattern: str) -> None:
     with pytest.raises(UsageError):
         subscription_of(pattern)

@@ -59,7 +59,7 @@ def topics(our_cluster: RealCluster) -> RealCluster:
         "--create --topic plain --if-not-exists",
     ],
 )
-def test_what_succeeds_prints_the_same(topics: RealCluster, arguments: str) -> None:
+def test_output_matches_apache_kafka(topics: RealCluster, arguments: str) -> None:
     ours, apaches = both(topics, TOOL, *shlex.split(arguments))
     assert_same(ours, apaches, stderr="all")
     assert ours.exit_code == 0
@@ -78,7 +78,7 @@ def test_what_succeeds_prints_the_same(topics: RealCluster, arguments: str) -> N
         "--describe --at-min-isr-partitions",
     ],
 )
-def test_many_topics_are_described_in_the_same_lines_and_order(topics: RealCluster, arguments: str) -> None:
+def test_describing_many_topics_matches_apache_kafka(topics: RealCluster, arguments: str) -> None:
     """Apache Kafka's tool prints several topics in hash table order."""
     assert_same(*both(topics, TOOL, *shlex.split(arguments)), stderr="all")
 
@@ -115,7 +115,7 @@ def test_many_topics_are_described_in_the_same_lines_and_order(topics: RealClust
         "--describe --topic a --topic b",
     ],
 )
-def test_refusals_are_the_same_sentence(topics: RealCluster, arguments: str) -> None:
+def test_errors_match_apache_kafka(topics: RealCluster, arguments: str) -> None:
     ours, apaches = both(topics, TOOL, *shlex.split(arguments))
     # Apache Kafka's tool logs joptsimple's exception class to stderr. Scripts read the message on stdout.
     assert_same(ours, apaches, stderr="ignore" if "joptsimple" in apaches.stderr else "first")
@@ -144,24 +144,24 @@ def test_refusals_are_the_same_sentence(topics: RealCluster, arguments: str) -> 
         "--li",
     ],
 )
-def test_usage_errors_are_the_same_sentence(topics: RealCluster, arguments: str) -> None:
+def test_usage_errors_match_apache_kafka(topics: RealCluster, arguments: str) -> None:
     ours, apaches = both(topics, TOOL, *shlex.split(arguments))
     assert_same(ours, apaches)
     assert ours.exit_code == 1
 
 
-def test_settings_are_not_altered_here(topics: RealCluster) -> None:
+def test_alter_rejects_config_changes(topics: RealCluster) -> None:
     """Java lists the two options in either order."""
     ours, apaches = both(topics, TOOL, "--alter", "--topic", "x", "--config", "a=b", "--partitions", "3")
     assert_same(ours, apaches, normalise=lambda text: text.replace("[[config], [bootstrap-server]]", "[[bootstrap-server], [config]]"))
 
 
-def test_the_bootstrap_server_must_be_named(topics: RealCluster) -> None:
+def test_bootstrap_server_is_required(topics: RealCluster) -> None:
     ours = ours_anywhere(TOOL, "--list")
     assert (ours.exit_code, ours.stderr.splitlines()[0]) == (1, "--bootstrap-server must be specified")
 
 
-def test_a_topic_created_altered_and_deleted_by_either_tool_is_the_same(topics: RealCluster) -> None:
+def test_create_alter_and_delete_match_apache_kafka(topics: RealCluster) -> None:
     """Each tool applies the same commands to its own topic. The topic names have the same length."""
     from tests.java.tool_server import run_tool
 
@@ -180,7 +180,7 @@ def test_a_topic_created_altered_and_deleted_by_either_tool_is_the_same(topics: 
         assert_same(ours, apaches, normalise=same)
 
 
-def test_the_lines_of_the_transcripts(topics: RealCluster) -> None:
+def test_output_matches_the_transcripts(topics: RealCluster) -> None:
     created = ours_only(topics, TOOL, "--create", "--topic", "hello.kafka")
     assert created.stdout == f"{WARNING}\nCreated topic hello.kafka.\n"
     altered = ours_only(topics, TOOL, "--alter", "--topic", "hello.kafka", "--partitions", "10")
@@ -196,7 +196,7 @@ def test_the_lines_of_the_transcripts(topics: RealCluster) -> None:
     assert (deleted.exit_code, deleted.stdout, deleted.stderr) == (0, "", "")
 
 
-def test_a_partition_without_its_brokers_is_reported(topics: RealCluster, own_cluster: object, tmp_path: Path) -> None:
+def test_partition_filters_after_a_broker_failure(topics: RealCluster, own_cluster: object, tmp_path: Path) -> None:
     """Compares the filters of --describe with Apache Kafka's tool on a cluster that has lost a node."""
     from collections.abc import Callable
     from typing import cast

@@ -80,11 +80,11 @@ def without_durations(text: str) -> str:
         "list --no-such-option",
     ],
 )
-def test_a_question_has_the_same_answer(cluster: HasBootstrap, arguments: str) -> None:
+def test_output_matches_apache_kafka(cluster: HasBootstrap, arguments: str) -> None:
     assert_same(*both(cluster, TOOL, *shlex.split(arguments)), normalise=without_durations)
 
 
-def test_a_transaction_that_hangs_is_found_and_aborted_so_that_consumers_go_on(cluster: HasBootstrap) -> None:
+def test_aborting_a_hanging_transaction_unblocks_consumers(cluster: HasBootstrap) -> None:
     """The open transaction is not reported as hanging, because its coordinator will complete it."""
     search = ("find-hanging", "--topic", TOPIC, "--max-transaction-timeout", "0")
     [_, hanging] = ours_only(cluster, TOOL, *search).stdout.splitlines()
@@ -108,7 +108,7 @@ def last_stable_offset(cluster: HasBootstrap) -> int:
 
 
 @pytest.mark.parametrize("command", [("forceTerminateTransaction", "--transactionalId"), ("force-terminate", "--transactional-id")])
-def test_a_producer_is_fenced_when_its_transaction_is_terminated(cluster: HasBootstrap, command: tuple[str, str]) -> None:
+def test_force_terminate_fences_the_producer(cluster: HasBootstrap, command: tuple[str, str]) -> None:
     producer: Producer = transactional_producer(cluster.bootstrap, "to-be-ended")
     begin(producer, TOPIC, 1)
     ended = ours_only(cluster, TOOL, *command, "to-be-ended")
@@ -117,7 +117,7 @@ def test_a_producer_is_fenced_when_its_transaction_is_terminated(cluster: HasBoo
         producer.commit_transaction(10)
 
 
-def test_a_consumer_of_committed_records_sees_what_apaches_sees(cluster: HasBootstrap) -> None:
+def test_read_committed_consumer_matches_apache_kafka(cluster: HasBootstrap) -> None:
     """Partition 1 contains only a record of the open transaction."""
     read = ("--topic", TOPIC, "--partition", "1", "--offset", "earliest", "--timeout-ms", "1500")
     ours, apaches = both(cluster, "kafka-console-consumer", *read, "--isolation-level", "read_committed")
@@ -126,7 +126,7 @@ def test_a_consumer_of_committed_records_sees_what_apaches_sees(cluster: HasBoot
     assert ours_only(cluster, "kafka-console-consumer", *read, "--isolation-level", "read_uncommitted").stdout == "in a transaction\n"
 
 
-def test_the_perf_test_commits_what_it_sends(cluster: HasBootstrap) -> None:
+def test_perf_test_commits_its_transactions(cluster: HasBootstrap) -> None:
     made = ours_only(cluster, "kafka-topics", "--create", "--topic", "perf", "--partitions", "2")
     assert made.exit_code == 0, made
     load = ("--topic", "perf", "--num-records", "300", "--record-size", "50", "--throughput", "1000", "--transactional-id", "perf-one")
@@ -137,7 +137,7 @@ def test_the_perf_test_commits_what_it_sends(cluster: HasBootstrap) -> None:
     assert len(ours_only(cluster, "kafka-console-consumer", *read).stdout.splitlines()) == 600
 
 
-def test_what_does_not_exist_is_told_at_once(cluster: HasBootstrap) -> None:
+def test_unknown_partition_broker_or_id_fails_immediately(cluster: HasBootstrap) -> None:
     """Apache Kafka's tool waits for a minute in these cases."""
     for arguments, reason in (
         (f"describe-producers --topic {TOPIC} --partition 9", f"{TOPIC}-9 does not exist"),

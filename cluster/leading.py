@@ -11,7 +11,7 @@ from raftkafka.protocol.messages.alter_partition_reassignments import (
     ReassignablePartition,
     ReassignableTopic,
 )
-from raftkafka.tools.java_errors import raise_refusal
+from raftkafka.tools.java_errors import raise_for_error
 
 CHANGE_TIMEOUT_MS = 10_000
 
@@ -20,14 +20,14 @@ async def make_leader(cluster: ClusterClient, where: TopicPartition, node_id: in
     """Moves the leadership of a partition to a node that has a replica in sync: it becomes the first one, and is elected. `ClusterError`
     when it has none."""
     metadata = await cluster.metadata([where.topic])
-    raise_refusal(metadata.topics[0].error_code)
+    raise_for_error(metadata.topics[0].error_code)
     partition = next((each for each in metadata.topics[0].partitions if each.partition_index == where.partition), None)
     if partition is None or node_id not in partition.isr_nodes:
         raise ClusterError(f"Node {node_id} has no replica of {where} that is in sync.")
     order = sorted(partition.replica_nodes, key=lambda each: each != node_id)
     wanted = ReassignableTopic(name=where.topic, partitions=[ReassignablePartition(partition_index=where.partition, replicas=order)])
-    moved = await cluster.ask_controller(AlterPartitionReassignmentsRequest(timeout_ms=CHANGE_TIMEOUT_MS, topics=[wanted]))
-    raise_refusal(moved.error_code, moved.error_message)
+    moved = await cluster.send_to_controller(AlterPartitionReassignmentsRequest(timeout_ms=CHANGE_TIMEOUT_MS, topics=[wanted]))
+    raise_for_error(moved.error_code, moved.error_message)
     for each in (part for answered in moved.responses for part in answered.partitions):
-        raise_refusal(each.error_code, each.error_message)
+        raise_for_error(each.error_code, each.error_message)
     await elect_preferred(cluster, [where])

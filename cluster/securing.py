@@ -102,9 +102,9 @@ http.listener.password={passwords[ADMIN_NAME]}
 
 def security_of(directory: Path) -> ClientSecurity:
     """How the commands get into the cluster of this folder: as its administrator, where it is a closed one."""
-    from raftkafka.client.security import OPEN, ClientSecurity
+    from raftkafka.client.security import PLAINTEXT_SECURITY, ClientSecurity
 
-    return ClientSecurity.of(_settings(directory / FOLDER / ADMIN)) if is_secured(directory) else OPEN
+    return ClientSecurity.of(_settings(directory / FOLDER / ADMIN)) if is_secured(directory) else PLAINTEXT_SECURITY
 
 
 def administrators_file(directory: Path) -> str:
@@ -137,7 +137,7 @@ async def allow_user(layout: ClusterLayout) -> None:
         for kind in (AclResource.TOPIC, AclResource.GROUP, AclResource.TRANSACTIONAL_ID)
     ]
     async with open_cluster(layout.bootstrap, client_id="raftkafka-cluster", security=security_of(layout.directory)) as client:
-        await client.ask_controller(CreateAclsRequest(creations=rules))
+        await client.send_to_controller(CreateAclsRequest(creations=rules))
 
 
 def how_to_connect(layout: ClusterLayout) -> Sequence[str]:

@@ -8,7 +8,7 @@ import trio
 
 from raftkafka.client.cluster import open_cluster
 from raftkafka.protocol.messages.balance_cluster import BalanceClusterResponse
-from raftkafka.tools.balance.asking import ask_balance
+from raftkafka.tools.balance.queries import request_balance
 
 _TIMEOUT_S = 5.0
 
@@ -18,7 +18,7 @@ def ask(bootstrap: str) -> BalanceClusterResponse:
 
     async def work() -> BalanceClusterResponse:
         async with open_cluster(bootstrap, client_id="balance-demo", timeout_s=_TIMEOUT_S) as cluster:
-            return await ask_balance(cluster, execute=False, timeout_ms=round(1_000 * _TIMEOUT_S))
+            return await request_balance(cluster, execute=False, timeout_ms=round(1_000 * _TIMEOUT_S))
 
     return trio.run(work)
 

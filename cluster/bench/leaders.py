@@ -38,7 +38,7 @@ def prefer(system: System, client: AdminClient, topic: str, orders: Mapping[int,
     request = AlterPartitionReassignmentsRequest(topics=[ReassignableTopic(name=topic, partitions=partitions)])
 
     async def ask(cluster: ClusterClient) -> None:
-        response = await cluster.ask_controller(request)
+        response = await cluster.send_to_controller(request)
         refused = [each for part in response.responses for each in part.partitions if each.error_code]
         if response.error_code or refused:
             raise TimeoutError(f"{system.name} refuses the order: {response.error_message or refused[0].error_message}")
@@ -57,7 +57,7 @@ def elect_preferred(system: System, topic: str, partitions: Sequence[int]) -> No
     request = ElectLeadersRequest(election_type=PREFERRED, topic_partitions=[TopicPartitions(topic=topic, partitions=list(partitions))])
 
     async def ask(cluster: ClusterClient) -> None:
-        await cluster.ask_controller(request)
+        await cluster.send_to_controller(request)
 
     _with_cluster(system, ask)
 

@@ -135,7 +135,7 @@ async def client_of(layout: ClusterLayout) -> AsyncIterator[ClusterClient]:
 
 async def describe_cluster(client: ClusterClient, *, with_sizes: bool = False) -> ClusterView:
     """The cluster as it is now."""
-    described: DescribeClusterResponse = await client.ask(DescribeClusterRequest(include_fenced_brokers=True))
+    described: DescribeClusterResponse = await client.send(DescribeClusterRequest(include_fenced_brokers=True))
     raise_on_error(described.error_code, described.error_message)
     live = sorted(each.broker_id for each in described.brokers if not each.is_fenced)
     disks = await describe_log_dirs(client, live) if with_sizes else Disks()
@@ -167,7 +167,7 @@ async def describe_log_dirs(client: ClusterClient, brokers: Sequence[int]) -> Di
     cordoned = []
     for node_id in brokers:
         try:
-            response: DescribeLogDirsResponse = await client.ask(DescribeLogDirsRequest(topics=None), node_id, _DISKS_TIMEOUT_S)
+            response: DescribeLogDirsResponse = await client.send(DescribeLogDirsRequest(topics=None), node_id, _DISKS_TIMEOUT_S)
         except RequestFailed:
             continue
         raise_on_error(response.error_code)
@@ -189,7 +189,7 @@ def raise_on_error(code: int, message: str | None = None) -> None:
 
 async def _quorum(client: ClusterClient) -> tuple[tuple[Voter, ...], int, int]:
     topic = RequestTopicData(topic_name=_METADATA_TOPIC, partitions=[RequestPartitionData(partition_index=0)])
-    response = await client.ask_controller(DescribeQuorumRequest(topics=[topic]))
+    response = await client.send_to_controller(DescribeQuorumRequest(topics=[topic]))
     raise_on_error(response.error_code, response.error_message)
     quorum = response.topics[0].partitions[0]
     raise_on_error(quorum.error_code, quorum.error_message)
@@ -201,7 +201,7 @@ async def _quorum(client: ClusterClient) -> tuple[tuple[Voter, ...], int, int]:
 
 
 async def _partitions(client: ClusterClient, sizes: Mapping[tuple[TopicPartition, int], int]) -> tuple[Partition, ...]:
-    moving = await client.ask_controller(ListPartitionReassignmentsRequest(topics=None))
+    moving = await client.send_to_controller(ListPartitionReassignmentsRequest(topics=None))
     raise_on_error(moving.error_code, moving.error_message)
     moves = {TopicPartition(topic.name, each.partition_index): each for topic in moving.topics for each in topic.partitions}
     found = []

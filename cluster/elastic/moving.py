@@ -90,7 +90,7 @@ async def _begin(client: ClusterClient, batch: Sequence[Target]) -> None:
     if not topics:
         return
     request = AlterPartitionReassignmentsRequest(allow_replication_factor_change=False, topics=list(topics.values()))
-    response = await client.ask_controller(request)
+    response = await client.send_to_controller(request)
     raise_on_error(response.error_code, response.error_message)
     for topic in response.responses:
         for answer in topic.partitions:
@@ -196,4 +196,4 @@ async def elect_preferred(client: ClusterClient, partitions: Sequence[TopicParti
     request = ElectLeadersRequest(
         election_type=0, topic_partitions=[TopicPartitions(topic=name, partitions=numbers) for name, numbers in topics.items()]
     )
-    await client.ask_controller(request)
+    await client.send_to_controller(request)

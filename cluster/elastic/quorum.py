@@ -36,7 +36,7 @@ async def let_vote(client: ClusterClient, node: NodeLayout) -> None:
         voter_directory_id=controller.directory_id,
         listeners=[Listener(name=each.name, host=each.host, port=each.port) for each in controller.endpoints],
     )
-    response = await client.ask_controller(request, timeout_s=VOTE_TIMEOUT_S)
+    response = await client.send_to_controller(request, timeout_s=VOTE_TIMEOUT_S)
     if response.error_code != ErrorCode.DUPLICATE_VOTER:
         raise_on_error(response.error_code, response.error_message)
 
@@ -88,6 +88,6 @@ def require_quorum_without(view: ClusterView, node: NodeLayout, alive: Sequence[
 
 async def _remove(client: ClusterClient, node_id: int, directory_id: bytes) -> None:
     request = RemoveRaftVoterRequest(cluster_id=None, voter_id=node_id, voter_directory_id=directory_id)
-    response = await client.ask_controller(request, timeout_s=VOTE_TIMEOUT_S)
+    response = await client.send_to_controller(request, timeout_s=VOTE_TIMEOUT_S)
     if response.error_code != ErrorCode.VOTER_NOT_FOUND:
         raise_on_error(response.error_code, response.error_message)

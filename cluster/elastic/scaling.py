@@ -181,7 +181,7 @@ async def _cordon(client: ClusterClient, view: ClusterView, node_id: int) -> Non
 
 
 async def _unregister(client: ClusterClient, layout: ClusterLayout, node_id: int) -> None:
-    response = await client.ask_controller(UnregisterBrokerRequest(broker_id=node_id))
+    response = await client.send_to_controller(UnregisterBrokerRequest(broker_id=node_id))
     if response.error_code != ErrorCode.BROKER_ID_NOT_REGISTERED:
         raise_on_error(response.error_code, response.error_message)
     Throttle(layout, client).forget(node_id)
@@ -193,7 +193,7 @@ async def _unregister(client: ClusterClient, layout: ClusterLayout, node_id: int
 
 async def _configure_broker(client: ClusterClient, node_id: int, config: AlterableConfig) -> None:
     resource = AlterConfigsResource(resource_type=_BROKER_RESOURCE, resource_name=str(node_id), configs=[config])
-    response = await client.ask(IncrementalAlterConfigsRequest(resources=[resource]), node_id)
+    response = await client.send(IncrementalAlterConfigsRequest(resources=[resource]), node_id)
     for result in response.responses:
         raise_on_error(result.error_code, result.error_message)
 

@@ -116,7 +116,7 @@ class Throttle:
         resource = DescribeConfigsResource(
             resource_type=_BROKER, resource_name=str(node_id), configuration_keys=[_LEADER_RATE, _FOLLOWER_RATE]
         )
-        response = await self._client.ask(DescribeConfigsRequest(resources=[resource]), node_id)
+        response = await self._client.send(DescribeConfigsRequest(resources=[resource]), node_id)
         return any(each.config_source == _DYNAMIC_BROKER for result in response.results for each in result.configs)
 
     async def _wholly_throttled(self, topics: Collection[str]) -> list[str]:
@@ -141,7 +141,7 @@ class Throttle:
             DescribeConfigsResource(resource_type=_TOPIC, resource_name=name, configuration_keys=[_LEADERS, _FOLLOWERS])
             for name in sorted(topics)
         ]
-        response = await self._client.ask(DescribeConfigsRequest(resources=resources))
+        response = await self._client.send(DescribeConfigsRequest(resources=resources))
         return {
             result.resource_name: {each.name: each.value or "" for each in result.configs if each.config_source == _DYNAMIC_TOPIC}
             for result in response.results
@@ -162,7 +162,7 @@ class Throttle:
         ]
         if not resources:
             return
-        response = await self._client.ask_controller(IncrementalAlterConfigsRequest(resources=resources))
+        response = await self._client.send_to_controller(IncrementalAlterConfigsRequest(resources=resources))
         for result in response.responses:
             if result.error_code != ErrorCode.UNKNOWN_TOPIC_OR_PARTITION:  # It was deleted meanwhile.
                 raise_on_error(result.error_code, result.error_message)
@@ -170,6 +170,6 @@ class Throttle:
     async def _change_broker(self, node_id: int, changes: Sequence[tuple[str, int, str | None]]) -> None:
         configs = [AlterableConfig(name=name, config_operation=operation, value=value) for name, operation, value in changes]
         resource = AlterConfigsResource(resource_type=_BROKER, resource_name=str(node_id), configs=configs)
-        response = await self._client.ask(IncrementalAlterConfigsRequest(resources=[resource]), node_id)
+        response = await self._client.send(IncrementalAlterConfigsRequest(resources=[resource]), node_id)
         for result in response.responses:
             raise_on_error(result.error_code, result.error_message)

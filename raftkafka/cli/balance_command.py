@@ -129,17 +129,17 @@ def _run(
     from raftkafka.tools.errors import ToolError
 
     async def work(cluster: ClusterClient) -> None:
-        async def ask() -> tuple[list[Section], str]:
-            return await _ask(cluster, execute=execute, partitions_shown=partitions_shown, timeout_ms=round(1000 * timeout_s))
+        async def fetch_report() -> tuple[list[Section], str]:
+            return await _fetch_report(cluster, execute=execute, partitions_shown=partitions_shown, timeout_ms=round(1000 * timeout_s))
 
         if watch_s is None:
-            sections, as_line = await ask()
+            sections, as_line = await fetch_report()
             _print_once(sections, as_line if as_json else None)
             return
         with _screen(as_json) as show:
             while True:
                 try:
-                    show(*await ask())
+                    show(*await fetch_report())
                 except (
                     RequestFailed,
                     ToolError,
@@ -152,15 +152,15 @@ def _run(
     return 0
 
 
-async def _ask(cluster: ClusterClient, *, execute: bool, partitions_shown: int, timeout_ms: int) -> tuple[list[Section], str]:
+async def _fetch_report(cluster: ClusterClient, *, execute: bool, partitions_shown: int, timeout_ms: int) -> tuple[list[Section], str]:
     """Returns the report twice: as sections to print, and as one line of JSON."""
-    from raftkafka.tools.balance.asking import NotServed, ask_balance, count_leaders
     from raftkafka.tools.balance.pages import balance_page, metadata_page
+    from raftkafka.tools.balance.queries import BalanceUnsupported, count_leaders, request_balance
     from raftkafka.tools.errors import ToolError
 
     try:
-        response = await ask_balance(cluster, execute=execute, timeout_ms=timeout_ms)
-    except NotServed:
+        response = await request_balance(cluster, execute=execute, timeout_ms=timeout_ms)
+    except BalanceUnsupported:
         if execute:
             raise ToolError("These brokers do not know BalanceCluster, which is raftkafka's own: nothing was moved.") from None
         counts = await count_leaders(cluster)

@@ -112,7 +112,7 @@ def chaos(
         time_s=time_s or (max(step.at_s + step.duration_s for step in script) + AFTER_THE_LAST_S if script else 120.0),
         cluster=cluster,
         script=script,
-        command=_typed(click.get_current_context()),
+        command=_command_line(click.get_current_context()),
         faults=faults if faults is not None else DEFAULT_FAULTS,
         fault_interval_s=fault_interval_s,
         busy_loops=busy_loops,
@@ -185,7 +185,7 @@ def _node_id(name: str, fault: object) -> int:
     return int(name[1:])
 
 
-def _typed(context: click.Context) -> str:
+def _command_line(context: click.Context) -> str:
     """Returns the command line that reproduces this run: every option that the user gave, and always the seed."""
     home = os.environ.get("RAFTKAFKA_HOME")
     words = [*([f"RAFTKAFKA_HOME={shlex.quote(home)}"] if home and context.params["cluster"] else []), own_name(), "chaos"]

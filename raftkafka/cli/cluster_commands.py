@@ -27,7 +27,7 @@ def _node_ids(_context: click.Context, _parameter: click.Parameter, text: str) -
         raise click.BadParameter(f"{text!r} is not a list of node ids, such as 1 or 2,3.") from None
 
 
-def reporting(command: Callable[P, None]) -> Callable[P, None]:
+def reports_errors(command: Callable[P, None]) -> Callable[P, None]:
     """Decorates a command so that an expected failure prints one line to stderr and exits with code 1."""
 
     @functools.wraps(command)
@@ -73,7 +73,7 @@ def cluster_group() -> None:
     help="Serve also clients in containers and on other machines, which reach this one by this name or address; '' ends it.",
 )
 @click.option("--secure", "secured", is_flag=True, help="A new cluster that lets in only who has a password, over TLS.")
-@reporting
+@reports_errors
 def up(name: str, node_count: int | None, first_port: int | None, with_console: bool, advertised_host: str | None, secured: bool) -> None:
     """Start a cluster and wait until every broker is unfenced."""
     cluster.up(
@@ -98,7 +98,7 @@ def up(name: str, node_count: int | None, first_port: int | None, with_console: 
     metavar="[SECONDS]",
     help="Show it again and again, until Ctrl-C.",
 )
-@reporting
+@reports_errors
 def status(name: str, as_json: bool, watch_s: float | None) -> None:
     """Show the nodes, the quorum, leaders and ISRs.
 
@@ -110,7 +110,7 @@ def status(name: str, as_json: bool, watch_s: float | None) -> None:
 
 @cluster_group.command("list")
 @click.option("--json", "as_json", is_flag=True, help="For programs.")
-@reporting
+@reports_errors
 def list_all(as_json: bool) -> None:
     """List all your clusters on this machine, in any directory."""
     cluster.list_all(as_json=as_json)
@@ -118,7 +118,7 @@ def list_all(as_json: bool) -> None:
 
 @cluster_group.command("down")
 @name_option
-@reporting
+@reports_errors
 def down(name: str) -> None:
     """Shut down all nodes gracefully and keep their data."""
     cluster.down(name=name)
@@ -126,7 +126,7 @@ def down(name: str) -> None:
 
 @cluster_group.command("clean")
 @name_option
-@reporting
+@reports_errors
 def clean(name: str) -> None:
     """Stop the cluster and delete its data."""
     cluster.clean(name=name)
@@ -135,7 +135,7 @@ def clean(name: str) -> None:
 @cluster_group.command("kill")
 @name_option
 @node_option
-@reporting
+@reports_errors
 def kill(name: str, node_id: int) -> None:
     """Crash a node (SIGKILL)."""
     cluster.kill(name=name, node_id=node_id)
@@ -144,7 +144,7 @@ def kill(name: str, node_id: int) -> None:
 @cluster_group.command("pause")
 @name_option
 @node_option
-@reporting
+@reports_errors
 def pause(name: str, node_id: int) -> None:
     """Pause a node (SIGSTOP)."""
     cluster.pause(name=name, node_id=node_id)
@@ -153,7 +153,7 @@ def pause(name: str, node_id: int) -> None:
 @cluster_group.command("resume")
 @name_option
 @node_option
-@reporting
+@reports_errors
 def resume(name: str, node_id: int) -> None:
     """Resume a paused node (SIGCONT)."""
     cluster.resume(name=name, node_id=node_id)
@@ -162,7 +162,7 @@ def resume(name: str, node_id: int) -> None:
 @cluster_group.command("start")
 @name_option
 @node_option
-@reporting
+@reports_errors
 def start(name: str, node_id: int) -> None:
     """Start a node that was stopped or killed."""
     cluster.start(name=name, node_id=node_id)
@@ -171,7 +171,7 @@ def start(name: str, node_id: int) -> None:
 @cluster_group.command("stop")
 @name_option
 @node_option
-@reporting
+@reports_errors
 def stop(name: str, node_id: int) -> None:
     """Shut down a node gracefully (SIGTERM)."""
     cluster.stop(name=name, node_id=node_id)
@@ -183,7 +183,7 @@ def stop(name: str, node_id: int) -> None:
 @click.option("--to", "to_ids", callback=_node_ids, default="", help="From which nodes; all others when not given.")
 @click.option("--one-way", is_flag=True, help="Only what the first send to the second is lost, or late.")
 @click.option("--delay", "delay_ms", type=click.IntRange(1, 60_000), metavar="MS", help="Nothing is lost, but comes so much later.")
-@reporting
+@reports_errors
 def partition(name: str, from_ids: list[int], to_ids: list[int], one_way: bool, delay_ms: int | None) -> None:
     """Create a network partition, or delay traffic between nodes."""
     cluster.partition(name=name, from_ids=from_ids, to_ids=to_ids, one_way=one_way, delay_ms=delay_ms or 0)
@@ -191,7 +191,7 @@ def partition(name: str, from_ids: list[int], to_ids: list[int], one_way: bool, 
 
 @cluster_group.command("heal")
 @name_option
-@reporting
+@reports_errors
 def heal(name: str) -> None:
     """Remove all network partitions and delays."""
     cluster.heal(name=name)

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 
 import click
 
-from raftkafka.cli.cluster_commands import name_option, reporting
+from raftkafka.cli.cluster_commands import name_option, reports_errors
 
 if TYPE_CHECKING:
     from raftkafka.client.security import ClientSecurity
@@ -26,7 +26,7 @@ PASSWORD_VARIABLE = "RAFTKAFKA_CONSOLE_PASSWORD"
 @click.option("--allow-host", "allowed_hosts", multiple=True, metavar="NAME", help="Another name under which it may be opened.")
 @click.option("--read-only", is_flag=True, help="Show everything, change nothing.")
 @click.option("--listen-fd", type=int, hidden=True, help="An open listening socket, as `make cluster` hands it over.")
-@reporting
+@reports_errors
 def console(
     name: str,
     bootstrap: str | None,
@@ -85,12 +85,12 @@ def console(
 
 
 def _security(path: str | None) -> ClientSecurity:
-    from raftkafka.client.security import OPEN, ClientSecurity, SecurityError
+    from raftkafka.client.security import PLAINTEXT_SECURITY, ClientSecurity, SecurityError
     from raftkafka.cluster.layout import ClusterError
     from raftkafka.tools.errors import ToolError
     from raftkafka.tools.properties_file import read_properties
 
     try:
-        return OPEN if path is None else ClientSecurity.of(read_properties(path))
+        return PLAINTEXT_SECURITY if path is None else ClientSecurity.of(read_properties(path))
     except (ToolError, SecurityError) as error:
         raise ClusterError(str(error)) from None

@@ -41,25 +41,25 @@ LOADED = (
 _LINE_BYTES = 64 * 1024
 
 
-def serve(orders: socket.socket) -> list[str]:
+def serve(requests: socket.socket) -> list[str]:
     """Forks a node for each request, and returns the node's arguments in the child. The parent loops until the socket is closed."""
     signal.signal(signal.SIGCHLD, signal.SIG_IGN)  # The kernel reaps the children.
     while True:
-        line, descriptors, _, _ = socket.recv_fds(orders, _LINE_BYTES, 2)
+        line, descriptors, _, _ = socket.recv_fds(requests, _LINE_BYTES, 2)
         if not line:
             os._exit(0)  # There is nothing to clean up.
         if os.fork() == 0:
             log, *leash = descriptors
             arguments = [*json.loads(line), *(f"{LEASH}{descriptor}" for descriptor in leash)]
-            _become(arguments, log=log)
-            orders.sendall(str(os.getpid()).encode())
-            orders.close()
+            _detach(arguments, log=log)
+            requests.sendall(str(os.getpid()).encode())
+            requests.close()
             return arguments
         for descriptor in descriptors:
             os.close(descriptor)
 
 
-def _become(arguments: Sequence[str], *, log: int) -> None:
+def _detach(arguments: Sequence[str], *, log: int) -> None:
     """Gives the forked child its own session, its own stdout and stderr, and its own command line."""
     signal.signal(signal.SIGCHLD, signal.SIG_DFL)
     os.setsid()

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import click
 
-from raftkafka.cli.cluster_commands import name_option, reporting
+from raftkafka.cli.cluster_commands import name_option, reports_errors
 
 
 @click.group("generate")
@@ -18,7 +18,7 @@ def generate() -> None:
 
 @generate.command("prometheus-config")
 @name_option
-@reporting
+@reports_errors
 def prometheus_config(name: str) -> None:
     """Print a prometheus.yml that scrapes every node.
 

@@ -7,7 +7,7 @@ from collections.abc import Sequence
 
 from raftkafka.operating_system import exit_on_windows
 
-_OF_THE_TOOL_CLUSTER = frozenset({"cluster-id", "list-endpoints", "unregister"})
+_KAFKA_CLUSTER_COMMANDS = frozenset({"cluster-id", "list-endpoints", "unregister"})
 """The subcommands of `raftkafka cluster` that belong to Apache Kafka's kafka-cluster. The others manage a local cluster."""
 
 
@@ -22,7 +22,7 @@ def main(arguments: Sequence[str] | None = None) -> None:
     from raftkafka.tools.registry import SCRIPTS, TOOLS
 
     subcommand = SCRIPTS.get(given[0], given[0]) if given else ""
-    if subcommand in TOOLS and (given[0] != "cluster" or _OF_THE_TOOL_CLUSTER.intersection(given[1:2])):
+    if subcommand in TOOLS and (given[0] != "cluster" or _KAFKA_CLUSTER_COMMANDS.intersection(given[1:2])):
         from raftkafka.tools.run import run_program
 
         sys.exit(run_program(subcommand, given[1:]))

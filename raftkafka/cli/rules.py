@@ -63,7 +63,7 @@ def rules_document() -> str:
     ]
     for area in Area:
         lines += ["", f"## {area.value.capitalize()}", "", "| rule | without it | what notices |", "| --- | --- | --- |"]
-        lines += [f"| {_linked(rule)} | {text.hazard} | {_noticed(rule)} |" for rule, text in RULE_TEXTS.items() if text.area is area]
+        lines += [f"| {_linked(rule)} | {text.hazard} | {_detected_by(rule)} |" for rule, text in RULE_TEXTS.items() if text.area is area]
     return "\n".join(lines) + "\n"
 
 
@@ -72,7 +72,7 @@ def _linked(rule: Rule) -> str:
     return f"[{rule.value}](../raftkafka/simulation/counterexamples/{path.name})" if path.exists() else rule.value
 
 
-def _noticed(rule: Rule) -> str:
+def _detected_by(rule: Rule) -> str:
     """Returns what detects the stored counter-example: an invariant, an anomaly of the checker, or a visible symptom."""
     path = _counterexample(rule)
     if not path.exists():

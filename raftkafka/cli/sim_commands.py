@@ -63,10 +63,10 @@ def sim(
     The cluster runs in virtual time. The same seed always gives the same run.
     """
     from raftkafka.cli.sim_input import run_input
-    from raftkafka.cli.simulate import Shown, simulate
+    from raftkafka.cli.simulate import RunOutputs, simulate
 
     given = run_input(seed=seed, profile_name=profile_name, broken=broken, plan_file=plan_file)
-    sys.exit(simulate(given, Shown(trace=trace or verbose, verbose=verbose, page=page, history=history), plan_file=plan_file))
+    sys.exit(simulate(given, RunOutputs(trace=trace or verbose, verbose=verbose, page=page, history=history), plan_file=plan_file))
 
 
 @click.command("profiles")
@@ -90,12 +90,12 @@ def profiles() -> None:
 def sim_many(seed: int, fresh: bool, count: int, profile_name: str | None, broken: str, keep_going: bool, processes: int | None) -> None:
     """Simulate many seeds in parallel until one fails."""
     from raftkafka.cli.sim_input import profiles_of, rules_of
-    from raftkafka.cli.sim_many import ManySeeds, run_many
+    from raftkafka.cli.sim_many import SeedBatch, run_many
 
     if fresh:
         seed = random.SystemRandom().randrange(1, 1_000_000_000)
         click.echo(f"from seed {seed} on")
-    what = ManySeeds(
+    batch = SeedBatch(
         first_seed=seed,
         count=count,
         profiles=profiles_of(profile_name),
@@ -103,7 +103,7 @@ def sim_many(seed: int, fresh: bool, count: int, profile_name: str | None, broke
         keep_going=keep_going,
         processes=processes or usable_cpu_count(),
     )
-    sys.exit(run_many(what))
+    sys.exit(run_many(batch))
 
 
 @click.command("sim-coverage", epilog=EXIT_CODES)

@@ -10,14 +10,14 @@ import sys
 from collections.abc import Sequence
 
 from raftkafka.cli.sim_input import profiles_of, repeat_command
-from raftkafka.cli.sim_jobs import Job, collect_garbage_seldom, run_job
-from raftkafka.cli.sim_many import ManySeeds
+from raftkafka.cli.sim_jobs import Job, reduce_gc_frequency, run_job
+from raftkafka.cli.sim_many import SeedBatch
 
 
 def run_seeds(profile_name: str, seeds: Sequence[int]) -> int:
     """Runs each seed with the profile that `sim-many` gives it, and returns the exit code."""
-    collect_garbage_seldom()
-    schedule = ManySeeds(first_seed=min(seeds), count=len(seeds), profiles=profiles_of(profile_name))
+    reduce_gc_frequency()
+    schedule = SeedBatch(first_seed=min(seeds), count=len(seeds), profiles=profiles_of(profile_name))
     exit_code = 0
     for seed in seeds:
         name, profile = schedule.profile_of(seed)

@@ -53,8 +53,8 @@ def run_job(job: Job) -> Report:
     try:
         result = run_seed(job.seed, profile=job.profile, plan=job.plan, broken_rules=job.broken_rules)
     except Exception as error:  # An exception is reported with its seed, like an invariant violation.
-        told = f"{error}\n{traceback.format_exc()}"
-        return Report(job=job, failure=Failure(invariant=f"no exception: {type(error).__name__}", text=told))
+        details = f"{error}\n{traceback.format_exc()}"
+        return Report(job=job, failure=Failure(invariant=f"no exception: {type(error).__name__}", text=details))
     return Report(
         job=job,
         failure=first_failure(result),
@@ -65,7 +65,7 @@ def run_job(job: Job) -> Report:
     )
 
 
-def collect_garbage_seldom() -> None:
+def reduce_gc_frequency() -> None:
     """Makes garbage collections rare. A simulation allocates many objects but few cycles, and imported objects never become garbage."""
     gc.freeze()
     gc.set_threshold(GARBAGE_OBJECTS, 5, 50)
@@ -77,7 +77,7 @@ class Workers:
     def __init__(self, count: int) -> None:
         self.count = count
         context = multiprocessing.get_context("fork" if is_linux() else "spawn")
-        self._pool = ProcessPoolExecutor(count, mp_context=context, initializer=collect_garbage_seldom)
+        self._pool = ProcessPoolExecutor(count, mp_context=context, initializer=reduce_gc_frequency)
 
     def __enter__(self) -> Workers:
         return self
@@ -87,13 +87,13 @@ class Workers:
 
     def reports(self, jobs: Iterable[Job]) -> Iterator[Report]:
         """Yields the reports in job order. It submits only enough jobs to keep all processes busy."""
-        under_way: deque[Future[Report]] = deque()
+        in_flight: deque[Future[Report]] = deque()
         remaining = iter(jobs)
         while True:
-            under_way.extend(self._pool.submit(run_job, job) for job in islice(remaining, 2 * self.count - len(under_way)))
-            if not under_way:
+            in_flight.extend(self._pool.submit(run_job, job) for job in islice(remaining, 2 * self.count - len(in_flight)))
+            if not in_flight:
                 return
-            yield under_way.popleft().result()
+            yield in_flight.popleft().result()
 
     def failures(self, seed: int, cases: Sequence[Case], broken_rules: tuple[Rule, ...]) -> Sequence[Failure | None]:
         """Runs several cases of one seed in parallel, and returns the failure of each, or None if it passed."""

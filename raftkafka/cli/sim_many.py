@@ -20,7 +20,7 @@ QUIET_INTERVAL_S = 10.0
 
 
 @attrs.frozen(kw_only=True)
-class ManySeeds:
+class SeedBatch:
     """A batch of `count` seeds that starts at `first_seed`. The seeds rotate through `profiles`, which are pairs of name and profile."""
 
     first_seed: int
@@ -40,49 +40,49 @@ class ManySeeds:
         return self.profiles[seed % len(self.profiles)]
 
 
-def run_many(what: ManySeeds) -> int:
+def run_many(batch: SeedBatch) -> int:
     """Returns 0 if every seed passed, else 1. It reports the lowest failing seed, or all of them with `keep_going`."""
-    tally = Tally(what.count)
+    stats = BatchStats(batch.count)
     failed: list[Report] = []
-    with Workers(what.processes) as workers:
-        reports = workers.reports(what.jobs())
+    with Workers(batch.processes) as workers:
+        reports = workers.reports(batch.jobs())
         try:
             for report in reports:
-                tally.add(what.profile_of(report.job.seed)[0], report)
+                stats.add(batch.profile_of(report.job.seed)[0], report)
                 if report.failure is not None:
                     failed.append(report)
-                    if not what.keep_going:
+                    if not batch.keep_going:
                         break
-                    tally.end()
+                    stats.end()
                     print(f"seed {report.job.seed} failed: {report.failure.invariant}", file=sys.stderr, flush=True)
         except KeyboardInterrupt:
             print("\ninterrupted", file=sys.stderr)
-    tally.end()
+    stats.end()
     for report in failed:
-        _tell(what, report, briefly=len(failed) > 1)
-    print(tally.summary(with_table=len(what.profiles) > 1))
-    return 1 if failed or tally.seeds < what.count else 0
+        _print_failure(batch, report, briefly=len(failed) > 1)
+    print(stats.summary(with_table=len(batch.profiles) > 1))
+    return 1 if failed or stats.seeds < batch.count else 0
 
 
-def _tell(what: ManySeeds, report: Report, *, briefly: bool) -> None:
-    name, profile = what.profile_of(report.job.seed)
+def _print_failure(batch: SeedBatch, report: Report, *, briefly: bool) -> None:
+    name, profile = batch.profile_of(report.job.seed)
     assert report.failure is not None
     if briefly:
-        command = repeat_command(report.job.seed, name, tuple(rule.value for rule in what.broken_rules))
+        command = repeat_command(report.job.seed, name, tuple(rule.value for rule in batch.broken_rules))
         first_line = (report.failure.text.splitlines() or [""])[0]
         print(f"seed {report.job.seed}, profile {name}: {report.failure.invariant}: {first_line}\n    {command}")
     else:
-        simulate(RunInput(seed=report.job.seed, profile_name=name, profile=profile, broken_rules=what.broken_rules))
+        simulate(RunInput(seed=report.job.seed, profile_name=name, profile=profile, broken_rules=batch.broken_rules))
 
 
-class Tally:
+class BatchStats:
     """The statistics of the runs so far, and the progress line that shows them."""
 
     def __init__(self, count: int) -> None:
         self.seeds = 0
         self._count = count
         self._began = time.monotonic()
-        self._told = self._began
+        self._last_printed = self._began
         self._virtual_ms = 0
         self._events = 0
         self._acknowledged = 0
@@ -108,8 +108,8 @@ class Tally:
         now = time.monotonic()
         if sys.stderr.isatty():
             print(f"\r\x1b[K{self._line()}", end="", file=sys.stderr, flush=True)
-        elif now - self._told >= QUIET_INTERVAL_S:
-            self._told = now
+        elif now - self._last_printed >= QUIET_INTERVAL_S:
+            self._last_printed = now
             print(self._line(), file=sys.stderr, flush=True)
 
     def end(self) -> None:

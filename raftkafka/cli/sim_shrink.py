@@ -31,7 +31,7 @@ def shrink_seed(given: RunInput, *, max_tries: int, processes: int, output: Path
                 plan,
                 given.broken_rules,
                 budget=Budget(max_tries=max_tries),
-                evaluate=_SideBySide(workers, given.seed, given.broken_rules),
+                evaluate=_ParallelEvaluator(workers, given.seed, given.broken_rules),
                 progress=_show,
             )
         except NothingFails:
@@ -48,7 +48,7 @@ def shrink_seed(given: RunInput, *, max_tries: int, processes: int, output: Path
     return 0
 
 
-class _SideBySide:
+class _ParallelEvaluator:
     """Evaluates cases in several processes."""
 
     def __init__(self, workers: Workers, seed: int, broken_rules: tuple[Rule, ...]) -> None:

@@ -13,7 +13,7 @@ import time
 import attrs
 import click
 
-from raftkafka.cli.sim_jobs import collect_garbage_seldom
+from raftkafka.cli.sim_jobs import reduce_gc_frequency
 from raftkafka.simulation.faults import FaultPlan
 from raftkafka.simulation.profiles import Profile
 from raftkafka.simulation.run import run_seed
@@ -37,7 +37,7 @@ LOADED = WorkloadSettings(
 
 def measure(*, first_seed: int, count: int, batches_per_second: int) -> int:
     """Prints the measurements as JSON. Returns 1 if a run violated an invariant."""
-    collect_garbage_seldom()
+    reduce_gc_frequency()
     profile = Profile(name="loaded", workload=attrs.evolve(LOADED, batches_per_second=batches_per_second))
     run_seed(first_seed, profile=attrs.evolve(profile, duration_ms=1_000), plan=FaultPlan(()))  # warm-up
     speeds: list[float] = []

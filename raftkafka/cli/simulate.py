@@ -29,13 +29,13 @@ from raftkafka.simulation.world import World
 
 SHOWN_LINES = 60
 """The number of trace lines that are printed before a failure when the user did not request the full trace."""
-STORY_LINES = 8
-TELLING = (What.FAULT, What.MACHINE, What.ELECTION, What.LEADER, What.ISR, What.LOG, What.BROKER, What.VIOLATION)
+KEY_EVENT_LINES = 8
+KEY_EVENTS = (What.FAULT, What.MACHINE, What.ELECTION, What.LEADER, What.ISR, What.LOG, What.BROKER, What.VIOLATION)
 """The kinds of trace line that help to explain a failure, even one that happens much later."""
 
 
 @attrs.frozen(kw_only=True)
-class Shown:
+class RunOutputs:
     """The optional outputs of a run: the trace on stdout, an HTML page, and a file with the client history."""
 
     trace: bool = False
@@ -44,9 +44,9 @@ class Shown:
     history: Path | None = None
 
 
-def simulate(given: RunInput, wanted: Shown | None = None, *, plan_file: str | None = None) -> int:
+def simulate(given: RunInput, wanted: RunOutputs | None = None, *, plan_file: str | None = None) -> int:
     """Runs the simulation. Returns 0 if it passed, or 1 if it violated an invariant or raised an exception."""
-    wanted = wanted or Shown()
+    wanted = wanted or RunOutputs()
     try:
         result = run(given, print_trace(verbose=wanted.verbose) if wanted.trace else None)
     except BrokenPipeError:  # The reader closed the pipe, as in `make sim | head`.
@@ -63,7 +63,7 @@ def simulate(given: RunInput, wanted: Shown | None = None, *, plan_file: str | N
     if wanted.page is not None:
         _write_page(given, wanted.page, plan_file)
     if result.violations:
-        _tell_violations(given, result, plan_file)
+        _print_violations(given, result, plan_file)
         return 1
     print(
         f"seed {given.seed}, profile {given.profile_name}: good; {result.acknowledged} batches acknowledged, "
@@ -85,9 +85,11 @@ def print_end_of_trace(given: RunInput) -> None:
     with contextlib.suppress(Exception):  # This repeats a failed run, and the caller reports the exception.
         run(given, lambda world: Narrator(world, lines.append))
     recent = len(lines) - SHOWN_LINES // 2
-    telling = [line for index, line in enumerate(lines) if index >= recent or (line.what in TELLING and line.at_us > US_PER_SECOND // 10)]
+    relevant = [
+        line for index, line in enumerate(lines) if index >= recent or (line.what in KEY_EVENTS and line.at_us > US_PER_SECOND // 10)
+    ]
     in_colour = sys.stdout.isatty()
-    print("\n".join(shown(line, in_colour=in_colour) for line in merged(telling)[-SHOWN_LINES:]))
+    print("\n".join(shown(line, in_colour=in_colour) for line in merged(relevant)[-SHOWN_LINES:]))
 
 
 def _write_history(result: Result, path: Path) -> None:
@@ -102,13 +104,13 @@ def _write_history(result: Result, path: Path) -> None:
 
 def _write_page(given: RunInput, path: Path, plan_file: str | None) -> None:
     """Repeats the run with a trace recorder, and writes the HTML page."""
-    film, result = _filmed(given)
+    film, result = _run_with_trace(given)
     names = [rule.value for rule in given.broken_rules]
     write_whole(path, page_of(film, result, broken_rules=names, command=given.command(plan_file=plan_file)))
     print(f"page: {path}")
 
 
-def _filmed(given: RunInput) -> tuple[Film, Result]:
+def _run_with_trace(given: RunInput) -> tuple[Film, Result]:
     films: list[Film] = []
 
     def watch(world: World) -> Film:
@@ -127,16 +129,16 @@ def failure_text(failure: Failure) -> str:
     return "\n".join(lines)
 
 
-def _tell_violations(given: RunInput, result: Result, plan_file: str | None) -> None:
+def _print_violations(given: RunInput, result: Result, plan_file: str | None) -> None:
     """Prints the first violation and the events that led to it, then counts of the other violations and the commands to try next."""
     first = result.violations[0]
     rules = "".join(f", without {rule.value}" for rule in given.broken_rules)
     print(f"\n{failure_text(Failure(invariant=first.invariant, text=first.text, before=first.before, after=first.after))}")
     for rule in given.broken_rules:
         print(f"  left out: {RULE_TEXTS[rule].sentence}\n  then:     {RULE_TEXTS[rule].hazard}")
-    story = _story(given)
-    if story:
-        print("\nHow it came to that:\n" + "\n".join(story))
+    key_events = _key_events(given)
+    if key_events:
+        print("\nHow it came to that:\n" + "\n".join(key_events))
     others = Counter(each.invariant for each in result.violations[1:])
     if others:
         print("\nAlso found: " + ", ".join(f"{count} more of {name}" for name, count in others.items()))
@@ -147,10 +149,10 @@ def _tell_violations(given: RunInput, result: Result, plan_file: str | None) -> 
     print(f"Repeat it with: {given.command(plan_file=plan_file)}")
 
 
-def _story(given: RunInput) -> list[str]:
+def _key_events(given: RunInput) -> list[str]:
     """Returns the trace lines that show how the cluster reached the moment of the violation."""
     try:
-        film, result = _filmed(given)
+        film, result = _run_with_trace(given)
         content = film.content(result)
     except Exception:  # This repeats a failed run, whose failure is already reported.
         return []
@@ -163,9 +165,9 @@ def _story(given: RunInput) -> list[str]:
         for at, lane, what, subject, text in content["events"]
         if at <= moment["at"]
     ]
-    telling = [line for line in lines if line.what in TELLING and line.what is not What.VIOLATION and not line.where.startswith("__")]
+    relevant = [line for line in lines if line.what in KEY_EVENTS and line.what is not What.VIOLATION and not line.where.startswith("__")]
     once: dict[tuple[str, str, str], TraceLine] = {}
-    for line in telling:  # An event that repeats, such as a retry, is shown only once.
+    for line in relevant:  # An event that repeats, such as a retry, is shown only once.
         once.setdefault((line.who, line.where, line.text), line)
     in_colour = sys.stdout.isatty()
-    return [shown(line, in_colour=in_colour) for line in merged(list(once.values()))[-STORY_LINES:]]
+    return [shown(line, in_colour=in_colour) for line in merged(list(once.values()))[-KEY_EVENT_LINES:]]

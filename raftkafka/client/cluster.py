@@ -1,12 +1,12 @@
 """An admin client for the tools. It keeps one connection per broker, and retries where Apache Kafka's admin client retries.
 
     async with open_cluster("localhost:9092", client_id="topics") as cluster:
-        response = await cluster.ask_controller(CreateTopicsRequest(...))
+        response = await cluster.send_to_controller(CreateTopicsRequest(...))
 
 Invariants
 - The client retries a request only if it certainly did not arrive, if it is read-only, or if the response says that it was not executed.
 - Every call ends within `timeout_s`, including the search for the first broker.
-- The response that `ask_leaders` returns for a partition comes from the leader of that partition.
+- The response that `send_to_leaders` returns for a partition comes from the leader of that partition.
 
 Sources: Kafka's admin client as its documentation describes it (default.api.timeout.ms, request.timeout.ms, retry.backoff.ms); KIP-699.
 """
@@ -24,12 +24,12 @@ from raftkafka.base.ids import TopicPartition
 from raftkafka.client.bootstrap import parse_bootstrap
 from raftkafka.client.cluster_failures import GROUP_COORDINATOR as GROUP_COORDINATOR
 from raftkafka.client.cluster_failures import TRANSACTION_COORDINATOR as TRANSACTION_COORDINATOR
-from raftkafka.client.cluster_failures import CoordinatorRefused as CoordinatorRefused
+from raftkafka.client.cluster_failures import FindCoordinatorFailed as FindCoordinatorFailed
 from raftkafka.client.cluster_failures import PartitionsUnavailable as PartitionsUnavailable
 from raftkafka.client.cluster_failures import Unreachable as Unreachable
 from raftkafka.client.cluster_failures import Unsupported as Unsupported
-from raftkafka.client.connection import BrokerConnection, NotLetIn, RequestFailed, UnknownHost, api_of, connect
-from raftkafka.client.security import OPEN, ClientSecurity
+from raftkafka.client.connection import AuthenticationFailed, BrokerConnection, RequestFailed, UnknownHost, api_of, connect
+from raftkafka.client.security import PLAINTEXT_SECURITY, ClientSecurity
 from raftkafka.protocol.messages.describe_cluster import DescribeClusterRequest, DescribeClusterResponse
 from raftkafka.protocol.messages.find_coordinator import FindCoordinatorRequest
 from raftkafka.protocol.messages.metadata import MetadataRequest, MetadataRequestTopic, MetadataResponse, MetadataResponseBroker
@@ -45,7 +45,17 @@ _METADATA_KEY = 3
 _BROKERS, _CONTROLLERS = 1, 2
 """The endpoint types of DescribeCluster."""
 
-_READS = ("ApiVersions", "Describe", "Fetch", "Find", "List", "Metadata", "OffsetFetch", "OffsetForLeaderEpoch", "ConsumerGroupDescribe")
+_READ_ONLY_APIS = (
+    "ApiVersions",
+    "Describe",
+    "Fetch",
+    "Find",
+    "List",
+    "Metadata",
+    "OffsetFetch",
+    "OffsetForLeaderEpoch",
+    "ConsumerGroupDescribe",
+)
 _CONTROLLER_MOVED = frozenset({ErrorCode.NOT_CONTROLLER, ErrorCode.BROKER_NOT_AVAILABLE})
 _COORDINATOR_MOVED = frozenset({ErrorCode.NOT_COORDINATOR, ErrorCode.COORDINATOR_LOAD_IN_PROGRESS, ErrorCode.COORDINATOR_NOT_AVAILABLE})
 _LEADER_MOVED = frozenset(
@@ -60,7 +70,7 @@ _LEADER_MOVED = frozenset(
     }
 )
 
-_PATIENCE_S = {
+_RETRY_LIMITS_S = {
     ErrorCode.UNKNOWN_TOPIC_OR_PARTITION: UNKNOWN_TOPIC_GRACE_S,
     ErrorCode.TOPIC_AUTHORIZATION_FAILED: 0.0,
     ErrorCode.INVALID_TOPIC_EXCEPTION: 0.0,
@@ -79,7 +89,7 @@ class ClusterClient:
         timeout_s: float,
         request_timeout_s: float,
         on_unreachable: Callable[[str], None] | None = None,
-        security: ClientSecurity = OPEN,
+        security: ClientSecurity = PLAINTEXT_SECURITY,
     ) -> None:
         self._bootstrap = list(bootstrap)
         self._client_id = client_id
@@ -94,7 +104,7 @@ class ClusterClient:
 
     # --- cluster metadata
 
-    def serves(self, api_key: int) -> bool:
+    def supports(self, api_key: int) -> bool:
         """Returns whether the first broker that responded supports an API in a version that this client knows."""
         low, high = self._versions.get(api_key, (0, -1))
         api = APIS[api_key]
@@ -111,13 +121,13 @@ class ClusterClient:
             allow_auto_topic_creation=False,
             include_topic_authorized_operations=include_authorized,
         )
-        response: MetadataResponse = await self.ask(request)
+        response: MetadataResponse = await self.send(request)
         self._addresses = {broker.node_id: (broker.host, broker.port) for broker in response.brokers}
         return response
 
     async def brokers(self) -> list[MetadataResponseBroker]:
         """Returns the live brokers sorted by id, or the controllers if the client is connected to a controller (KIP-919)."""
-        if self._speaks_to_brokers:
+        if self._is_connected_to_broker:
             return sorted((await self.metadata([])).brokers, key=lambda broker: broker.node_id)
         nodes = sorted((await self.cluster()).brokers, key=lambda node: node.broker_id)
         self._addresses = {node.broker_id: (node.host, node.port) for node in nodes}
@@ -125,17 +135,17 @@ class ClusterClient:
 
     async def cluster(self) -> DescribeClusterResponse:
         """Returns the cluster id, the controller id and the brokers, or the controllers if the client is connected to a controller."""
-        request = DescribeClusterRequest(endpoint_type=_BROKERS if self._speaks_to_brokers else _CONTROLLERS)
-        response: DescribeClusterResponse = await self.ask(request)
+        request = DescribeClusterRequest(endpoint_type=_BROKERS if self._is_connected_to_broker else _CONTROLLERS)
+        response: DescribeClusterResponse = await self.send(request)
         return response
 
     @property
-    def _speaks_to_brokers(self) -> bool:
+    def _is_connected_to_broker(self) -> bool:
         return _METADATA_KEY in self._versions
 
     # --- requests
 
-    async def ask(
+    async def send(
         self,
         message: object,
         broker_id: int | None = None,
@@ -152,7 +162,7 @@ class ClusterClient:
         deadline = trio.current_time() + (self._timeout_s if timeout_s is None else timeout_s)
         while True:
             connection = await self._connection(broker_id, deadline, once=once)
-            low, high = connection.offered(api)
+            low, high = connection.advertised_versions(api)
             version = min(high, api.max_version if max_version is None else max_version)
             if version < max(low, api.min_version):
                 raise Unsupported(api.name)
@@ -161,15 +171,15 @@ class ClusterClient:
                 return await connection.request(message, version=version, timeout_s=max(0.001, min(self._request_timeout_s, remaining_s)))
             except RequestFailed as error:
                 self._forget(connection)
-                if once or not (error.definite or api.name.startswith(_READS)) or remaining_s <= BACKOFF_S:
+                if once or not (error.definite or api.name.startswith(_READ_ONLY_APIS)) or remaining_s <= BACKOFF_S:
                     raise
                 await trio.sleep(BACKOFF_S)
 
-    async def ask_controller(self, message: object, timeout_s: float | None = None) -> Any:
+    async def send_to_controller(self, message: object, timeout_s: float | None = None) -> Any:
         """Sends a request to the active controller through any broker, and retries while there is no controller."""
-        return await self._ask_while(lambda: self.ask(message, timeout_s=timeout_s), _CONTROLLER_MOVED, timeout_s)
+        return await self._retry_while(lambda: self.send(message, timeout_s=timeout_s), _CONTROLLER_MOVED, timeout_s)
 
-    async def ask_coordinator(
+    async def send_to_coordinator(
         self,
         group: str,
         message: object,
@@ -182,32 +192,32 @@ class ClusterClient:
 
         deadline = trio.current_time() + (self._timeout_s if timeout_s is None else timeout_s)
 
-        async def ask_once() -> Any:
+        async def send_once() -> Any:
             while True:
                 coordinator = await self.coordinator_id(group, key_type, timeout_s)
                 try:
-                    return await self.ask(message, coordinator, timeout_s, max_version=max_version, once=True)
+                    return await self.send(message, coordinator, timeout_s, max_version=max_version, once=True)
                 except RequestFailed as error:
                     # The coordinator is down, so look it up again.
-                    again = error.definite or api_of(message).name.startswith(_READS)
-                    if not again or trio.current_time() + BACKOFF_S >= deadline:
+                    is_retriable = error.definite or api_of(message).name.startswith(_READ_ONLY_APIS)
+                    if not is_retriable or trio.current_time() + BACKOFF_S >= deadline:
                         raise
                     await trio.sleep(BACKOFF_S)
 
-        return await self._ask_while(ask_once, _COORDINATOR_MOVED, timeout_s)
+        return await self._retry_while(send_once, _COORDINATOR_MOVED, timeout_s)
 
     async def coordinator_id(self, key: str, key_type: int = GROUP_COORDINATOR, timeout_s: float | None = None) -> int:
         """Returns the id of the broker that coordinates a group or a transactional id, and waits until there is one."""
         request = FindCoordinatorRequest(key=key, key_type=key_type, coordinator_keys=[key])
-        response = await self._ask_while(lambda: self.ask(request, timeout_s=timeout_s), _COORDINATOR_MOVED, timeout_s)
+        response = await self._retry_while(lambda: self.send(request, timeout_s=timeout_s), _COORDINATOR_MOVED, timeout_s)
         found = response.coordinators[0] if response.coordinators else response
         if found.error_code != ErrorCode.NONE:
-            raise CoordinatorRefused(key, key_type, found.error_code, found.error_message)
+            raise FindCoordinatorFailed(key, key_type, found.error_code, found.error_message)
         self._addresses[found.node_id] = (found.host, found.port)
         node_id: int = found.node_id
         return node_id
 
-    async def ask_leaders(
+    async def send_to_leaders(
         self,
         partitions: Sequence[TopicPartition],
         build: Callable[[Sequence[TopicPartition]], object],
@@ -221,7 +231,7 @@ class ClusterClient:
         """
         started = trio.current_time()
         limit_s = self._timeout_s if timeout_s is None else timeout_s
-        answers: list[tuple[Sequence[TopicPartition], Any]] = []
+        responses: list[tuple[Sequence[TopicPartition], Any]] = []
         left = list(dict.fromkeys(partitions))
         while left:
             by_leader, missing = await self._leaders(left)
@@ -229,9 +239,9 @@ class ClusterClient:
             for leader_id, its_partitions in by_leader.items():
                 request = build(its_partitions)
                 try:
-                    response = await self.ask(request, leader_id, timeout_s, once=True)
+                    response = await self.send(request, leader_id, timeout_s, once=True)
                 except RequestFailed as error:
-                    if not (error.definite or api_of(request).name.startswith(_READS)):
+                    if not (error.definite or api_of(request).name.startswith(_READ_ONLY_APIS)):
                         raise
                     # The leader is down, and a metadata refresh will name the new one.
                     missing.update(dict.fromkeys(its_partitions, ErrorCode.LEADER_NOT_AVAILABLE))
@@ -240,16 +250,16 @@ class ClusterClient:
                 missing.update({each: moved[each] for each in its_partitions if each in moved})
                 final = [each for each in its_partitions if each not in moved]
                 if final:
-                    answers.append((final, response))
+                    responses.append((final, response))
             elapsed_s = trio.current_time() - started
             for partition, code in missing.items():
-                if elapsed_s + BACKOFF_S < min(limit_s, _PATIENCE_S.get(code, limit_s)):
+                if elapsed_s + BACKOFF_S < min(limit_s, _RETRY_LIMITS_S.get(code, limit_s)):
                     left.append(partition)
             if missing and not left:
-                raise PartitionsUnavailable(missing, answers)
+                raise PartitionsUnavailable(missing, responses)
             if left:
                 await trio.sleep(BACKOFF_S)
-        return answers
+        return responses
 
     # --- connections and retries
 
@@ -261,7 +271,7 @@ class ClusterClient:
         """Closes all connections."""
         await self._stack.aclose()
 
-    async def _ask_while(self, once: Callable[[], Any], again: frozenset[ErrorCode], timeout_s: float | None) -> Any:
+    async def _retry_while(self, once: Callable[[], Any], again: frozenset[ErrorCode], timeout_s: float | None) -> Any:
         deadline = trio.current_time() + (self._timeout_s if timeout_s is None else timeout_s)
         while True:
             response = await once()
@@ -307,8 +317,10 @@ class ClusterClient:
                     return await self._connect(address, max(0.001, deadline - trio.current_time()))
                 except RequestFailed as error:
                     reasons.append(error)
-            hopeless = bool(reasons) and not self._versions and all(isinstance(reason, UnknownHost | NotLetIn) for reason in reasons)
-            if hopeless or once or trio.current_time() + BACKOFF_S >= deadline:
+            is_permanent = (
+                bool(reasons) and not self._versions and all(isinstance(reason, UnknownHost | AuthenticationFailed) for reason in reasons)
+            )
+            if is_permanent or once or trio.current_time() + BACKOFF_S >= deadline:
                 raise Unreachable(
                     f"No broker answers: {reasons[-1] if reasons else f'there is no broker {broker_id}'}".removesuffix("?").rstrip(".")
                     + "."
@@ -350,7 +362,7 @@ async def open_cluster(
     timeout_s: float = DEFAULT_TIMEOUT_S,
     request_timeout_s: float = DEFAULT_REQUEST_TIMEOUT_S,
     on_unreachable: Callable[[str], None] | None = None,
-    security: ClientSecurity = OPEN,
+    security: ClientSecurity = PLAINTEXT_SECURITY,
 ) -> AsyncIterator[ClusterClient]:
     """Opens a client for the cluster at `bootstrap` (`host:port,host:port`).
 

@@ -31,7 +31,7 @@ class Unreachable(RequestFailed):
         super().__init__(message, definite=True)
 
 
-class CoordinatorRefused(RequestFailed):
+class FindCoordinatorFailed(RequestFailed):
     """FindCoordinator failed, for example in authorization. `code` is the error code; the message matches that of the Java client."""
 
     def __init__(self, key: str, key_type: int, code: int, message: str | None) -> None:
@@ -44,10 +44,10 @@ class CoordinatorRefused(RequestFailed):
 
 
 class PartitionsUnavailable(RequestFailed):
-    """Some partitions have no leader or do not exist. `partitions` has the error of each, and `answers` the other leaders' responses."""
+    """Some partitions have no leader or do not exist. `partitions` has the error of each, and `responses` the other leaders' responses."""
 
-    def __init__(self, partitions: Mapping[TopicPartition, ErrorCode], answers: Sequence[tuple[Sequence[TopicPartition], Any]]) -> None:
+    def __init__(self, partitions: Mapping[TopicPartition, ErrorCode], responses: Sequence[tuple[Sequence[TopicPartition], Any]]) -> None:
         named = ", ".join(f"{partition} ({code.name})" for partition, code in partitions.items())
         super().__init__(f"No leader answered for {named}.", definite=True)
         self.partitions = partitions
-        self.answers = answers
+        self.responses = responses

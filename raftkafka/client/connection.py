@@ -20,8 +20,8 @@ from typing import Any
 import trio
 
 from raftkafka.base.errors import DecodeError, ErrorCode, PeerError
-from raftkafka.client.login import log_in
-from raftkafka.client.security import OPEN, ClientSecurity, SecurityError
+from raftkafka.client.login import authenticate
+from raftkafka.client.security import PLAINTEXT_SECURITY, ClientSecurity, SecurityError
 from raftkafka.protocol.framing import encode_request, read_message, read_response_header
 from raftkafka.protocol.messages.api_versions import ApiVersionsRequest, ApiVersionsResponse
 from raftkafka.protocol.registry import APIS, FIRST_PRIVATE_KEY, Api
@@ -42,7 +42,7 @@ class RequestFailed(Exception):
         self.definite = definite
 
 
-class ConnectionBroke(RequestFailed):
+class ConnectionClosed(RequestFailed):
     """The peer closed the connection before it responded."""
 
 
@@ -53,7 +53,7 @@ class UnknownHost(RequestFailed):
         super().__init__(f"the host name {host} cannot be resolved", definite=True)
 
 
-class NotLetIn(RequestFailed):
+class AuthenticationFailed(RequestFailed):
     """The TLS handshake or the SASL authentication failed, so a retry is useless."""
 
     def __init__(self, message: str) -> None:
@@ -70,28 +70,28 @@ class BrokerConnection:
         self._client_id = client_id
         self._timeout_s = timeout_s
         self._next_correlation_id = 0
-        self._turn = trio.Lock()
+        self._request_lock = trio.Lock()
         self._broken = False
 
-    async def log_in(self, security: ClientSecurity) -> None:
+    async def authenticate(self, security: ClientSecurity) -> None:
         """Authenticates with SASL. Raises `RequestFailed` if the authentication fails or times out."""
 
-        async def ask(frame: bytes) -> bytes:
+        async def round_trip(frame: bytes) -> bytes:
             await self._stream.send_all(frame)
             return await self._receive_frame()
 
         try:
             exchange = await security.exchange()
             with trio.fail_after(self._timeout_s):
-                await log_in(ask, mechanism=security.mechanism, exchange=exchange, client_id=self._client_id)
+                await authenticate(round_trip, mechanism=security.mechanism, exchange=exchange, client_id=self._client_id)
         except SecurityError as error:
-            raise NotLetIn(str(error).rstrip(".")) from None
+            raise AuthenticationFailed(str(error).rstrip(".")) from None
         except trio.TooSlowError:
             raise RequestFailed(f"{self.address} did not let us in within {self._timeout_s:g} s", definite=True) from None
         except (trio.BrokenResourceError, trio.ClosedResourceError):
-            raise NotLetIn(f"{self.address} closes the connection during the login: has that listener SASL?") from None
+            raise AuthenticationFailed(f"{self.address} closes the connection during the login: has that listener SASL?") from None
         except LoginRefused as refusal:
-            raise NotLetIn(f"{self.address} does not let us in: {refusal}") from None
+            raise AuthenticationFailed(f"{self.address} does not let us in: {refusal}") from None
 
     async def negotiate(self) -> None:
         """Requests the API versions that the broker supports."""
@@ -100,7 +100,7 @@ class BrokerConnection:
         for version in (api.max_version, 0):
             try:
                 response: ApiVersionsResponse = await self._exchange(api, request, version)
-            except ConnectionBroke:
+            except ConnectionClosed:
                 reason = f"{self.address} closes the connection at the first request, as a port that does not speak Kafka's protocol"
                 raise RequestFailed(reason, definite=True) from None
             if response.error_code == ErrorCode.NONE:
@@ -108,7 +108,7 @@ class BrokerConnection:
                 return
         raise PeerError(f"{self.address} answers ApiVersions with {ErrorCode(response.error_code).name}")
 
-    def offered(self, api: Api) -> tuple[int, int]:
+    def advertised_versions(self, api: Api) -> tuple[int, int]:
         """Returns the version range that the broker advertises, or (0, -1). Private APIs are never advertised, so we assume support."""
         if api.key >= FIRST_PRIVATE_KEY:
             return api.min_version, api.max_version
@@ -116,7 +116,7 @@ class BrokerConnection:
 
     def version_of(self, api: Api) -> int:
         """Returns the highest version of an API that both sides support. Raises `PeerError` if there is none."""
-        low, high = self.offered(api)
+        low, high = self.advertised_versions(api)
         version = min(high, api.max_version)
         if version < max(low, api.min_version):
             raise PeerError(f"{self.address} does not serve {api.name} in versions {api.min_version} to {api.max_version}")
@@ -130,7 +130,7 @@ class BrokerConnection:
 
     async def _exchange(self, api: Api, message: object, version: int, timeout_s: float | None = None) -> Any:
         deadline_s = self._timeout_s if timeout_s is None else timeout_s
-        async with self._turn:
+        async with self._request_lock:
             if self._broken:
                 raise RequestFailed(f"the connection to {self.address} is broken", definite=True)
             self._next_correlation_id += 1
@@ -140,12 +140,12 @@ class BrokerConnection:
             try:
                 with trio.fail_after(deadline_s):
                     await self._stream.send_all(frame)
-                    answer = await self._receive_frame()
+                    response_frame = await self._receive_frame()
             except trio.TooSlowError:
                 raise RequestFailed(f"{self.address} did not answer {api.name} within {deadline_s:.3g} s", definite=False) from None
             except (trio.BrokenResourceError, trio.ClosedResourceError):
-                raise ConnectionBroke(f"the connection to {self.address} broke during {api.name}", definite=False) from None
-            response = _decode(answer, api, version, correlation_id, self.address)
+                raise ConnectionClosed(f"the connection to {self.address} broke during {api.name}", definite=False) from None
+            response = _decode(response_frame, api, version, correlation_id, self.address)
             self._broken = False
             return response
 
@@ -167,7 +167,12 @@ class BrokerConnection:
 
 @contextlib.asynccontextmanager
 async def connect(
-    host: str, port: int, *, client_id: str = "raftkafka", timeout_s: float = DEFAULT_TIMEOUT_S, security: ClientSecurity = OPEN
+    host: str,
+    port: int,
+    *,
+    client_id: str = "raftkafka",
+    timeout_s: float = DEFAULT_TIMEOUT_S,
+    security: ClientSecurity = PLAINTEXT_SECURITY,
 ) -> AsyncIterator[BrokerConnection]:
     """Opens a connection and closes it on exit. Raises `RequestFailed` if it cannot connect, or `UnknownHost` for an unknown host."""
     address = f"{host}:{port}"
@@ -183,7 +188,7 @@ async def connect(
     async with await _encrypted(stream, security, host, address, timeout_s) as wire:
         connection = BrokerConnection(wire, address=address, client_id=client_id, timeout_s=timeout_s)
         if security.mechanism:
-            await connection.log_in(security)
+            await connection.authenticate(security)
         await connection.negotiate()
         yield connection
 
@@ -202,7 +207,7 @@ async def _encrypted(stream: trio.SocketStream, security: ClientSecurity, host: 
         await trio.aclose_forcefully(stream)
         cause = error.__cause__ or error
         reason = cause.verify_message if isinstance(cause, ssl.SSLCertVerificationError) else "has that listener TLS?"
-        raise NotLetIn(f"no TLS with {address}: {reason}") from None
+        raise AuthenticationFailed(f"no TLS with {address}: {reason}") from None
     return secured
 
 
@@ -214,9 +219,9 @@ def api_of(message: object) -> Api:
 def _decode(frame: bytes, api: Api, version: int, correlation_id: int, address: str) -> Any:
     response_class: type[Any] = api.response
     try:
-        answered_id, offset = read_response_header(memoryview(frame), api.key, version)
-        if answered_id != correlation_id:
-            raise PeerError(f"{address} answered request {answered_id} when {correlation_id} was asked")
+        response_id, offset = read_response_header(memoryview(frame), api.key, version)
+        if response_id != correlation_id:
+            raise PeerError(f"{address} answered request {response_id} when {correlation_id} was asked")
         if api.key == _API_VERSIONS_KEY and frame[offset : offset + 2] == ErrorCode.UNSUPPORTED_VERSION.to_bytes(2, "big"):
             version = 0
         response, _ = read_message(response_class, version, memoryview(frame), offset)

@@ -16,19 +16,19 @@ _HANDSHAKE, _AUTHENTICATE = 17, 36
 _VERSION = 1
 """The version of SaslHandshake and SaslAuthenticate. Every broker that current Kafka clients can use supports it."""
 
-Ask = Callable[[bytes], Awaitable[bytes]]
+RoundTrip = Callable[[bytes], Awaitable[bytes]]
 """A function that sends a frame and returns the response without its length prefix."""
 
 
-async def log_in(ask: Ask, *, mechanism: str, exchange: ClientExchange, client_id: str) -> None:
+async def authenticate(round_trip: RoundTrip, *, mechanism: str, exchange: ClientExchange, client_id: str) -> None:
     """Runs the SASL exchange. If it fails, the exception contains the broker's error message or a local one."""
 
     async def exchanged(number: int, api_key: int, message: object) -> Any:
-        answer = memoryview(await ask(encode_request(api_key, _VERSION, number, client_id, message)))
+        response_frame = memoryview(await round_trip(encode_request(api_key, _VERSION, number, client_id, message)))
         response_class: type[Any] = APIS[api_key].response
         try:
-            _, offset = read_response_header(answer, api_key, _VERSION)
-            return read_message(response_class, _VERSION, answer, offset)[0]
+            _, offset = read_response_header(response_frame, api_key, _VERSION)
+            return read_message(response_class, _VERSION, response_frame, offset)[0]
         except DecodeError as error:
             raise LoginRefused(f"the answer to a login cannot be read: {error}") from None
 

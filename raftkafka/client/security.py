@@ -61,7 +61,7 @@ class ClientSecurity:
         return OAuthClient(token.value, self.tokens.extensions)
 
 
-OPEN = ClientSecurity()
+PLAINTEXT_SECURITY = ClientSecurity()
 """The settings of a PLAINTEXT client."""
 
 

@@ -14,7 +14,7 @@ from raftkafka.client.connection import RequestFailed
 from raftkafka.cluster.layout import ClusterError
 from raftkafka.tools.consumer_groups.failure import CommandFailed
 from raftkafka.tools.errors import ToolError, UsageError
-from raftkafka.tools.run import sentence_of
+from raftkafka.tools.run import error_message_of
 
 BODY_LIMIT_BYTES = 2 << 20
 
@@ -46,7 +46,7 @@ def answering(work: Callable[[Request], Awaitable[object]]) -> Handler:
         except RequestFailed as error:
             return as_json({"error": str(error)}, 503)
         except Exception as error:
-            sentence = sentence_of(error)
+            sentence = error_message_of(error)
             if sentence is None:
                 raise
             return as_json({"error": sentence}, 502)

@@ -9,8 +9,8 @@ from starlette.routing import Route
 
 from raftkafka.client.cluster import ClusterClient
 from raftkafka.console.console import Console
-from raftkafka.tools.balance.asking import NotServed, ask_balance, count_leaders
 from raftkafka.tools.balance.pages import HOW_TO_MOVE, Bar, Cell, Section, balance_page, metadata_page
+from raftkafka.tools.balance.queries import BalanceUnsupported, count_leaders, request_balance
 
 TIMEOUT_MS = 5_000
 PARTITIONS_SHOWN = 10
@@ -33,8 +33,8 @@ async def move(cluster: ClusterClient, _: dict[str, Any]) -> list[dict[str, Any]
 
 async def _sections(cluster: ClusterClient, *, execute: bool) -> list[dict[str, Any]]:
     try:
-        response = await ask_balance(cluster, execute=execute, timeout_ms=TIMEOUT_MS)
-    except NotServed:  # a cluster of Apache Kafka
+        response = await request_balance(cluster, execute=execute, timeout_ms=TIMEOUT_MS)
+    except BalanceUnsupported:  # a cluster of Apache Kafka
         return [_told(section) for section in metadata_page(await count_leaders(cluster))]
     return [_told(section) for section in balance_page(response, executed=execute, partitions_shown=PARTITIONS_SHOWN)]
 

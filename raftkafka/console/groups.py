@@ -144,7 +144,7 @@ async def reset(cluster: ClusterClient, body: dict[str, Any]) -> dict[str, Any]:
 async def delete(cluster: ClusterClient, body: dict[str, Any]) -> dict[str, Any]:
     """Deletes a group without members, with what it has committed."""
     group_id = text_in(body, "group")
-    response = await cluster.ask_coordinator(group_id, DeleteGroupsRequest(groups_names=[group_id]))
+    response = await cluster.send_to_coordinator(group_id, DeleteGroupsRequest(groups_names=[group_id]))
     raise_for(response.results[0].error_code)
     return {}
 

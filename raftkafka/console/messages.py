@@ -21,7 +21,7 @@ from raftkafka.console.volumes import log_offsets
 from raftkafka.protocol.messages.metadata import MetadataResponseTopic
 from raftkafka.storage.record_batch import Record
 from raftkafka.tools.consumer_groups.log_offsets import EARLIEST, LATEST
-from raftkafka.tools.java_errors import raise_refusal
+from raftkafka.tools.java_errors import raise_for_error
 from raftkafka.tools.properties_file import read_properties
 
 LIMIT = 500
@@ -78,7 +78,7 @@ async def produce(cluster: ClusterClient, body: dict[str, Any], client_file: str
     """Writes a record: `key` and `value` (null for none), `headers` (a list of pairs). Without a partition it goes where Java's producer
     puts its key. `client_file` lets a producer in (`Target.client_file`)."""
     topic = text_in(body, "topic")
-    raise_refusal((await cluster.metadata([topic])).topics[0].error_code)
+    raise_for_error((await cluster.metadata([topic])).topics[0].error_code)
     headers = body.get("headers") or []
     if not isinstance(headers, list) or not all(isinstance(each, list) and len(each) == 2 for each in headers):
         raise Refused("`headers` is a list of names and values.")
@@ -227,7 +227,7 @@ def _shown(data: bytes | None) -> dict[str, Any] | None:
 
 async def _topic(cluster: ClusterClient, name: str) -> MetadataResponseTopic:
     topic = (await cluster.metadata([name])).topics[0]
-    raise_refusal(topic.error_code)
+    raise_for_error(topic.error_code)
     return topic
 
 

@@ -49,7 +49,7 @@ async def read(
         max_bytes=partition_bytes * len(partitions),
         topics=[FetchTopic(topic=topic, topic_id=topic_id, partitions=partitions)],
     )
-    response = await cluster.ask(request, leader_id)
+    response = await cluster.send(request, leader_id)
     return {
         each: _portion(found, wanted[each])
         for answered in response.responses

@@ -14,7 +14,7 @@ _DESCRIBE_SHARE_GROUP_OFFSETS = 90
 
 def serves_share_groups(cluster: ClusterClient) -> bool:
     """Whether the brokers know such groups at all."""
-    return cluster.serves(_DESCRIBE_SHARE_GROUP_OFFSETS)
+    return cluster.supports(_DESCRIBE_SHARE_GROUP_OFFSETS)
 
 
 async def share_lags(cluster: ClusterClient) -> dict[str, Any]:

@@ -9,7 +9,7 @@ from contextlib import asynccontextmanager
 import attrs
 
 from raftkafka.client.cluster import ClusterClient, open_cluster
-from raftkafka.client.security import OPEN, ClientSecurity
+from raftkafka.client.security import PLAINTEXT_SECURITY, ClientSecurity
 from raftkafka.cluster.layout import ClusterError, ClusterLayout, load_layout
 from raftkafka.cluster.processes import ProcessState, process_state
 from raftkafka.cluster.securing import administrators_file, http_password, security_of
@@ -27,7 +27,7 @@ class Target:
 
     name: str | None = None
     bootstrap: str = ""
-    given: ClientSecurity = OPEN
+    given: ClientSecurity = PLAINTEXT_SECURITY
     given_file: str = ""
     """The properties that it was read from."""
     own_password: str = attrs.field(factory=lambda: secrets.token_urlsafe(18), repr=False)

@@ -15,7 +15,7 @@ from raftkafka.protocol.messages.create_partitions import CreatePartitionsReques
 from raftkafka.protocol.messages.create_topics import CreatableTopic, CreatableTopicConfig, CreateTopicsRequest
 from raftkafka.protocol.messages.delete_topics import DeleteTopicsRequest, DeleteTopicState
 from raftkafka.tools.consumer_groups.log_offsets import EARLIEST, LATEST
-from raftkafka.tools.java_errors import raise_refusal
+from raftkafka.tools.java_errors import raise_for_error
 
 CHANGE_TIMEOUT_MS = 10_000
 
@@ -33,7 +33,7 @@ def routes(console: Console) -> list[Route]:
 async def partitions_of(cluster: ClusterClient, topic: str) -> dict[str, Any]:
     """Start, end and size of each partition of a topic."""
     metadata = await cluster.metadata([topic])
-    raise_refusal(metadata.topics[0].error_code)
+    raise_for_error(metadata.topics[0].error_code)
     partitions = [TopicPartition(topic, each.partition_index) for each in metadata.topics[0].partitions]
     starts = await log_offsets(cluster, partitions, EARLIEST)
     ends = await log_offsets(cluster, partitions, LATEST)
@@ -62,16 +62,16 @@ async def create(cluster: ClusterClient, body: dict[str, Any]) -> dict[str, Any]
         replication_factor=number_in(body, "replicationFactor", -1),
         configs=[CreatableTopicConfig(name=str(name), value=str(value)) for name, value in configs.items()],
     )
-    response = await cluster.ask_controller(CreateTopicsRequest(topics=[topic], timeout_ms=CHANGE_TIMEOUT_MS))
-    raise_refusal(response.topics[0].error_code, response.topics[0].error_message)
+    response = await cluster.send_to_controller(CreateTopicsRequest(topics=[topic], timeout_ms=CHANGE_TIMEOUT_MS))
+    raise_for_error(response.topics[0].error_code, response.topics[0].error_message)
     return {"created": topic.name}
 
 
 async def enlarge(cluster: ClusterClient, body: dict[str, Any]) -> dict[str, Any]:
     """Gives a topic more partitions."""
     topic = CreatePartitionsTopic(name=text_in(body, "name"), count=number_in(body, "partitions"), assignments=None)
-    response = await cluster.ask_controller(CreatePartitionsRequest(topics=[topic], timeout_ms=CHANGE_TIMEOUT_MS))
-    raise_refusal(response.results[0].error_code, response.results[0].error_message)
+    response = await cluster.send_to_controller(CreatePartitionsRequest(topics=[topic], timeout_ms=CHANGE_TIMEOUT_MS))
+    raise_for_error(response.results[0].error_code, response.results[0].error_message)
     return {"partitions": topic.count}
 
 
@@ -81,6 +81,6 @@ async def delete(cluster: ClusterClient, body: dict[str, Any]) -> dict[str, Any]
     if text_in(body, "repeated", "") != name:
         raise Refused("Type the name of the topic to delete it.")
     request = DeleteTopicsRequest(topics=[DeleteTopicState(name=name)], topic_names=[name], timeout_ms=CHANGE_TIMEOUT_MS)
-    response = await cluster.ask_controller(request)
-    raise_refusal(response.responses[0].error_code, response.responses[0].error_message)
+    response = await cluster.send_to_controller(request)
+    raise_for_error(response.responses[0].error_code, response.responses[0].error_message)
     return {"deleted": name}

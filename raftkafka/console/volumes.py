@@ -47,10 +47,10 @@ async def log_offsets(cluster: ClusterClient, partitions: Sequence[TopicPartitio
     if not partitions:
         return {}
     try:
-        answers = await cluster.ask_leaders(partitions, lambda its: offsets_request(its, timestamp), _OFFSETS_TIMEOUT_S)
+        responses = await cluster.send_to_leaders(partitions, lambda its: offsets_request(its, timestamp), _OFFSETS_TIMEOUT_S)
     except PartitionsUnavailable as error:
-        answers = list(error.answers)
-    return {partition: offset for _, response in answers for partition, offset in _offsets_in(response)}
+        responses = list(error.responses)
+    return {partition: offset for _, response in responses for partition, offset in _offsets_in(response)}
 
 
 def _offsets_in(response: ListOffsetsResponse) -> Iterator[tuple[TopicPartition, int]]:
@@ -65,7 +65,7 @@ async def disk_sizes(cluster: ClusterClient, brokers: Sequence[int]) -> Sizes:
     sizes: dict[tuple[TopicPartition, int], int] = {}
     for node_id in brokers:
         try:
-            response = await cluster.ask(DescribeLogDirsRequest(topics=None), node_id, _DISK_TIMEOUT_S)
+            response = await cluster.send(DescribeLogDirsRequest(topics=None), node_id, _DISK_TIMEOUT_S)
         except RequestFailed:
             continue
         for result in response.results:
@@ -146,5 +146,5 @@ async def _of_leaders(cluster: ClusterClient, partitions: Sequence[PartitionView
     for leader_id, its_partitions in by_leader.items():
         request = offsets_request(its_partitions, timestamp)
         with contextlib.suppress(RequestFailed):
-            offsets.update(_offsets_in(await cluster.ask(request, leader_id, _OFFSETS_TIMEOUT_S, once=True)))
+            offsets.update(_offsets_in(await cluster.send(request, leader_id, _OFFSETS_TIMEOUT_S, once=True)))
     return offsets

@@ -8,7 +8,7 @@ import trio
 
 from raftkafka.broker.effects import LinkId
 from raftkafka.broker.network.peer_identity import NODE_CLIENT_ID
-from raftkafka.client.login import log_in
+from raftkafka.client.login import authenticate
 from raftkafka.security.exchange import ClientExchange, LoginRefused
 from raftkafka.server.stream import LENGTH_BYTES, StreamSocket
 
@@ -32,7 +32,7 @@ async def log_in_on(sock: StreamSocket, link_id: LinkId, exchange_of: ExchangeOf
             raise LoginRefused(f"an answer of {size_bytes} bytes to a login: that is no broker")
         return await _receive(sock, size_bytes)
 
-    await log_in(ask, mechanism=mechanism, exchange=exchange, client_id=NODE_CLIENT_ID)
+    await authenticate(ask, mechanism=mechanism, exchange=exchange, client_id=NODE_CLIENT_ID)
 
 
 async def _send(sock: StreamSocket, data: bytes) -> None:

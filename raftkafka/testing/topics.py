@@ -48,7 +48,7 @@ def _admin_client(layout: ClusterLayout) -> AbstractAsyncContextManager[ClusterC
 
 async def _ask(layout: ClusterLayout, request: object, *, what: str) -> None:
     async with _admin_client(layout) as client:
-        response = await client.ask_controller(request)
+        response = await client.send_to_controller(request)
     results: Sequence[Any] = getattr(response, "topics", None) or getattr(response, "responses", ())
     for result in results:
         if result.error_code != ErrorCode.NONE:

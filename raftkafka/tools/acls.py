@@ -18,7 +18,7 @@ from raftkafka.protocol.messages.delete_acls import DeleteAclsFilter, DeleteAcls
 from raftkafka.protocol.messages.describe_acls import DescribeAclsRequest
 from raftkafka.tools.admin import command_config, run_admin
 from raftkafka.tools.errors import ToolError, UsageError
-from raftkafka.tools.java_errors import raise_refusal
+from raftkafka.tools.java_errors import raise_for_error
 from raftkafka.tools.options import OptionParser, Options, flag, value
 
 ACTIONS = ("list", "add", "remove")
@@ -122,7 +122,7 @@ class Entry:
         return f"(principal={self.principal}, host={self.host}, operation={self.operation.name}, permissionType={self.permission.name})"
 
 
-Rules = dict[Resource, dict[Entry, None]]
+Acls = dict[Resource, dict[Entry, None]]
 
 
 def main(arguments: Sequence[str]) -> int:
@@ -149,7 +149,7 @@ def _check(options: Options) -> None:
     if sum(map(options.has, ACTIONS)) != 1:
         raise UsageError("Command must include exactly one action: --list, --add, --remove. ")
     for role in ("producer", "consumer"):
-        options.refuse(role, "operation", "deny-principal", "deny-host")
+        options.reject_with(role, "operation", "deny-principal", "deny-host")
     if options.has("principal") and not options.has("list"):
         raise UsageError("The --principal option is only available if --list is set")
     if options.has("add") and not (options.has("allow-principal") or options.has("deny-principal")):
@@ -189,8 +189,8 @@ def _resources(options: Options, pattern: Pattern) -> Iterable[Resource]:
 # --- building ACLs from the options
 
 
-def _wanted(options: Options, resources: Sequence[Resource]) -> Rules:
-    rules: Rules = {}
+def _requested_acls(options: Options, resources: Sequence[Resource]) -> Acls:
+    acls: Acls = {}
     if not (options.has("producer") or options.has("consumer")):
         for resource in resources:
             operations = [_operation(text) for text in options.texts("operation")]
@@ -198,11 +198,11 @@ def _wanted(options: Options, resources: Sequence[Resource]) -> Rules:
             if not all(operation in supported for operation in operations):
                 listed = ", ".join(operation.name for operation in supported)
                 raise UsageError(f"ResourceType {resource.kind.name} only supports operations [{listed}]")
-            rules[resource] = dict.fromkeys(_entries(options, operations))
-        return rules
+            acls[resource] = dict.fromkeys(_entries(options, operations))
+        return acls
 
     def grant(resource: Resource, *operations: Operation) -> None:
-        rules.setdefault(resource, {}).update(dict.fromkeys(_entries(options, operations)))
+        acls.setdefault(resource, {}).update(dict.fromkeys(_entries(options, operations)))
 
     for resource in resources:
         if options.has("producer"):
@@ -217,7 +217,7 @@ def _wanted(options: Options, resources: Sequence[Resource]) -> Rules:
                 grant(resource, Operation.READ)
     if options.has("idempotent"):
         grant(Resource(AclResource.CLUSTER, CLUSTER_NAME, Pattern.LITERAL), Operation.IDEMPOTENT_WRITE)
-    return rules
+    return acls
 
 
 def _operation(text: str) -> Operation | None:
@@ -250,10 +250,10 @@ def _principals(options: Options, name: str) -> list[str]:
 async def _add(cluster: ClusterClient, options: Options, resources: Sequence[Resource]) -> None:
     if not resources:
         raise UsageError(_NO_RESOURCE)
-    there = await _rules(cluster, _question(_EVERYTHING))
+    existing = await _describe_acls(cluster, _describe_request(_EVERYTHING))
     creations = []
-    for resource, entries in _wanted(options, resources).items():
-        old = [entry for entry in entries if entry in there.get(resource, {})]
+    for resource, entries in _requested_acls(options, resources).items():
+        old = [entry for entry in entries if entry in existing.get(resource, {})]
         for entry in old:
             print(f"Acl (pattern={resource}, entry={entry}) already exists.")
         new = [entry for entry in entries if entry not in old]
@@ -261,49 +261,49 @@ async def _add(cluster: ClusterClient, options: Options, resources: Sequence[Res
             lines = "".join(f"\t{entry}\n" for entry in new)
             print(f"Adding ACLs for resource `{resource}`: \n {lines}")
         creations += [_creation(resource, entry) for entry in new]
-    response = await cluster.ask_controller(CreateAclsRequest(creations=creations))
+    response = await cluster.send_to_controller(CreateAclsRequest(creations=creations))
     for result in response.results:
-        raise_refusal(result.error_code, result.error_message)
+        raise_for_error(result.error_code, result.error_message)
 
 
 async def _remove(cluster: ClusterClient, options: Options, resources: Sequence[Resource]) -> None:
     if not resources:
         raise UsageError(_NO_RESOURCE)
     filters = []
-    names_rules = options.has("allow-principal") or options.has("deny-principal")
-    wanted: Rules = _wanted(options, resources) if names_rules else {resource: {} for resource in resources}
+    names_principals = options.has("allow-principal") or options.has("deny-principal")
+    wanted: Acls = _requested_acls(options, resources) if names_principals else {resource: {} for resource in resources}
     for resource, entries in wanted.items():
-        if names_rules:
+        if names_principals:
             listed = " \n".join(f" {entry}" for entry in entries)
             question = f"Are you sure you want to remove ACLs: {listed} from resource filter `{resource}`? (y/n)"
         else:
             question = f"Are you sure you want to delete all ACLs for resource filter `{resource}`? (y/n)"
         if not options.has("force") and not _confirmed(question):
             continue
-        filters += [_filter(resource, entry) for entry in entries] if names_rules else [_filter(resource, None)]
-    response = await cluster.ask_controller(DeleteAclsRequest(filters=filters))
+        filters += [_filter(resource, entry) for entry in entries] if names_principals else [_filter(resource, None)]
+    response = await cluster.send_to_controller(DeleteAclsRequest(filters=filters))
     for result in response.filter_results:
-        raise_refusal(result.error_code, result.error_message)
+        raise_for_error(result.error_code, result.error_message)
 
 
 async def _list(cluster: ClusterClient, options: Options, resources: Sequence[Resource]) -> None:
-    rules: Rules = {}
+    acls: Acls = {}
     for resource in resources or [_EVERYTHING]:
-        for found, entries in (await _rules(cluster, _question(resource))).items():
-            rules.setdefault(found, {}).update(entries)
+        for found, entries in (await _describe_acls(cluster, _describe_request(resource))).items():
+            acls.setdefault(found, {}).update(entries)
     if not options.has("principal"):
-        _print(rules)
+        _print(acls)
         return
     for principal in _principals(options, "principal"):
         print(f"ACLs for principal `{principal}`")
-        own = {resource: {entry: None for entry in entries if entry.principal == principal} for resource, entries in rules.items()}
+        own = {resource: {entry: None for entry in entries if entry.principal == principal} for resource, entries in acls.items()}
         _print({resource: entries for resource, entries in own.items() if entries})
 
 
 _EVERYTHING = Resource(AclResource.ANY, "", Pattern.ANY)
 
 
-def _question(resource: Resource) -> DescribeAclsRequest:
+def _describe_request(resource: Resource) -> DescribeAclsRequest:
     return DescribeAclsRequest(
         resource_type_filter=resource.kind,
         resource_name_filter=resource.name or None,
@@ -313,9 +313,9 @@ def _question(resource: Resource) -> DescribeAclsRequest:
     )
 
 
-async def _rules(cluster: ClusterClient, request: DescribeAclsRequest) -> Rules:
-    response = await cluster.ask(request)
-    raise_refusal(response.error_code, response.error_message)
+async def _describe_acls(cluster: ClusterClient, request: DescribeAclsRequest) -> Acls:
+    response = await cluster.send(request)
+    raise_for_error(response.error_code, response.error_message)
     return {
         Resource(AclResource(found.resource_type), found.resource_name, Pattern(found.pattern_type)): {
             Entry(acl.principal, acl.host, Operation(acl.operation), Permission(acl.permission_type)): None for acl in found.acls
@@ -324,8 +324,8 @@ async def _rules(cluster: ClusterClient, request: DescribeAclsRequest) -> Rules:
     }
 
 
-def _print(rules: Rules) -> None:
-    for resource, entries in rules.items():
+def _print(acls: Acls) -> None:
+    for resource, entries in acls.items():
         print(f"Current ACLs for resource `{resource}`:")
         print("".join(f"\t{entry}\n" for entry in entries))
 

@@ -13,7 +13,7 @@ from raftkafka.client.connection import RequestFailed
 from raftkafka.protocol.messages.api_versions import ApiVersionsRequest, ApiVersionsResponse
 from raftkafka.tools.admin import command_config, run_admin
 from raftkafka.tools.api_table import CLIENT_APIS
-from raftkafka.tools.java_errors import raise_refusal
+from raftkafka.tools.java_errors import raise_for_error
 from raftkafka.tools.options import OptionParser, value
 
 PARSER = OptionParser(
@@ -41,8 +41,8 @@ async def _print_versions(cluster: ClusterClient) -> None:
         name = f"{broker.host}:{broker.port} (id: {broker.node_id} rack: {broker.rack or 'null'} isFenced: false)"
         request = ApiVersionsRequest(client_software_name="raftkafka", client_software_version="0.1")
         try:
-            response: ApiVersionsResponse = await cluster.ask(request, broker.node_id)
-            raise_refusal(response.error_code)
+            response: ApiVersionsResponse = await cluster.send(request, broker.node_id)
+            raise_for_error(response.error_code)
         except (RequestFailed, PeerError) as error:
             print(f"{name} -> ERROR: {error}\n")
             continue

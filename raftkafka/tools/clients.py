@@ -38,7 +38,7 @@ STATISTICS_MS = 100
 QUEUED_RECORDS = 1_000_000
 """The maximum number of records in a producer's queue. `buffer.memory` limits their total size."""
 
-ASK_TIMEOUT_MS = 5_000
+API_CHECK_TIMEOUT_MS = 5_000
 
 _CONSUMER_GROUP_HEARTBEAT_KEY = 68
 _LEGAL_TOPIC = re.compile(r"[a-zA-Z0-9._-]{1,249}")
@@ -117,14 +117,14 @@ def open_share_consumer(settings: Mapping[str, str], *, on_statistics: Callable[
     return _open(ShareConsumer, _wanted(settings, on_statistics) | its_own)
 
 
-def refusal(settings: Mapping[str, str], topic: str | None = None) -> str | None:
+def startup_error(settings: Mapping[str, str], topic: str | None = None) -> str | None:
     """Returns the exception text with which a Java consumer would fail at startup, or None if no such error is known.
 
     librdkafka retries forever in two cases where Java fails: an illegal topic name, and a group protocol that the brokers do not support.
     """
     if topic is not None and (not _LEGAL_TOPIC.fullmatch(topic) or topic in (".", "..")):
         return f"{PACKAGE}InvalidTopicException: Invalid topics: [{topic}]"
-    if settings.get("group.protocol", "classic").lower() == "consumer" and not _serves(settings, _CONSUMER_GROUP_HEARTBEAT_KEY):
+    if settings.get("group.protocol", "classic").lower() == "consumer" and not _supports(settings, _CONSUMER_GROUP_HEARTBEAT_KEY):
         return _NO_CONSUMER_PROTOCOL
     return None
 
@@ -159,13 +159,13 @@ def java_error(error: KafkaError) -> str:
 
 def unreachable_warning(client_id: str) -> Callable[[KafkaError], None]:
     """Returns an error callback for a client that logs each distinct error, such as an unreachable broker, only once."""
-    told: set[str] = set()
+    logged: set[str] = set()
 
     def on_error(error: KafkaError) -> None:
         unreachable = error.code() in _UNREACHABLE
         text = f"A broker cannot be reached: {_reason(error.str())}" if unreachable else error.str()
-        if error.code() != KafkaError._ALL_BROKERS_DOWN and text not in told:
-            told.add(text)
+        if error.code() != KafkaError._ALL_BROKERS_DOWN and text not in logged:
+            logged.add(text)
             log("WARN", f"[{client_id}] {text}", _NETWORK_CLIENT)
 
     return on_error
@@ -190,17 +190,17 @@ def _open(cls: Callable[[dict[str, Any]], C], settings: Mapping[str, Any]) -> C:
         raise ToolError(f"{error.args[0].str()}.") from None
 
 
-def _serves(settings: Mapping[str, str], api_key: int) -> bool:
+def _supports(settings: Mapping[str, str], api_key: int) -> bool:
     """Returns whether the brokers support an API, or True if they cannot be reached."""
     from raftkafka.base.errors import PeerError
     from raftkafka.client.connection import RequestFailed
     from raftkafka.tools.admin import run_admin
 
-    async def ask(cluster: ClusterClient) -> bool:
+    async def send(cluster: ClusterClient) -> bool:
         return api_key in cluster.versions()
 
     try:
-        return run_admin(settings["bootstrap.servers"], {**settings, "default.api.timeout.ms": str(ASK_TIMEOUT_MS)}, ask)
+        return run_admin(settings["bootstrap.servers"], {**settings, "default.api.timeout.ms": str(API_CHECK_TIMEOUT_MS)}, send)
     except (RequestFailed, PeerError, ToolError):
         return True
 

@@ -12,7 +12,7 @@ from raftkafka.protocol.messages.describe_cluster import DescribeClusterRequest,
 from raftkafka.protocol.messages.unregister_broker import UnregisterBrokerRequest
 from raftkafka.tools.admin import command_config, run_admin
 from raftkafka.tools.errors import ToolError, UsageError
-from raftkafka.tools.java_errors import JavaError, raise_refusal
+from raftkafka.tools.java_errors import JavaError, raise_for_error
 from raftkafka.tools.subcommands import CommandParser
 from raftkafka.tools.tables import padded
 
@@ -97,18 +97,18 @@ async def _list_endpoints(cluster: ClusterClient, endpoint_type: int, include_fe
 
 async def _unregister(cluster: ClusterClient, broker_id: int) -> None:
     try:
-        response = await cluster.ask_controller(UnregisterBrokerRequest(broker_id=broker_id))
+        response = await cluster.send_to_controller(UnregisterBrokerRequest(broker_id=broker_id))
     except Unsupported:
         print("The target cluster does not support the broker unregistration API.")
         return
-    raise_refusal(response.error_code, response.error_message)
+    raise_for_error(response.error_code, response.error_message)
     print(f"Broker {broker_id} is no longer registered.")
 
 
 async def _describe(cluster: ClusterClient, endpoint_type: int, *, include_fenced: bool = False) -> DescribeClusterResponse:
     request = DescribeClusterRequest(endpoint_type=endpoint_type, include_fenced_brokers=include_fenced)
-    response: DescribeClusterResponse = await cluster.ask(request)
-    raise_refusal(response.error_code, response.error_message)
+    response: DescribeClusterResponse = await cluster.send(request)
+    raise_for_error(response.error_code, response.error_message)
     return response
 
 

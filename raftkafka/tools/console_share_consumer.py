@@ -13,7 +13,7 @@ from collections.abc import Sequence
 
 from confluent_kafka import AcknowledgeType, KafkaError, Message, ShareConsumer
 
-from raftkafka.tools.clients import check_bootstrap, end_on_sigterm, java_error, log, open_share_consumer, refusal
+from raftkafka.tools.clients import check_bootstrap, end_on_sigterm, java_error, log, open_share_consumer, startup_error
 from raftkafka.tools.console_consumer.command_line import FORMATTER_PROPERTIES
 from raftkafka.tools.console_consumer.errors import FormatError
 from raftkafka.tools.console_consumer.formatters import DEFAULT_FORMATTER, Formatter, make_formatter
@@ -75,7 +75,7 @@ def main(arguments: Sequence[str]) -> int:
         raise UsageError(f"{options.text('formatter')}: this tool knows Kafka's own formatters only.") from None
     check_bootstrap(settings["bootstrap.servers"])
     run = _Run(options, formatter)
-    refused = refusal(settings, topic)
+    refused = startup_error(settings, topic)
     if refused is not None:
         log("ERROR", _TERMINATING, _TOOL, refused)
     else:
@@ -83,12 +83,12 @@ def main(arguments: Sequence[str]) -> int:
         consumer = open_share_consumer(settings)
         try:
             consumer.subscribe([topic])
-            return run.to_the_end(consumer)
+            return run.consume(consumer)
         finally:
             signal.signal(signal.SIGTERM, signal.SIG_IGN)
             consumer.close()
-            run.tell_count()
-    run.tell_count()
+            run.print_count()
+    run.print_count()
     return 0
 
 
@@ -101,26 +101,26 @@ class _Run:
         self._max_messages = None if max_messages is None or max_messages == -1 else max_messages
         self._rejects_errors = options.has("reject-message-on-error")
         self._systest_events = options.has("enable-systest-events")
-        self._says = AcknowledgeType.REJECT if options.has("reject") else AcknowledgeType.ACCEPT
+        self._acknowledge_type = AcknowledgeType.REJECT if options.has("reject") else AcknowledgeType.ACCEPT
         if options.has("release"):
-            self._says = AcknowledgeType.RELEASE
+            self._acknowledge_type = AcknowledgeType.RELEASE
         self._format = formatter
         self._count = 0
 
-    def to_the_end(self, consumer: ShareConsumer) -> int:
+    def consume(self, consumer: ShareConsumer) -> int:
         """Prints records until a limit is reached, and returns the exit code."""
-        heard = time.monotonic()
+        last_received = time.monotonic()
         while self._wants_more:
             for message in consumer.poll(WAKE_S):
-                heard = time.monotonic()
+                last_received = time.monotonic()
                 error = message.error()
                 if error is not None:
-                    if self._ends(error):
+                    if self._is_fatal(error):
                         return 0
                 elif self._wants_more and not self._print(consumer, message):
                     return 1
             sys.stdout.buffer.flush()
-            if self._timeout_s is not None and time.monotonic() - heard >= self._timeout_s:
+            if self._timeout_s is not None and time.monotonic() - last_received >= self._timeout_s:
                 log("ERROR", _TERMINATING, _TOOL, "org.apache.kafka.common.errors.TimeoutException")
                 return 0
         return 0
@@ -129,7 +129,7 @@ class _Run:
     def _wants_more(self) -> bool:
         return self._max_messages is None or self._count < self._max_messages
 
-    def _ends(self, error: KafkaError) -> bool:
+    def _is_fatal(self, error: KafkaError) -> bool:
         """Returns whether an error is fatal, and logs it if so."""
         if error.retriable() or not error.fatal():
             return False
@@ -149,10 +149,10 @@ class _Run:
             log("ERROR", "Error processing message, rejecting this message: ", _TOOL, str(error))
             consumer.acknowledge(message, AcknowledgeType.REJECT)
             return True
-        consumer.acknowledge(message, self._says)
+        consumer.acknowledge(message, self._acknowledge_type)
         return True
 
-    def tell_count(self) -> None:
+    def print_count(self) -> None:
         """Prints the number of processed records."""
         print(f"Processed a total of {self._count} messages", file=sys.stderr)
         if self._systest_events:

@@ -17,7 +17,7 @@ from datetime import datetime
 import attrs
 from confluent_kafka import Consumer, KafkaError, Message, TopicPartition
 
-from raftkafka.tools.clients import check_bootstrap, java_error, open_consumer, refusal
+from raftkafka.tools.clients import check_bootstrap, java_error, open_consumer, startup_error
 from raftkafka.tools.errors import ToolError, UsageError
 from raftkafka.tools.metrics_table import LastStatistics
 from raftkafka.tools.options import OptionParser, Options, flag, value
@@ -30,7 +30,9 @@ POLL_S = 0.1
 PREFETCHED_RECORDS = 1_000_000
 PREFETCHED_KIBIBYTES = 256 << 10
 _MEBIBYTE = 1024.0 * 1024.0
-_WAITED_FOR = frozenset({KafkaError._UNKNOWN_TOPIC, KafkaError.UNKNOWN_TOPIC_OR_PART, KafkaError._ALL_BROKERS_DOWN, KafkaError._TRANSPORT})
+_TRANSIENT_ERRORS = frozenset(
+    {KafkaError._UNKNOWN_TOPIC, KafkaError.UNKNOWN_TOPIC_OR_PART, KafkaError._ALL_BROKERS_DOWN, KafkaError._TRANSPORT}
+)
 
 PARSER = OptionParser(
     script="kafka-consumer-perf-test",
@@ -68,7 +70,7 @@ PARSER = OptionParser(
 
 
 @attrs.frozen(kw_only=True)
-class Wishes:
+class PerfOptions:
     """The parsed options. `settings` are Java consumer configs."""
 
     topic: str
@@ -83,74 +85,74 @@ class Wishes:
 def main(arguments: Sequence[str]) -> int:
     """Consumes until the record count is reached, or no record arrives within the timeout."""
     options = PARSER.parse(arguments)
-    wishes = _wishes(options)
+    params = _params(options)
     if not options.has("hide-header"):
-        first = "time, threadId" if wishes.detailed else "start.time, end.time"
+        first = "time, threadId" if params.detailed else "start.time, end.time"
         print(
             f"{first}, data.consumed.in.MB, MB.sec, data.consumed.in.nMsg, nMsg.sec,"
             " rebalance.time.ms, fetch.time.ms, fetch.MB.sec, fetch.nMsg.sec"
         )
-    if wishes.interval_ms <= 0:
+    if params.interval_ms <= 0:
         raise ToolError("Reporting interval must be greater than 0.")
-    check_bootstrap(wishes.settings["bootstrap.servers"])
-    refused = refusal(wishes.settings, None if options.has("include") else wishes.topic)
+    check_bootstrap(params.settings["bootstrap.servers"])
+    refused = startup_error(params.settings, None if options.has("include") else params.topic)
     if refused is not None:
         raise ToolError(refused)
     statistics = LastStatistics()
-    consumer = open_consumer(wishes.settings, on_statistics=statistics.keep if options.has("print-metrics") else None)
-    run = _Run(wishes)
+    consumer = open_consumer(params.settings, on_statistics=statistics.keep if options.has("print-metrics") else None)
+    run = _Run(params)
     try:
-        with progress("consuming", total=wishes.num_records, unit="records") as tell:
-            run.consume(consumer, tell)
+        with progress("consuming", total=params.num_records, unit="records") as on_progress:
+            run.consume(consumer, on_progress)
     finally:
         consumer.close()
     run.print_total()
     if options.has("print-metrics"):
-        statistics.print_table("consumer-metrics", wishes.settings["client.id"])
+        statistics.print_table("consumer-metrics", params.settings["client.id"])
     return 0
 
 
 class _Run:
     """The state of one run: the records and bytes consumed, and the time spent in rebalances."""
 
-    def __init__(self, wishes: Wishes) -> None:
-        self._wishes = wishes
+    def __init__(self, params: PerfOptions) -> None:
+        self._params = params
         self._records = self._bytes = 0
         self._reported_records = self._reported_bytes = 0
         self._started = self._ended = self._reported = self._join_started = time.time()
         self._joining_ms = self._round_joining_ms = 0
 
-    def consume(self, consumer: Consumer, tell: Callable[[int], None]) -> None:
+    def consume(self, consumer: Consumer, on_progress: Callable[[int], None]) -> None:
         """Consumes until a limit is reached, and passes the running record count to the callback."""
-        wishes = self._wishes
+        params = self._params
         self._started = self._reported = self._join_started = time.time()
-        consumer.subscribe([wishes.topic], on_assign=self._on_assign, on_revoke=self._on_revoke)
+        consumer.subscribe([params.topic], on_assign=self._on_assign, on_revoke=self._on_revoke)
         last_consumed = now = time.time()
-        while self._records < wishes.num_records and (now - last_consumed) * 1000 <= wishes.timeout_ms:
-            batch = self._take(consumer, wishes.num_records - self._records)
+        while self._records < params.num_records and (now - last_consumed) * 1000 <= params.timeout_ms:
+            batch = self._take(consumer, params.num_records - self._records)
             now = time.time()
             if batch:
                 last_consumed = now
                 self._records += len(batch)
                 self._bytes += sum(map(len, batch)) + sum(len(key) for key in map(Message.key, batch) if key)
-                tell(self._records)
-            if (now - self._reported) * 1000 >= wishes.interval_ms and batch:
+                on_progress(self._records)
+            if (now - self._reported) * 1000 >= params.interval_ms and batch:
                 self._report(now)
         self._ended = time.time()
-        if self._records < wishes.num_records:
+        if self._records < params.num_records:
             print(
-                f"WARNING: Exiting before consuming the expected number of records: timeout ({wishes.timeout_ms} ms) exceeded."
+                f"WARNING: Exiting before consuming the expected number of records: timeout ({params.timeout_ms} ms) exceeded."
                 " You can use the --timeout option to increase the timeout."
             )
 
     def print_total(self) -> None:
         """Prints the summary, unless --show-detailed-stats printed each interval."""
-        if self._wishes.detailed:
+        if self._params.detailed:
             return
         elapsed_ms = round((self._ended - self._started) * 1000)
         fetching_ms = elapsed_ms - self._joining_ms
         mebibytes = self._bytes / _MEBIBYTE
-        times = f"{self._wishes.show_time(self._started)}, {self._wishes.show_time(self._ended)}"
+        times = f"{self._params.show_time(self._started)}, {self._params.show_time(self._ended)}"
         rates = f"{mebibytes:.4f}, {_rate(mebibytes, elapsed_ms)}, {self._records}, {_rate(self._records, elapsed_ms)}"
         fetching = f"{_rate(mebibytes, fetching_ms)}, {_rate(self._records, fetching_ms)}"
         print(f"{times}, {rates}, {self._joining_ms}, {fetching_ms}, {fetching}")
@@ -170,14 +172,14 @@ class _Run:
         return batch
 
     def _report(self, now: float) -> None:
-        if self._wishes.detailed:
+        if self._params.detailed:
             elapsed_ms = (now - self._reported) * 1000
             fetching_ms = round(elapsed_ms) - self._round_joining_ms
             mebibytes = (self._bytes - self._reported_bytes) / _MEBIBYTE
             records = self._records - self._reported_records
             fetching = f"{_rate(mebibytes, fetching_ms)}, {_rate(records, fetching_ms)}" if fetching_ms > 0 else "0.0000, 0.0000"
             print(
-                f"{self._wishes.show_time(now)}, 0, {self._bytes / _MEBIBYTE:.4f}, {_rate(mebibytes, elapsed_ms)}, {self._records},"
+                f"{self._params.show_time(now)}, 0, {self._bytes / _MEBIBYTE:.4f}, {_rate(mebibytes, elapsed_ms)}, {self._records},"
                 f" {_rate(records, elapsed_ms)}, {self._round_joining_ms}, {fetching_ms}, {fetching}",
                 flush=True,
             )
@@ -197,12 +199,12 @@ def _without_errors(batch: list[Message]) -> list[Message]:
     """Removes error events from a batch. Raises `ToolError` for an error that is not transient."""
     for message in batch:
         error = message.error()
-        if error is not None and error.code() not in _WAITED_FOR and not error.retriable():
+        if error is not None and error.code() not in _TRANSIENT_ERRORS and not error.retriable():
             raise ToolError(java_error(error))
     return [message for message in batch if message.error() is None]
 
 
-def _wishes(options: Options) -> Wishes:
+def _params(options: Options) -> PerfOptions:
     for names in (("topic", "include"), ("messages", "num-records")):
         if options.has(names[0]) == options.has(names[1]):
             raise UsageError(f"Exactly one of the following arguments is required: [{names[0]}], [{names[1]}]")
@@ -213,7 +215,7 @@ def _wishes(options: Options) -> Wishes:
                 raise UsageError(f'Option "[{old}]" can\'t be used with option "[{new}]"')
             print(f"Warning: --{old} is deprecated. Use --{new} instead.")
     include = options.text("include")
-    return Wishes(
+    return PerfOptions(
         topic=options.required("topic") if include is None else subscription_of(include),
         num_records=options.number("num-records" if options.has("num-records") else "messages", bits=64) or 0,
         settings=_settings(options),

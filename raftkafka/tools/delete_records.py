@@ -18,7 +18,7 @@ from raftkafka.client.cluster import ClusterClient, PartitionsUnavailable
 from raftkafka.protocol.messages.delete_records import DeleteRecordsPartition, DeleteRecordsRequest, DeleteRecordsTopic
 from raftkafka.tools.admin import command_config, run_admin
 from raftkafka.tools.errors import ToolError, with_reason
-from raftkafka.tools.java_errors import refusal
+from raftkafka.tools.java_errors import response_error
 from raftkafka.tools.java_order import in_hash_map_order, partition_hash
 from raftkafka.tools.options import OptionParser, value
 
@@ -97,9 +97,9 @@ def _field(entry: Any, name: str, kind: type[Any]) -> Any:
 
 
 async def _delete(cluster: ClusterClient, offsets: Mapping[TopicPartition, int]) -> None:
-    def build(asked: Sequence[TopicPartition]) -> DeleteRecordsRequest:
+    def build(requested: Sequence[TopicPartition]) -> DeleteRecordsRequest:
         topics: dict[str, list[DeleteRecordsPartition]] = {}
-        for each in asked:
+        for each in requested:
             topics.setdefault(each.topic, []).append(DeleteRecordsPartition(partition_index=each.partition, offset=offsets[each]))
         return DeleteRecordsRequest(
             topics=[DeleteRecordsTopic(name=name, partitions=its) for name, its in topics.items()], timeout_ms=REQUEST_TIMEOUT_MS
@@ -107,17 +107,17 @@ async def _delete(cluster: ClusterClient, offsets: Mapping[TopicPartition, int])
 
     lines: dict[TopicPartition, str] = {}
     try:
-        answers = await cluster.ask_leaders(list(offsets), build)
+        responses = await cluster.send_to_leaders(list(offsets), build)
     except PartitionsUnavailable as unavailable:
-        answers = list(unavailable.answers)
-        lines.update({each: f"error: {refusal(code).named}" for each, code in unavailable.partitions.items()})
-    for final, response in answers:
+        responses = list(unavailable.responses)
+        lines.update({each: f"error: {response_error(code).named}" for each, code in unavailable.partitions.items()})
+    for final, response in responses:
         for topic in response.topics:
             for each in topic.partitions:
                 partition = TopicPartition(topic.name, each.partition_index)
                 if partition in final:
                     good = each.error_code == ErrorCode.NONE
-                    lines[partition] = f"low_watermark: {each.low_watermark}" if good else f"error: {refusal(each.error_code).named}"
+                    lines[partition] = f"low_watermark: {each.low_watermark}" if good else f"error: {response_error(each.error_code).named}"
     print("Records delete operation completed:")
     for partition in in_hash_map_order(offsets, partition_hash):
         if partition in lines:

@@ -48,7 +48,7 @@ _NAMES = ("bootstrap-server", "topic", "num-records", "producer-acks", "record-s
 
 
 @attrs.frozen(kw_only=True)
-class Wishes:
+class LatencyOptions:
     """The parsed options. Sizes are in bytes."""
 
     bootstrap: str
@@ -68,24 +68,24 @@ Headers = list[tuple[str, str | bytes | None]]
 
 def main(arguments: Sequence[str]) -> int:
     """Runs the test."""
-    wishes = _wishes(PARSER.parse(_named(arguments)))
-    check_bootstrap(wishes.bootstrap)
-    settings = {**wishes.settings, "bootstrap.servers": wishes.bootstrap}
+    params = _params(PARSER.parse(_named(arguments)))
+    check_bootstrap(params.bootstrap)
+    settings = {**params.settings, "bootstrap.servers": params.bootstrap}
     consumer = open_consumer(
         {**settings, "group.id": f"test-group-{int(time.time() * 1000)}", "enable.auto.commit": "false", "auto.offset.reset": "latest"}
     )
     try:
-        producer = open_producer({**settings, "linger.ms": "0", "acks": wishes.acks})
-        _assign_ends(consumer, _partitions(consumer, wishes, settings), wishes.topic)
-        _print_results(_measure(producer, consumer, wishes))
+        producer = open_producer({**settings, "linger.ms": "0", "acks": params.acks})
+        _assign_ends(consumer, _partitions(consumer, params, settings), params.topic)
+        _print_results(_measure(producer, consumer, params))
     finally:
         consumer.close()
     return 0
 
 
-def _measure(producer: Producer, consumer: Consumer, wishes: Wishes) -> list[float]:
+def _measure(producer: Producer, consumer: Consumer, params: LatencyOptions) -> list[float]:
     """Returns the latency of each record in milliseconds."""
-    chance = random.Random(0)
+    rng = random.Random(0)
     failures: list[KafkaError] = []
 
     def on_delivery(error: KafkaError | None, _: Message) -> None:
@@ -93,12 +93,12 @@ def _measure(producer: Producer, consumer: Consumer, wishes: Wishes) -> list[flo
             failures.append(error)
 
     latencies = []
-    for number in range(wishes.num_records):
-        payload = _letters(chance, wishes.record_size)
-        key = _letters(chance, wishes.key_size) if wishes.key_size else None
-        headers = _headers(chance, wishes)
+    for number in range(params.num_records):
+        payload = _letters(rng, params.record_size)
+        key = _letters(rng, params.key_size) if params.key_size else None
+        headers = _headers(rng, params)
         begin = time.perf_counter()
-        producer.produce(wishes.topic, payload, key, headers=headers, on_delivery=on_delivery)
+        producer.produce(params.topic, payload, key, headers=headers, on_delivery=on_delivery)
         producer.flush()
         if failures:
             raise ToolError(java_error(failures[0]))
@@ -133,19 +133,19 @@ def _print_results(latencies: list[float]) -> None:
     print(f"Percentiles: 50th = {p50}, 99th = {p99}, 99.9th = {p999}")
 
 
-def _partitions(consumer: Consumer, wishes: Wishes, settings: dict[str, str]) -> list[int]:
+def _partitions(consumer: Consumer, params: LatencyOptions, settings: dict[str, str]) -> list[int]:
     """Returns the partitions of the topic, and creates the topic if it does not exist."""
     topics = consumer.list_topics(timeout=POLL_TIMEOUT_S).topics
-    if wishes.topic not in topics:
-        print(f'Topic "{wishes.topic}" does not exist. Will create topic with 1 partition(s) and replication factor = 1')
-        _create_topic(wishes.topic, settings)
+    if params.topic not in topics:
+        print(f'Topic "{params.topic}" does not exist. Will create topic with 1 partition(s) and replication factor = 1')
+        _create_topic(params.topic, settings)
     deadline = time.monotonic() + POLL_TIMEOUT_S
     while time.monotonic() < deadline:
-        topic = consumer.list_topics(wishes.topic, timeout=POLL_TIMEOUT_S).topics[wishes.topic]
+        topic = consumer.list_topics(params.topic, timeout=POLL_TIMEOUT_S).topics[params.topic]
         if topic.error is None and topic.partitions:
             return sorted(topic.partitions)
         time.sleep(0.05)
-    raise ToolError(f"Topic {wishes.topic} not present in metadata after {POLL_TIMEOUT_S * 1000:.0f} ms.")
+    raise ToolError(f"Topic {params.topic} not present in metadata after {POLL_TIMEOUT_S * 1000:.0f} ms.")
 
 
 def _create_topic(topic: str, settings: dict[str, str]) -> None:
@@ -170,19 +170,19 @@ def _assign_ends(consumer: Consumer, partitions: list[int], topic: str) -> None:
     consumer.assign(ends)
 
 
-def _headers(chance: random.Random, wishes: Wishes) -> Headers:
+def _headers(rng: random.Random, params: LatencyOptions) -> Headers:
     return [
         (
-            _letters(chance, wishes.header_key_size).decode(),
-            None if wishes.header_value_size < 0 else _letters(chance, wishes.header_value_size),
+            _letters(rng, params.header_key_size).decode(),
+            None if params.header_value_size < 0 else _letters(rng, params.header_value_size),
         )
-        for _ in range(wishes.header_count)
+        for _ in range(params.header_count)
     ]
 
 
-def _letters(chance: random.Random, size: int) -> bytes:
+def _letters(rng: random.Random, size: int) -> bytes:
     """Returns one random letter repeated `size` times."""
-    return bytes([65 + chance.randrange(26)]) * size
+    return bytes([65 + rng.randrange(26)]) * size
 
 
 def _text(data: bytes | str | None) -> str:
@@ -205,7 +205,7 @@ def _named(arguments: Sequence[str]) -> list[str]:
     return [word for name, argument in zip(_NAMES, arguments, strict=False) for word in (f"--{name}", argument)]
 
 
-def _wishes(options: Options) -> Wishes:
+def _params(options: Options) -> LatencyOptions:
     options.require("bootstrap-server", "topic", "num-records", "producer-acks", "record-size")
     acks = options.required("producer-acks")
     if acks not in ("1", "all"):
@@ -213,7 +213,7 @@ def _wishes(options: Options) -> Wishes:
             "Invalid value for --producer-acks. Latency testing requires synchronous acknowledgement. Please use '1' or 'all'."
         )
     path = options.text("command-config")
-    wishes = Wishes(
+    params = LatencyOptions(
         bootstrap=options.required("bootstrap-server"),
         topic=options.required("topic"),
         num_records=options.number("num-records") or 0,
@@ -225,16 +225,16 @@ def _wishes(options: Options) -> Wishes:
         header_value_size=options.number("record-header-size") or 0,
         settings=resolved(read_properties(path)) if path is not None else {},
     )
-    if wishes.num_records <= 0:
+    if params.num_records <= 0:
         raise UsageError("Value for --num-records must be a positive integer.")
     for name, size in (
-        ("record-size", wishes.record_size),
-        ("record-key-size", wishes.key_size),
-        ("record-header-key-size", wishes.header_key_size),
-        ("num-headers", wishes.header_count),
+        ("record-size", params.record_size),
+        ("record-key-size", params.key_size),
+        ("record-header-key-size", params.header_key_size),
+        ("num-headers", params.header_count),
     ):
         if size < 0:
             raise UsageError(f"Value for --{name} must be a non-negative integer.")
-    if wishes.header_value_size < -1:
+    if params.header_value_size < -1:
         raise UsageError("Value for --record-header-size must be a non-negative integer or -1 for null header value.")
-    return wishes
+    return params

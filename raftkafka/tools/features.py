@@ -23,7 +23,7 @@ from raftkafka.tools.feature_levels import (
     print_dependencies,
     print_version_mapping,
 )
-from raftkafka.tools.java_errors import default_message, raise_refusal
+from raftkafka.tools.java_errors import default_message, raise_for_error
 from raftkafka.tools.subcommands import CommandParser
 
 UPGRADE = 1
@@ -99,8 +99,8 @@ def _add_changes(parser: CommandParser, *, unsafe: bool, feature: str) -> None:
 
 
 async def _describe(cluster: ClusterClient) -> None:
-    response = await cluster.ask(ApiVersionsRequest(client_software_name="raftkafka", client_software_version="0.1"))
-    raise_refusal(response.error_code)
+    response = await cluster.send(ApiVersionsRequest(client_software_name="raftkafka", client_software_version="0.1"))
+    raise_for_error(response.error_code)
     finalized = {each.name: each.max_version_level for each in response.finalized_features}
     epoch = "-" if response.finalized_features_epoch < 0 else str(response.finalized_features_epoch)
     for each in sorted(response.supported_features, key=lambda feature: feature.name):
@@ -145,7 +145,7 @@ async def _update(cluster: ClusterClient, command: str, updates: Mapping[str, tu
     )
     failed: dict[str, str] = {}
     try:
-        response = await cluster.ask_controller(request)
+        response = await cluster.send_to_controller(request)
     except Unsupported as error:
         failed = dict.fromkeys(updates, str(error))
     else:

@@ -18,7 +18,7 @@ from raftkafka.client.cluster import ClusterClient, PartitionsUnavailable
 from raftkafka.protocol.messages.list_offsets import ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic
 from raftkafka.tools.admin import command_config, run_admin
 from raftkafka.tools.errors import ToolError, UsageError
-from raftkafka.tools.java_errors import as_java_error, refusal
+from raftkafka.tools.java_errors import as_java_error, response_error
 from raftkafka.tools.java_lists import split
 from raftkafka.tools.options import OptionParser, Options, flag, value
 from raftkafka.tools.topic_filter import INTERNAL_TOPICS, TopicFilter
@@ -41,7 +41,7 @@ _TIMES_TEXT = (
 )
 _RULE = re.compile(r"(?P<topic>[^:,]*)(?::(?:(?P<one>[0-9]*)|(?:(?P<low>[0-9]*)-(?P<high>[0-9]*))))?")
 
-Wanted = Callable[[TopicPartition], bool]
+PartitionFilter = Callable[[TopicPartition], bool]
 
 PARSER = OptionParser(
     script="kafka-get-offsets",
@@ -93,7 +93,7 @@ def main(arguments: Sequence[str]) -> int:
     return 0
 
 
-async def _print_offsets(cluster: ClusterClient, options: Options, wanted: Wanted, timestamp: int) -> None:
+async def _print_offsets(cluster: ClusterClient, options: Options, wanted: PartitionFilter, timestamp: int) -> None:
     high = cluster.versions().get(_LIST_OFFSETS_KEY, (0, 0))[1]
     if high < _NEEDED_VERSIONS.get(timestamp, 0):
         raise ToolError(f"The broker does not support ListOffsets with the special time {timestamp}.")
@@ -116,9 +116,9 @@ async def _print_offsets(cluster: ClusterClient, options: Options, wanted: Wante
 async def _offsets_of(cluster: ClusterClient, partitions: Sequence[TopicPartition], timestamp: int) -> dict[TopicPartition, int]:
     """Returns the offset of each partition. Partitions with an error are reported on stderr and omitted."""
 
-    def build(asked: Sequence[TopicPartition]) -> ListOffsetsRequest:
+    def build(requested: Sequence[TopicPartition]) -> ListOffsetsRequest:
         topics: dict[str, list[ListOffsetsPartition]] = {}
-        for each in asked:
+        for each in requested:
             topics.setdefault(each.topic, []).append(ListOffsetsPartition(partition_index=each.partition, timestamp=timestamp))
         return ListOffsetsRequest(
             replica_id=-1,
@@ -128,12 +128,12 @@ async def _offsets_of(cluster: ClusterClient, partitions: Sequence[TopicPartitio
 
     errors: dict[TopicPartition, int] = {}
     try:
-        answers = await cluster.ask_leaders(partitions, build)
+        responses = await cluster.send_to_leaders(partitions, build)
     except PartitionsUnavailable as unavailable:
-        answers = list(unavailable.answers)
+        responses = list(unavailable.responses)
         errors.update(unavailable.partitions)
     offsets: dict[TopicPartition, int] = {}
-    for final, response in answers:
+    for final, response in responses:
         for topic in response.topics:
             for each in topic.partitions:
                 partition = TopicPartition(topic.name, each.partition_index)
@@ -144,7 +144,7 @@ async def _offsets_of(cluster: ClusterClient, partitions: Sequence[TopicPartitio
                 offsets[partition] = each.offset
     for partition, code in sorted(errors.items()):
         offsets.pop(partition, None)
-        print(f"Skip getting offsets for topic-partition {partition} due to error: {refusal(code).named}", file=sys.stderr)
+        print(f"Skip getting offsets for topic-partition {partition} due to error: {response_error(code).named}", file=sys.stderr)
     return offsets
 
 
@@ -156,7 +156,7 @@ def _parse_time(text: str) -> int:
     return int(text)
 
 
-def _parse_filter(options: Options) -> Wanted:
+def _parse_filter(options: Options) -> PartitionFilter:
     """Returns a predicate for the partitions that the options select."""
     rules = options.text("topic-partitions")
     if rules is not None:
@@ -170,7 +170,7 @@ def _parse_filter(options: Options) -> Wanted:
     return lambda partition: topics.allows(partition.topic) and (not ids or partition.partition in ids)
 
 
-def _parse_rule(text: str) -> Wanted:
+def _parse_rule(text: str) -> PartitionFilter:
     rule = _RULE.fullmatch(text)
     if rule is None:
         raise ToolError(f"org.apache.kafka.tools.TerseException: Invalid rule specification: {text}")

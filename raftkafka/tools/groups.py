@@ -48,7 +48,7 @@ def main(arguments: Sequence[str]) -> int:
     if options.has("group-type") and options.required("group-type").lower() not in TYPES:
         raise ToolError("--group-type must be a valid group type.")
     for name in _FILTERS:
-        options.refuse(name, *(other for other in (*_FILTERS, "group-type", "protocol") if other != name))
+        options.reject_with(name, *(other for other in (*_FILTERS, "group-type", "protocol") if other != name))
 
     async def list_groups(cluster: ClusterClient) -> None:
         _print([group for group in await all_groups(cluster) if _is_wanted(group, options)])

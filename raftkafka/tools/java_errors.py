@@ -34,21 +34,21 @@ class JavaError(ToolError):
         return f"{self.name}: {self.message}"
 
 
-def refusal(code: int, message: str | None = None) -> JavaError:
+def response_error(code: int, message: str | None = None) -> JavaError:
     """Returns the exception for an error code, with the response's message or else Kafka's default message."""
     return JavaError(exception_name(code), message or default_message(code))
 
 
-def raise_refusal(code: int, message: str | None = None) -> None:
+def raise_for_error(code: int, message: str | None = None) -> None:
     """Raises the exception for an error code unless the code is NONE."""
     if code != ErrorCode.NONE:
-        raise refusal(code, message)
+        raise response_error(code, message)
 
 
 def as_java_error(error: Exception) -> JavaError | None:
     """Converts an expected error to the exception that Apache Kafka's tools would report. Returns None for a bug."""
     from raftkafka.base.errors import PeerError
-    from raftkafka.client.cluster import CoordinatorRefused, Unsupported
+    from raftkafka.client.cluster import FindCoordinatorFailed, Unsupported
     from raftkafka.client.connection import RequestFailed
     from raftkafka.tools.errors import UsageError
 
@@ -57,7 +57,7 @@ def as_java_error(error: Exception) -> JavaError | None:
             return error
         case Unsupported():
             return JavaError(exception_name(ErrorCode.UNSUPPORTED_VERSION), str(error))
-        case CoordinatorRefused():
+        case FindCoordinatorFailed():
             return JavaError(exception_name(error.code), str(error))
         case RequestFailed():
             return JavaError(exception_name(ErrorCode.REQUEST_TIMED_OUT), str(error))

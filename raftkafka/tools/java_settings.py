@@ -12,7 +12,7 @@ from collections.abc import Mapping
 from raftkafka.tools.errors import ToolError
 
 CONFIG_EXCEPTION = "org.apache.kafka.common.config.ConfigException"
-MOST_IN_FLIGHT = 5
+MAX_IN_FLIGHT = 5
 DEFAULT_LINGER_MS = 5
 DEFAULT_REQUEST_TIMEOUT_MS = 30_000
 
@@ -40,28 +40,28 @@ def check_values(settings: Mapping[str, str]) -> None:
     for key, value in settings.items():
         kind = _TYPES.get(key)
         if kind is not None and not _fits(value, _BITS[kind]):
-            raise refusal(f"Invalid value {value} for configuration {key}: Not a number of type {kind}")
+            raise config_error(f"Invalid value {value} for configuration {key}: Not a number of type {kind}")
         choices = _CHOICES.get(key)
         if choices is not None and value not in choices:
-            raise refusal(f"Invalid value {value} for configuration {key}: String must be one of: {', '.join(choices)}")
+            raise config_error(f"Invalid value {value} for configuration {key}: String must be one of: {', '.join(choices)}")
 
 
 def check_producer(settings: Mapping[str, str]) -> None:
     """Raises `ToolError` for invalid or conflicting producer configs."""
     check_values(settings)
-    asked_for = settings.get("enable.idempotence", "").lower() == "true"
-    if asked_for and settings.get("retries") == "0":
-        raise refusal("Must set retries to non-zero when using the idempotent producer.")
-    if asked_for and settings.get("acks", "all") not in ("all", "-1"):
-        raise refusal("Must set acks to all in order to use the idempotent producer. Otherwise we cannot guarantee idempotence.")
-    in_flight = int(settings.get("max.in.flight.requests.per.connection", MOST_IN_FLIGHT))
-    if in_flight > MOST_IN_FLIGHT and may_be_idempotent(settings):
-        raise refusal(
+    is_explicit = settings.get("enable.idempotence", "").lower() == "true"
+    if is_explicit and settings.get("retries") == "0":
+        raise config_error("Must set retries to non-zero when using the idempotent producer.")
+    if is_explicit and settings.get("acks", "all") not in ("all", "-1"):
+        raise config_error("Must set acks to all in order to use the idempotent producer. Otherwise we cannot guarantee idempotence.")
+    in_flight = int(settings.get("max.in.flight.requests.per.connection", MAX_IN_FLIGHT))
+    if in_flight > MAX_IN_FLIGHT and may_be_idempotent(settings):
+        raise config_error(
             f"To use the idempotent producer, max.in.flight.requests.per.connection must be set to at most 5. Current value is {in_flight}."
         )
     waiting_ms = int(settings.get("linger.ms", DEFAULT_LINGER_MS)) + int(settings.get("request.timeout.ms", DEFAULT_REQUEST_TIMEOUT_MS))
     if int(settings.get("delivery.timeout.ms", waiting_ms)) < waiting_ms:
-        raise refusal("delivery.timeout.ms should be equal to or larger than linger.ms + request.timeout.ms")
+        raise config_error("delivery.timeout.ms should be equal to or larger than linger.ms + request.timeout.ms")
 
 
 def may_be_idempotent(settings: Mapping[str, str]) -> bool:
@@ -71,7 +71,7 @@ def may_be_idempotent(settings: Mapping[str, str]) -> bool:
     return settings.get("acks", "all") in ("all", "-1") and settings.get("retries") != "0"
 
 
-def refusal(text: str) -> ToolError:
+def config_error(text: str) -> ToolError:
     """Returns a `ToolError` that looks like a Java ConfigException."""
     return ToolError(f"{CONFIG_EXCEPTION}: {text}")
 

@@ -17,7 +17,7 @@ from raftkafka.client.cluster import ClusterClient
 from raftkafka.protocol.messages.elect_leaders import ElectLeadersRequest, TopicPartitions
 from raftkafka.tools.admin import command_config, run_admin
 from raftkafka.tools.errors import ToolError, UsageError, with_reason
-from raftkafka.tools.java_errors import JavaError, errors_by_name, raise_refusal, refusal
+from raftkafka.tools.java_errors import JavaError, errors_by_name, raise_for_error, response_error
 from raftkafka.tools.java_order import in_hash_map_order, partition_hash
 from raftkafka.tools.options import OptionParser, Options, flag, value
 
@@ -143,18 +143,18 @@ async def _elect(
         topic_partitions=None if partitions is None else list(topics.values()),
         timeout_ms=_ELECTION_TIMEOUT_MS,
     )
-    response = await cluster.ask_controller(request)
-    raise_refusal(response.error_code)
+    response = await cluster.send_to_controller(request)
+    raise_for_error(response.error_code)
     found: dict[TopicPartition, JavaError | None] = {}
     for topic in response.replica_election_results:
         for each in topic.partition_result:
-            error = None if each.error_code == ErrorCode.NONE else refusal(each.error_code, each.error_message)
+            error = None if each.error_code == ErrorCode.NONE else response_error(each.error_code, each.error_message)
             found[TopicPartition(topic.topic, each.partition_id)] = error
     return found
 
 
 def _report(election: str, outcomes: Mapping[TopicPartition, JavaError | None]) -> int:
-    not_needed = refusal(ErrorCode.ELECTION_NOT_NEEDED).name
+    not_needed = response_error(ErrorCode.ELECTION_NOT_NEEDED).name
     ordered = in_hash_map_order(outcomes, partition_hash)
     elected = [str(each) for each in ordered if outcomes[each] is None]
     already = [str(each) for each in ordered if _is(outcomes[each], not_needed)]

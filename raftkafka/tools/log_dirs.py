@@ -17,7 +17,7 @@ from raftkafka.client.cluster import ClusterClient
 from raftkafka.protocol.messages.describe_log_dirs import DescribeLogDirsRequest, DescribeLogDirsResult
 from raftkafka.tools.admin import command_config, run_admin
 from raftkafka.tools.errors import ToolError
-from raftkafka.tools.java_errors import errors_by_name, exception_name, raise_refusal
+from raftkafka.tools.java_errors import errors_by_name, exception_name, raise_for_error
 from raftkafka.tools.java_order import in_hash_map_order, integer_hash, partition_hash, string_hash
 from raftkafka.tools.options import OptionParser, flag, value
 
@@ -72,13 +72,13 @@ async def _describe(cluster: ClusterClient, *, topics: Sequence[str], broker_ids
             f"ERROR: The given brokers do not exist from --broker-list: {_joined(missing)}. Current existent brokers: {_joined(existing)}"
         )
     print("Querying brokers for log directories information")
-    asked = in_hash_map_order(broker_ids or existing, integer_hash)
+    requested = in_hash_map_order(broker_ids or existing, integer_hash)
     directories: dict[int, Sequence[DescribeLogDirsResult]] = {}
-    for broker_id in asked:
-        response = await cluster.ask(DescribeLogDirsRequest(topics=None), broker_id)
-        raise_refusal(response.error_code)
+    for broker_id in requested:
+        response = await cluster.send(DescribeLogDirsRequest(topics=None), broker_id)
+        raise_for_error(response.error_code)
         directories[broker_id] = response.results
-    print(f"Received log directory information from brokers {_joined(asked)}")
+    print(f"Received log directory information from brokers {_joined(requested)}")
     print(json.dumps(_as_json(directories, topics), separators=(",", ":"), ensure_ascii=False))
 
 

@@ -29,7 +29,7 @@ from raftkafka.protocol.messages.remove_raft_voter import RemoveRaftVoterRequest
 from raftkafka.tools.admin import run_admin
 from raftkafka.tools.controller_file import ControllerFile, read_controller_file
 from raftkafka.tools.errors import ToolError
-from raftkafka.tools.java_errors import errors_by_name, raise_refusal
+from raftkafka.tools.java_errors import errors_by_name, raise_for_error
 from raftkafka.tools.properties_file import read_properties
 from raftkafka.tools.subcommands import CommandParser
 from raftkafka.tools.tables import aligned
@@ -120,10 +120,10 @@ async def _quorum(cluster: ClusterClient) -> tuple[DescribeQuorumResponse, Parti
     request = DescribeQuorumRequest(
         topics=[RequestTopicData(topic_name=_METADATA_TOPIC, partitions=[RequestPartitionData(partition_index=0)])]
     )
-    response: DescribeQuorumResponse = await cluster.ask_controller(request)
-    raise_refusal(response.error_code, response.error_message)
+    response: DescribeQuorumResponse = await cluster.send_to_controller(request)
+    raise_for_error(response.error_code, response.error_message)
     partition = response.topics[0].partitions[0]
-    raise_refusal(partition.error_code, partition.error_message)
+    raise_for_error(partition.error_code, partition.error_message)
     return response, partition
 
 
@@ -249,8 +249,8 @@ def _change_voters(bootstrap: str, settings: dict[str, str], request: AddRaftVot
     """Sends the voter change. Raises `ToolError` with the Java exception name and message if the controller rejects it."""
 
     async def work(cluster: ClusterClient) -> None:
-        response = await cluster.ask_controller(request)
-        raise_refusal(response.error_code, response.error_message)
+        response = await cluster.send_to_controller(request)
+        raise_for_error(response.error_code, response.error_message)
 
     with errors_by_name():
         run_admin(bootstrap, settings, work)

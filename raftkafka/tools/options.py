@@ -136,7 +136,7 @@ class Options:
             if not self.has(name):
                 raise UsageError(f'Missing required argument "[{name}]"')
 
-    def refuse(self, used: str, *names: str) -> None:
+    def reject_with(self, used: str, *names: str) -> None:
         """Raises `UsageError` if the option `used` is combined with one of `names`."""
         if self.has(used):
             for name in names:

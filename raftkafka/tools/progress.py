@@ -6,7 +6,7 @@ import sys
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 
-SHOWS_PER_SECOND = 5
+REFRESHES_PER_SECOND = 5
 
 
 @contextmanager
@@ -19,6 +19,6 @@ def progress(what: str, *, total: int, unit: str) -> Iterator[Callable[[int], No
     from rich.progress import BarColumn, MofNCompleteColumn, Progress, TextColumn, TimeRemainingColumn
 
     columns = (TextColumn("{task.description}"), BarColumn(), MofNCompleteColumn(), TextColumn(unit), TimeRemainingColumn())
-    with Progress(*columns, console=Console(file=sys.stderr), transient=True, refresh_per_second=SHOWS_PER_SECOND) as bar:
+    with Progress(*columns, console=Console(file=sys.stderr), transient=True, refresh_per_second=REFRESHES_PER_SECOND) as bar:
         task = bar.add_task(what, total=total)
         yield lambda done: bar.update(task, completed=done)

@@ -14,7 +14,7 @@ from raftkafka.tools.errors import ToolError, UsageError
 from raftkafka.tools.registry import TOOLS
 
 INTERRUPTED = 130
-SHOW_BUGS = "RAFTKAFKA_TRACEBACK"
+TRACEBACK_VARIABLE = "RAFTKAFKA_TRACEBACK"
 """The environment variable that enables the traceback of an unexpected exception."""
 
 
@@ -23,9 +23,11 @@ def run_program(subcommand: str, arguments: Sequence[str]) -> int:
     try:
         return run_tool(subcommand, arguments)
     except Exception as bug:
-        if os.environ.get(SHOW_BUGS):
+        if os.environ.get(TRACEBACK_VARIABLE):
             raise
-        _say(f"This is a bug of {TOOLS[subcommand].script}: {type(bug).__name__}: {bug}. With {SHOW_BUGS}=1 it shows where.")
+        _print_error(
+            f"This is a bug of {TOOLS[subcommand].script}: {type(bug).__name__}: {bug}. With {TRACEBACK_VARIABLE}=1 it shows where."
+        )
         return 1
 
 
@@ -45,10 +47,10 @@ def exit_code_of(work: Callable[[], int], *, hint: str = "") -> int:
     except SystemExit as end:
         return end.code if isinstance(end.code, int) else 0
     except UsageError as error:
-        _say(f"{error}\n{hint}" if error.hint else str(error))
+        _print_error(f"{error}\n{hint}" if error.hint else str(error))
         return error.exit_code
     except ToolError as error:
-        _say(str(error))
+        _print_error(str(error))
         return error.exit_code
     except KeyboardInterrupt:
         return INTERRUPTED
@@ -58,18 +60,18 @@ def exit_code_of(work: Callable[[], int], *, hint: str = "") -> int:
     except OSError as error:
         if error.filename is None:
             _drop_output()
-        _say(_sentence_of_system(error))
+        _print_error(_os_error_message(error))
         return 1
     except Exception as error:
-        sentence = sentence_of(error)
+        sentence = error_message_of(error)
         if sentence is None:
             raise
-        _say(sentence)
+        _print_error(sentence)
         return 1
     return code
 
 
-def sentence_of(error: BaseException) -> str | None:
+def error_message_of(error: BaseException) -> str | None:
     """Returns the message to print for an expected error, or None for a bug."""
     from raftkafka.base.errors import ApiError, DecodeError, PeerError
     from raftkafka.client.connection import RequestFailed
@@ -79,7 +81,7 @@ def sentence_of(error: BaseException) -> str | None:
     if isinstance(error, RequestFailed | PeerError | DecodeError):
         return str(error)
     if isinstance(error, OSError):
-        return _sentence_of_system(error)
+        return _os_error_message(error)
     confluent_kafka = sys.modules.get("confluent_kafka")
     if confluent_kafka is not None and isinstance(error, confluent_kafka.KafkaException):
         inner = error.args[0] if error.args else error
@@ -87,7 +89,7 @@ def sentence_of(error: BaseException) -> str | None:
     return None
 
 
-def _sentence_of_system(error: OSError) -> str:
+def _os_error_message(error: OSError) -> str:
     """Describes an operating system error. An error without a file name usually comes from writing to stdout."""
     reason = (error.strerror or str(error)).lower()
     return f"{error.filename}: {reason}" if error.filename is not None else f"The output cannot be written: {reason}"
@@ -98,6 +100,6 @@ def _drop_output() -> None:
     os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())
 
 
-def _say(text: str) -> None:
+def _print_error(text: str) -> None:
     if text:
         print(text, file=sys.stderr)

@@ -53,8 +53,8 @@ def main(arguments: Sequence[str]) -> int:
         if (node_id is None or node.node_id == node_id) and (roles is None or _same_roles(node.roles, roles))
     ]
     if not chosen:
-        wished = "" if node_id is None and roles is None else " with the given node id or process role"
-        raise ToolError(f"No kafka server to stop{wished}")
+        wanted = "" if node_id is None and roles is None else " with the given node id or process role"
+        raise ToolError(f"No kafka server to stop{wanted}")
     for node in chosen:
         os.kill(node.pid, signal.SIGTERM)
     return 0
@@ -101,5 +101,5 @@ def _described(process: psutil.Process, arguments: Sequence[str]) -> RunningNode
     return RunningNode(pid=process.pid, node_id=node_id, roles=settings.get("process.roles", ""))
 
 
-def _same_roles(has: str, wished: str) -> bool:
-    return {each.strip() for each in has.split(",")} == {each.strip() for each in wished.split(",")}
+def _same_roles(has: str, wanted: str) -> bool:
+    return {each.strip() for each in has.split(",")} == {each.strip() for each in wanted.split(",")}

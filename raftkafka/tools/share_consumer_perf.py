@@ -12,7 +12,7 @@ from typing import NamedTuple
 import attrs
 from confluent_kafka import Message, ShareConsumer
 
-from raftkafka.tools.clients import check_bootstrap, java_error, open_share_consumer, refusal
+from raftkafka.tools.clients import check_bootstrap, java_error, open_share_consumer, startup_error
 from raftkafka.tools.consumer_perf import date_format
 from raftkafka.tools.errors import ToolError, UsageError
 from raftkafka.tools.metrics_table import LastStatistics
@@ -69,7 +69,7 @@ NOTHING = _Amount()
 
 
 @attrs.define(eq=False)
-class _Reader:
+class _Consumer:
     """One share consumer with its counters."""
 
     consumer: ShareConsumer
@@ -111,46 +111,46 @@ def main(arguments: Sequence[str]) -> int:
     if not options.has("hide-header"):
         print("start.time, end.time, data.consumed.in.MB, MB.sec, nMsg.sec, data.consumed.in.nMsg, fetch.time.ms")
     check_bootstrap(settings["bootstrap.servers"])
-    refused = refusal(settings, topic)
+    refused = startup_error(settings, topic)
     if refused is not None:
         raise ToolError(refused)
     statistics = LastStatistics() if options.has("print-metrics") else None
-    readers, started = [], time.time()
+    consumers, started = [], time.time()
     for number in range(1, (options.number("threads") or 1) + 1):
         consumer = open_share_consumer(settings, on_statistics=statistics.keep if statistics is not None else None)
         consumer.subscribe([topic])
-        readers.append(_Reader(consumer, number, started, show_time))
+        consumers.append(_Consumer(consumer, number, started, show_time))
     try:
-        _consume(readers, wanted, options)
+        _consume(consumers, wanted, options)
         now = time.time()
         if options.has("show-consumer-stats"):
-            for reader in readers:
+            for reader in consumers:
                 print(f"{_row(show_time, started, now, reader.amount, reader.amount)} for share consumer {reader.number}")
-        total = _Amount(sum(reader.amount.records for reader in readers), sum(reader.amount.size_bytes for reader in readers))
+        total = _Amount(sum(reader.amount.records for reader in consumers), sum(reader.amount.size_bytes for reader in consumers))
         print(_row(show_time, started, now, total, total))
         if statistics is not None:
             statistics.print_table("share-consumer-metrics", settings["client.id"])
     finally:
-        for reader in readers:
+        for reader in consumers:
             reader.consumer.close()
     return 0
 
 
-def _consume(readers: Sequence[_Reader], wanted: int, options: Options) -> None:
+def _consume(consumers: Sequence[_Consumer], wanted: int, options: Options) -> None:
     timeout_ms, interval_s = options.number("timeout", bits=64) or 0, (options.number("reporting-interval", bits=64) or 0) / 1000
     if interval_s <= 0:
         raise ToolError("Reporting interval must be greater than 0.")
-    heard = last_report = time.time()
-    while sum(reader.amount.records for reader in readers) < wanted:
-        for reader in readers:
-            if reader.take(list(reader.consumer.poll(POLL_S if len(readers) == 1 else POLL_S / 10))):
-                heard = time.time()
+    last_received = last_report = time.time()
+    while sum(reader.amount.records for reader in consumers) < wanted:
+        for reader in consumers:
+            if reader.take(list(reader.consumer.poll(POLL_S if len(consumers) == 1 else POLL_S / 10))):
+                last_received = time.time()
         now = time.time()
         if options.has("show-detailed-stats") and now - last_report >= interval_s:
             last_report = now
-            for reader in readers:
+            for reader in consumers:
                 reader.report(now)
-        if now - heard >= timeout_ms / 1000:
+        if now - last_received >= timeout_ms / 1000:
             print(
                 "WARNING: Exiting before consuming the expected number of records: timeout"
                 f" ({timeout_ms} ms) exceeded. You can use the --timeout option to increase the timeout."

@@ -167,8 +167,8 @@ def _check_format(given: argparse.Namespace, config: BrokerConfig) -> None:
         )
     if given.standalone and not config.is_controller:
         raise ToolError("You can only use --standalone on a controller.")
-    is_told = given.standalone or given.initial_controllers is not None or given.no_initial_controllers
-    if config.is_controller and not is_static and not is_told:
+    has_voter_option = given.standalone or given.initial_controllers is not None or given.no_initial_controllers
+    if config.is_controller and not is_static and not has_voter_option:
         raise ToolError(
             "Because controller.quorum.voters is not set on this controller, you must specify one of the following: --standalone, "
             "--initial-controllers, or --no-initial-controllers."

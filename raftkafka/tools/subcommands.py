@@ -68,15 +68,15 @@ class CommandParser(argparse.ArgumentParser):
         if {"-h", "--help"} & set(arguments):
             print(wanted.format_help(), end="")
             raise SystemExit(wanted.help_exit_code)
-        self._refuse_unknown(arguments, wanted)
+        self._reject_unknown(arguments, wanted)
         parsed: argparse.Namespace = super().parse_args(arguments, namespace)
         return parsed
 
     def error(self, message: str) -> NoReturn:
-        said = _as_argparse4j(message)
-        raise UsageError(said if self.bare_errors else f"{self.prog.split(' ')[0]}: error: {said}")
+        message_text = _as_argparse4j(message)
+        raise UsageError(message_text if self.bare_errors else f"{self.prog.split(' ')[0]}: error: {message_text}")
 
-    def _refuse_unknown(self, arguments: Sequence[str], command: CommandParser) -> None:
+    def _reject_unknown(self, arguments: Sequence[str], command: CommandParser) -> None:
         """Reports errors in the order of argparse4j: an unknown command first, then an unknown option, then missing options."""
         if command is self and self._subparsers is not None and arguments and not arguments[0].startswith("-"):
             return

@@ -18,7 +18,7 @@ from raftkafka.protocol.messages.create_topics import (
     CreateTopicsRequest,
 )
 from raftkafka.protocol.messages.delete_topics import DeleteTopicsRequest, DeleteTopicState
-from raftkafka.tools.java_errors import ILLEGAL_ARGUMENT, JavaError, exception_name, raise_refusal, refusal
+from raftkafka.tools.java_errors import ILLEGAL_ARGUMENT, JavaError, exception_name, raise_for_error, response_error
 from raftkafka.tools.java_lists import split
 from raftkafka.tools.options import Options
 from raftkafka.tools.topic_descriptions import descriptions_of, matching_topics
@@ -56,12 +56,12 @@ async def create_topic(cluster: ClusterClient, topic: CreatableTopic, options: O
     if partitions is not None and partitions < 1:
         raise JavaError(ILLEGAL_ARGUMENT, "The partitions must be greater than 0")
     if not topic.name:
-        raise refusal(ErrorCode.INVALID_TOPIC_EXCEPTION, "The given topic name '' cannot be represented in a request.")
-    response = await cluster.ask_controller(CreateTopicsRequest(topics=[topic], timeout_ms=REQUEST_TIMEOUT_MS))
+        raise response_error(ErrorCode.INVALID_TOPIC_EXCEPTION, "The given topic name '' cannot be represented in a request.")
+    response = await cluster.send_to_controller(CreateTopicsRequest(topics=[topic], timeout_ms=REQUEST_TIMEOUT_MS))
     (result,) = response.topics
     if options.has("if-not-exists") and result.error_code == ErrorCode.TOPIC_ALREADY_EXISTS:
         return
-    raise_refusal(result.error_code, result.error_message)
+    raise_for_error(result.error_code, result.error_message)
     print(f"Created topic {topic.name}.")
 
 
@@ -81,9 +81,9 @@ async def alter_topics(cluster: ClusterClient, options: Options, wanted: Creatab
         ],
         timeout_ms=REQUEST_TIMEOUT_MS,
     )
-    response = await cluster.ask_controller(request)
+    response = await cluster.send_to_controller(request)
     for result in response.results:
-        raise_refusal(result.error_code, result.error_message)
+        raise_for_error(result.error_code, result.error_message)
 
 
 async def delete_topics(cluster: ClusterClient, options: Options) -> None:
@@ -94,9 +94,9 @@ async def delete_topics(cluster: ClusterClient, options: Options) -> None:
     request = DeleteTopicsRequest(
         topics=[DeleteTopicState(name=topic) for topic in topics], topic_names=list(topics), timeout_ms=REQUEST_TIMEOUT_MS
     )
-    response = await cluster.ask_controller(request)
+    response = await cluster.send_to_controller(request)
     for result in response.responses:
-        raise_refusal(result.error_code, result.error_message)
+        raise_for_error(result.error_code, result.error_message)
 
 
 def parse_replica_assignment(text: str) -> list[list[int]]:

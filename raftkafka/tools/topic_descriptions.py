@@ -21,7 +21,7 @@ from raftkafka.protocol.messages.list_partition_reassignments import (
     ListPartitionReassignmentsTopics,
     OngoingPartitionReassignment,
 )
-from raftkafka.tools.java_errors import ILLEGAL_ARGUMENT, JavaError, raise_refusal
+from raftkafka.tools.java_errors import ILLEGAL_ARGUMENT, JavaError, raise_for_error
 from raftkafka.tools.java_order import in_hash_map_order, string_hash
 from raftkafka.tools.options import Options
 from raftkafka.tools.topic_filter import INTERNAL_TOPICS, TopicFilter
@@ -108,15 +108,15 @@ async def descriptions_of(
     """Returns the descriptions of the topics in the given order. Raises `JavaError` if a topic no longer exists."""
     if not topics:
         return []
-    if not cluster.serves(_DESCRIBE_TOPIC_PARTITIONS_KEY):
+    if not cluster.supports(_DESCRIBE_TOPIC_PARTITIONS_KEY):
         return await _descriptions_from_metadata(cluster, topics)
     live = {broker.node_id for broker in await cluster.brokers()}
     found: dict[str, tuple[bytes, list[PartitionDescription]]] = {}
     request = DescribeTopicPartitionsRequest(topics=[TopicRequest(name=name) for name in topics], response_partition_limit=partition_limit)
     while True:
-        response = await cluster.ask(request)
+        response = await cluster.send(request)
         for topic in response.topics:
-            raise_refusal(topic.error_code)
+            raise_for_error(topic.error_code)
             partitions = found.setdefault(topic.name, (topic.topic_id, []))[1]
             partitions.extend(
                 PartitionDescription(
@@ -144,7 +144,7 @@ async def _descriptions_from_metadata(cluster: ClusterClient, topics: Sequence[s
     live = {broker.node_id for broker in metadata.brokers}
     described = {}
     for topic in metadata.topics:
-        raise_refusal(topic.error_code)
+        raise_for_error(topic.error_code)
         partitions = [
             PartitionDescription(
                 partition=each.partition_index,
@@ -177,9 +177,9 @@ async def _configs_of(cluster: ClusterClient, topics: Sequence[str]) -> dict[str
     if not topics:
         return {}
     resources = [DescribeConfigsResource(resource_type=_TOPIC_RESOURCE, resource_name=name, configuration_keys=None) for name in topics]
-    response = await cluster.ask(DescribeConfigsRequest(resources=resources))
+    response = await cluster.send(DescribeConfigsRequest(resources=resources))
     for result in response.results:
-        raise_refusal(result.error_code, result.error_message)
+        raise_for_error(result.error_code, result.error_message)
     return {result.resource_name: _in_order(result.configs) for result in response.results}
 
 
@@ -199,12 +199,12 @@ async def _reassignments_of(
         ]
     )
     try:
-        response = await cluster.ask_controller(request)
+        response = await cluster.send_to_controller(request)
     except Unsupported:
         return {}
     if response.error_code == ErrorCode.CLUSTER_AUTHORIZATION_FAILED:
         return {}
-    raise_refusal(response.error_code, response.error_message)
+    raise_for_error(response.error_code, response.error_message)
     return {TopicPartition(topic.name, partition.partition_index): partition for topic in response.topics for partition in topic.partitions}
 
 

@@ -148,12 +148,12 @@ def _check_combinations(options: Options) -> None:
         ("replication-factor", ("create",)),
         ("replica-assignment", ("alter", "create")),
     ):
-        options.refuse(used, *(action for action in _ACTIONS if action not in actions))
+        options.reject_with(used, *(action for action in _ACTIONS if action not in actions))
     if options.has("create"):
-        options.refuse("replica-assignment", "partitions", "replication-factor")
+        options.reject_with("replica-assignment", "partitions", "replication-factor")
     for report in _REPORTS:
-        options.refuse(report, *(action for action in _ACTIONS if action != "describe"), "topics-with-overrides")
-    options.refuse("topics-with-overrides", *(action for action in _ACTIONS if action != "describe"), *_REPORTS)
-    options.refuse("if-exists", "create", "list")
-    options.refuse("if-not-exists", *(action for action in _ACTIONS if action != "create"))
-    options.refuse("exclude-internal", "create", "alter", "delete")
+        options.reject_with(report, *(action for action in _ACTIONS if action != "describe"), "topics-with-overrides")
+    options.reject_with("topics-with-overrides", *(action for action in _ACTIONS if action != "describe"), *_REPORTS)
+    options.reject_with("if-exists", "create", "list")
+    options.reject_with("if-not-exists", *(action for action in _ACTIONS if action != "create"))
+    options.reject_with("exclude-internal", "create", "alter", "delete")

@@ -101,7 +101,7 @@ async def allow(client: ClusterClient, user: str, operation: int, resource_type:
     """Gives a user a right; `other` are further fields of the rule."""
     rule = {"principal": f"User:{user}", "host": "*", "operation": operation, "permission_type": Permission.ALLOW, **other}
     creation = AclCreation(resource_type=resource_type, resource_name=name, **rule)
-    response = await client.ask_controller(CreateAclsRequest(creations=[creation]))
+    response = await client.send_to_controller(CreateAclsRequest(creations=[creation]))
     assert [result.error_code for result in response.results] == [0], response
 
 
@@ -110,5 +110,5 @@ async def forbid_all(client: ClusterClient, user: str) -> None:
     wanted = DeleteAclsFilter(
         resource_type_filter=1, pattern_type_filter=1, principal_filter=f"User:{user}", operation=1, permission_type=1
     )
-    response = await client.ask_controller(DeleteAclsRequest(filters=[wanted]))
+    response = await client.send_to_controller(DeleteAclsRequest(filters=[wanted]))
     assert [result.error_code for result in response.filter_results] == [0], response

@@ -57,12 +57,12 @@ class Cluster(RealCluster):
             send_signal(self.node(node_id), signal.SIGUSR1)
 
     def describe(self, node_id: int) -> dict[str, DescribeLogDirsResult]:
-        async def ask() -> DescribeLogDirsResponse:
+        async def send() -> DescribeLogDirsResponse:
             async with open_cluster(self.bootstrap, client_id="test") as client:
-                response: DescribeLogDirsResponse = await client.ask(DescribeLogDirsRequest(topics=None), node_id)
+                response: DescribeLogDirsResponse = await client.send(DescribeLogDirsRequest(topics=None), node_id)
                 return response
 
-        return {result.log_dir: result for result in trio.run(ask).results}
+        return {result.log_dir: result for result in trio.run(send).results}
 
     def partitions_in(self, node_id: int, path: Path) -> list[int]:
         return sorted(
@@ -70,14 +70,14 @@ class Cluster(RealCluster):
         )
 
     def move(self, node_id: int, partition: int, path: Path) -> ErrorCode:
-        async def ask() -> ErrorCode:
+        async def send() -> ErrorCode:
             topic = AlterReplicaLogDirTopic(name=TOPIC, partitions=[partition])
             request = AlterReplicaLogDirsRequest(dirs=[AlterReplicaLogDir(path=str(path), topics=[topic])])
             async with open_cluster(self.bootstrap, client_id="test") as client:
-                response = await client.ask(request, node_id)
+                response = await client.send(request, node_id)
                 return ErrorCode(response.results[0].partitions[0].error_code)
 
-        return trio.run(ask)
+        return trio.run(send)
 
     def isr_of(self, partition: int) -> list[int]:
         view = self.view()

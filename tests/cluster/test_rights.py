@@ -433,7 +433,7 @@ def system(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFact
 
         async def prepare(client: ClusterClient) -> None:
             topics = [_of("create_topics", "CreatableTopic", name=name, num_partitions=1, replication_factor=1) for name in (T, "doomed")]
-            response = await client.ask_controller(_of("create_topics", "CreateTopicsRequest", topics=topics))
+            response = await client.send_to_controller(_of("create_topics", "CreateTopicsRequest", topics=topics))
             assert [topic.error_code for topic in response.topics] == [0, 0]
             await client.coordinator_id(G)
             await client.coordinator_id(X, 1)
@@ -448,7 +448,7 @@ def test_an_api_asks_for_its_rights(system: System, case: Case) -> None:
         pytest.skip("there is no such share group")
 
     async def denials(client: ClusterClient) -> set[int]:
-        return _codes(await client.ask(case.request, max_version=case.version)) & _DENIALS
+        return _codes(await client.send(case.request, max_version=case.version)) & _DENIALS
 
     as_user(system, ADMIN, lambda client: forbid_all(client, BOB))
     for step in case.steps:
@@ -483,7 +483,7 @@ def test_who_may_not_know_a_topic_does_not_learn_whether_it_exists(system: Syste
 
     as_user(system, ADMIN, allow_all_but_topics)
     about_one, about_none = (
-        as_user(system, BOB, lambda client, request=request: client.ask(request, max_version=case.version))
+        as_user(system, BOB, lambda client, request=request: client.send(request, max_version=case.version))
         for request in (case.request, _renamed(case.request))
     )
     assert _renamed(about_one) == about_none

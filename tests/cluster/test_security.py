@@ -83,7 +83,7 @@ async def _prepare(cluster: RealCluster) -> None:
             secret = salted_password(mechanism, BOB_PASSWORD, salt, 4096)
             code = MECHANISM_CODES[mechanism]
             user = ScramCredentialUpsertion(name=name, mechanism=code, iterations=4096, salt=salt, salted_password=secret)
-            response = await client.ask_controller(AlterUserScramCredentialsRequest(upsertions=[user]))
+            response = await client.send_to_controller(AlterUserScramCredentialsRequest(upsertions=[user]))
             assert response.results[0].error_code == 0
         for name in ("bob", ODD_NAME):
             for operation in OF_PRODUCER_AND_CONSUMER:

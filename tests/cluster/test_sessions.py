@@ -60,7 +60,7 @@ def system(tmp_path_factory: pytest.TempPathFactory) -> Iterator[systems.System]
 
         async def prepare(client: ClusterClient) -> None:
             topics = [CreatableTopic(name=name, num_partitions=1, replication_factor=1) for name in (TOPIC, COUNTED)]
-            await client.ask_controller(CreateTopicsRequest(topics=topics))
+            await client.send_to_controller(CreateTopicsRequest(topics=topics))
             await allow(client, BOB, Operation.WRITE, AclResource.TOPIC, TOPIC)
             await allow(client, BOB, Operation.ALL, AclResource.TOPIC, COUNTED)
 

@@ -81,7 +81,9 @@ def test_a_commit_from_a_checkpoint_works_twice(shared_cluster: RealCluster, fre
     async def begin() -> InitProducerIdResponse:
         async with open_cluster(shared_cluster.bootstrap) as cluster:
             request = InitProducerIdRequest(transactional_id=transactional_id, transaction_timeout_ms=60_000)
-            producer: InitProducerIdResponse = await cluster.ask_coordinator(transactional_id, request, key_type=TRANSACTION_COORDINATOR)
+            producer: InitProducerIdResponse = await cluster.send_to_coordinator(
+                transactional_id, request, key_type=TRANSACTION_COORDINATOR
+            )
             assert producer.error_code == ErrorCode.NONE
             await write(cluster, producer)
             return producer
@@ -93,7 +95,7 @@ def test_a_commit_from_a_checkpoint_works_twice(shared_cluster: RealCluster, fre
             v3_and_below_producer_epoch=producer.producer_epoch,
             v3_and_below_topics=[AddPartitionsToTxnTopic(name=topic, partitions=[0])],
         )
-        await cluster.ask_coordinator(transactional_id, adding, key_type=TRANSACTION_COORDINATOR, max_version=3)
+        await cluster.send_to_coordinator(transactional_id, adding, key_type=TRANSACTION_COORDINATOR, max_version=3)
         batch = build_batch(
             [Record(0, time.time_ns() // 1_000_000, None, b"checkpointed")],
             producer_id=producer.producer_id,
@@ -104,7 +106,7 @@ def test_a_commit_from_a_checkpoint_works_twice(shared_cluster: RealCluster, fre
         data = [TopicProduceData(name=topic, partition_data=[PartitionProduceData(index=0, records=batch)])]
         request = ProduceRequest(transactional_id=transactional_id, acks=-1, timeout_ms=10_000, topic_data=data)
         leader = (await cluster.metadata([topic])).topics[0].partitions[0].leader_id
-        produced = await cluster.ask(request, leader, max_version=11)
+        produced = await cluster.send(request, leader, max_version=11)
         assert produced.responses[0].partition_responses[0].error_code == ErrorCode.NONE
 
     async def end(producer: InitProducerIdResponse, *, committed: bool) -> int:
@@ -115,7 +117,7 @@ def test_a_commit_from_a_checkpoint_works_twice(shared_cluster: RealCluster, fre
                 producer_epoch=producer.producer_epoch,
                 committed=committed,
             )
-            answer = await cluster.ask_coordinator(transactional_id, request, key_type=TRANSACTION_COORDINATOR, max_version=version)
+            answer = await cluster.send_to_coordinator(transactional_id, request, key_type=TRANSACTION_COORDINATOR, max_version=version)
             return int(answer.error_code)
 
     producer = trio.run(begin)

@@ -48,15 +48,15 @@ class Broker:
         self.node_id = node_id
         self.port = port
         self.asked: list[str] = []
-        self.answers: dict[str, Iterator[Any]] = {}
+        self.responses: dict[str, Iterator[Any]] = {}
 
-    def script(self, name: str, *answers: Any) -> None:
+    def script(self, name: str, *responses: Any) -> None:
         def endless() -> Iterator[Any]:
-            yield from answers
+            yield from responses
             while True:
-                yield answers[-1]
+                yield responses[-1]
 
-        self.answers[name] = endless()
+        self.responses[name] = endless()
 
     async def serve(self, stream: trio.SocketStream) -> None:
         received = b""
@@ -75,10 +75,10 @@ class Broker:
         api = APIS[header.api_key]
         if api.name == "ApiVersions":
             keys = [ApiVersion(api_key=each.key, min_version=each.min_version, max_version=each.max_version) for each in APIS.values()]
-            served = [key for key in keys if APIS[key.api_key].name in self.answers or key.api_key == header.api_key]
+            served = [key for key in keys if APIS[key.api_key].name in self.responses or key.api_key == header.api_key]
             return encode_response(header, ApiVersionsResponse(api_keys=served))
         self.asked.append(api.name)
-        response = next(self.answers[api.name])
+        response = next(self.responses[api.name])
         if callable(response):
             request, _ = read_message(api.request, header.api_version, frame, offset)
             response = response(request, header)
@@ -140,11 +140,11 @@ def ask_offsets(partitions: Sequence[TopicPartition]) -> ListOffsetsRequest:
     return ListOffsetsRequest(replica_id=-1, topics=[ListOffsetsTopic(name="t", partitions=asked)])
 
 
-def given(answers: Sequence[tuple[Sequence[TopicPartition], Any]]) -> dict[int, int]:
+def given(responses: Sequence[tuple[Sequence[TopicPartition], Any]]) -> dict[int, int]:
     """The offset that each partition was given in the answer that is final for it."""
     return {
         each.partition_index: each.offset
-        for final, response in answers
+        for final, response in responses
         for each in response.topics[0].partitions
         if TopicPartition("t", each.partition_index) in final
     }
@@ -155,10 +155,10 @@ async def test_a_request_goes_to_the_broker_that_is_named() -> None:
         for broker in (first, second):
             broker.script("ListGroups", ListGroupsResponse())
         async with open_cluster(f"127.0.0.1:{first.port}") as cluster:
-            await cluster.ask(ListGroupsRequest(), 2)
-            await cluster.ask(ListGroupsRequest())
+            await cluster.send(ListGroupsRequest(), 2)
+            await cluster.send(ListGroupsRequest())
             with pytest.raises(Unreachable, match="there is no broker 9"):
-                await cluster.ask(ListGroupsRequest(), 9, 0.2)
+                await cluster.send(ListGroupsRequest(), 9, 0.2)
     assert second.asked == ["ListGroups"]
     assert first.asked.count("ListGroups") == 1
 
@@ -170,10 +170,10 @@ async def test_a_dead_broker_of_the_bootstrap_list_is_passed_over() -> None:
 
 async def test_an_api_that_the_broker_lacks_is_unsupported() -> None:
     async with brokers(1) as (only,), open_cluster(f"127.0.0.1:{only.port}") as cluster:
-        assert cluster.serves(3)
-        assert not cluster.serves(20)
+        assert cluster.supports(3)
+        assert not cluster.supports(20)
         with pytest.raises(Unsupported, match=r"^The broker does not support DeleteTopics\.$"):
-            await cluster.ask(DeleteTopicsRequest())
+            await cluster.send(DeleteTopicsRequest())
 
 
 async def test_a_question_is_asked_again_when_the_connection_breaks_and_a_command_is_not() -> None:
@@ -181,9 +181,9 @@ async def test_a_question_is_asked_again_when_the_connection_breaks_and_a_comman
         only.script("ListGroups", SILENCE, ListGroupsResponse())
         only.script("DeleteTopics", SILENCE, deleted())
         async with open_cluster(f"127.0.0.1:{only.port}") as cluster:
-            await cluster.ask(ListGroupsRequest())
+            await cluster.send(ListGroupsRequest())
             with pytest.raises(RequestFailed) as raised:
-                await cluster.ask_controller(DeleteTopicsRequest())
+                await cluster.send_to_controller(DeleteTopicsRequest())
     assert not raised.value.definite
     assert only.asked == ["ListGroups", "ListGroups", "DeleteTopics"]
 
@@ -192,10 +192,10 @@ async def test_the_controller_is_asked_again_while_it_is_another() -> None:
     async with brokers(1) as (only,):
         only.script("DeleteTopics", deleted(ErrorCode.NOT_CONTROLLER), deleted(ErrorCode.NOT_CONTROLLER), deleted())
         async with open_cluster(f"127.0.0.1:{only.port}") as cluster:
-            assert await cluster.ask_controller(DeleteTopicsRequest()) == deleted()
+            assert await cluster.send_to_controller(DeleteTopicsRequest()) == deleted()
         only.script("DeleteTopics", deleted(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION))
         async with open_cluster(f"127.0.0.1:{only.port}") as cluster:
-            assert await cluster.ask_controller(DeleteTopicsRequest()) == deleted(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)
+            assert await cluster.send_to_controller(DeleteTopicsRequest()) == deleted(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)
     assert len(only.asked) == 4
 
 
@@ -213,7 +213,7 @@ async def test_a_coordinator_is_found_anew_when_it_has_moved_or_is_gone() -> Non
         first.script("DeleteGroups", group_deleted(ErrorCode.NOT_COORDINATOR))
         second.script("DeleteGroups", group_deleted(ErrorCode.COORDINATOR_LOAD_IN_PROGRESS), group_deleted(ErrorCode.NONE))
         async with open_cluster(f"127.0.0.1:{first.port}") as cluster:
-            assert await cluster.ask_coordinator("g", DeleteGroupsRequest(groups_names=["g"])) == group_deleted(ErrorCode.NONE)
+            assert await cluster.send_to_coordinator("g", DeleteGroupsRequest(groups_names=["g"])) == group_deleted(ErrorCode.NONE)
     assert (first.asked.count("DeleteGroups"), second.asked.count("DeleteGroups")) == (1, 2)
 
 
@@ -223,8 +223,8 @@ async def test_each_leader_is_asked_for_its_partitions() -> None:
         first.script("ListOffsets", offsets(1))
         second.script("ListOffsets", offsets(2))
         async with open_cluster(f"127.0.0.1:{first.port}") as cluster:
-            answers = await cluster.ask_leaders([TopicPartition("t", index) for index in (2, 1, 0)], ask_offsets)
-    assert given(answers) == {0: 1, 1: 2, 2: 1}
+            responses = await cluster.send_to_leaders([TopicPartition("t", index) for index in (2, 1, 0)], ask_offsets)
+    assert given(responses) == {0: 1, 1: 2, 2: 1}
 
 
 async def test_a_leader_that_has_moved_or_is_gone_is_found_anew() -> None:
@@ -236,8 +236,8 @@ async def test_a_leader_that_has_moved_or_is_gone_is_found_anew() -> None:
         first.script("ListOffsets", offsets(1, ErrorCode.NOT_LEADER_OR_FOLLOWER), offsets(1))
         second.script("ListOffsets", offsets(2))
         async with open_cluster(f"127.0.0.1:{first.port}") as cluster:
-            answers = await cluster.ask_leaders([TopicPartition("t", index) for index in range(2)], ask_offsets)
-    assert given(answers) == {0: 2, 1: 1}
+            responses = await cluster.send_to_leaders([TopicPartition("t", index) for index in range(2)], ask_offsets)
+    assert given(responses) == {0: 2, 1: 1}
 
 
 @pytest.mark.parametrize(
@@ -257,9 +257,9 @@ async def test_a_partition_without_a_leader_is_named_with_the_reason(
         only.script("ListOffsets", offsets(1))
         async with open_cluster(f"127.0.0.1:{only.port}") as cluster:
             with pytest.raises(PartitionsUnavailable) as raised:
-                await cluster.ask_leaders([TopicPartition("t", 0), wanted], ask_offsets, 0.4)
+                await cluster.send_to_leaders([TopicPartition("t", 0), wanted], ask_offsets, 0.4)
     assert raised.value.partitions[wanted] is expected
-    assert given(raised.value.answers) == ({0: 1} if leaders else {})
+    assert given(raised.value.responses) == ({0: 1} if leaders else {})
 
 
 async def test_it_is_told_why_no_broker_answers() -> None:

@@ -13,7 +13,7 @@ import pytest
 from click.testing import CliRunner
 
 from raftkafka.cli.broker import UsageError, parse_arguments
-from raftkafka.cli.cluster_commands import reporting
+from raftkafka.cli.cluster_commands import reports_errors
 from raftkafka.cli.commands import commands
 from raftkafka.cli.main import main
 from raftkafka.cluster.bench import run
@@ -90,7 +90,7 @@ def test_config_check_tells_good_from_bad(tmp_path: Path) -> None:
 
 
 def test_who_stops_reading_is_told_nothing_of_folders(capsys: pytest.CaptureFixture[str]) -> None:
-    @reporting
+    @reports_errors
     def piped_into_head() -> None:
         raise BrokenPipeError(errno.EPIPE, "Broken pipe")
 

@@ -194,7 +194,7 @@ def test_many_good_seeds_are_counted_with_their_faults() -> None:
 
 def test_profiles_take_turns_by_seed_and_are_told_in_a_table() -> None:
     profiles = [("a", Profile(name="a")), ("b", Profile(name="b"))]
-    what = sim_many.ManySeeds(first_seed=4, count=3, profiles=profiles)
+    what = sim_many.SeedBatch(first_seed=4, count=3, profiles=profiles)
     assert [what.profile_of(job.seed)[0] for job in what.jobs()] == ["a", "b", "a"]
     tally = sim_many.Tally(3)
     for job in what.jobs():

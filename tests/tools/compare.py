@@ -26,7 +26,7 @@ from tests.java.tool_server import run_tool
 TIMEOUT_S = 60
 
 _WITHOUT_BOOTSTRAP = frozenset({"kafka-dump-log", "kafka-storage", "kafka-server-start", "kafka-server-stop"})
-_ASK_A_CLUSTER = frozenset(
+_ADMIN_TOOLS = frozenset(
     {
         "kafka-acls",
         "kafka-broker-api-versions",
@@ -71,14 +71,14 @@ class HasBootstrap(Protocol):
 def run_ours(tool: str, *arguments: str, stdin: str = "", environ: Mapping[str, str] | None = None) -> ToolResult:
     """Runs our tool. Admin tools run in this process, and all other tools in a subprocess."""
     assert tool in SCRIPTS, f"there is no tool {tool}"
-    if tool in _ASK_A_CLUSTER and environ is None:
-        return run_here(tool, *arguments, stdin=stdin)
+    if tool in _ADMIN_TOOLS and environ is None:
+        return run_in_process(tool, *arguments, stdin=stdin)
     command = [sys.executable, "-m", "raftkafka.cli.main", tool, *arguments]
     done = subprocess.run(command, input=stdin, capture_output=True, text=True, timeout=TIMEOUT_S, check=False, env=environ)
     return ToolResult(exit_code=done.returncode, stdout=done.stdout, stderr=done.stderr)
 
 
-def run_here(tool: str, *arguments: str, stdin: str = "") -> ToolResult:
+def run_in_process(tool: str, *arguments: str, stdin: str = "") -> ToolResult:
     """Runs our tool in this process, which saves about 0.3 s. An unexpected exception propagates to the test."""
     stdout, stderr = io.BytesIO(), io.BytesIO()
     with (

@@ -28,7 +28,7 @@ _PLACEHOLDER = re.compile(r"<[a-z ]+>")
 
 
 @attrs.frozen(kw_only=True)
-class NotedFile:
+class PageFile:
     """A file that later commands read."""
 
     name: str
@@ -36,7 +36,7 @@ class NotedFile:
 
 
 @attrs.define(kw_only=True)
-class NotedCommand:
+class PageCommand:
     """A command with its input, and its expected output before and after an interrupt."""
 
     line_number: int
@@ -63,7 +63,7 @@ class NotedCommand:
         return "".join(f"{line}\n" for line in self.typed)
 
 
-def read_page(path: Path) -> Iterator[NotedCommand | NotedFile]:
+def read_page(path: Path) -> Iterator[PageCommand | PageFile]:
     """Yields the files and commands of a page in order."""
     kind = name = ""
     block: list[tuple[int, str]] = []
@@ -75,20 +75,20 @@ def read_page(path: Path) -> Iterator[NotedCommand | NotedFile]:
             if kind == "console":
                 yield from _commands(block)
             elif name:
-                yield NotedFile(name=name, text="".join(f"{text}\n" for _, text in block))
+                yield PageFile(name=name, text="".join(f"{text}\n" for _, text in block))
             kind = ""
         elif kind:
             block.append((number, line))
     assert not kind, f"{path}: a block is not closed"
 
 
-def _commands(block: Sequence[tuple[int, str]]) -> Iterator[NotedCommand]:
-    command: NotedCommand | None = None
+def _commands(block: Sequence[tuple[int, str]]) -> Iterator[PageCommand]:
+    command: PageCommand | None = None
     for number, line in block:
         if line.startswith("$ "):
             if command is not None:
                 yield command
-            command = NotedCommand(line_number=number, text=line[2:])
+            command = PageCommand(line_number=number, text=line[2:])
             continue
         assert command is not None, f"line {number}: there is no command above"
         if line.lstrip(">") == INTERRUPT:

@@ -40,7 +40,7 @@ def _sorted(text: str) -> str:
     return "\n".join(sorted(line.strip() for line in text.splitlines()))
 
 
-WISHES = [
+ACL_OPTIONS = [
     ("--allow-principal", "User:a", "--deny-principal", "User:b", "--operation", "Read", "--operation", "write", "--topic", "t"),
     ("--allow-principal", "User:a", "--allow-host", "1.2.3.4", "--deny-principal", "User:c", "--topic", "t", "--group", "t", "--cluster"),
     ("--allow-principal", "User:p", "--producer", "--topic", "t", "--transactional-id", "t", "--idempotent"),
@@ -48,7 +48,7 @@ WISHES = [
 ]
 
 
-@pytest.mark.parametrize("wish", WISHES)
+@pytest.mark.parametrize("wish", ACL_OPTIONS)
 def test_add_list_and_remove_match_apache_kafka(access: tuple[str, ...], wish: tuple[str, ...]) -> None:
     def both(*arguments: str) -> None:
         results = []
@@ -94,8 +94,8 @@ def test_add_list_and_remove_match_apache_kafka(access: tuple[str, ...], wish: t
 def test_invalid_options_match_apache_kafka(access: tuple[str, ...], arguments: tuple[str, ...]) -> None:
     ours, apaches = (run("kafka-acls", *access, *arguments) for run in (run_ours, run_tool))
     assert ours.exit_code == apaches.exit_code == 1
-    said = (apaches.stderr + apaches.stdout).strip().splitlines()[0]
-    assert _words(ours.stderr.strip().splitlines()[0]) == _words(said)
+    output = (apaches.stderr + apaches.stdout).strip().splitlines()[0]
+    assert _words(ours.stderr.strip().splitlines()[0]) == _words(output)
 
 
 def _words(sentence: str) -> list[str]:

@@ -9,7 +9,7 @@ from click.testing import CliRunner
 
 from raftkafka.base.errors import ErrorCode
 from raftkafka.cli.commands import commands
-from raftkafka.client.connection import ConnectionBroke
+from raftkafka.client.connection import ConnectionClosed
 from raftkafka.protocol.messages.balance_cluster import (
     BalanceClusterBroker,
     BalanceClusterMove,
@@ -24,9 +24,9 @@ from raftkafka.protocol.messages.metadata import (
     MetadataResponsePartition,
     MetadataResponseTopic,
 )
-from raftkafka.tools.balance.asking import NotServed, ask_balance, count_leaders
 from raftkafka.tools.balance.pages import amount, balance_page, metadata_page, rate
 from raftkafka.tools.balance.printing import plain_text, rich_page
+from raftkafka.tools.balance.queries import BalanceUnsupported, count_leaders, request_balance
 from raftkafka.tools.errors import ToolError
 
 
@@ -126,10 +126,10 @@ class FakeCluster:
         self.broken = broken
         self.asked: list[BalanceClusterRequest] = []
 
-    async def ask_controller(self, message: BalanceClusterRequest, timeout_s: float | None = None) -> BalanceClusterResponse:
+    async def send_to_controller(self, message: BalanceClusterRequest, timeout_s: float | None = None) -> BalanceClusterResponse:
         self.asked.append(message)
         if self.response is None or len(self.asked) <= self.broken:
-            raise ConnectionBroke("the connection broke", definite=False)
+            raise ConnectionClosed("the connection broke", definite=False)
         return self.response
 
     async def metadata(self, topics: Any = None) -> MetadataResponse:
@@ -143,8 +143,8 @@ class FakeCluster:
 
 async def test_repeated_disconnects_mean_the_api_is_unsupported() -> None:
     cluster: Any = FakeCluster(None)
-    with pytest.raises(NotServed):
-        await ask_balance(cluster, execute=False, timeout_ms=1_000)
+    with pytest.raises(BalanceUnsupported):
+        await request_balance(cluster, execute=False, timeout_ms=1_000)
     shown = plain_text(metadata_page(await count_leaders(cluster)))
     assert shown.startswith("These brokers do not know BalanceCluster")
     assert "     1        3          2         3\n     2        0          1         3" in shown
@@ -153,23 +153,23 @@ async def test_repeated_disconnects_mean_the_api_is_unsupported() -> None:
 
 async def test_execute_is_sent_once_and_only_if_supported() -> None:
     ignorant: Any = FakeCluster(None)
-    with pytest.raises(NotServed):
-        await ask_balance(ignorant, execute=True, timeout_ms=1_000)
+    with pytest.raises(BalanceUnsupported):
+        await request_balance(ignorant, execute=True, timeout_ms=1_000)
     assert [request.execute for request in ignorant.asked] == [False, False]
     knowing: Any = FakeCluster(ONE_MOVE)
-    assert await ask_balance(knowing, execute=True, timeout_ms=1_000) is ONE_MOVE
+    assert await request_balance(knowing, execute=True, timeout_ms=1_000) is ONE_MOVE
     assert [request.execute for request in knowing.asked] == [False, True]
 
 
 async def test_a_single_disconnect_is_retried() -> None:
     cluster: Any = FakeCluster(ONE_MOVE, broken=1)
-    assert await ask_balance(cluster, execute=False, timeout_ms=1_000) is ONE_MOVE
+    assert await request_balance(cluster, execute=False, timeout_ms=1_000) is ONE_MOVE
 
 
 async def test_controller_error_message_is_reported() -> None:
     cluster: Any = FakeCluster(BalanceClusterResponse(error_code=ErrorCode.NOT_CONTROLLER, error_message="no controller is active"))
     with pytest.raises(ToolError, match="no controller is active"):
-        await ask_balance(cluster, execute=False, timeout_ms=1_000)
+        await request_balance(cluster, execute=False, timeout_ms=1_000)
 
 
 @pytest.mark.parametrize("other", [["--dry-run"], ["--watch"], ["--watch", "1"]])

@@ -29,8 +29,8 @@ def balance(bootstrap: str, *options: str) -> subprocess.CompletedProcess[str]:
 def balance_json(bootstrap: str, *options: str) -> dict[str, Any]:
     done = balance(bootstrap, "--json", *options)
     assert done.returncode == 0, done
-    answer: dict[str, Any] = json.loads(done.stdout)
-    return answer
+    response: dict[str, Any] = json.loads(done.stdout)
+    return response
 
 
 @contextmanager
@@ -62,16 +62,16 @@ def test_balance_shows_load_and_plans_no_moves_when_balanced(our_cluster: RealCl
     with load_on(our_cluster, "orders", 6):
 
         def at_rest() -> dict[str, Any] | None:
-            answer = balance_json(our_cluster.bootstrap)
-            loads = [broker["load"] for broker in answer["brokers"]]
-            is_even = answer["settled"] and sum(loads) > 2_000_000 and max(loads) < 1.3 * sum(loads) / 3
-            return answer if is_even and not answer["moves"] else None
+            response = balance_json(our_cluster.bootstrap)
+            loads = [broker["load"] for broker in response["brokers"]]
+            is_even = response["settled"] and sum(loads) > 2_000_000 and max(loads) < 1.3 * sum(loads) / 3
+            return response if is_even and not response["moves"] else None
 
-        answer = eventually(at_rest, timeout_s=20, what="an even load")
-        assert [broker["broker_id"] for broker in answer["brokers"]] == [1, 2, 3]
-        assert sum(broker["leaders"] for broker in answer["brokers"]) == 6
-        assert {each["partition"] for each in answer["partitions"]} == set(range(6))
-        assert answer["strategy"] == "load"
+        response = eventually(at_rest, timeout_s=20, what="an even load")
+        assert [broker["broker_id"] for broker in response["brokers"]] == [1, 2, 3]
+        assert sum(broker["leaders"] for broker in response["brokers"]) == 6
+        assert {each["partition"] for each in response["partitions"]} == set(range(6))
+        assert response["strategy"] == "load"
         shown = balance(our_cluster.bootstrap)
         assert shown.returncode == 0, shown
         assert "3 brokers active, mean load " in shown.stdout

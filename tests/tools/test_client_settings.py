@@ -9,7 +9,7 @@ from confluent_kafka import Consumer, Producer
 
 from raftkafka.base.errors import ErrorCode
 from raftkafka.tools.errors import ToolError, UsageError
-from raftkafka.tools.java_errors import as_java_error, default_message, exception_name, refusal
+from raftkafka.tools.java_errors import as_java_error, default_message, exception_name, response_error
 from raftkafka.tools.properties_file import librdkafka_settings, parse_settings, read_properties
 
 
@@ -89,7 +89,7 @@ def test_errors_have_java_exception_names() -> None:
     assert exception_name(ErrorCode.INVALID_RECORD) == "org.apache.kafka.common.InvalidRecordException"
     assert default_message(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION) == "This server does not host this topic-partition."
     assert exception_name(12345) == exception_name(ErrorCode.UNKNOWN_SERVER_ERROR)
-    error = refusal(ErrorCode.TOPIC_ALREADY_EXISTS, "Topic 'x' already exists.")
+    error = response_error(ErrorCode.TOPIC_ALREADY_EXISTS, "Topic 'x' already exists.")
     assert error.named == "org.apache.kafka.common.errors.TopicExistsException: Topic 'x' already exists."
 
 

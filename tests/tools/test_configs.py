@@ -22,7 +22,7 @@ from tests.cluster.real_cluster import RealCluster
 from tests.java.apache_kafka import requires_java
 from tests.java.tool_server import run_tool
 from tests.tools.compare import HasBootstrap, assert_same, replacing, sorted_lines
-from tests.tools.in_process import both_here, each_on_its_own, run_here
+from tests.tools.in_process import both_in_process, both_on_separate_resources, run_in_process
 
 TOOL = "kafka-configs"
 
@@ -35,7 +35,7 @@ def on_a_cluster(test: Callable[..., None]) -> Callable[..., None]:
 def matrix(cluster: HasBootstrap, *lines: str, stderr: str = "all") -> None:
     """Runs each line with both tools, in order."""
     for line in lines:
-        assert_same(*map(without_passwords, both_here(cluster, TOOL, *shlex.split(line))), stderr=stderr)
+        assert_same(*map(without_passwords, both_in_process(cluster, TOOL, *shlex.split(line))), stderr=stderr)
 
 
 def without_passwords(result: Any) -> Any:
@@ -71,7 +71,7 @@ def test_help_lists_the_same_keys_as_apache_kafka() -> None:
     unwrapped = re.sub(r"\n {39,41}(?! *\t|For)", "", re.sub(r" +$", "", column, flags=re.MULTILINE))
     theirs = {part.partition("':")[0]: [key.strip() for key in part.split("\t")[1:]] for part in unwrapped.split("For entity-type '")[1:]}
     assert theirs == settable_keys()
-    ours = run_here(TOOL, "--help")
+    ours = run_in_process(TOOL, "--help")
     assert all(key in ours.stderr for keys in theirs.values() for key in keys)
 
 
@@ -105,7 +105,7 @@ def test_topic_configs_are_added_described_and_deleted(configured: RealCluster, 
 
 @on_a_cluster
 def test_all_topics_are_described(configured: RealCluster) -> None:
-    assert_same(*both_here(configured, TOOL, "--describe", "--entity-type", "topics"), normalise=sorted_lines)
+    assert_same(*both_in_process(configured, TOOL, "--describe", "--entity-type", "topics"), normalise=sorted_lines)
 
 
 @on_a_cluster
@@ -228,7 +228,7 @@ def test_quotas_are_deleted(configured: RealCluster) -> None:
     names = ("dave", "emil")
     for verb in ("--add-config producer_byte_rate=5000", "--delete-config producer_byte_rate", "--delete-config producer_byte_rate"):
         given = verb
-        results = each_on_its_own(configured, TOOL, names, lambda name, given=given: ("--alter", "--user", name, *given.split()))
+        results = both_on_separate_resources(configured, TOOL, names, lambda name, given=given: ("--alter", "--user", name, *given.split()))
         assert_same(*results, normalise=replacing(*names), stderr="all")
 
 
@@ -271,7 +271,7 @@ def test_credentials_on_apache_kafka(apache_cluster: System) -> None:
 @on_a_cluster
 def test_a_user_is_added_and_removed(configured: RealCluster) -> None:
     for change in ("--add-config SCRAM-SHA-256=[password=x]", "--delete-config SCRAM-SHA-256"):
-        ours = run_here(TOOL, "--bootstrap-server", configured.bootstrap, *f"--alter --user alice {change}".split())
+        ours = run_in_process(TOOL, "--bootstrap-server", configured.bootstrap, *f"--alter --user alice {change}".split())
         assert (ours.exit_code, ours.stdout, ours.stderr) == (0, "Completed updating config for user alice.\n", "")
 
 
@@ -281,7 +281,7 @@ def test_a_user_is_added_and_removed(configured: RealCluster) -> None:
     ["--user alice --add-config SCRAM-SHA-256=[iteration=1,password=sesame]", "--broker 1 --add-config ssl.keystore.password=sesame"],
 )
 def test_errors_do_not_contain_passwords(configured: RealCluster, change: str) -> None:
-    ours = run_here(TOOL, "--bootstrap-server", configured.bootstrap, "--alter", *change.split())
+    ours = run_in_process(TOOL, "--bootstrap-server", configured.bootstrap, "--alter", *change.split())
     assert ours.exit_code == 1 and "sesame" not in ours.stderr
 
 

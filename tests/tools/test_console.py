@@ -329,9 +329,9 @@ def test_invalid_topic_name_stops_the_consumer(cluster: RealCluster) -> None:
     """Without --timeout-ms, librdkafka itself would retry forever."""
     ours, apaches = both(cluster, CONSUMER, "--topic", "bad topic")
     assert (ours.exit_code, ours.stdout) == (apaches.exit_code, apaches.stdout) == (0, "")
-    error, said = ours.stderr.splitlines()[-2:]
+    error, output = ours.stderr.splitlines()[-2:]
     assert error in apaches.stderr.splitlines()
-    assert said == "Processed a total of 0 messages"
+    assert output == "Processed a total of 0 messages"
 
 
 @pytest.mark.java

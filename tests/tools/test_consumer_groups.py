@@ -17,7 +17,7 @@ from confluent_kafka import Consumer, KafkaException, Producer, TopicPartition
 from tests.cluster.real_cluster import RealCluster, eventually
 from tests.java.apache_kafka import requires_java
 from tests.tools.compare import HasBootstrap, assert_same, replacing
-from tests.tools.in_process import both_here, each_on_its_own, run_here
+from tests.tools.in_process import both_in_process, both_on_separate_resources, run_in_process
 
 pytestmark = [pytest.mark.cluster, pytest.mark.java, requires_java]
 
@@ -67,7 +67,7 @@ def commit(cluster: HasBootstrap, group: str, offsets: list[tuple[str, int, int]
 def fill(cluster: HasBootstrap) -> None:
     """Creates topics in which partition `n` has 5 + n records, and empty groups with committed offsets."""
     for topic, partitions in TOPICS.items():
-        made = run_here(
+        made = run_in_process(
             "kafka-topics", "--bootstrap-server", cluster.bootstrap, "--create", "--topic", topic, "--partitions", str(partitions)
         )
         assert made.exit_code == 0, made
@@ -85,7 +85,7 @@ def wait_until_all_is_read(cluster: HasBootstrap, group: str, *, members: int) -
     """Waits until `members` consumers have committed all records, so that the state cannot change between the two tools."""
 
     def settled() -> bool:
-        shown = run_here(TOOL, "--bootstrap-server", cluster.bootstrap, "--describe", "--group", group)
+        shown = run_in_process(TOOL, "--bootstrap-server", cluster.bootstrap, "--describe", "--group", group)
         rows = [line.split() for line in shown.stdout.splitlines() if line.startswith(group)]
         all_read = len(rows) == sum(TOPICS.values()) and all(row[5] == "0" and row[6] != "-" for row in rows)
         return all_read and len({row[6] for row in rows}) == members and not shown.stderr
@@ -124,11 +124,11 @@ DESCRIPTIONS = ["", "--offsets", "--verbose", "--members", "--members --verbose"
 @pytest.mark.parametrize("group", ["g-empty", "g-live", "g-static", "g-missing"])
 def test_describe_matches_apache_kafka(groups: RealCluster, group: str) -> None:
     for options in DESCRIPTIONS:
-        assert_same(*both_here(groups, TOOL, "--describe", "--group", group, *options.split()), stderr="ignore")
+        assert_same(*both_in_process(groups, TOOL, "--describe", "--group", group, *options.split()), stderr="ignore")
 
 
 def test_empty_group_warning_goes_to_stderr(groups: RealCluster) -> None:
-    ours, apaches = both_here(groups, TOOL, "--describe", "--group", "g-empty")
+    ours, apaches = both_in_process(groups, TOOL, "--describe", "--group", "g-empty")
     assert_same(ours, apaches, stderr="all")
     assert ours.stderr == "\nConsumer group 'g-empty' has no active members.\n"
 
@@ -164,7 +164,7 @@ def test_empty_group_warning_goes_to_stderr(groups: RealCluster) -> None:
 )
 def test_output_matches_apache_kafka(groups: RealCluster, arguments: str) -> None:
     """The order within one hash bucket is not predictable, so the group names are chosen to fall into different buckets."""
-    assert_same(*both_here(groups, TOOL, *shlex.split(arguments)), stderr="ignore")
+    assert_same(*both_in_process(groups, TOOL, *shlex.split(arguments)), stderr="ignore")
 
 
 @pytest.mark.parametrize(
@@ -191,7 +191,7 @@ def test_reset_plans_match_apache_kafka(groups: RealCluster, scenario: str) -> N
     """Covers all topics of the group, and a single partition."""
     for scope in ("--all-topics", "--topic alpha:1"):
         arguments = f"--reset-offsets --group g-empty {scope} {scenario} --dry-run"
-        assert_same(*both_here(groups, TOOL, *shlex.split(arguments)), stderr="ignore" if "nonsense" in scenario else "all")
+        assert_same(*both_in_process(groups, TOOL, *shlex.split(arguments)), stderr="ignore" if "nonsense" in scenario else "all")
 
 
 @pytest.mark.parametrize(
@@ -210,20 +210,20 @@ def test_reset_plans_match_apache_kafka(groups: RealCluster, scenario: str) -> N
     ],
 )
 def test_reset_plans_for_other_scopes_match_apache_kafka(groups: RealCluster, arguments: str) -> None:
-    assert_same(*both_here(groups, TOOL, "--reset-offsets", *shlex.split(arguments)), stderr="ignore")
+    assert_same(*both_in_process(groups, TOOL, "--reset-offsets", *shlex.split(arguments)), stderr="ignore")
 
 
 def test_reset_plan_is_exported_and_imported_as_csv(groups: RealCluster, tmp_path: Path) -> None:
     path = tmp_path / "offsets.csv"
     reset = ("--reset-offsets", "--group", "g-empty")
-    ours, apaches = both_here(groups, TOOL, *reset, "--topic", "alpha", "--to-latest", "--export", "--dry-run")
+    ours, apaches = both_in_process(groups, TOOL, *reset, "--topic", "alpha", "--to-latest", "--export", "--dry-run")
     assert_same(ours, apaches, stderr="all")
     path.write_text(ours.stdout)
-    assert_same(*both_here(groups, TOOL, *reset, "--from-file", str(path), "--dry-run"), stderr="ignore")
+    assert_same(*both_in_process(groups, TOOL, *reset, "--from-file", str(path), "--dry-run"), stderr="ignore")
     path.write_text("g-empty,alpha,0,3\na-very-long-group-name,alpha,1,99\n")
     both_groups = (*reset, "--group", "a-very-long-group-name", "--from-file", str(path), "--dry-run")
-    assert_same(*both_here(groups, TOOL, *both_groups), stderr="ignore")
-    assert_same(*both_here(groups, TOOL, *reset, "--from-file", "/nowhere", "--dry-run"), stderr="ignore")
+    assert_same(*both_in_process(groups, TOOL, *both_groups), stderr="ignore")
+    assert_same(*both_in_process(groups, TOOL, *reset, "--from-file", "/nowhere", "--dry-run"), stderr="ignore")
 
 
 def test_modifying_commands_match_apache_kafka(groups: RealCluster) -> None:
@@ -244,7 +244,7 @@ def test_modifying_commands_match_apache_kafka(groups: RealCluster) -> None:
         "--describe --group NAME",
     ):
         given = arguments
-        results = each_on_its_own(groups, TOOL, names, lambda group, given=given: tuple(given.replace("NAME", group).split()))
+        results = both_on_separate_resources(groups, TOOL, names, lambda group, given=given: tuple(given.replace("NAME", group).split()))
         assert_same(*results, normalise=same, stderr="ignore")
 
 
@@ -276,14 +276,14 @@ def test_modifying_commands_match_apache_kafka(groups: RealCluster) -> None:
 )
 def test_usage_errors_match_apache_kafka(groups: RealCluster, arguments: str) -> None:
     """Java lists options in a different order on each run, so the test compares sorted words."""
-    ours, apaches = both_here(groups, TOOL, *shlex.split(arguments))
+    ours, apaches = both_in_process(groups, TOOL, *shlex.split(arguments))
     assert_same(ours, apaches, normalise=lambda text: " ".join(sorted(re.sub(r"[,.]", " ", text).split())))
     assert ours.exit_code == 1
 
 
 def test_reset_without_execute_warns(groups: RealCluster) -> None:
     """The expected text comes from a transcript of Apache Kafka's tool."""
-    ours, apaches = both_here(groups, TOOL, *["--reset-offsets", "--group", "g-empty", "--topic", "alpha", "--to-earliest"])
+    ours, apaches = both_in_process(groups, TOOL, *["--reset-offsets", "--group", "g-empty", "--topic", "alpha", "--to-earliest"])
     assert_same(ours, apaches, stderr="all")
     assert ours.stderr.startswith(NO_EXECUTE)
 
@@ -299,9 +299,9 @@ def test_consumer_protocol_group_matches_apache_kafka(request: pytest.FixtureReq
     try:
         wait_until_all_is_read(cluster, "g-848", members=2)
         for options in DESCRIPTIONS:
-            assert_same(*both_here(cluster, TOOL, "--describe", "--group", "g-848", *options.split()), stderr="ignore")
+            assert_same(*both_in_process(cluster, TOOL, "--describe", "--group", "g-848", *options.split()), stderr="ignore")
         for arguments in ("--list --type", "--list --state --type consumer", "--delete --group g-848"):
-            assert_same(*both_here(cluster, TOOL, *arguments.split()), stderr="ignore")
+            assert_same(*both_in_process(cluster, TOOL, *arguments.split()), stderr="ignore")
         for arguments in (
             "--list",
             "--list --consumer",
@@ -309,6 +309,6 @@ def test_consumer_protocol_group_matches_apache_kafka(request: pytest.FixtureReq
             "--list --protocol consumer",
             "--list --group-type x",
         ):
-            assert_same(*both_here(cluster, "kafka-groups", *arguments.split()), stderr="ignore")
+            assert_same(*both_in_process(cluster, "kafka-groups", *arguments.split()), stderr="ignore")
     finally:
         members.close()

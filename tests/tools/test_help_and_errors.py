@@ -18,7 +18,7 @@ HELP_EXITS_0 = frozenset({"features", "metadata-quorum", "server-start", "storag
 """The tools that exit with 0 after --help. As in Apache Kafka, all others exit with 1."""
 WITHOUT_CLUSTER = frozenset({"dump-log", "server-start", "server-stop", "storage"})
 
-ASKING = {
+SIMPLE_COMMANDS = {
     "acls": "--list",
     "broker-api-versions": "",
     "cluster": "cluster-id",
@@ -59,14 +59,14 @@ BY_LIBRDKAFKA = frozenset(
 
 
 def test_every_tool_is_covered() -> None:
-    assert set(ASKING) | WITHOUT_CLUSTER == set(TOOLS)
+    assert set(SIMPLE_COMMANDS) | WITHOUT_CLUSTER == set(TOOLS)
 
 
 @pytest.mark.parametrize("subcommand", TOOLS)
 def test_help_starts_with_an_example(subcommand: str, capsys: pytest.CaptureFixture[str]) -> None:
     assert run_tool(subcommand, ["--help"]) == (0 if subcommand in HELP_EXITS_0 else 1)
-    said = capsys.readouterr()
-    first, second, *_ = (said.out + said.err).splitlines()
+    output = capsys.readouterr()
+    first, second, *_ = (output.out + output.err).splitlines()
     assert first in ("Example:", "Examples:")
     assert TOOLS[subcommand].script + ".sh" in second
 
@@ -74,27 +74,27 @@ def test_help_starts_with_an_example(subcommand: str, capsys: pytest.CaptureFixt
 @pytest.mark.parametrize("subcommand", TOOLS)
 def test_unknown_option_gives_a_short_error(subcommand: str, capsys: pytest.CaptureFixture[str]) -> None:
     assert run_tool(subcommand, ["--no-such-option"]) == 1
-    said = capsys.readouterr()
-    assert said.out == ""
-    sentence, *hint = said.err.splitlines()
+    output = capsys.readouterr()
+    assert output.out == ""
+    sentence, *hint = output.err.splitlines()
     assert "no-such-option" in sentence or sentence.startswith("USAGE: ")
     assert not hint or hint == [f"Try {TOOLS[subcommand].script}.sh --help."]
 
 
-@pytest.mark.parametrize("subcommand", sorted(set(ASKING) - BY_LIBRDKAFKA))
+@pytest.mark.parametrize("subcommand", sorted(set(SIMPLE_COMMANDS) - BY_LIBRDKAFKA))
 def test_unreachable_broker_gives_a_short_error(subcommand: str, tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     (port,) = unused_ports(1)
-    code = run_tool(subcommand, _question(subcommand, f"127.0.0.1:{port}", tmp_path))
-    said = capsys.readouterr()
-    assert f"No broker answers: nobody listens on 127.0.0.1:{port}." in said.out + said.err
+    code = run_tool(subcommand, _simple_command(subcommand, f"127.0.0.1:{port}", tmp_path))
+    output = capsys.readouterr()
+    assert f"No broker answers: nobody listens on 127.0.0.1:{port}." in output.out + output.err
     assert code == _exit_code_of_failure(subcommand)
 
 
-@pytest.mark.parametrize("subcommand", sorted(set(ASKING) - BY_LIBRDKAFKA))
+@pytest.mark.parametrize("subcommand", sorted(set(SIMPLE_COMMANDS) - BY_LIBRDKAFKA))
 def test_unknown_host_fails_immediately(subcommand: str, tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
-    run_tool(subcommand, _question(subcommand, "no-such-host.invalid:9092", tmp_path))
-    said = capsys.readouterr()
-    assert "the host name no-such-host.invalid cannot be resolved" in said.out + said.err
+    run_tool(subcommand, _simple_command(subcommand, "no-such-host.invalid:9092", tmp_path))
+    output = capsys.readouterr()
+    assert "the host name no-such-host.invalid cannot be resolved" in output.out + output.err
 
 
 @pytest.mark.slow
@@ -102,28 +102,28 @@ def test_unknown_host_fails_immediately(subcommand: str, tmp_path: Path, capsys:
 def test_unreachable_broker_causes_no_traceback_in_librdkafka_tools(subcommand: str, tmp_path: Path) -> None:
     (port,) = unused_ports(1)
     try:
-        done = run_ours(TOOLS[subcommand].script, *_question(subcommand, f"127.0.0.1:{port}", tmp_path), stdin="a\n")
+        done = run_ours(TOOLS[subcommand].script, *_simple_command(subcommand, f"127.0.0.1:{port}", tmp_path), stdin="a\n")
     except subprocess.TimeoutExpired as error:
         pytest.fail(f"{subcommand} did not end: {error.stdout!r} {error.stderr!r}")
     assert "Traceback" not in done.stdout + done.stderr
 
 
-@pytest.mark.parametrize("subcommand", sorted(set(ASKING) - BY_LIBRDKAFKA))
+@pytest.mark.parametrize("subcommand", sorted(set(SIMPLE_COMMANDS) - BY_LIBRDKAFKA))
 @pytest.mark.parametrize("address", ["localhost", "localhost:99999"])
 def test_invalid_address_gives_a_short_error(subcommand: str, address: str, tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
-    code = run_tool(subcommand, _question(subcommand, address, tmp_path))
-    said = capsys.readouterr()
-    assert address in said.err + said.out or "host1:9091" in said.err
+    code = run_tool(subcommand, _simple_command(subcommand, address, tmp_path))
+    output = capsys.readouterr()
+    assert address in output.err + output.out or "host1:9091" in output.err
     assert code == _exit_code_of_failure(subcommand)
 
 
-@pytest.mark.parametrize("subcommand", sorted(ASKING))
+@pytest.mark.parametrize("subcommand", sorted(SIMPLE_COMMANDS))
 def test_missing_config_file_is_named_in_the_error(subcommand: str, tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
-    arguments = _question(subcommand, "127.0.0.1:1", tmp_path)
+    arguments = _simple_command(subcommand, "127.0.0.1:1", tmp_path)
     (tmp_path / "client.properties").unlink()
     assert run_tool(subcommand, arguments) == _exit_code_of_failure(subcommand)
-    said = capsys.readouterr()
-    assert "client.properties" in said.err + said.out
+    output = capsys.readouterr()
+    assert "client.properties" in output.err + output.out
 
 
 @pytest.mark.linux("it writes to /dev/full")
@@ -171,12 +171,12 @@ def _exit_code_of_failure(subcommand: str) -> int:
     return 0 if subcommand in ("consumer-groups", "share-groups") else 1
 
 
-def _question(subcommand: str, address: str, directory: Path) -> list[str]:
+def _simple_command(subcommand: str, address: str, directory: Path) -> list[str]:
     """Returns the arguments of a simple command with short timeouts."""
     settings = directory / "client.properties"
     settings.write_text("default.api.timeout.ms=300\nrequest.timeout.ms=300\ndelivery.timeout.ms=700\nmax.block.ms=700\n")
     offsets = directory / "offsets.json"
     offsets.write_text('{"partitions": [{"topic": "x", "partition": 0, "offset": 1}]}')
-    own = shlex.split(ASKING[subcommand].format(offsets=offsets))
+    own = shlex.split(SIMPLE_COMMANDS[subcommand].format(offsets=offsets))
     where = ["--bootstrap-server", address, "--command-config", str(settings)]
     return [*own, *where] if subcommand == "cluster" else [*where, *own]

@@ -25,7 +25,7 @@ from tests.cluster.real_cluster import eventually
 from tests.java.apache_kafka import kafka_home
 from tests.java.tool_server import run_tool
 from tests.tools.compare import run_ours, significant_lines
-from tests.tools.notes_page import HOST, NotedCommand, NotedFile, matches, read_page
+from tests.tools.notes_page import HOST, PageCommand, PageFile, matches, read_page
 
 pytestmark = [pytest.mark.cluster, pytest.mark.java, pytest.mark.slow]
 
@@ -51,14 +51,14 @@ class Terminal:
     def address(self) -> str:
         return f"127.0.0.1:{self.ports[0]}"
 
-    def write(self, file: NotedFile) -> None:
+    def write(self, file: PageFile) -> None:
         text = file.text
         if file.name.endswith(".properties"):
             text = text.replace(CONTROLLER_PORT, f":{self.ports[1]}").replace(CLIENT_PORT, f":{self.ports[0]}")
             text = text.replace("=data\n", f"={self.directory}/data\n")
         (self.directory / file.name).write_text(text)
 
-    def run(self, command: NotedCommand) -> list[str]:
+    def run(self, command: PageCommand) -> list[str]:
         """Runs a command and returns its output lines, with addresses and paths written as on the page."""
         arguments = self._arguments(command)
         if command.tool == "kafka-server-start":
@@ -76,7 +76,7 @@ class Terminal:
         lines = [line.lstrip(">") for line in stdout.splitlines()] if command.tool == "kafka-console-producer" else stdout.splitlines()
         return [self._as_on_page(line) for line in (*(each for each in lines if each or not command.typed), *significant_lines(stderr))]
 
-    def _arguments(self, command: NotedCommand) -> list[str]:
+    def _arguments(self, command: PageCommand) -> list[str]:
         arguments = [argument.replace(HOST, self.address) for argument in command.arguments]
         for place, argument in enumerate(arguments[:-1]):
             if FILE_OPTION.search(argument) or argument == "--config":
@@ -105,7 +105,7 @@ class Terminal:
         eventually(answers, timeout_s=TIMEOUT_S, what=f"the node answers ({log})")
         return log.read_text().splitlines()
 
-    def _run_and_interrupt(self, command: NotedCommand, arguments: list[str]) -> tuple[str, str]:
+    def _run_and_interrupt(self, command: PageCommand, arguments: list[str]) -> tuple[str, str]:
         """Waits for the output above ^C and for the consumer to join its group, if it has one. Then it sends SIGINT."""
         if self.apaches:
             process = apache_kafka.start_tool(command.tool, *arguments)
@@ -163,7 +163,7 @@ def at_terminal(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[Term
 @pytest.mark.usefixtures("interruptible")
 def test_every_command_of_the_page_prints_what_the_page_says(at_terminal: Terminal) -> None:
     for step in read_page(PAGE):
-        if isinstance(step, NotedFile):
+        if isinstance(step, PageFile):
             at_terminal.write(step)
             continue
         printed = at_terminal.run(step)
@@ -179,7 +179,7 @@ def page_with_outputs(directory: Path) -> str:
     added: dict[int, list[str]] = {}
     try:
         for step in read_page(PAGE):
-            if isinstance(step, NotedFile):
+            if isinstance(step, PageFile):
                 opened.write(step)
                 continue
             printed = opened.run(step)

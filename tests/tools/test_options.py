@@ -84,7 +84,7 @@ def test_repeated_single_value_option_is_rejected() -> None:
 
 def test_conflicting_and_missing_options_are_rejected() -> None:
     with pytest.raises(UsageError, match=r'^Option "\[topic\]" can\'t be used with option "\[list\]"$'):
-        read("--list", "--topic", "a").refuse("topic", "count", "list")
+        read("--list", "--topic", "a").reject_with("topic", "count", "list")
     with pytest.raises(UsageError, match=r'^Missing required argument "\[topic\]"$'):
         read("--list").require("list", "topic")
 

@@ -19,7 +19,7 @@ class Terminal(io.StringIO):
 def test_progress_is_shown_on_a_terminal_only(monkeypatch: pytest.MonkeyPatch, stream: io.StringIO, shows: bool) -> None:
     monkeypatch.setenv("TERM", "xterm")
     monkeypatch.setattr(sys, "stderr", stream)
-    with progress("consuming", total=200, unit="records") as tell:
-        tell(150)
+    with progress("consuming", total=200, unit="records") as on_progress:
+        on_progress(150)
     assert ("consuming" in stream.getvalue() and "150/200" in stream.getvalue()) == shows
     assert (stream.getvalue() == "") != shows

@@ -11,7 +11,7 @@ from raftkafka.base.ids import TopicPartition
 from raftkafka.tools.delete_records import parse_offsets
 from raftkafka.tools.errors import ToolError
 from raftkafka.tools.leader_election import read_partitions
-from raftkafka.tools.reassign_partitions.cluster_state import Moving, Place
+from raftkafka.tools.reassign_partitions.cluster_state import Reassignment, ReplicaLogDirs
 from raftkafka.tools.reassign_partitions.directory_moves import DirectoryMove
 from raftkafka.tools.reassign_partitions.failure import Failed
 from raftkafka.tools.reassign_partitions.plan_json import (
@@ -70,22 +70,22 @@ def test_a_plan_is_read_back_from_its_json() -> None:
     ],
 )
 def test_invalid_plan_is_rejected(text: str, reason: str) -> None:
-    with pytest.raises(Failed) as refused:
+    with pytest.raises(Failed) as rejected:
         check_executable(parse_plan(text))
-    assert str(refused.value) == reason
+    assert str(rejected.value) == reason
 
 
 def test_duplicate_or_invalid_topics_and_brokers_are_rejected() -> None:
     assert parse_topics('{"topics": [{"topic": "foo"}, {"topic": "bar"}]}') == ["foo", "bar"]
     assert parse_brokers("3,1") == [3, 1]
-    for refused in (
+    for rejected in (
         lambda: parse_topics('{"topics": [{"topic": "foo"}, {"topic": "foo"}]}'),
         lambda: parse_topics("garbage"),
         lambda: parse_brokers("1,1"),
         lambda: parse_brokers("x"),
     ):
         with pytest.raises(Failed):
-            refused()
+            rejected()
 
 
 def test_file_errors_add_the_cause_on_a_second_line(tmp_path: Path) -> None:
@@ -108,8 +108,8 @@ def test_file_errors_add_the_cause_on_a_second_line(tmp_path: Path) -> None:
 def test_moves_go_from_current_replicas_to_new_replicas() -> None:
     """A reassignment in progress keeps its original sources, even when its target changes."""
     moving = {
-        SECOND: Moving(replicas=(2, 1, 3), adding=(2,), removing=(3,)),
-        TopicPartition("bar", 0): Moving(replicas=(1, 2), adding=(2,), removing=()),
+        SECOND: Reassignment(replicas=(2, 1, 3), adding=(2,), removing=(3,)),
+        TopicPartition("bar", 0): Reassignment(replicas=(1, 2), adding=(2,), removing=()),
     }
     moves = proposed_moves(moving, {FIRST: (2, 3), SECOND: (3, 4)}, {FIRST: (1, 2), SECOND: (2, 1, 3)})
     assert moves[FIRST] == Move(sources=(1, 2), destinations=(3,))
@@ -120,18 +120,18 @@ def test_moves_go_from_current_replicas_to_new_replicas() -> None:
 @pytest.mark.parametrize(
     ("place", "is_done", "sentence"),
     [
-        (Place(current="/a"), True, "Reassignment of replica foo-0-1 completed successfully."),
-        (Place(current="/b"), True, "Partition foo-0 on broker 1 is not being moved from log dir /b to /a."),
-        (Place(current="/b", future="/a"), False, "Reassignment of replica foo-0-1 is still in progress."),
-        (Place(current="/b", future="/c"), False, "Partition foo-0 on broker 1 is being moved to log dir /c instead of /a."),
+        (ReplicaLogDirs(current="/a"), True, "Reassignment of replica foo-0-1 completed successfully."),
+        (ReplicaLogDirs(current="/b"), True, "Partition foo-0 on broker 1 is not being moved from log dir /b to /a."),
+        (ReplicaLogDirs(current="/b", future="/a"), False, "Reassignment of replica foo-0-1 is still in progress."),
+        (ReplicaLogDirs(current="/b", future="/c"), False, "Partition foo-0 on broker 1 is being moved to log dir /c instead of /a."),
         (
-            Place(),
+            ReplicaLogDirs(),
             False,
             "Partition foo-0 is not found in any live log dir on broker 1. There is likely an offline log directory on the broker.",
         ),
     ],
 )
-def test_log_directory_move_status(place: Place, is_done: bool, sentence: str) -> None:
+def test_log_directory_move_status(place: ReplicaLogDirs, is_done: bool, sentence: str) -> None:
     move = DirectoryMove(replica=Replica(1, "foo", 0), target="/a", place=place)
     assert (move.is_done, move.describe()) == (is_done, sentence)
 

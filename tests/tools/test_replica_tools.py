@@ -20,7 +20,7 @@ from tests.cluster.test_log_directories import Cluster as TwoDirectories
 from tests.java.apache_kafka import requires_java
 from tests.java.tool_server import run_tool
 from tests.tools.compare import assert_same, replacing, significant_lines
-from tests.tools.in_process import both_here, each_on_its_own, run_here
+from tests.tools.in_process import both_in_process, both_on_separate_resources, run_in_process
 
 pytestmark = [pytest.mark.cluster, pytest.mark.java, requires_java]
 
@@ -50,7 +50,7 @@ def our_cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[TwoDirecto
 def replicas(our_cluster: TwoDirectories) -> TwoDirectories:
     """The cluster with one small topic, and two topics with names of equal length that are large enough for a slow throttled move."""
     for topic, assignment in (("still", "1:2,2:3,3:1"), *((name, "1:2,2:3") for name in NAMES)):
-        made = run_here(
+        made = run_in_process(
             "kafka-topics", "--bootstrap-server", our_cluster.bootstrap, "--create", "--topic", topic, "--replica-assignment", assignment
         )
         assert made.exit_code == 0, made
@@ -88,7 +88,7 @@ class Pair:
         self.files = tuple(plan_file(directory, name, targets) for name in NAMES)
 
     def step(self, arguments: str) -> ToolResult:
-        ours, apaches = each_on_its_own(
+        ours, apaches = both_on_separate_resources(
             self.cluster, REASSIGN, self.files, lambda path: ("--reassignment-json-file", path, *arguments.split())
         )
         assert_same(ours, apaches, normalise=same, stderr="all")
@@ -97,13 +97,13 @@ class Pair:
     def one(self, index: int, arguments: str) -> str:
         """Runs only one tool, for steps that the two tools cannot run at the same time."""
         full = ("--bootstrap-server", self.cluster.bootstrap, "--reassignment-json-file", self.files[index], *arguments.split())
-        results = run_here(REASSIGN, *full) if index == 0 else run_tool(REASSIGN, *full)
+        results = run_in_process(REASSIGN, *full) if index == 0 else run_tool(REASSIGN, *full)
         assert significant_lines(results.stderr) == [], results
         return f"{results.exit_code}\n{same(results.stdout)}"
 
     def wait_until_nothing_moves(self) -> None:
         eventually(
-            lambda: "No partition" in run_here(REASSIGN, "--bootstrap-server", self.cluster.bootstrap, "--list").stdout,
+            lambda: "No partition" in run_in_process(REASSIGN, "--bootstrap-server", self.cluster.bootstrap, "--list").stdout,
             timeout_s=40,
             what="moves end",
         )
@@ -117,26 +117,26 @@ def test_execute_and_verify_match_apache_kafka(replicas: TwoDirectories, tmp_pat
     assert "Successfully started partition reassignments for NAME-0,NAME-1" in started[0]
     pair.wait_until_nothing_moves()
     assert "Reassignment of partition moves-1-0 is completed." in pair.step("--verify").stdout
-    assert_same(*both_here(replicas, REASSIGN, "--list"), stderr="all")
+    assert_same(*both_in_process(replicas, REASSIGN, "--list"), stderr="all")
 
 
 def test_throttled_reassignment_matches_apache_kafka(replicas: TwoDirectories, tmp_path: Path) -> None:
     pair = Pair(replicas, tmp_path, {0: [1, 2, 3], 1: [2, 1]})
     seen: list[list[str]] = [[], []]
     for index in (0, 1):
-        said = seen[index]
-        said.append(pair.one(index, "--execute --throttle 1000"))
-        ours, apaches = both_here(replicas, REASSIGN, "--list")
+        output = seen[index]
+        output.append(pair.one(index, "--execute --throttle 1000"))
+        ours, apaches = both_in_process(replicas, REASSIGN, "--list")
         assert_same(ours, apaches, stderr="all")
-        said.append(replacing(*NAMES)(ours.stdout))
-        said.append(pair.one(index, "--verify"))
-        said.append(pair.one(index, "--execute"))
-        said.append(pair.one(index, "--execute --additional --throttle 2000"))
-        said.append(_settings(replicas, NAMES[index]))
-        said.append(pair.one(index, "--cancel --preserve-throttles"))
-        said.append(_settings(replicas, NAMES[index]))
-        said.append(pair.one(index, "--cancel"))
-        said.append(_settings(replicas, NAMES[index]))
+        output.append(replacing(*NAMES)(ours.stdout))
+        output.append(pair.one(index, "--verify"))
+        output.append(pair.one(index, "--execute"))
+        output.append(pair.one(index, "--execute --additional --throttle 2000"))
+        output.append(_settings(replicas, NAMES[index]))
+        output.append(pair.one(index, "--cancel --preserve-throttles"))
+        output.append(_settings(replicas, NAMES[index]))
+        output.append(pair.one(index, "--cancel"))
+        output.append(_settings(replicas, NAMES[index]))
     assert seen[0] == seen[1]
     assert "still in progress" in seen[0][2]
     assert "throttled.rate=2000" in seen[0][5]
@@ -148,13 +148,13 @@ def test_throttled_reassignment_matches_apache_kafka(replicas: TwoDirectories, t
 def _settings(cluster: RealCluster, topic: str) -> str:
     """Returns the dynamic configs of a topic and of the brokers, which include the throttles."""
     shown = [
-        run_here("kafka-configs", "--bootstrap-server", cluster.bootstrap, "--describe", *entity).stdout
+        run_in_process("kafka-configs", "--bootstrap-server", cluster.bootstrap, "--describe", *entity).stdout
         for entity in (("--topic", topic), ("--entity-type", "brokers"))
     ]
     return replacing(*NAMES)("".join(shown))
 
 
-def _is_at_home(part: Mapping[str, object], topic: str) -> bool:
+def _is_current_replica(part: Mapping[str, object], topic: str) -> bool:
     return part["partition"] == f"{topic}-0" and not part["isFuture"]
 
 
@@ -163,9 +163,11 @@ def test_log_directory_moves_match_apache_kafka(replicas: TwoDirectories, tmp_pa
     first, second = (str(path) for path in (replicas.node(2).data_dir, replicas.second(2)))
 
     def directory_of(topic: str) -> str:
-        shown = run_here(LOG_DIRS, "--bootstrap-server", replicas.bootstrap, *f"--describe --broker-list 2 --topic-list {topic}".split())
+        shown = run_in_process(
+            LOG_DIRS, "--bootstrap-server", replicas.bootstrap, *f"--describe --broker-list 2 --topic-list {topic}".split()
+        )
         (broker,) = json.loads(shown.stdout.splitlines()[-1])["brokers"]
-        (found,) = [each["logDir"] for each in broker["logDirs"] for part in each["partitions"] if _is_at_home(part, topic)]
+        (found,) = [each["logDir"] for each in broker["logDirs"] for part in each["partitions"] if _is_current_replica(part, topic)]
         return str(found)
 
     targets = {topic: second if directory_of(topic) == first else first for topic in NAMES}
@@ -177,9 +179,9 @@ def test_log_directory_moves_match_apache_kafka(replicas: TwoDirectories, tmp_pa
         eventually(lambda topic=topic: directory_of(topic) == targets[topic], what=f"{topic} in its new directory")
     assert "Reassignment of replica moves-1-0-2 completed successfully." in pair.step("--verify").stdout
     pair.files = tuple(plan_file(tmp_path, topic, {0: [2, 3]}, log_dirs=["/nowhere", "any"]) for topic in NAMES)
-    refused = pair.one(0, "--execute")
-    assert refused.splitlines()[-1] == "Error: Failed to alter dir for NAME-0-2"
-    assert refused == without_trace(pair.one(1, "--execute")) + "\n"
+    rejected = pair.one(0, "--execute")
+    assert rejected.splitlines()[-1] == "Error: Failed to alter dir for NAME-0-2"
+    assert rejected == without_trace(pair.one(1, "--execute")) + "\n"
 
 
 def test_generate_matches_apache_kafka(replicas: TwoDirectories, tmp_path: Path) -> None:
@@ -187,12 +189,12 @@ def test_generate_matches_apache_kafka(replicas: TwoDirectories, tmp_path: Path)
     path = tmp_path / "topics.json"
     path.write_text(json.dumps({"topics": [{"topic": "still"}], "version": 1}))
     for arguments in ("--broker-list 1,2,3 --generate", "--broker-list 1,2,3 --generate --disable-rack-aware"):
-        ours, apaches = both_here(replicas, REASSIGN, "--topics-to-move-json-file", str(path), *arguments.split())
+        ours, apaches = both_in_process(replicas, REASSIGN, "--topics-to-move-json-file", str(path), *arguments.split())
         assert_same(ours, apaches, normalise=lambda text: re.sub(r'("replicas":)\[[\d,]+\](,"log_dirs":\["any")', r"\1[R]\2", text))
         proposal = json.loads(ours.stdout.splitlines()[-1])
         assert all(sorted(set(each["replicas"])) == sorted(each["replicas"]) for each in proposal["partitions"])
     for brokers in ("1", "1,1", "7,8", "x"):
-        results = both_here(replicas, REASSIGN, "--topics-to-move-json-file", str(path), "--broker-list", brokers, "--generate")
+        results = both_in_process(replicas, REASSIGN, "--topics-to-move-json-file", str(path), "--broker-list", brokers, "--generate")
         assert_same(*results, normalise=without_trace, stderr="all")
 
 
@@ -213,22 +215,22 @@ def test_invalid_plan_errors_match_apache_kafka(replicas: TwoDirectories, tmp_pa
     path.write_text(json.dumps(document))
     only_execute_minds = document == {"partitions": []} or "[9]" in path.read_text()
     for action in ("--execute",) if only_execute_minds else ("--execute", "--verify", "--cancel"):
-        results = both_here(replicas, REASSIGN, "--reassignment-json-file", str(path), action)
+        results = both_in_process(replicas, REASSIGN, "--reassignment-json-file", str(path), action)
         assert_same(*results, normalise=without_trace, stderr="all")
 
 
 def test_clearing_throttles_on_a_dead_broker_fails_immediately(replicas: TwoDirectories, tmp_path: Path) -> None:
     """Apache Kafka's tool waits a minute for the broker."""
     path = plan_file(tmp_path, "still", {0: [9]})
-    said = run_here(REASSIGN, "--bootstrap-server", replicas.bootstrap, "--reassignment-json-file", path, "--verify")
-    assert said.exit_code == 1
-    assert said.stdout.splitlines()[-1].endswith("TimeoutException: Broker 9 is not alive, so its throttles cannot be changed.")
+    output = run_in_process(REASSIGN, "--bootstrap-server", replicas.bootstrap, "--reassignment-json-file", path, "--verify")
+    assert output.exit_code == 1
+    assert output.stdout.splitlines()[-1].endswith("TimeoutException: Broker 9 is not alive, so its throttles cannot be changed.")
 
 
 def test_disallow_replication_factor_change_matches_apache_kafka(replicas: TwoDirectories, tmp_path: Path) -> None:
     path = plan_file(tmp_path, "still", {2: [1, 2, 3]})
     arguments = ("--reassignment-json-file", path, "--execute", "--disallow-replication-factor-change")
-    assert_same(*both_here(replicas, REASSIGN, *arguments), stderr="all")
+    assert_same(*both_in_process(replicas, REASSIGN, *arguments), stderr="all")
 
 
 @pytest.mark.parametrize(
@@ -246,7 +248,7 @@ def test_disallow_replication_factor_change_matches_apache_kafka(replicas: TwoDi
     ],
 )
 def test_reassign_partitions_usage_errors_match_apache_kafka(replicas: TwoDirectories, arguments: str) -> None:
-    assert_same(*both_here(replicas, REASSIGN, *shlex.split(arguments)), normalise=without_trace)
+    assert_same(*both_in_process(replicas, REASSIGN, *shlex.split(arguments)), normalise=without_trace)
 
 
 # --- leaders
@@ -272,19 +274,19 @@ def test_elections_match_apache_kafka(replicas: TwoDirectories, tmp_path: Path) 
         "--topic still --partition 0",
         "",
     ):
-        assert_same(*both_here(replicas, ELECT, *arguments.split()))
+        assert_same(*both_in_process(replicas, ELECT, *arguments.split()))
     for text in ('{"partitions": [{"topic": "a", "partition": 0}, {"topic": "a", "partition": 0}]}', "{}", "nonsense"):
         path.write_text(text)
-        assert_same(*both_here(replicas, ELECT, "--election-type", "preferred", "--path-to-json-file", str(path)))
+        assert_same(*both_in_process(replicas, ELECT, "--election-type", "preferred", "--path-to-json-file", str(path)))
 
 
 def test_preferred_election_is_not_needed_for_a_preferred_leader(replicas: TwoDirectories) -> None:
-    for run, topic in ((run_here, "home-1"), (run_tool, "home-2")):
+    for run, topic in ((run_in_process, "home-1"), (run_tool, "home-2")):
         address = ("--bootstrap-server", replicas.bootstrap)
-        run_here("kafka-topics", *address, "--create", "--topic", topic, "--replica-assignment", "1:2")
+        run_in_process("kafka-topics", *address, "--create", "--topic", topic, "--replica-assignment", "1:2")
         assert replicas.leader_of(topic) == 1
-        said = run(ELECT, *address, "--election-type", "preferred", "--topic", topic, "--partition", "0")
-        assert (said.exit_code, said.stdout) == (0, f"Valid replica already elected for partitions {topic}-0\n"), said
+        output = run(ELECT, *address, "--election-type", "preferred", "--topic", topic, "--partition", "0")
+        assert (output.exit_code, output.stdout) == (0, f"Valid replica already elected for partitions {topic}-0\n"), output
 
 
 # --- directories
@@ -303,7 +305,7 @@ def test_preferred_election_is_not_needed_for_a_preferred_leader(replicas: TwoDi
     ],
 )
 def test_log_dirs_output_matches_apache_kafka(replicas: TwoDirectories, arguments: str) -> None:
-    assert_same(*both_here(replicas, LOG_DIRS, *arguments.split()))
+    assert_same(*both_in_process(replicas, LOG_DIRS, *arguments.split()))
 
 
 # --- the quorum
@@ -333,17 +335,17 @@ def changing(text: str) -> str:
     ],
 )
 def test_metadata_quorum_output_matches_apache_kafka(replicas: TwoDirectories, arguments: str) -> None:
-    assert_same(*both_here(replicas, QUORUM, *arguments.split()), normalise=changing, stderr="all")
+    assert_same(*both_in_process(replicas, QUORUM, *arguments.split()), normalise=changing, stderr="all")
 
 
 def test_add_controller_dry_run_matches_apache_kafka(replicas: TwoDirectories) -> None:
     path = str(replicas.node(2).properties_path)
-    assert_same(*both_here(replicas, QUORUM, "--command-config", path, "add-controller", "--dry-run"), stderr="all")
+    assert_same(*both_in_process(replicas, QUORUM, "--command-config", path, "add-controller", "--dry-run"), stderr="all")
 
 
 def test_removing_an_unknown_voter_matches_apache_kafka(replicas: TwoDirectories) -> None:
     arguments = "remove-controller -i 9 -d AAAAAAAAAAAAAAAAAAAAAQ"
-    ours, apaches = both_here(replicas, QUORUM, *arguments.split())
+    ours, apaches = both_in_process(replicas, QUORUM, *arguments.split())
     assert ours.exit_code == apaches.exit_code == 1
     assert ours.stderr.startswith("org.apache.kafka.common.errors.VoterNotFoundException: ")
     assert significant_lines(apaches.stderr)[0].startswith("org.apache.kafka.common.errors.VoterNotFoundException: ")

@@ -17,7 +17,7 @@ from confluent_kafka import Producer, ShareConsumer
 from tests.cluster.real_cluster import RealCluster, eventually
 from tests.java.apache_kafka import requires_java
 from tests.tools.compare import HasBootstrap, assert_same, replacing
-from tests.tools.in_process import both_here, each_on_its_own, run_here
+from tests.tools.in_process import both_in_process, both_on_separate_resources, run_in_process
 
 pytestmark = [pytest.mark.cluster, pytest.mark.java, requires_java]
 
@@ -31,7 +31,7 @@ def from_the_start(cluster: HasBootstrap, *groups: str) -> None:
     """Makes the groups start at the earliest offset. By default a share group starts at the latest."""
     for group in groups:
         given = ("--alter", "--entity-type", "groups", "--entity-name", group, "--add-config", "share.auto.offset.reset=earliest")
-        assert run_here("kafka-configs", "--bootstrap-server", cluster.bootstrap, *given).exit_code == 0
+        assert run_in_process("kafka-configs", "--bootstrap-server", cluster.bootstrap, *given).exit_code == 0
 
 
 def read(cluster: HasBootstrap, group: str, stop: threading.Event) -> None:
@@ -47,7 +47,7 @@ def wait_until_all_is_read(cluster: HasBootstrap, group: str) -> None:
     """Waits until the group has accepted all records, so that the state cannot change between the two tools."""
 
     def settled() -> bool:
-        shown = run_here(TOOL, "--bootstrap-server", cluster.bootstrap, "--describe", "--group", group)
+        shown = run_in_process(TOOL, "--bootstrap-server", cluster.bootstrap, "--describe", "--group", group)
         rows = [line.split() for line in shown.stdout.splitlines() if line.startswith(group)]
         return len(rows) == TOPICS["alpha"] and all(row[3:] == [str(RECORDS), "0"] for row in rows)
 
@@ -59,7 +59,7 @@ def groups(our_cluster: RealCluster) -> Iterator[RealCluster]:
     """The cluster with one group that has a member, and one empty group."""
     for topic, partitions in TOPICS.items():
         made = ("--create", "--topic", topic, "--partitions", str(partitions))
-        assert run_here("kafka-topics", "--bootstrap-server", our_cluster.bootstrap, *made).exit_code == 0
+        assert run_in_process("kafka-topics", "--bootstrap-server", our_cluster.bootstrap, *made).exit_code == 0
     producer = Producer({"bootstrap.servers": our_cluster.bootstrap})
     for topic, partitions in TOPICS.items():
         for number in range(RECORDS * partitions):
@@ -86,7 +86,7 @@ def groups(our_cluster: RealCluster) -> Iterator[RealCluster]:
 @pytest.mark.parametrize("group", ["g-empty", "g-live", "g-missing"])
 def test_describe_matches_apache_kafka(groups: RealCluster, group: str) -> None:
     for options in DESCRIPTIONS:
-        assert_same(*both_here(groups, TOOL, "--describe", "--group", group, *options.split()), stderr="ignore")
+        assert_same(*both_in_process(groups, TOOL, "--describe", "--group", group, *options.split()), stderr="ignore")
 
 
 @pytest.mark.parametrize(
@@ -115,12 +115,12 @@ def test_describe_matches_apache_kafka(groups: RealCluster, group: str) -> None:
     ],
 )
 def test_output_matches_apache_kafka(groups: RealCluster, arguments: str) -> None:
-    assert_same(*both_here(groups, TOOL, *shlex.split(arguments)), stderr="ignore")
+    assert_same(*both_in_process(groups, TOOL, *shlex.split(arguments)), stderr="ignore")
 
 
 @pytest.mark.parametrize("arguments", ["--list", "--list --share", "--list --group-type share", "--list --protocol share"])
 def test_kafka_groups_matches_apache_kafka(groups: RealCluster, arguments: str) -> None:
-    assert_same(*both_here(groups, "kafka-groups", *arguments.split()), stderr="ignore")
+    assert_same(*both_in_process(groups, "kafka-groups", *arguments.split()), stderr="ignore")
 
 
 def test_modifying_commands_match_apache_kafka(groups: RealCluster) -> None:
@@ -138,7 +138,7 @@ def test_modifying_commands_match_apache_kafka(groups: RealCluster) -> None:
         "--describe --group NAME",
     ):
         given = arguments
-        results = each_on_its_own(groups, TOOL, names, lambda group, given=given: tuple(given.replace("NAME", group).split()))
+        results = both_on_separate_resources(groups, TOOL, names, lambda group, given=given: tuple(given.replace("NAME", group).split()))
         assert_same(*results, normalise=replacing(*names), stderr="ignore")
 
 
@@ -164,7 +164,7 @@ def test_modifying_commands_match_apache_kafka(groups: RealCluster) -> None:
 )
 def test_usage_errors_match_apache_kafka(groups: RealCluster, arguments: str) -> None:
     """Java lists options in a different order on each run, so the test compares sorted words."""
-    ours, apaches = both_here(groups, TOOL, *shlex.split(arguments))
+    ours, apaches = both_in_process(groups, TOOL, *shlex.split(arguments))
     assert_same(ours, apaches, normalise=lambda text: " ".join(sorted(re.sub(r"[,.]", " ", text).split())))
     assert ours.exit_code == 1
 
@@ -186,7 +186,7 @@ def test_console_share_consumer_matches_apache_kafka(groups: RealCluster, option
     names = (f"console-1-{number}", f"console-2-{number}")
     from_the_start(groups, *names)
     topic = ("--topic", "beta") if options else ()
-    results = each_on_its_own(
+    results = both_on_separate_resources(
         groups, "kafka-console-share-consumer", names, lambda group: (*topic, "--group", group, *options.split(), "--timeout-ms", "15000")
     )
     assert_same(*results, stderr="ignore")
@@ -196,7 +196,7 @@ def test_share_state_dump_matches_apache_kafka(groups: RealCluster) -> None:
     """Apache Kafka's tool can decode the records that our share coordinators write."""
     directories = [groups.node(node_id).data_dir for node_id in groups.node_ids]
     logs = ",".join(str(path) for each in directories for path in sorted(each.glob("__share_group_state-*/*.log")))
-    ours, apaches = both_here(groups, "kafka-dump-log", "--share-group-state-decoder", "--files", logs)
+    ours, apaches = both_in_process(groups, "kafka-dump-log", "--share-group-state-decoder", "--files", logs)
     assert_same(ours, apaches)
     assert '"groupId":"g-live"' in ours.stdout
 
@@ -206,7 +206,7 @@ def test_perf_test_reports_consumed_records(groups: RealCluster) -> None:
     names = ("bench-1", "bench-2")
     from_the_start(groups, *names)
     options = ("--topic", "alpha", "--num-records", str(RECORDS), "--timeout", "15000")
-    results = each_on_its_own(groups, "kafka-share-consumer-perf-test", names, lambda group: (*options, "--group", group))
+    results = both_on_separate_resources(groups, "kafka-share-consumer-perf-test", names, lambda group: (*options, "--group", group))
     (ours, apaches) = ([line.split(", ") for line in each.stdout.splitlines()] for each in results)
     assert ours[0] == apaches[0]
     assert len(ours[1]) == len(apaches[1]) == len(ours[0])

@@ -185,12 +185,12 @@ def test_output_matches_the_transcripts(topics: RealCluster) -> None:
     assert created.stdout == f"{WARNING}\nCreated topic hello.kafka.\n"
     altered = ours_only(topics, TOOL, "--alter", "--topic", "hello.kafka", "--partitions", "10")
     assert (altered.exit_code, altered.stdout, altered.stderr) == (0, "", "")
-    refused = ours_only(topics, TOOL, "--alter", "--topic", "hello.kafka", "--partitions", "1")
+    rejected = ours_only(topics, TOOL, "--alter", "--topic", "hello.kafka", "--partitions", "1")
     sentence = "The topic hello.kafka currently has 10 partition(s); 1 would not be an increase."
-    assert refused.stdout == f"Error while executing topic command : {sentence}\n"
+    assert rejected.stdout == f"Error while executing topic command : {sentence}\n"
     assert (
         f"ERROR org.apache.kafka.common.errors.InvalidPartitionsException: {sentence}\n (org.apache.kafka.tools.TopicCommand)"
-        in refused.stderr
+        in rejected.stderr
     )
     deleted = ours_only(topics, TOOL, "--delete", "--topic", "hello.kafka")
     assert (deleted.exit_code, deleted.stdout, deleted.stderr) == (0, "", "")

@@ -15,7 +15,7 @@ from confluent_kafka import Consumer, KafkaException, Producer, TopicPartition
 from tests.cluster.real_cluster import eventually
 from tests.java.apache_kafka import requires_java
 from tests.tools.compare import HasBootstrap, assert_same, both, ours_only
-from tests.tools.transaction_world import DONE_ID, OPEN_ID, begin, leave_hanging, transactional_producer
+from tests.tools.transaction_fixtures import DONE_ID, OPEN_ID, begin, leave_hanging, transactional_producer
 
 pytestmark = [pytest.mark.cluster, pytest.mark.java, requires_java]
 
@@ -145,6 +145,6 @@ def test_unknown_partition_broker_or_id_fails_immediately(cluster: HasBootstrap)
         ("describe --transactional-id ''", "the transactional id is empty"),
         ("force-terminate --transactional-id ''", "the transactional id is empty"),
     ):
-        told = ours_only(cluster, TOOL, *shlex.split(arguments))
-        assert (told.exit_code, told.stdout) == (1, "")
-        assert reason in told.stderr
+        result = ours_only(cluster, TOOL, *shlex.split(arguments))
+        assert (result.exit_code, result.stdout) == (1, "")
+        assert reason in result.stderr

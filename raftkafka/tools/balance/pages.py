@@ -16,7 +16,7 @@ from raftkafka.protocol.messages.balance_cluster import (
     BalanceClusterRecentMove,
     BalanceClusterResponse,
 )
-from raftkafka.tools.balance.asking import LeaderCounts
+from raftkafka.tools.balance.queries import LeaderCounts
 
 BAR_WIDTH = 24
 WARM, HOT = 1.1, 1.3

@@ -56,12 +56,12 @@ def main(arguments: Sequence[str]) -> int:
         run_admin(bootstrap, settings, work)
     except (JavaError, PeerError, RequestFailed) as error:
         sys.stdout.flush()
-        _say(error, arguments)
+        _print_error(error, arguments)
         return 1
     return 0
 
 
-def _say(error: Exception, arguments: Sequence[str]) -> None:
+def _print_error(error: Exception, arguments: Sequence[str]) -> None:
     known = as_java_error(error)
     if known is None:
         print(error, file=sys.stderr)

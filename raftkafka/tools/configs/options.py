@@ -72,7 +72,7 @@ def check(options: Options, entities: Entities) -> None:
     """Rejects invalid option combinations. It raises `UsageError` where Apache Kafka's tool prints its help, else `ToolError`."""
     if options.has("alter") == options.has("describe"):
         raise UsageError("Command must include exactly one action: --describe, --alter")
-    options.refuse("describe", "add-config", "delete-config")
+    options.reject_with("describe", "add-config", "delete-config")
     if not options.has("bootstrap-server") and not options.has("bootstrap-controller"):
         raise ToolError("Either --bootstrap-server or --bootstrap-controller must be specified.")
     _check_types(options, entities)

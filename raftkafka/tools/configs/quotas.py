@@ -12,7 +12,7 @@ from raftkafka.protocol.messages.describe_client_quotas import ComponentData, De
 from raftkafka.tools.configs.entities import CLIENTS, IPS, USERS, Entities
 from raftkafka.tools.configs.settings_text import Change
 from raftkafka.tools.errors import ToolError
-from raftkafka.tools.java_errors import raise_refusal
+from raftkafka.tools.java_errors import raise_for_error
 from raftkafka.tools.java_numbers import double_text
 from raftkafka.tools.java_order import in_hash_map_order, string_hash, string_map_hash
 
@@ -55,9 +55,9 @@ async def alter_quotas(cluster: ClusterClient, entities: Entities, change: Chang
     ]
     ops = [OpData(key=key, value=_number(key, value), remove=False) for key, value in change.added.items()]
     ops += [OpData(key=key, value=0.0, remove=True) for key in change.deleted]
-    response = await cluster.ask_controller(AlterClientQuotasRequest(entries=[EntryData(entity=entity, ops=ops)]))
+    response = await cluster.send_to_controller(AlterClientQuotasRequest(entries=[EntryData(entity=entity, ops=ops)]))
     for entry in response.entries:
-        raise_refusal(entry.error_code, entry.error_message)
+        raise_for_error(entry.error_code, entry.error_message)
 
 
 def _shown(word: str, name: str | None) -> str:
@@ -82,8 +82,8 @@ async def _matching(cluster: ClusterClient, entities: Entities) -> Sequence[Quot
         name = entities.names[index] if index < len(entities.names) else None
         match_type = _ANY if name is None else _EXACT if name else _DEFAULT
         components.append(ComponentData(entity_type=_QUOTA_TYPES[each], match_type=match_type, match=name or None))
-    response = await cluster.ask(DescribeClientQuotasRequest(components=components, strict=True))
-    raise_refusal(response.error_code, response.error_message)
+    response = await cluster.send(DescribeClientQuotasRequest(components=components, strict=True))
+    raise_for_error(response.error_code, response.error_message)
     found = [
         Quotas(
             entity={each.entity_type: each.entity_name for each in entry.entity},

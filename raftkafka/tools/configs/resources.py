@@ -13,7 +13,7 @@ from raftkafka.protocol.messages.list_groups import ListGroupsRequest
 from raftkafka.tools.configs.entities import BROKER_LOGGERS, BROKERS, CLIENT_METRICS, GROUPS, TOPICS, Entities
 from raftkafka.tools.configs.settings_text import Change
 from raftkafka.tools.errors import ToolError
-from raftkafka.tools.java_errors import raise_refusal
+from raftkafka.tools.java_errors import raise_for_error
 from raftkafka.tools.java_order import in_hash_map_order, string_hash
 
 _RESOURCE_TYPES = {TOPICS: 2, BROKERS: 4, BROKER_LOGGERS: 8, CLIENT_METRICS: 16, GROUPS: 32}
@@ -62,7 +62,7 @@ async def alter_resource(cluster: ClusterClient, entity_type: str, name: str, ch
     request = IncrementalAlterConfigsRequest(resources=[resource])
     try:
         broker_id = _broker_of(entity_type, name)
-        response = await (cluster.ask_controller(request) if broker_id is None else cluster.ask(request, broker_id))
+        response = await (cluster.send_to_controller(request) if broker_id is None else cluster.send(request, broker_id))
     except Unsupported:
         raise ToolError(
             "The INCREMENTAL_ALTER_CONFIGS API is not supported by the cluster. The API is supported starting from version 2.3.0. You may "
@@ -70,7 +70,7 @@ async def alter_resource(cluster: ClusterClient, entity_type: str, name: str, ch
             "avoid this error."
         ) from None
     for result in response.responses:
-        raise_refusal(result.error_code, result.error_message)
+        raise_for_error(result.error_code, result.error_message)
 
 
 def _line(entry: DescribeConfigsResourceResult) -> str:
@@ -95,10 +95,10 @@ async def settings_of(cluster: ClusterClient, entity_type: str, name: str, *, wi
     """Returns the dynamic configs of an entity, or with `with_all` all its effective configs, sorted by name."""
     resource = DescribeConfigsResource(resource_type=_RESOURCE_TYPES[entity_type], resource_name=name, configuration_keys=None)
     request = DescribeConfigsRequest(resources=[resource], include_synonyms=True)
-    response = await cluster.ask(request, _broker_of(entity_type, name))
+    response = await cluster.send(request, _broker_of(entity_type, name))
     found: list[DescribeConfigsResourceResult] = []
     for result in response.results:
-        raise_refusal(result.error_code, result.error_message)
+        raise_for_error(result.error_code, result.error_message)
         found.extend(result.configs)
     source = _DYNAMIC_DEFAULT_BROKER_CONFIG if entity_type == BROKERS and not name else _DYNAMIC_SOURCES.get(entity_type)
     if not with_all and source is not None:
@@ -147,8 +147,8 @@ async def _topics(cluster: ClusterClient) -> list[str]:
 async def _groups(cluster: ClusterClient) -> list[str]:
     names: dict[str, None] = {}
     for broker in await cluster.brokers():
-        response = await cluster.ask(ListGroupsRequest(), broker.node_id)
-        raise_refusal(response.error_code)
+        response = await cluster.send(ListGroupsRequest(), broker.node_id)
+        raise_for_error(response.error_code)
         names.update(dict.fromkeys(group.group_id for group in response.groups))
     return in_hash_map_order(names, string_hash)
 
@@ -156,10 +156,10 @@ async def _groups(cluster: ClusterClient) -> list[str]:
 async def _configured(cluster: ClusterClient, entity_type: str) -> list[str]:
     """Returns the entities that have dynamic configs. For groups it returns none if the broker lacks ListConfigResources."""
     try:
-        response = await cluster.ask(ListConfigResourcesRequest(resource_types=[_RESOURCE_TYPES[entity_type]]))
+        response = await cluster.send(ListConfigResourcesRequest(resource_types=[_RESOURCE_TYPES[entity_type]]))
     except Unsupported:
         if entity_type == GROUPS:
             return []
         raise
-    raise_refusal(response.error_code)
+    raise_for_error(response.error_code)
     return [each.resource_name for each in response.config_resources if each.resource_type == _RESOURCE_TYPES[entity_type]]

@@ -23,7 +23,7 @@ from raftkafka.security.scram import MECHANISM_CODES, MIN_ITERATIONS, salted_pas
 from raftkafka.tools.configs.entities import CLIENTS, IPS, USERS, Entities
 from raftkafka.tools.configs.settings_text import Change
 from raftkafka.tools.errors import ToolError
-from raftkafka.tools.java_errors import raise_refusal
+from raftkafka.tools.java_errors import raise_for_error
 
 _MECHANISM_NAMES = {number: name for name, number in MECHANISM_CODES.items()}
 _CREDENTIAL = re.compile(r"(?:iterations=(-?[0-9]*),)?password=(.*)")
@@ -67,12 +67,12 @@ def changes_credentials(entities: Entities, change: Change) -> bool:
 async def describe_credentials(cluster: ClusterClient, names: Sequence[str]) -> None:
     """Prints the SCRAM mechanisms for which each user has credentials. If `names` is empty, it prints all users."""
     users = [UserName(name=name) for name in names] if names else None
-    response = await cluster.ask(DescribeUserScramCredentialsRequest(users=users))
-    raise_refusal(response.error_code, response.error_message)
+    response = await cluster.send(DescribeUserScramCredentialsRequest(users=users))
+    raise_for_error(response.error_code, response.error_message)
     for result in response.results:
         if result.error_code == ErrorCode.RESOURCE_NOT_FOUND:
             continue
-        raise_refusal(result.error_code, result.error_message)
+        raise_for_error(result.error_code, result.error_message)
         shown = ", ".join(f"{_MECHANISM_NAMES.get(each.mechanism)}=iterations={each.iterations}" for each in result.credential_infos)
         print(f"SCRAM credential configs for user-principal '{result.user}' are {shown}")
 
@@ -81,9 +81,9 @@ async def alter_credentials(cluster: ClusterClient, user: str, change: Change) -
     """Sets and deletes credentials of one user."""
     upsertions = [_credential(user, mechanism, text) for mechanism, text in change.added.items()]
     deletions = [ScramCredentialDeletion(name=user, mechanism=MECHANISM_CODES[mechanism]) for mechanism in change.deleted]
-    response = await cluster.ask_controller(AlterUserScramCredentialsRequest(deletions=deletions, upsertions=upsertions))
+    response = await cluster.send_to_controller(AlterUserScramCredentialsRequest(deletions=deletions, upsertions=upsertions))
     for result in response.results:
-        raise_refusal(result.error_code, result.error_message)
+        raise_for_error(result.error_code, result.error_message)
 
 
 def _credential(user: str, mechanism: str, text: str) -> ScramCredentialUpsertion:

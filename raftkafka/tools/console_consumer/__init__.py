@@ -17,7 +17,7 @@ from collections.abc import Callable, Iterable, Sequence
 
 from confluent_kafka import Consumer, KafkaError, KafkaException, Message, TopicPartition
 
-from raftkafka.tools.clients import check_bootstrap, end_on_sigterm, java_error, log, open_consumer, refusal
+from raftkafka.tools.clients import check_bootstrap, end_on_sigterm, java_error, log, open_consumer, startup_error
 from raftkafka.tools.console_consumer.command_line import PARSER, CommandLine, read_command_line
 from raftkafka.tools.console_consumer.errors import FormatError
 from raftkafka.tools.console_consumer.formatters import Formatter, make_formatter, null_literal, shows_only_values
@@ -30,7 +30,7 @@ BATCH_RECORDS = 1000
 _TOOL = "org.apache.kafka.tools.consumer.ConsoleConsumer"
 _TERMINATING = "Error processing message, terminating consumer process: "
 _INTERNAL_TOPICS = "^__consumer_offsets$,^__transaction_state$,^__share_group_state$"
-_WAITED_FOR = frozenset(
+_TRANSIENT_ERRORS = frozenset(
     {
         KafkaError._UNKNOWN_TOPIC,
         KafkaError.UNKNOWN_TOPIC_OR_PART,
@@ -50,7 +50,7 @@ def main(arguments: Sequence[str]) -> int:
     except KeyError:
         raise UsageError(f"{command.formatter}: this tool knows Kafka's own formatters only.") from None
     check_bootstrap(command.settings["bootstrap.servers"])
-    refused = refusal(command.settings, command.topic)
+    refused = startup_error(command.settings, command.topic)
     if refused is not None:
         log("ERROR", _TERMINATING, _TOOL, refused)
         print("Processed a total of 0 messages", file=sys.stderr)
@@ -59,7 +59,7 @@ def main(arguments: Sequence[str]) -> int:
     consumer = open_consumer(_librdkafka_extras(command))
     run = _Run(consumer, command, formatter)
     try:
-        return run.to_the_end()
+        return run.consume()
     finally:
         signal.signal(signal.SIGTERM, signal.SIG_IGN)
         consumer.close()
@@ -77,9 +77,9 @@ class _Run:
         self._command = command
         self._join = _joiner(command, formatter)
         self._format = formatter
-        self._told: set[str] = set()
+        self._logged: set[str] = set()
 
-    def to_the_end(self) -> int:
+    def consume(self) -> int:
         """Prints records until a limit is reached, and returns the exit code."""
         self._start()
         left = self._command.max_messages
@@ -118,20 +118,20 @@ class _Run:
                 if error is None:
                     rest = self._consumer.consume(limit - 1, 0) if limit > 1 else []
                     return [first, *(each for each in rest if each.error() is None)]
-                if not self._goes_on(error):
+                if not self._can_continue(error):
                     return None
             if deadline is not None and time.monotonic() >= deadline:
-                self._tell_end("org.apache.kafka.common.errors.TimeoutException")
+                self._log_fatal_error("org.apache.kafka.common.errors.TimeoutException")
                 return None
 
-    def _goes_on(self, error: KafkaError) -> bool:
+    def _can_continue(self, error: KafkaError) -> bool:
         """Logs an error once, and returns False if it is fatal."""
-        if error.code() not in _WAITED_FOR and not error.retriable():
-            self._tell_end(java_error(error))
+        if error.code() not in _TRANSIENT_ERRORS and not error.retriable():
+            self._log_fatal_error(java_error(error))
             return False
         text = java_error(error)
-        if text not in self._told:
-            self._told.add(text)
+        if text not in self._logged:
+            self._logged.add(text)
             log("WARN", f"[Consumer groupId={self._command.settings['group.id']}] {error.str()}", "org.apache.kafka.clients.NetworkClient")
         return True
 
@@ -145,7 +145,7 @@ class _Run:
         out.write(shown)
         out.flush()
         self.count += len(batch)
-        self._remember(batch)
+        self._store_offsets(batch)
 
     def _print_singly(self, batch: list[Message]) -> None:
         """Prints the records one at a time. A record that cannot be formatted is skipped or stops the tool, as the options say."""
@@ -158,10 +158,10 @@ class _Run:
                     sys.stdout.buffer.flush()
                     raise
                 log("ERROR", "Error processing message, skipping this message: ", _TOOL, str(error))
-            self._remember([message])
+            self._store_offsets([message])
         sys.stdout.buffer.flush()
 
-    def _remember(self, batch: Iterable[Message]) -> None:
+    def _store_offsets(self, batch: Iterable[Message]) -> None:
         """Stores the offsets of printed records for the next auto-commit."""
         if self._command.settings.get("enable.auto.commit", "true") != "true":
             return
@@ -177,7 +177,7 @@ class _Run:
                 raise
             # The partition has just been revoked from this consumer.
 
-    def _tell_end(self, error: str) -> None:
+    def _log_fatal_error(self, error: str) -> None:
         log("ERROR", _TERMINATING, _TOOL, error)
 
 

@@ -22,8 +22,8 @@ from raftkafka.tools.console_producer.line_reader import LineRecord, ReaderError
 from raftkafka.tools.errors import ToolError
 
 _CALLBACK = "org.apache.kafka.clients.producer.internals.ErrorLoggingCallback"
-_FIRST_LOOK_S = 0.05
-_LONGEST_LOOK_S = 2.0
+_FIRST_BACKOFF_S = 0.05
+_MAX_BACKOFF_S = 2.0
 
 
 def main(arguments: Sequence[str]) -> int:
@@ -55,7 +55,7 @@ def _send(producer: Producer, command: CommandLine, records: Iterable[LineRecord
         if not known:
             known = _has_partitions(producer, command)
             if not known:
-                _tell_failure(command.topic, record.key, record.value, _not_present(command))
+                _log_failure(command.topic, record.key, record.value, _not_present(command))
                 continue
         _produce(producer, command.topic, record)
         producer.poll(0)
@@ -88,22 +88,22 @@ def _produce(producer: Producer, topic: str, record: LineRecord) -> None:
         except BufferError:
             producer.poll(0.1)
         except KafkaException as error:
-            _tell_failure(topic, record.key, record.value, java_error(error.args[0]))
+            _log_failure(topic, record.key, record.value, java_error(error.args[0]))
             return
 
 
 def _on_delivery(error: KafkaError | None, message: Message) -> None:
     if error is not None:
-        _tell_failure(message.topic() or "", message.key(), message.value(), java_error(error))
+        _log_failure(message.topic() or "", message.key(), message.value(), java_error(error))
 
 
 def _has_partitions(producer: Producer, command: CommandLine) -> bool:
     """Waits up to `max.block.ms` for the topic's metadata. The brokers create an unknown topic if auto-creation is enabled."""
     deadline = time.monotonic() + int(command.settings["max.block.ms"]) / 1000
-    pause_s = _FIRST_LOOK_S
+    pause_s = _FIRST_BACKOFF_S
     while (left_s := deadline - time.monotonic()) > 0:
         try:
-            topic = producer.list_topics(command.topic, timeout=min(left_s, _LONGEST_LOOK_S)).topics[command.topic]
+            topic = producer.list_topics(command.topic, timeout=min(left_s, _MAX_BACKOFF_S)).topics[command.topic]
         except KafkaException:
             pass  # No broker responded. The producer's error callback logs that.
         else:
@@ -113,7 +113,7 @@ def _has_partitions(producer: Producer, command: CommandLine) -> bool:
                 raise ToolError(java_error(topic.error))
         producer.poll(0)
         time.sleep(max(0.0, min(pause_s, deadline - time.monotonic())))
-        pause_s = min(2 * pause_s, _LONGEST_LOOK_S)
+        pause_s = min(2 * pause_s, _MAX_BACKOFF_S)
     producer.poll(0)
     return False
 
@@ -123,7 +123,7 @@ def _not_present(command: CommandLine) -> str:
     return f"org.apache.kafka.common.errors.TimeoutException: Topic {command.topic} not present in metadata after {waited} ms."
 
 
-def _tell_failure(topic: str, key: bytes | str | None, value: bytes | str | None, error: str) -> None:
+def _log_failure(topic: str, key: bytes | str | None, value: bytes | str | None, error: str) -> None:
     sizes = f"key: {_size(key)}, value: {_size(value)} with error:"
     log("ERROR", f"Error when sending message to topic {topic} with {sizes}", _CALLBACK, error)
 

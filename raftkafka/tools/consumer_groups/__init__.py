@@ -21,7 +21,7 @@ from raftkafka.tools.admin import command_config, run_admin
 from raftkafka.tools.consumer_groups.deleting import delete_groups, delete_offsets
 from raftkafka.tools.consumer_groups.describing import describe
 from raftkafka.tools.consumer_groups.failure import CommandFailed, print_error
-from raftkafka.tools.consumer_groups.listing import list_groups, wanted_groups
+from raftkafka.tools.consumer_groups.listing import list_filter, list_groups
 from raftkafka.tools.consumer_groups.options import PARSER, check, long_value
 from raftkafka.tools.consumer_groups.regex import describe_regex
 from raftkafka.tools.consumer_groups.resetting import reset_offsets
@@ -55,7 +55,7 @@ def main(arguments: Sequence[str]) -> int:
 
 async def _run(cluster: ClusterClient, options: Options) -> None:
     if options.has("list"):
-        wanted = wanted_groups(options)
+        wanted = list_filter(options)
         await list_groups(cluster, wanted)
     elif options.has("describe"):
         await describe(cluster, options)

@@ -6,13 +6,13 @@ from collections.abc import Mapping
 
 from raftkafka.base.errors import ErrorCode
 from raftkafka.base.ids import TopicPartition
-from raftkafka.client.cluster import ClusterClient, CoordinatorRefused
+from raftkafka.client.cluster import ClusterClient, FindCoordinatorFailed
 from raftkafka.protocol.messages.delete_groups import DeleteGroupsRequest
 from raftkafka.protocol.messages.offset_delete import OffsetDeleteRequest, OffsetDeleteRequestPartition, OffsetDeleteRequestTopic
 from raftkafka.tools.consumer_groups.failure import print_error
 from raftkafka.tools.consumer_groups.groups import listed_groups
 from raftkafka.tools.consumer_groups.scopes import known_topics, split_topics
-from raftkafka.tools.java_errors import default_message, refusal
+from raftkafka.tools.java_errors import default_message, response_error
 from raftkafka.tools.java_order import in_hash_map_order, string_hash
 from raftkafka.tools.options import Options
 from raftkafka.tools.tables import padded
@@ -36,13 +36,13 @@ async def delete_groups(cluster: ClusterClient, options: Options) -> None:
     failed: dict[str, str] = {}
     for name in in_hash_map_order(names, string_hash):
         try:
-            response = await cluster.ask_coordinator(name, DeleteGroupsRequest(groups_names=[name]))
-        except CoordinatorRefused as denied:
-            failed[name] = refusal(denied.code, str(denied)).named
+            response = await cluster.send_to_coordinator(name, DeleteGroupsRequest(groups_names=[name]))
+        except FindCoordinatorFailed as denied:
+            failed[name] = response_error(denied.code, str(denied)).named
             continue
         result = response.results[0]
         if result.error_code != ErrorCode.NONE:
-            failed[name] = refusal(result.error_code, result.error_message).named
+            failed[name] = response_error(result.error_code, result.error_message).named
     deleted = ", ".join(f"'{name}'" for name in in_hash_map_order(names, string_hash) if name not in failed)
     if not failed:
         print(f"Deletion of requested consumer groups ({deleted}) was successful.")
@@ -61,11 +61,11 @@ async def delete_offsets(cluster: ClusterClient, options: Options) -> None:
     errors: dict[tuple[str, str], str] = {}
     for name, topic in (await known_topics(cluster, topics)).items():
         if topic.error_code != ErrorCode.NONE:
-            errors[name, "-"] = refusal(topic.error_code).named
+            errors[name, "-"] = response_error(topic.error_code).named
         partitions.extend(TopicPartition(name, each.partition_index) for each in topic.partitions)
     codes = await _deleted(cluster, group_id, list(dict.fromkeys(partitions)))
     _print_outcome(group_id, next((code for code in codes.values() if code), ErrorCode.NONE))
-    rows = {(each.topic, str(each.partition)): refusal(code).named if code else "" for each, code in codes.items()} | errors
+    rows = {(each.topic, str(each.partition)): response_error(code).named if code else "" for each, code in codes.items()} | errors
     _print_rows(rows)
 
 
@@ -74,7 +74,7 @@ async def _deleted(cluster: ClusterClient, group_id: str, partitions: list[Topic
     for topic, number in partitions:
         entry = topics.setdefault(topic, OffsetDeleteRequestTopic(name=topic, partitions=[]))
         entry.partitions.append(OffsetDeleteRequestPartition(partition_index=number))
-    response = await cluster.ask_coordinator(group_id, OffsetDeleteRequest(group_id=group_id, topics=list(topics.values())))
+    response = await cluster.send_to_coordinator(group_id, OffsetDeleteRequest(group_id=group_id, topics=list(topics.values())))
     if response.error_code != ErrorCode.NONE:
         return dict.fromkeys(partitions, ErrorCode(response.error_code))
     return {

@@ -181,7 +181,7 @@ def _assignment_text(partitions: Sequence[TopicPartition]) -> str:
 
 
 async def _coordinator(cluster: ClusterClient, group_id: str) -> str:
-    response = await cluster.ask(FindCoordinatorRequest(key=group_id, key_type=0, coordinator_keys=[group_id]))
+    response = await cluster.send(FindCoordinatorRequest(key=group_id, key_type=0, coordinator_keys=[group_id]))
     found = response.coordinators[0] if response.coordinators else response
     raise_for(found.error_code, found.error_message)
     return f"{found.host}:{found.port}  ({found.node_id})"

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from raftkafka.base.errors import ErrorCode
-from raftkafka.tools.java_errors import refusal
+from raftkafka.tools.java_errors import response_error
 
 WRAPPED = "java.util.concurrent.ExecutionException: "
 """The prefix of an error that Apache Kafka's tool gets from a future."""
@@ -13,15 +13,15 @@ class CommandFailed(Exception):
     """The command failed. The message is the reason that Apache Kafka's tool prints."""
 
 
-def refused(code: int, message: str | None = None, *, wrapped: bool = False) -> CommandFailed:
+def request_failure(code: int, message: str | None = None, *, wrapped: bool = False) -> CommandFailed:
     """Returns the exception for an error code in a response."""
-    return CommandFailed((WRAPPED if wrapped else "") + refusal(code, message).named)
+    return CommandFailed((WRAPPED if wrapped else "") + response_error(code, message).named)
 
 
 def raise_for(code: int, message: str | None = None, *, wrapped: bool = False) -> None:
     """Raises `CommandFailed` unless the error code is NONE."""
     if code != ErrorCode.NONE:
-        raise refused(code, message, wrapped=wrapped)
+        raise request_failure(code, message, wrapped=wrapped)
 
 
 def print_error(text: str) -> None:

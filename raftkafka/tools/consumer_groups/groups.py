@@ -22,7 +22,7 @@ from raftkafka.protocol.messages.consumer_protocol import ConsumerProtocolAssign
 from raftkafka.protocol.messages.describe_groups import DescribedGroup, DescribeGroupsRequest
 from raftkafka.protocol.messages.list_groups import ListedGroup, ListGroupsRequest
 from raftkafka.protocol.messages.offset_fetch import OffsetFetchRequest, OffsetFetchRequestGroup
-from raftkafka.tools.consumer_groups.failure import raise_for, refused
+from raftkafka.tools.consumer_groups.failure import raise_for, request_failure
 from raftkafka.tools.java_order import in_hash_map_order, string_hash
 
 DEAD = "Dead"
@@ -83,7 +83,7 @@ async def all_groups(cluster: ClusterClient, *, states: Sequence[str] = (), type
     request = ListGroupsRequest(states_filter=list(states), types_filter=list(types))
     for broker in await cluster.brokers():
         while True:
-            response = await cluster.ask(request, broker.node_id)
+            response = await cluster.send(request, broker.node_id)
             if response.error_code not in _LOADING:
                 break
             await trio.sleep(BACKOFF_S)
@@ -95,9 +95,9 @@ async def all_groups(cluster: ClusterClient, *, states: Sequence[str] = (), type
 
 async def described_group(cluster: ClusterClient, group_id: str) -> Group | None:
     """Returns a group, or None if it does not exist. Raises `CommandFailed` for any other error from the coordinator."""
-    if cluster.serves(_CONSUMER_GROUP_DESCRIBE):
+    if cluster.supports(_CONSUMER_GROUP_DESCRIBE):
         try:
-            response = await cluster.ask_coordinator(group_id, ConsumerGroupDescribeRequest(group_ids=[group_id]))
+            response = await cluster.send_to_coordinator(group_id, ConsumerGroupDescribeRequest(group_ids=[group_id]))
         except Unsupported:  # The coordinator is older than the bootstrap broker.
             return await _classic_group(cluster, group_id)
         modern: ModernGroup = response.groups[0]
@@ -111,18 +111,18 @@ async def required_group(cluster: ClusterClient, group_id: str) -> Group:
     """Returns a group. Raises `CommandFailed` if it does not exist."""
     group = await described_group(cluster, group_id)
     if group is None:
-        raise refused(ErrorCode.GROUP_ID_NOT_FOUND, f"Group {group_id} not found.")
+        raise request_failure(ErrorCode.GROUP_ID_NOT_FOUND, f"Group {group_id} not found.")
     return group
 
 
 async def committed_offsets(cluster: ClusterClient, group_id: str) -> dict[TopicPartition, Committed]:
     """Returns all committed offsets of a group, in the order of the response."""
     request = OffsetFetchRequest(group_id=group_id, topics=None, groups=[OffsetFetchRequestGroup(group_id=group_id, topics=None)])
-    response = await cluster.ask_coordinator(group_id, request, max_version=_LAST_OFFSET_FETCH_WITH_NAMES)
-    answer = response.groups[0] if response.groups else response
-    raise_for(answer.error_code, wrapped=True)
+    response = await cluster.send_to_coordinator(group_id, request, max_version=_LAST_OFFSET_FETCH_WITH_NAMES)
+    result = response.groups[0] if response.groups else response
+    raise_for(result.error_code, wrapped=True)
     found = {}
-    for topic in answer.topics:
+    for topic in result.topics:
         for partition in topic.partitions:
             raise_for(partition.error_code, wrapped=True)
             if partition.committed_offset >= 0:
@@ -134,13 +134,13 @@ async def committed_offsets(cluster: ClusterClient, group_id: str) -> dict[Topic
 
 
 async def _classic_group(cluster: ClusterClient, group_id: str) -> Group | None:
-    response = await cluster.ask_coordinator(group_id, DescribeGroupsRequest(groups=[group_id]))
+    response = await cluster.send_to_coordinator(group_id, DescribeGroupsRequest(groups=[group_id]))
     described: DescribedGroup = response.groups[0]
     if described.error_code == ErrorCode.GROUP_ID_NOT_FOUND or (described.error_code == ErrorCode.NONE and described.group_state == DEAD):
         return None
     raise_for(described.error_code)
     if described.protocol_type not in ("", "consumer"):
-        raise refused(ErrorCode.GROUP_ID_NOT_FOUND, f"GroupId {group_id} is not a consumer group ({described.protocol_type}).")
+        raise request_failure(ErrorCode.GROUP_ID_NOT_FOUND, f"GroupId {group_id} is not a consumer group ({described.protocol_type}).")
     return Group(
         group_id=group_id,
         state=described.group_state,

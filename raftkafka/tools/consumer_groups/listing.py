@@ -16,7 +16,7 @@ _NAME_WIDTH, _NAME_ROOM, _COLUMN_WIDTH = 15, 10, 20
 
 
 @attrs.frozen(kw_only=True)
-class Wanted:
+class ListFilter:
     """The filters of --list, and the columns to print besides the name."""
 
     states: tuple[str, ...]
@@ -25,9 +25,9 @@ class Wanted:
     with_type: bool
 
 
-def wanted_groups(options: Options) -> Wanted:
+def list_filter(options: Options) -> ListFilter:
     """Parses the options of --list. Raises `UsageError` for an unknown state or type."""
-    return Wanted(
+    return ListFilter(
         states=_chosen(options.text("state"), _STATES, "state list"),
         types=_chosen(options.text("type"), _TYPES, "types list"),
         with_state=options.has("state"),
@@ -35,7 +35,7 @@ def wanted_groups(options: Options) -> Wanted:
     )
 
 
-async def list_groups(cluster: ClusterClient, wanted: Wanted) -> None:
+async def list_groups(cluster: ClusterClient, wanted: ListFilter) -> None:
     """Prints the groups."""
     groups = await listed_groups(cluster, states=wanted.states, types=wanted.types)
     if not wanted.with_state and not wanted.with_type:

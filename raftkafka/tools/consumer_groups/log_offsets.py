@@ -8,7 +8,7 @@ from raftkafka.base.errors import ErrorCode
 from raftkafka.base.ids import TopicPartition
 from raftkafka.client.cluster import ClusterClient, PartitionsUnavailable
 from raftkafka.protocol.messages.list_offsets import ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic
-from raftkafka.tools.consumer_groups.failure import CommandFailed, raise_for, refused
+from raftkafka.tools.consumer_groups.failure import CommandFailed, raise_for, request_failure
 
 EARLIEST = -2
 LATEST = -1
@@ -32,11 +32,11 @@ async def log_offsets(cluster: ClusterClient, partitions: Sequence[TopicPartitio
         return {}
 
     try:
-        answers = await cluster.ask_leaders(partitions, lambda its: offsets_request(its, timestamp_ms))
+        responses = await cluster.send_to_leaders(partitions, lambda its: offsets_request(its, timestamp_ms))
     except PartitionsUnavailable as error:
         raise _missing(error) from None
     found: dict[TopicPartition, int | None] = {}
-    for final, response in answers:
+    for final, response in responses:
         of_leader = {
             TopicPartition(topic.name, partition.partition_index): partition for topic in response.topics for partition in topic.partitions
         }
@@ -65,5 +65,5 @@ def _missing(error: PartitionsUnavailable) -> CommandFailed:
     partition, code = next(iter(error.partitions.items()))
     if code == ErrorCode.UNKNOWN_TOPIC_OR_PARTITION:
         text = f"Failed to fetch metadata for partition {partition} because metadata for topic `{partition.topic}` could not be found"
-        return refused(code, text, wrapped=True)
-    return refused(code, wrapped=True)
+        return request_failure(code, text, wrapped=True)
+    return request_failure(code, wrapped=True)

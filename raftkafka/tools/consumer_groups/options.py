@@ -104,9 +104,9 @@ def check(options: Options) -> None:
         raise UsageError("Option [delete-offsets] takes the following options: [topic], [group]")
     if options.has("reset-offsets"):
         _check_reset(options)
-    options.refuse("group", "all-groups")
-    options.refuse("group", "list")
-    options.refuse("topic", "list", "describe")
+    options.reject_with("group", "all-groups")
+    options.reject_with("group", "list")
+    options.reject_with("topic", "list", "describe")
     if sum(options.has(action) for action in ACTIONS) != 1:
         raise UsageError(f"Command must include exactly one action: {', '.join(f'--{action}' for action in ACTIONS)}")
 
@@ -151,4 +151,4 @@ def _check_reset(options: Options) -> None:
         print(_NO_EXECUTE, file=sys.stderr)
     _check_groups(options, "reset-offsets")
     for scenario in ("to-offset", "to-datetime", "by-duration", "to-earliest", "to-latest", "to-current", "shift-by", "from-file"):
-        options.refuse(scenario, *(other for other in SCENARIOS if other != scenario))
+        options.reject_with(scenario, *(other for other in SCENARIOS if other != scenario))

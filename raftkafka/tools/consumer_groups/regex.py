@@ -33,13 +33,13 @@ _REASONS = (
 
 def describe_regex(expression: str) -> str:
     """Returns the message that says whether the expression is valid."""
-    fault = _fault(expression)
-    if fault is None:
+    syntax_error = _syntax_error(expression)
+    if syntax_error is None:
         return f"The regular expression `{expression}` is valid."
-    return f"The regular expression `{expression}` is invalid: {fault}."
+    return f"The regular expression `{expression}` is invalid: {syntax_error}."
 
 
-def _fault(expression: str) -> str | None:
+def _syntax_error(expression: str) -> str | None:
     if _PERL_ONLY.search(expression):
         return "invalid or unsupported Perl syntax"
     if _REFERENCE.search(expression):

@@ -14,7 +14,7 @@ from raftkafka.base.errors import ErrorCode
 from raftkafka.base.ids import TopicPartition
 from raftkafka.client.cluster import BACKOFF_S, ClusterClient
 from raftkafka.protocol.messages.offset_commit import OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitRequestTopic
-from raftkafka.tools.consumer_groups.failure import print_error, refused
+from raftkafka.tools.consumer_groups.failure import print_error, request_failure
 from raftkafka.tools.consumer_groups.groups import EMPTY, Committed, committed_offsets, described_group, listed_groups
 from raftkafka.tools.consumer_groups.log_offsets import EARLIEST, LATEST, log_offsets
 from raftkafka.tools.consumer_groups.offset_plan import Plan, plan_as_csv, plan_from_csv, read_plan
@@ -170,13 +170,13 @@ async def commit_offsets(cluster: ClusterClient, group_id: str, plan: Plan) -> N
         entry.partitions.append(OffsetCommitRequestPartition(partition_index=number, committed_offset=offset, committed_metadata=""))
     request = OffsetCommitRequest(group_id=group_id, topics=list(topics.values()))
     while True:
-        response = await cluster.ask_coordinator(group_id, request, max_version=_LAST_OFFSET_COMMIT_WITH_NAMES)
+        response = await cluster.send_to_coordinator(group_id, request, max_version=_LAST_OFFSET_COMMIT_WITH_NAMES)
         codes = [partition.error_code for topic in response.topics for partition in topic.partitions if partition.error_code]
         if not any(code in _COORDINATOR_MOVES for code in codes):
             break
         await trio.sleep(BACKOFF_S)
     if codes:
-        raise refused(codes[0], wrapped=True)
+        raise request_failure(codes[0], wrapped=True)
 
 
 def _print_plans(plans: Mapping[str, Plan]) -> None:

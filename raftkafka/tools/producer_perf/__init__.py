@@ -25,7 +25,7 @@ from raftkafka.tools.producer_perf.command_line import Workload, make_parser, re
 from raftkafka.tools.producer_perf.stats import Stats
 
 BATCH_RECORDS = 1000
-BATCHES_A_SECOND = 100
+BATCHES_PER_SECOND = 100
 """The number of batches per second that the tool passes to librdkafka when the rate is limited."""
 POOL_BYTES = 4 << 20
 READY_WITHIN_S = 1.0
@@ -97,7 +97,7 @@ class _Test:
             if workload.transaction_ms is not None and transaction_started is None:
                 self._producer.begin_transaction()
                 transaction_started = time.monotonic()
-            self._send(list(islice(payloads, min(_portion(workload), workload.num_records - self._sent))))
+            self._send(list(islice(payloads, min(_batch_size(workload), workload.num_records - self._sent))))
             if transaction_started is not None and (time.monotonic() - transaction_started) * 1000 >= (workload.transaction_ms or 0):
                 self._commit()
                 transaction_started = None
@@ -123,10 +123,10 @@ class _Test:
         while payloads:
             messages: list[dict[str, Any]] = [{"value": payload} for payload in payloads]
             taken = self._producer.produce_batch(self._workload.topic, messages, on_delivery=self._on_delivery)
-            payloads = [] if taken == len(messages) else self._refused(messages)
+            payloads = [] if taken == len(messages) else self._retriable_payloads(messages)
             self._poll(0.01 if payloads else 0)
 
-    def _refused(self, messages: list[dict[str, Any]]) -> list[bytes]:
+    def _retriable_payloads(self, messages: list[dict[str, Any]]) -> list[bytes]:
         """Returns the payloads to retry because the queue was full. Payloads with any other error count as failed."""
         again = []
         for message in messages:
@@ -186,19 +186,19 @@ class _Test:
             time.sleep(min(ahead_s, 0.01))
 
 
-def _portion(workload: Workload) -> int:
+def _batch_size(workload: Workload) -> int:
     """Returns the number of records to pass to librdkafka at once."""
-    return BATCH_RECORDS if workload.throughput < 0 else max(1, min(BATCH_RECORDS, int(workload.throughput / BATCHES_A_SECOND)))
+    return BATCH_RECORDS if workload.throughput < 0 else max(1, min(BATCH_RECORDS, int(workload.throughput / BATCHES_PER_SECOND)))
 
 
 def _payloads(workload: Workload) -> Iterator[bytes]:
-    chance = random.Random(0)
+    rng = random.Random(0)
     if workload.payloads:
         while True:
-            yield from chance.choices(workload.payloads, k=BATCH_RECORDS)
+            yield from rng.choices(workload.payloads, k=BATCH_RECORDS)
     elif workload.record_size is not None:
         size = workload.record_size
-        pool = [chance.randbytes(size).translate(_LETTERS) for _ in range(max(1, min(BATCH_RECORDS, POOL_BYTES // size)))]
+        pool = [rng.randbytes(size).translate(_LETTERS) for _ in range(max(1, min(BATCH_RECORDS, POOL_BYTES // size)))]
         yield from cycle(pool)
     else:
         yield from (b"%d" % number for number in range(workload.num_records))

@@ -110,27 +110,27 @@ def read_command_line(parser: CommandParser, arguments: Sequence[str]) -> Worklo
 def _check(given: argparse.Namespace) -> None:
     sources = (given.bootstrap_server, given.command_property, given.producer_props, given.producer_config, given.command_config)
     if given.num_records <= 0:
-        _refuse("--num-records should be greater than zero.")
+        _reject("--num-records should be greater than zero.")
     if given.warmup_records >= given.num_records:
-        _refuse("The value for --warmup-records must be strictly fewer than the number of records in the test, --num-records.")
+        _reject("The value for --warmup-records must be strictly fewer than the number of records in the test, --num-records.")
     if given.record_size is not None and given.record_size <= 0:
-        _refuse("--record-size should be greater than zero.")
+        _reject("--record-size should be greater than zero.")
     if all(source is None for source in sources):
-        _refuse(
+        _reject(
             "At least one of --bootstrap-server, --command-property, --producer-props, --producer.config or --command-config"
             " must be specified."
         )
     if given.command_property is not None and given.producer_props is not None:
-        _refuse("--command-property and --producer-props cannot be specified together.")
+        _reject("--command-property and --producer-props cannot be specified together.")
     if given.command_config is not None and given.producer_config is not None:
-        _refuse("--command-config and --producer.config cannot be specified together.")
+        _reject("--command-config and --producer.config cannot be specified together.")
     if given.transaction_duration_ms is not None and given.transaction_duration_ms <= 0:
-        _refuse("--transaction-duration-ms should be greater than zero.")
+        _reject("--transaction-duration-ms should be greater than zero.")
     if given.reporting_interval <= 0:
-        _refuse("--reporting-interval should be greater than zero.")
+        _reject("--reporting-interval should be greater than zero.")
 
 
-def _refuse(text: str) -> NoReturn:
+def _reject(text: str) -> NoReturn:
     raise UsageError(f"{SCRIPT}: error: {text}")
 
 

@@ -11,13 +11,13 @@ from raftkafka.base.ids import TopicPartition
 from raftkafka.client.cluster import ClusterClient
 from raftkafka.protocol.messages.describe_log_dirs import DescribableLogDirTopic, DescribeLogDirsRequest
 from raftkafka.protocol.messages.list_partition_reassignments import ListPartitionReassignmentsRequest
-from raftkafka.tools.java_errors import JavaError, exception_name, raise_refusal
+from raftkafka.tools.java_errors import JavaError, exception_name, raise_for_error
 from raftkafka.tools.java_order import in_hash_map_order, partition_hash
 from raftkafka.tools.reassign_partitions.plan_json import Replica
 
 
 @attrs.frozen(kw_only=True)
-class Moving:
+class Reassignment:
     """A reassignment in progress: all current replicas of the partition, and those being added and removed."""
 
     replicas: tuple[int, ...]
@@ -26,19 +26,19 @@ class Moving:
 
 
 @attrs.frozen(kw_only=True)
-class Place:
+class ReplicaLogDirs:
     """The current and the future log directory of a replica. Each is None if it does not exist."""
 
     current: str | None = None
     future: str | None = None
 
 
-async def partition_reassignments(cluster: ClusterClient) -> dict[TopicPartition, Moving]:
+async def partition_reassignments(cluster: ClusterClient) -> dict[TopicPartition, Reassignment]:
     """Returns all reassignments between brokers that are in progress."""
-    response = await cluster.ask_controller(ListPartitionReassignmentsRequest(topics=None))
-    raise_refusal(response.error_code, response.error_message)
+    response = await cluster.send_to_controller(ListPartitionReassignmentsRequest(topics=None))
+    raise_for_error(response.error_code, response.error_message)
     return {
-        TopicPartition(topic.name, each.partition_index): Moving(
+        TopicPartition(topic.name, each.partition_index): Reassignment(
             replicas=tuple(each.replicas), adding=tuple(each.adding_replicas), removing=tuple(each.removing_replicas)
         )
         for topic in response.topics
@@ -55,7 +55,7 @@ async def known_replicas(cluster: ClusterClient, topics: Iterable[str]) -> dict[
     for topic in (await cluster.metadata(names)).topics:
         if topic.error_code == ErrorCode.UNKNOWN_TOPIC_OR_PARTITION:
             continue
-        raise_refusal(topic.error_code)
+        raise_for_error(topic.error_code)
         name = topic.name or ""
         found[name] = {TopicPartition(name, each.partition_index): tuple(each.replica_nodes) for each in topic.partitions}
     return found
@@ -85,18 +85,18 @@ async def live_brokers(cluster: ClusterClient) -> list[int]:
     return [broker.node_id for broker in await cluster.brokers()]
 
 
-async def places(cluster: ClusterClient, replicas: Iterable[Replica]) -> dict[Replica, Place]:
+async def replica_log_dirs(cluster: ClusterClient, replicas: Iterable[Replica]) -> dict[Replica, ReplicaLogDirs]:
     """Returns the log directories of replicas, as their brokers report them. A replica on a broker that is down has none."""
     by_broker: dict[int, list[Replica]] = {}
     for replica in replicas:
         by_broker.setdefault(replica.broker_id, []).append(replica)
-    found: dict[Replica, Place] = {replica: Place() for its_replicas in by_broker.values() for replica in its_replicas}
+    found: dict[Replica, ReplicaLogDirs] = {replica: ReplicaLogDirs() for its_replicas in by_broker.values() for replica in its_replicas}
     alive = await live_brokers(cluster) if by_broker else []
     for broker_id, its_replicas in by_broker.items():
         if broker_id not in alive:
             continue
-        response = await cluster.ask(DescribeLogDirsRequest(topics=_topics(its_replicas)), broker_id)
-        raise_refusal(response.error_code)
+        response = await cluster.send(DescribeLogDirsRequest(topics=_topics(its_replicas)), broker_id)
+        raise_for_error(response.error_code)
         for result in response.results:
             for topic in result.topics:
                 for each in topic.partitions:
@@ -109,7 +109,7 @@ async def places(cluster: ClusterClient, replicas: Iterable[Replica]) -> dict[Re
 
 async def current_directories(cluster: ClusterClient, replicas: Iterable[Replica]) -> dict[Replica, str]:
     """Returns the current log directory of each replica that has one."""
-    return {replica: place.current for replica, place in (await places(cluster, replicas)).items() if place.current is not None}
+    return {replica: place.current for replica, place in (await replica_log_dirs(cluster, replicas)).items() if place.current is not None}
 
 
 def _topics(replicas: Sequence[Replica]) -> list[DescribableLogDirTopic]:

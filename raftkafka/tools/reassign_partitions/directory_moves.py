@@ -11,7 +11,7 @@ import trio
 from raftkafka.base.errors import ErrorCode
 from raftkafka.client.cluster import ClusterClient
 from raftkafka.protocol.messages.alter_replica_log_dirs import AlterReplicaLogDir, AlterReplicaLogDirsRequest, AlterReplicaLogDirTopic
-from raftkafka.tools.reassign_partitions.cluster_state import Place, places
+from raftkafka.tools.reassign_partitions.cluster_state import ReplicaLogDirs, replica_log_dirs
 from raftkafka.tools.reassign_partitions.failure import Failed, Terse
 from raftkafka.tools.reassign_partitions.plan_json import Replica
 
@@ -33,7 +33,7 @@ class DirectoryMove:
 
     replica: Replica
     target: str
-    place: Place
+    place: ReplicaLogDirs
 
     @property
     def progress(self) -> Progress:
@@ -70,7 +70,7 @@ class DirectoryMove:
 
 async def directory_moves(cluster: ClusterClient, targets: Mapping[Replica, str]) -> list[DirectoryMove]:
     """Returns the state of the moves to these directories, sorted by broker, topic and partition."""
-    found = await places(cluster, targets)
+    found = await replica_log_dirs(cluster, targets)
     return [DirectoryMove(replica=replica, target=targets[replica], place=found[replica]) for replica in sorted(targets)]
 
 
@@ -105,7 +105,7 @@ async def _start(cluster: ClusterClient, targets: Mapping[Replica, str]) -> list
         topic.partitions.append(replica.partition)
     started = []
     for broker_id, directories in by_broker.items():
-        response = await cluster.ask(AlterReplicaLogDirsRequest(dirs=list(directories.values())), broker_id)
+        response = await cluster.send(AlterReplicaLogDirsRequest(dirs=list(directories.values())), broker_id)
         for topic_result in response.results:
             for result in topic_result.partitions:
                 replica = Replica(broker_id, topic_result.topic_name, result.partition_index)

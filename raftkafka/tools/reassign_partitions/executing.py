@@ -12,7 +12,7 @@ from raftkafka.protocol.messages.alter_partition_reassignments import (
     ReassignablePartition,
     ReassignableTopic,
 )
-from raftkafka.tools.java_errors import default_message, raise_refusal
+from raftkafka.tools.java_errors import default_message, raise_for_error
 from raftkafka.tools.java_order import in_hash_map_order, integer_hash
 from raftkafka.tools.options import Options
 from raftkafka.tools.reassign_partitions.cluster_state import (
@@ -27,7 +27,7 @@ from raftkafka.tools.reassign_partitions.options import long_value
 from raftkafka.tools.reassign_partitions.plan_json import Plan, Replica, check_executable, parse_plan, plan_as_json, read_json_file
 from raftkafka.tools.reassign_partitions.throttles import proposed_moves, throttle_log_dirs, throttle_moves
 
-_OTHERS_ARE_UNDER_WAY = (
+_REASSIGNMENT_IN_PROGRESS = (
     "Cannot execute because there is an existing partition assignment.  Use --additional to override this and create a new partition "
     "assignment in addition to the existing one. The --additional flag can also be used to change the throttle by resubmitting the "
     "current reassignment."
@@ -46,7 +46,7 @@ async def execute(cluster: ClusterClient, options: Options) -> None:
     proposed = check_executable(plan)
     moving = await partition_reassignments(cluster)
     if moving and not options.has("additional"):
-        raise Terse(_OTHERS_ARE_UNDER_WAY)
+        raise Terse(_REASSIGNMENT_IN_PROGRESS)
     await _check_brokers(cluster, proposed)
     current = await replicas_of_partitions(cluster, list(proposed))
     await _print_current(cluster, current)
@@ -71,8 +71,8 @@ async def alter_reassignments(
     request = AlterPartitionReassignmentsRequest(
         timeout_ms=_TIMEOUT_MS, allow_replication_factor_change=may_change_factor, topics=list(topics.values())
     )
-    response = await cluster.ask_controller(request)
-    raise_refusal(response.error_code, response.error_message)
+    response = await cluster.send_to_controller(request)
+    raise_for_error(response.error_code, response.error_message)
     return {
         TopicPartition(topic.name, each.partition_index): each.error_message or default_message(each.error_code)
         for topic in response.responses

@@ -13,9 +13,9 @@ from raftkafka.base.errors import ErrorCode
 from raftkafka.base.ids import TopicPartition
 from raftkafka.client.cluster import ClusterClient
 from raftkafka.protocol.messages.incremental_alter_configs import AlterableConfig, AlterConfigsResource, IncrementalAlterConfigsRequest
-from raftkafka.tools.java_errors import raise_refusal, refusal
+from raftkafka.tools.java_errors import raise_for_error, response_error
 from raftkafka.tools.java_order import in_hash_map_order, integer_hash, string_hash
-from raftkafka.tools.reassign_partitions.cluster_state import Moving, live_brokers
+from raftkafka.tools.reassign_partitions.cluster_state import Reassignment, live_brokers
 
 _LEADER_RATE, _FOLLOWER_RATE = "leader.replication.throttled.rate", "follower.replication.throttled.rate"
 _LOG_DIRS_RATE = "replica.alter.log.dirs.io.max.bytes.per.second"
@@ -33,7 +33,7 @@ class Move:
 
 
 def proposed_moves(
-    moving: Mapping[TopicPartition, Moving],
+    moving: Mapping[TopicPartition, Reassignment],
     proposed: Mapping[TopicPartition, Sequence[int]],
     current: Mapping[TopicPartition, Sequence[int]],
 ) -> dict[TopicPartition, Move]:
@@ -95,7 +95,7 @@ async def _change_brokers(cluster: ClusterClient, brokers: Sequence[int], values
     alive = await live_brokers(cluster)
     for broker_id in brokers:
         if broker_id not in alive:
-            raise refusal(ErrorCode.REQUEST_TIMED_OUT, f"Broker {broker_id} is not alive, so its throttles cannot be changed.")
+            raise response_error(ErrorCode.REQUEST_TIMED_OUT, f"Broker {broker_id} is not alive, so its throttles cannot be changed.")
         await _change(cluster, _BROKER, str(broker_id), values, through=broker_id)
 
 
@@ -105,6 +105,6 @@ async def _change(
     configs = [AlterableConfig(name=key, config_operation=_DELETE if value is None else _SET, value=value) for key, value in values.items()]
     resource = AlterConfigsResource(resource_type=resource_type, resource_name=name, configs=configs)
     request = IncrementalAlterConfigsRequest(resources=[resource])
-    response = await (cluster.ask_controller(request) if through is None else cluster.ask(request, through))
+    response = await (cluster.send_to_controller(request) if through is None else cluster.send(request, through))
     for result in response.responses:
-        raise_refusal(result.error_code, result.error_message)
+        raise_for_error(result.error_code, result.error_message)

@@ -7,7 +7,7 @@ from collections.abc import Mapping, Sequence
 from raftkafka.base.ids import TopicPartition
 from raftkafka.client.cluster import ClusterClient
 from raftkafka.tools.options import Options
-from raftkafka.tools.reassign_partitions.cluster_state import Moving, known_replicas, partition_reassignments
+from raftkafka.tools.reassign_partitions.cluster_state import Reassignment, known_replicas, partition_reassignments
 from raftkafka.tools.reassign_partitions.directory_moves import directory_moves
 from raftkafka.tools.reassign_partitions.plan_json import Plan, parse_plan, read_json_file
 from raftkafka.tools.reassign_partitions.throttles import clear_throttles
@@ -24,7 +24,7 @@ async def verify(cluster: ClusterClient, options: Options) -> None:
         await clear_throttles(cluster, plan.partitions)
 
 
-async def _partition_lines(cluster: ClusterClient, plan: Plan, moving: Mapping[TopicPartition, Moving]) -> list[str]:
+async def _partition_lines(cluster: ClusterClient, plan: Plan, moving: Mapping[TopicPartition, Reassignment]) -> list[str]:
     targets = dict(plan.partitions)
     known = await known_replicas(cluster, [partition.topic for partition in targets if partition not in moving])
     lines = []

@@ -7,7 +7,7 @@ from raftkafka.client.cluster import ClusterClient
 from raftkafka.protocol.messages.delete_groups import DeleteGroupsRequest
 from raftkafka.protocol.messages.delete_share_group_offsets import DeleteShareGroupOffsetsRequest, DeleteShareGroupOffsetsRequestTopic
 from raftkafka.tools.consumer_groups.failure import print_error
-from raftkafka.tools.java_errors import default_message, refusal
+from raftkafka.tools.java_errors import default_message, response_error
 from raftkafka.tools.java_order import in_hash_map_order, string_hash
 from raftkafka.tools.options import Options
 from raftkafka.tools.share_groups.groups import EMPTY, WIDTH, share_groups
@@ -23,12 +23,12 @@ async def delete_groups(cluster: ClusterClient, options: Options) -> None:
         if name not in known:
             failed[name] = f"java.lang.IllegalArgumentException: Group '{name}' is not a share group."
         elif known[name].group_state != EMPTY:
-            failed[name] = refusal(ErrorCode.NON_EMPTY_GROUP, f"Share group '{name}' is not EMPTY.").named
+            failed[name] = response_error(ErrorCode.NON_EMPTY_GROUP, f"Share group '{name}' is not EMPTY.").named
         else:
-            response = await cluster.ask_coordinator(name, DeleteGroupsRequest(groups_names=[name]))
+            response = await cluster.send_to_coordinator(name, DeleteGroupsRequest(groups_names=[name]))
             result = response.results[0]
             if result.error_code != ErrorCode.NONE:
-                failed[name] = refusal(result.error_code, result.error_message).named
+                failed[name] = response_error(result.error_code, result.error_message).named
     deleted = ", ".join(f"'{name}'" for name in in_hash_map_order(names, string_hash) if name not in failed)
     if not failed:
         print(f"Deletion of requested share groups ({deleted}) was successful.")
@@ -46,7 +46,7 @@ async def delete_offsets(cluster: ClusterClient, options: Options) -> None:
     request = DeleteShareGroupOffsetsRequest(
         group_id=group_id, topics=[DeleteShareGroupOffsetsRequestTopic(topic_name=topic) for topic in topics]
     )
-    response = await cluster.ask_coordinator(group_id, request)
+    response = await cluster.send_to_coordinator(group_id, request)
     rows = {topic: _failure(response.error_code, response.error_message) for topic in topics}
     if response.error_code != ErrorCode.NONE:
         print_error(response.error_message or default_message(response.error_code))

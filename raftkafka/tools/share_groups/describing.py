@@ -41,8 +41,8 @@ async def describe(cluster: ClusterClient, options: Options) -> None:
 
 async def group_offsets(cluster: ClusterClient, group_id: str) -> DescribeShareGroupOffsetsResponseGroup:
     """Returns the group's start offset in each partition for which it has state."""
-    asked = DescribeShareGroupOffsetsRequestGroup(group_id=group_id, topics=None)
-    response = await cluster.ask_coordinator(group_id, DescribeShareGroupOffsetsRequest(groups=[asked]))
+    requested = DescribeShareGroupOffsetsRequestGroup(group_id=group_id, topics=None)
+    response = await cluster.send_to_coordinator(group_id, DescribeShareGroupOffsetsRequest(groups=[requested]))
     found: DescribeShareGroupOffsetsResponseGroup = response.groups[0]
     raise_for(found.error_code, found.error_message)
     return found

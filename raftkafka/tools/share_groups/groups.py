@@ -25,7 +25,7 @@ async def share_groups(cluster: ClusterClient, *, states: Sequence[str] = ()) ->
 
 async def described_group(cluster: ClusterClient, group_id: str) -> DescribedGroup:
     """Returns a group with its members. Raises `CommandFailed` if the coordinator returns an error."""
-    response = await cluster.ask_coordinator(group_id, ShareGroupDescribeRequest(group_ids=[group_id]))
+    response = await cluster.send_to_coordinator(group_id, ShareGroupDescribeRequest(group_ids=[group_id]))
     group: DescribedGroup = response.groups[0]
     raise_for(group.error_code, group.error_message)
     return group

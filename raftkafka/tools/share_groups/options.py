@@ -81,9 +81,9 @@ def check(options: Options) -> None:
         raise UsageError("Option [delete-offsets] takes the following options: [group], [topic]")
     if options.has("reset-offsets"):
         _check_reset(options)
-    options.refuse("group", "all-groups")
-    options.refuse("group", "list")
-    options.refuse("topic", "list", "describe")
+    options.reject_with("group", "all-groups")
+    options.reject_with("group", "list")
+    options.reject_with("topic", "list", "describe")
 
 
 def _check_reset(options: Options) -> None:
@@ -98,4 +98,4 @@ def _check_reset(options: Options) -> None:
     if not any(options.has(scenario) for scenario in SCENARIOS):
         raise UsageError(f"Option [reset-offsets] takes one of these options: {', '.join(f'[{name}]' for name in SCENARIOS)}")
     for scenario in SCENARIOS:
-        options.refuse(scenario, *(other for other in SCENARIOS if other != scenario))
+        options.reject_with(scenario, *(other for other in SCENARIOS if other != scenario))

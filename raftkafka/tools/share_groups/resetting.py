@@ -64,9 +64,9 @@ async def _alter(cluster: ClusterClient, group_id: str, plan: Mapping[TopicParti
     for (topic, number), offset in plan.items():
         entry = topics.setdefault(topic, AlterShareGroupOffsetsRequestTopic(topic_name=topic, partitions=[]))
         entry.partitions.append(AlterShareGroupOffsetsRequestPartition(partition_index=number, start_offset=offset))
-    response = await cluster.ask_coordinator(group_id, AlterShareGroupOffsetsRequest(group_id=group_id, topics=list(topics.values())))
+    response = await cluster.send_to_coordinator(group_id, AlterShareGroupOffsetsRequest(group_id=group_id, topics=list(topics.values())))
     raise_for(response.error_code, response.error_message)
-    for answer in response.responses:
-        for partition in answer.partitions:
+    for result in response.responses:
+        for partition in result.partitions:
             if partition.error_code != ErrorCode.NONE:
                 raise_for(partition.error_code, partition.error_message)

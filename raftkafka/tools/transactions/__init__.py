@@ -18,9 +18,9 @@ from raftkafka.tools.admin import command_config, run_admin
 from raftkafka.tools.errors import ToolError
 from raftkafka.tools.options import KAFKA_VERSION
 from raftkafka.tools.subcommands import CommandParser
-from raftkafka.tools.transactions.ending import abort, force_terminate, marker_wishes
+from raftkafka.tools.transactions.aborting import abort, abort_spec, force_terminate
+from raftkafka.tools.transactions.describing import describe_producers, describe_transaction, list_transactions
 from raftkafka.tools.transactions.hanging import DEFAULT_TIMEOUT_MIN, HangingSearch, find_hanging
-from raftkafka.tools.transactions.showing import describe_producers, describe_transaction, list_transactions
 
 SCRIPT = "kafka-transactions"
 _CALL = f"{SCRIPT}.sh --bootstrap-server localhost:9092"
@@ -48,8 +48,8 @@ def _work(given: argparse.Namespace) -> Callable[[ClusterClient], Awaitable[None
         case "describe-producers":
             return lambda cluster: describe_producers(cluster, given.topic, given.partition, given.broker_id)
         case "abort":
-            wishes = marker_wishes(given)
-            return lambda cluster: abort(cluster, wishes)
+            spec = abort_spec(given)
+            return lambda cluster: abort(cluster, spec)
         case "find-hanging":
             search = _search(given)
             return lambda cluster: find_hanging(cluster, search)

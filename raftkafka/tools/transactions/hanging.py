@@ -15,10 +15,10 @@ from raftkafka.base.errors import ErrorCode
 from raftkafka.base.ids import TopicPartition
 from raftkafka.client.cluster import ClusterClient
 from raftkafka.protocol.messages.describe_producers import ProducerState
-from raftkafka.tools.java_errors import JavaError, exception_name, refusal
+from raftkafka.tools.java_errors import JavaError, exception_name, response_error
 from raftkafka.tools.java_order import in_hash_map_order, long_hash, partition_hash
-from raftkafka.tools.transactions.asking import described, failing, listed, producers_of
-from raftkafka.tools.transactions.showing import print_rows
+from raftkafka.tools.transactions.describing import print_rows
+from raftkafka.tools.transactions.queries import list_by_coordinator, on_failure, producers_of, transaction_state_of
 
 DEFAULT_TIMEOUT_MIN = 15
 """The broker's default `transaction.max.timeout.ms`, in minutes."""
@@ -75,10 +75,10 @@ async def _partitions(cluster: ClusterClient, search: HangingSearch) -> list[Top
     topics = (await cluster.metadata(None if search.topic is None else [search.topic])).topics
     if search.topic is None:
         topics = [topic for topic in topics if not topic.is_internal]
-    with failing(f"Failed to describe {len(topics)} topics"):
+    with on_failure(f"Failed to describe {len(topics)} topics"):
         for topic in topics:
             if topic.error_code != ErrorCode.NONE:
-                raise refusal(topic.error_code)
+                raise response_error(topic.error_code)
     return [
         TopicPartition(topic.name or "", each.partition_index)
         for topic in topics
@@ -88,8 +88,8 @@ async def _partitions(cluster: ClusterClient, search: HangingSearch) -> list[Top
 
 
 async def _long_open(cluster: ClusterClient, search: HangingSearch, partitions: Sequence[TopicPartition]) -> list[OpenTransaction]:
-    whom = "their leaders" if search.broker_id is None else f"broker {search.broker_id}"
-    with failing(f"Failed to describe producers for {len(partitions)} partitions on {whom}"):
+    target = "their leaders" if search.broker_id is None else f"broker {search.broker_id}"
+    with on_failure(f"Failed to describe producers for {len(partitions)} partitions on {target}"):
         found = await producers_of(cluster, partitions, search.broker_id)
     now_ms = time.time_ns() // 1_000_000
     return [
@@ -107,21 +107,21 @@ async def _hanging(cluster: ClusterClient, candidates: Sequence[OpenTransaction]
     by_producer: dict[int, list[OpenTransaction]] = {}
     for each in candidates:
         by_producer.setdefault(each.producer.producer_id, []).append(each)
-    with failing(f"Failed to list transactions for {len(by_producer)} producers"):
-        listings = await listed(cluster, producer_ids=by_producer)
+    with on_failure(f"Failed to list transactions for {len(by_producer)} producers"):
+        listings = await list_by_coordinator(cluster, producer_ids=by_producer)
         ids = {each.producer_id: each.transactional_id for of_broker in listings.values() for each in of_broker}
     hanging = []
-    with failing(f"Failed to describe {len(ids)} transactions"):
+    with on_failure(f"Failed to describe {len(ids)} transactions"):
         for producer_id in in_hash_map_order(by_producer, long_hash):
-            expected = await _still_to_be_marked(cluster, ids[producer_id]) if producer_id in ids else frozenset()
+            expected = await _partitions_awaiting_marker(cluster, ids[producer_id]) if producer_id in ids else frozenset()
             hanging += [each for each in by_producer[producer_id] if each.partition not in expected]
     return hanging
 
 
-async def _still_to_be_marked(cluster: ClusterClient, transactional_id: str) -> frozenset[TopicPartition]:
+async def _partitions_awaiting_marker(cluster: ClusterClient, transactional_id: str) -> frozenset[TopicPartition]:
     """Returns the partitions to which the coordinator will still write a transaction marker."""
     try:
-        _, state = await described(cluster, transactional_id)
+        _, state = await transaction_state_of(cluster, transactional_id)
     except JavaError as error:
         if error.name == exception_name(ErrorCode.TRANSACTIONAL_ID_NOT_FOUND):
             return frozenset()

@@ -9,13 +9,13 @@ from raftkafka.base.ids import TopicPartition
 from raftkafka.client.cluster import ClusterClient
 from raftkafka.tools.java_order import in_hash_map_order, partition_hash
 from raftkafka.tools.tables import aligned
-from raftkafka.tools.transactions.asking import described, failing, listed, producers_of
+from raftkafka.tools.transactions.queries import list_by_coordinator, on_failure, producers_of, transaction_state_of
 
 
 async def list_transactions(cluster: ClusterClient, *, duration_ms: int, transactional_id_pattern: str | None) -> None:
     """Prints every transactional id with its coordinator and state."""
-    with failing("Failed to list transactions"):
-        found = await listed(cluster, duration_ms=duration_ms, transactional_id_pattern=transactional_id_pattern)
+    with on_failure("Failed to list transactions"):
+        found = await list_by_coordinator(cluster, duration_ms=duration_ms, transactional_id_pattern=transactional_id_pattern)
     rows = [
         (each.transactional_id, coordinator_id, each.producer_id, each.transaction_state)
         for coordinator_id, listings in found.items()
@@ -26,8 +26,8 @@ async def list_transactions(cluster: ClusterClient, *, duration_ms: int, transac
 
 async def describe_transaction(cluster: ClusterClient, transactional_id: str) -> None:
     """Prints the coordinator's state for one transactional id."""
-    with failing(f"Failed to describe transaction state of transactional-id `{transactional_id}`"):
-        coordinator_id, state = await described(cluster, transactional_id)
+    with on_failure(f"Failed to describe transaction state of transactional-id `{transactional_id}`"):
+        coordinator_id, state = await transaction_state_of(cluster, transactional_id)
     started_ms = state.transaction_start_time_ms
     partitions = [TopicPartition(topic.topic, index) for topic in state.topics for index in topic.partitions]
     row = (
@@ -59,10 +59,10 @@ async def describe_transaction(cluster: ClusterClient, transactional_id: str) ->
 
 async def describe_producers(cluster: ClusterClient, topic: str, partition: int, broker_id: int | None) -> None:
     """Prints the active producers of a partition, and the start offsets of their open transactions."""
-    asked = TopicPartition(topic, partition)
-    whom = "leader" if broker_id is None else f"broker {broker_id}"
-    with failing(f"Failed to describe producers for partition {asked} on {whom}"):
-        found = await producers_of(cluster, [asked], broker_id)
+    requested = TopicPartition(topic, partition)
+    target = "leader" if broker_id is None else f"broker {broker_id}"
+    with on_failure(f"Failed to describe producers for partition {requested} on {target}"):
+        found = await producers_of(cluster, [requested], broker_id)
     rows = [
         (
             each.producer_id,
@@ -72,7 +72,7 @@ async def describe_producers(cluster: ClusterClient, topic: str, partition: int,
             each.last_timestamp,
             "None" if each.current_txn_start_offset < 0 else each.current_txn_start_offset,
         )
-        for each in found[asked]
+        for each in found[requested]
     ]
     print_rows(
         ("ProducerId", "ProducerEpoch", "LatestCoordinatorEpoch", "LastSequence", "LastTimestamp", "CurrentTransactionStartOffset"), rows

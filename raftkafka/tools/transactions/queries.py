@@ -16,7 +16,7 @@ from raftkafka.protocol.messages.describe_transactions import DescribeTransactio
 from raftkafka.protocol.messages.list_transactions import ListTransactionsRequest
 from raftkafka.protocol.messages.list_transactions import TransactionState as Listing
 from raftkafka.tools.errors import ToolError
-from raftkafka.tools.java_errors import JavaError, as_java_error, refusal
+from raftkafka.tools.java_errors import JavaError, as_java_error, response_error
 from raftkafka.tools.java_order import in_hash_map_order, integer_hash
 
 _LIST_TRANSACTIONS = 66
@@ -24,7 +24,7 @@ _LOADING = frozenset({ErrorCode.COORDINATOR_LOAD_IN_PROGRESS, ErrorCode.COORDINA
 
 
 @contextlib.contextmanager
-def failing(what: str) -> Iterator[None]:
+def on_failure(what: str) -> Iterator[None]:
     """Converts a request failure to a `ToolError` in Apache Kafka's format: the attempted operation, then the reason."""
     try:
         yield
@@ -34,7 +34,7 @@ def failing(what: str) -> Iterator[None]:
         raise ToolError(f"{what}: {reason}. Enable debug logging for additional detail.") from None
 
 
-async def listed(
+async def list_by_coordinator(
     cluster: ClusterClient, *, duration_ms: int = -1, transactional_id_pattern: str | None = None, producer_ids: Collection[int] = ()
 ) -> dict[int, list[Listing]]:
     """Returns the transactions that match all filters, by coordinator id."""
@@ -45,9 +45,11 @@ async def listed(
     found = {}
     for broker_id in in_hash_map_order([broker.node_id for broker in await cluster.brokers()], integer_hash):
         if cluster.versions().get(_LIST_TRANSACTIONS, (0, needed))[1] < needed:
-            raise refusal(ErrorCode.UNSUPPORTED_VERSION, f"The brokers know this filter from ListTransactions version {needed} on only")
+            raise response_error(
+                ErrorCode.UNSUPPORTED_VERSION, f"The brokers know this filter from ListTransactions version {needed} on only"
+            )
         while True:
-            response = await cluster.ask(request, broker_id)
+            response = await cluster.send(request, broker_id)
             if response.error_code not in _LOADING:
                 break
             await trio.sleep(BACKOFF_S)
@@ -55,16 +57,16 @@ async def listed(
             reason = "failed with an unexpected exception"
             if response.error_code == ErrorCode.INVALID_REGULAR_EXPRESSION:
                 reason = f"failed: {transactional_id_pattern} is no regular expression"
-            raise refusal(response.error_code, f"ListTransactions request sent to broker {broker_id} {reason}")
+            raise response_error(response.error_code, f"ListTransactions request sent to broker {broker_id} {reason}")
         found[broker_id] = response.transaction_states
     return found
 
 
-async def described(cluster: ClusterClient, transactional_id: str) -> tuple[int, TransactionState]:
+async def transaction_state_of(cluster: ClusterClient, transactional_id: str) -> tuple[int, TransactionState]:
     """Returns the coordinator id and the state of a transactional id."""
     if not transactional_id:
-        raise refusal(ErrorCode.INVALID_REQUEST, "the transactional id is empty")
-    response = await cluster.ask_coordinator(
+        raise response_error(ErrorCode.INVALID_REQUEST, "the transactional id is empty")
+    response = await cluster.send_to_coordinator(
         transactional_id, DescribeTransactionsRequest(transactional_ids=[transactional_id]), key_type=TRANSACTION_COORDINATOR
     )
     state: TransactionState = response.transaction_states[0]
@@ -73,7 +75,7 @@ async def described(cluster: ClusterClient, transactional_id: str) -> tuple[int,
             ErrorCode.TRANSACTIONAL_ID_NOT_FOUND: "because the ID could not be found",
             ErrorCode.TRANSACTIONAL_ID_AUTHORIZATION_FAILED: "due to authorization failure",
         }.get(ErrorCode(state.error_code), "due to unexpected error")
-        raise refusal(state.error_code, f"DescribeTransactions request for transactionalId `{transactional_id}` failed {reason}")
+        raise response_error(state.error_code, f"DescribeTransactions request for transactionalId `{transactional_id}` failed {reason}")
     return await cluster.coordinator_id(transactional_id, TRANSACTION_COORDINATOR), state
 
 
@@ -83,16 +85,16 @@ async def producers_of(
     """Returns the active producers of partitions, according to their leaders or to the replicas on `broker_id`."""
     if broker_id is not None:
         if all(broker.node_id != broker_id for broker in await cluster.brokers()):
-            raise refusal(ErrorCode.BROKER_NOT_AVAILABLE, f"there is no live broker {broker_id}")
-        return _states(await cluster.ask(_producers_request(partitions), broker_id), broker_id)
+            raise response_error(ErrorCode.BROKER_NOT_AVAILABLE, f"there is no live broker {broker_id}")
+        return _states(await cluster.send(_producers_request(partitions), broker_id), broker_id)
     try:
-        answers = await cluster.ask_leaders(partitions, _producers_request)
+        responses = await cluster.send_to_leaders(partitions, _producers_request)
     except PartitionsUnavailable as error:
         partition, code = next(iter(error.partitions.items()))
         if code == ErrorCode.UNKNOWN_TOPIC_OR_PARTITION:
-            raise refusal(code, f"{partition} does not exist") from None
+            raise response_error(code, f"{partition} does not exist") from None
         raise
-    return {partition: states for _, response in answers for partition, states in _states(response, None).items()}
+    return {partition: states for _, response in responses for partition, states in _states(response, None).items()}
 
 
 def _producers_request(partitions: Sequence[TopicPartition]) -> DescribeProducersRequest:
@@ -108,7 +110,7 @@ def _states(response: DescribeProducersResponse, broker_id: int | None) -> dict[
         for each in topic.partitions:
             partition = TopicPartition(topic.name, each.partition_index)
             if each.error_code != ErrorCode.NONE:
-                raise refusal(each.error_code, _reason(partition, each.error_code, broker_id))
+                raise response_error(each.error_code, _reason(partition, each.error_code, broker_id))
             found[partition] = each.active_producers
     return found
 

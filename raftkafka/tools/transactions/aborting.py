@@ -18,15 +18,15 @@ from raftkafka.client.cluster import BACKOFF_S, TRANSACTION_COORDINATOR, Cluster
 from raftkafka.protocol.messages.init_producer_id import InitProducerIdRequest
 from raftkafka.protocol.messages.write_txn_markers import WritableTxnMarker, WritableTxnMarkerTopic, WriteTxnMarkersRequest
 from raftkafka.tools.errors import ToolError
-from raftkafka.tools.java_errors import refusal
-from raftkafka.tools.transactions.asking import failing, producers_of
+from raftkafka.tools.java_errors import response_error
+from raftkafka.tools.transactions.queries import on_failure, producers_of
 
 FENCE_TIMEOUT_MS = 30_000
 """The timeout of both commands. As in Apache Kafka's admin client, it also becomes the transaction timeout of a fenced id."""
 
 
 @attrs.frozen(kw_only=True)
-class MarkerWishes:
+class AbortSpec:
     """Identifies the transaction to abort in a partition, either by its start offset or by the producer id and the epochs."""
 
     partition: TopicPartition
@@ -36,7 +36,7 @@ class MarkerWishes:
     coordinator_epoch: int
 
 
-def marker_wishes(given: argparse.Namespace) -> MarkerWishes:
+def abort_spec(given: argparse.Namespace) -> AbortSpec:
     """Parses the options of `abort`, and rejects an incomplete set."""
     if given.start_offset is None:
         if given.producer_id is None:
@@ -47,7 +47,7 @@ def marker_wishes(given: argparse.Namespace) -> MarkerWishes:
         for name in ("producer_epoch", "coordinator_epoch"):
             if getattr(given, name) is None:
                 raise ToolError(f"Missing required argument --{name.replace('_', '-')}")
-    return MarkerWishes(
+    return AbortSpec(
         partition=TopicPartition(given.topic, given.partition),
         start_offset=given.start_offset,
         producer_id=given.producer_id or 0,
@@ -56,25 +56,25 @@ def marker_wishes(given: argparse.Namespace) -> MarkerWishes:
     )
 
 
-async def abort(cluster: ClusterClient, wishes: MarkerWishes) -> None:
+async def abort(cluster: ClusterClient, spec: AbortSpec) -> None:
     """Writes the ABORT marker, and prints nothing on success."""
-    marker = await _marker(cluster, wishes)
-    with failing(
-        f"Failed to abort transaction AbortTransactionSpec(topicPartition={wishes.partition}, producerId={marker.producer_id},"
+    marker = await _marker(cluster, spec)
+    with on_failure(
+        f"Failed to abort transaction AbortTransactionSpec(topicPartition={spec.partition}, producerId={marker.producer_id},"
         f" producerEpoch={marker.producer_epoch}, coordinatorEpoch={marker.coordinator_epoch})"
     ):
-        await _write(cluster, wishes.partition, marker)
+        await _write(cluster, spec.partition, marker)
 
 
 async def force_terminate(cluster: ClusterClient, transactional_id: str) -> None:
     """Makes the coordinator abort the open transaction of an id and fence its producer. It prints nothing on success."""
-    with failing(f"Failed to force terminate transactionalId `{transactional_id}`"):
+    with on_failure(f"Failed to force terminate transactionalId `{transactional_id}`"):
         if not transactional_id:
-            raise refusal(ErrorCode.INVALID_REQUEST, "the transactional id is empty")
+            raise response_error(ErrorCode.INVALID_REQUEST, "the transactional id is empty")
         request = InitProducerIdRequest(transactional_id=transactional_id, transaction_timeout_ms=FENCE_TIMEOUT_MS)
         deadline = trio.current_time() + FENCE_TIMEOUT_MS / 1000
         while True:
-            response = await cluster.ask_coordinator(transactional_id, request, key_type=TRANSACTION_COORDINATOR)
+            response = await cluster.send_to_coordinator(transactional_id, request, key_type=TRANSACTION_COORDINATOR)
             if response.error_code != ErrorCode.CONCURRENT_TRANSACTIONS or trio.current_time() > deadline:
                 break
             await trio.sleep(BACKOFF_S)
@@ -83,26 +83,26 @@ async def force_terminate(cluster: ClusterClient, transactional_id: str) -> None
                 ErrorCode.CLUSTER_AUTHORIZATION_FAILED: "cluster authorization failure",
                 ErrorCode.TRANSACTIONAL_ID_AUTHORIZATION_FAILED: "transactional ID authorization failure",
             }.get(ErrorCode(response.error_code), "unexpected error")
-            raise refusal(response.error_code, f"InitProducerId request for transactionalId `{transactional_id}` failed due to {reason}")
-
-
-async def _marker(cluster: ClusterClient, wishes: MarkerWishes) -> WritableTxnMarker:
-    """Builds the marker. A producer without an earlier marker has coordinator epoch -1, which becomes 0, the lowest valid epoch."""
-    producer_id, producer_epoch, coordinator_epoch = wishes.producer_id, wishes.producer_epoch, wishes.coordinator_epoch
-    if wishes.start_offset is not None:
-        with failing(f"Failed to validate producer state for partition {wishes.partition}"):
-            producers = (await producers_of(cluster, [wishes.partition]))[wishes.partition]
-        found = next((each for each in producers if 0 <= each.current_txn_start_offset == wishes.start_offset), None)
-        if found is None:
-            raise ToolError(
-                f"Could not find any open transactions starting at offset {wishes.start_offset} on partition {wishes.partition}"
+            raise response_error(
+                response.error_code, f"InitProducerId request for transactionalId `{transactional_id}` failed due to {reason}"
             )
+
+
+async def _marker(cluster: ClusterClient, spec: AbortSpec) -> WritableTxnMarker:
+    """Builds the marker. A producer without an earlier marker has coordinator epoch -1, which becomes 0, the lowest valid epoch."""
+    producer_id, producer_epoch, coordinator_epoch = spec.producer_id, spec.producer_epoch, spec.coordinator_epoch
+    if spec.start_offset is not None:
+        with on_failure(f"Failed to validate producer state for partition {spec.partition}"):
+            producers = (await producers_of(cluster, [spec.partition]))[spec.partition]
+        found = next((each for each in producers if 0 <= each.current_txn_start_offset == spec.start_offset), None)
+        if found is None:
+            raise ToolError(f"Could not find any open transactions starting at offset {spec.start_offset} on partition {spec.partition}")
         producer_id, producer_epoch, coordinator_epoch = found.producer_id, found.producer_epoch, found.coordinator_epoch
     return WritableTxnMarker(
         producer_id=producer_id,
         producer_epoch=producer_epoch,
         transaction_result=False,
-        topics=[WritableTxnMarkerTopic(name=wishes.partition.topic, partition_indexes=[wishes.partition.partition])],
+        topics=[WritableTxnMarkerTopic(name=spec.partition.topic, partition_indexes=[spec.partition.partition])],
         coordinator_epoch=max(0, coordinator_epoch),
     )
 
@@ -114,10 +114,10 @@ async def _write(cluster: ClusterClient, partition: TopicPartition, marker: Writ
         return WriteTxnMarkersRequest(markers=[marker])
 
     while True:
-        [(_, response)] = await cluster.ask_leaders([partition], request)
+        [(_, response)] = await cluster.send_to_leaders([partition], request)
         code = response.markers[0].topics[0].partitions[0].error_code
-        again = code in (ErrorCode.NOT_LEADER_OR_FOLLOWER, ErrorCode.REPLICA_NOT_AVAILABLE, ErrorCode.BROKER_NOT_AVAILABLE)
-        if not again or trio.current_time() > deadline:
+        is_retriable = code in (ErrorCode.NOT_LEADER_OR_FOLLOWER, ErrorCode.REPLICA_NOT_AVAILABLE, ErrorCode.BROKER_NOT_AVAILABLE)
+        if not is_retriable or trio.current_time() > deadline:
             break
         await trio.sleep(BACKOFF_S)
     if code != ErrorCode.NONE:
@@ -127,5 +127,5 @@ async def _write(cluster: ClusterClient, partition: TopicPartition, marker: Writ
             ErrorCode.TRANSACTION_COORDINATOR_FENCED: (
                 f"since the provided coordinator epoch {marker.coordinator_epoch} has been fenced by the active coordinator"
             ),
-        }.get(code, f"due to unexpected error: {refusal(code).message}")
-        raise refusal(code, f"WriteTxnMarkers request failed {reason}")
+        }.get(code, f"due to unexpected error: {response_error(code).message}")
+        raise response_error(code, f"WriteTxnMarkers request failed {reason}")

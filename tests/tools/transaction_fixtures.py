@@ -37,9 +37,9 @@ async def new_producer_id(cluster: ClusterClient) -> int:
     """Returns a producer id without a transactional id. It retries, because a broker that has just started has no ids yet."""
     with trio.fail_after(20):
         while True:
-            answer = await cluster.ask(InitProducerIdRequest(transactional_id=None, transaction_timeout_ms=-1))
-            if answer.error_code == 0:
-                return int(answer.producer_id)
+            response = await cluster.send(InitProducerIdRequest(transactional_id=None, transaction_timeout_ms=-1))
+            if response.error_code == 0:
+                return int(response.producer_id)
             await trio.sleep(0.1)
 
 
@@ -69,7 +69,7 @@ def leave_hanging(bootstrap: str, topic: str) -> int:
             code = ErrorCode.NOT_ENOUGH_REPLICAS
             with trio.fail_after(20):
                 while code == ErrorCode.NOT_ENOUGH_REPLICAS:  # On a busy host a follower may join the ISR late.
-                    response = await cluster.ask(request, leader_id, max_version=LAST_PRODUCE_BEFORE_TV2)
+                    response = await cluster.send(request, leader_id, max_version=LAST_PRODUCE_BEFORE_TV2)
                     code = response.responses[0].partition_responses[0].error_code
             assert code == ErrorCode.NONE, f"{TopicPartition(topic, 0)} refuses the batch: {code}"
             return producer_id

@@ -11,12 +11,12 @@ import attrs
 
 from raftkafka.base.errors import ErrorCode
 from raftkafka.client.cluster import ClusterClient, Unsupported
-from raftkafka.client.connection import ConnectionBroke
+from raftkafka.client.connection import ConnectionClosed
 from raftkafka.protocol.messages.balance_cluster import BalanceClusterRequest, BalanceClusterResponse
 from raftkafka.tools.errors import ToolError
 
 
-class NotServed(Exception):
+class BalanceUnsupported(Exception):
     """The brokers are reachable but do not support BalanceCluster."""
 
 
@@ -30,40 +30,40 @@ class LeaderCounts:
     replicas: int
 
 
-async def ask_balance(cluster: ClusterClient, *, execute: bool, timeout_ms: int) -> BalanceClusterResponse:
+async def request_balance(cluster: ClusterClient, *, execute: bool, timeout_ms: int) -> BalanceClusterResponse:
     """Returns the load report and the plan of the active controller. With `execute`, the controller also makes the moves.
 
-    Raises `NotServed` if the brokers do not support the request, which a read-only request detects first. Raises `ToolError` if the
+    Raises `BalanceUnsupported` if the brokers do not support the request, which a read-only request detects first. Raises `ToolError` if the
     controller rejects it.
     """
     if execute:
-        await ask_balance(cluster, execute=False, timeout_ms=timeout_ms)
+        await request_balance(cluster, execute=False, timeout_ms=timeout_ms)
     request = BalanceClusterRequest(execute=execute, timeout_ms=timeout_ms)
     try:
-        response = await _ask_twice(cluster, request) if not execute else await _ask(cluster, request)
+        response = await _request_with_retry(cluster, request) if not execute else await _request(cluster, request)
     except Unsupported:
-        raise NotServed from None
+        raise BalanceUnsupported from None
     if response.error_code != ErrorCode.NONE:
         raise ToolError(response.error_message or ErrorCode(response.error_code).name)
     return response
 
 
-async def _ask(cluster: ClusterClient, request: BalanceClusterRequest) -> BalanceClusterResponse:
-    response: BalanceClusterResponse = await cluster.ask_controller(request, timeout_s=request.timeout_ms / 1000)
+async def _request(cluster: ClusterClient, request: BalanceClusterRequest) -> BalanceClusterResponse:
+    response: BalanceClusterResponse = await cluster.send_to_controller(request, timeout_s=request.timeout_ms / 1000)
     return response
 
 
-async def _ask_twice(cluster: ClusterClient, request: BalanceClusterRequest) -> BalanceClusterResponse:
+async def _request_with_retry(cluster: ClusterClient, request: BalanceClusterRequest) -> BalanceClusterResponse:
     """Retries once after a closed connection, since a broker may be stopping. A second one in a live cluster means no support."""
     try:
-        return await _ask(cluster, request)
-    except ConnectionBroke:
+        return await _request(cluster, request)
+    except ConnectionClosed:
         await cluster.metadata([])
     try:
-        return await _ask(cluster, request)
-    except ConnectionBroke:
+        return await _request(cluster, request)
+    except ConnectionClosed:
         await cluster.metadata([])
-        raise NotServed from None
+        raise BalanceUnsupported from None
 
 
 async def count_leaders(cluster: ClusterClient) -> list[LeaderCounts]:

@@ -103,7 +103,7 @@ def decide_delete_acls(image: MetadataImage, request: DeleteAclsRequest) -> Deci
 
 def acl_text(acl: Acl) -> str:
     """Returns a human-readable description of an ACL."""
-    pattern = "" if acl.pattern == Pattern.LITERAL else " and all that begin so"
+    pattern = "" if acl.pattern == Pattern.LITERAL else " (prefix)"
     where = "" if acl.host == WILDCARD else f" from {acl.host}"
     verb = "may" if acl.permission == Permission.ALLOW else "may not"
     what = f"{AclResource(acl.resource_type).name} {acl.resource_name}{pattern}"

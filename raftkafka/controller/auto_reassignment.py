@@ -81,9 +81,9 @@ def why_no_move(image: MetadataImage) -> str:
         return f"{topic.name if topic else '?'}-{in_progress.key.partition} is being copied to broker {in_progress.added}"
     down = [node_id for node_id, broker in image.brokers.items() if not broker.is_active]
     if down:
-        return f"no replica is moved while broker {down[0]} is away"
+        return f"no replica is moved while broker {down[0]} is down"
     if any(is_reassigning(partition) for _, partition in image.topics.partitions()):
-        return "no replica is moved while an administrator's reassignment is under way"
+        return "no replica is moved while an administrator's reassignment is in progress"
     return ""
 
 
@@ -91,10 +91,10 @@ def throttle_conflict(image: MetadataImage, move: ReplicaMove) -> str:
     """Returns the reason why this move would overwrite an administrator's throttle, or "" if it would not."""
     topic = image.topics.by_id[move.key.topic_id].name
     if FOLLOWER_REPLICAS in image.configs.get(ResourceType.TOPIC, topic):
-        return f"{topic} has throttled replicas, which are an administrator's"
+        return f"{topic} has replicas that an administrator has throttled"
     for added in move.added:
         if FOLLOWER_RATE in image.configs.get(ResourceType.BROKER, str(added)):
-            return f"broker {added} has a replication throttle, which is an administrator's"
+            return f"broker {added} has a replication throttle that an administrator has set"
     return ""
 
 

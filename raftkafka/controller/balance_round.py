@@ -87,7 +87,7 @@ def plan_preferred_elections(view: LoadView, displaced: Sequence[DisplacedLeader
     moves = tuple(_preferred_move(view, each, "") for each in displaced)
     targets = {each.key: each.preferred for each in displaced}
     after = broker_loads(view.brokers, _led_by(view.partitions, targets), view.rest)
-    verdict = "every partition that should is led by its first replica" if not moves else "the first replicas of these can lead again"
+    verdict = "no preferred leader election is needed" if not moves else "these partitions can return to their preferred leaders"
     return BalanceRound(moves=moves, before=loads, after=after, verdict=verdict, has_more_elections=bool(left_over))
 
 
@@ -192,7 +192,7 @@ def _preferred_within_limits(
             room -= 1
             loads[source] -= partition.shift
             loads[preferred] = then
-            returning[partition.key] = f"; then it carries {rate(then)} and broker {source} {rate(loads[source])}"
+            returning[partition.key] = f"; after the move it has {rate(then)} and broker {source} has {rate(loads[source])}"
     return returning
 
 
@@ -209,7 +209,7 @@ def _led_by(partitions: Sequence[LoadedPartition], targets: Mapping[PartitionKey
 
 
 def _preferred_move(view: LoadView, displaced: DisplacedLeader, load_note: str) -> PlannedMove:
-    why = f"broker {displaced.preferred} is its first replica and in sync{load_note}"
+    why = f"broker {displaced.preferred} is the preferred leader and is in sync{load_note}"
     return PlannedMove(
         key=displaced.key, topic=view.topic_name(displaced.key), source=displaced.partition.leader, target=displaced.preferred, why=why
     )
@@ -217,8 +217,12 @@ def _preferred_move(view: LoadView, displaced: DisplacedLeader, load_note: str) 
 
 def _load_move(view: LoadView, move: LeaderMove, before: Mapping[NodeId, float]) -> PlannedMove:
     excess = 100 * move.source_load / mean_load(before) - 100
-    carried = f"broker {move.source} carries {rate(move.source_load)}, {excess:.0f} % above the mean" if excess > 0 else "in exchange"
-    why = f"{carried}; then it carries {rate(move.source_load_after)} and broker {move.target} {rate(move.target_load_after)}"
+    cause = (
+        f"broker {move.source} has a load of {rate(move.source_load)}, {excess:.0f} % above the mean"
+        if excess > 0
+        else "second half of a swap"
+    )
+    why = f"{cause}; after the move it has {rate(move.source_load_after)} and broker {move.target} has {rate(move.target_load_after)}"
     return PlannedMove(key=move.key, topic=view.topic_name(move.key), source=move.source, target=move.target, why=why)
 
 

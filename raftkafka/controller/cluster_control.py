@@ -137,7 +137,7 @@ def decide_heartbeat(
             return Decision(reply=BrokerHeartbeatReply(is_caught_up=caught_up, is_fenced=True))
         return _decide_unfence(image, broker, settings)
     if request.want_fence and not _has_unconfirmed_brokers(image, broker, sessions):
-        fence = decide_fence(image, request.node_id, settings, why="asked for it")
+        fence = decide_fence(image, request.node_id, settings, why="it asked to be fenced")
         return Decision(reply=BrokerHeartbeatReply(is_caught_up=caught_up, is_fenced=True), records=fence.records, observed=fence.observed)
     return Decision(reply=BrokerHeartbeatReply(is_caught_up=caught_up, is_fenced=False))
 

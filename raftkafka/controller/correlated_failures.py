@@ -33,7 +33,7 @@ def decide_correlated_failure(
     """
     others = [node_id for node_id, broker in image.brokers.items() if broker.is_active and node_id != returning]
     if any(sessions.is_undecided(node_id, now_ms) for node_id in others):
-        raise ApiError(ErrorCode.DUPLICATE_BROKER_REGISTRATION, "It is not clear yet which of the other brokers are there.")
+        raise ApiError(ErrorCode.DUPLICATE_BROKER_REGISTRATION, "The controller does not know yet which other brokers are alive.")
     down = frozenset(node_id for node_id in others if sessions.is_presumed_down(node_id))
     changes = changes_without_group(image, settings, down | {returning}) if down else []
     if not changes:
@@ -44,7 +44,10 @@ def decide_correlated_failure(
     for node_id in sorted(down):
         changes = changes_without(after, settings, node_id, unclean=False)
         fence = BrokerRegistrationChangeRecord(node_id=node_id, broker_epoch=image.brokers[node_id].broker_epoch, fenced=True)
-        events += [observed("broker-fenced", node=node_id, why="it is silent, and others return"), *observe_changes(after, changes)]
+        events += [
+            observed("broker-fenced", node=node_id, why="it is unresponsive while other brokers restart"),
+            *observe_changes(after, changes),
+        ]
         records += [*changes, fence]
         after, _ = after.apply([*changes, fence], image.offset, image.epoch)
     return after, Decision(records=records, observed=events)

@@ -50,9 +50,9 @@ def decide_update_features(image: MetadataImage, request: UpdateFeaturesRequest,
     """Sets all requested levels. Raises INVALID_UPDATE_VERSION if any of them is invalid."""
     names = [update.feature for update in request.feature_updates]
     if not names:
-        raise ApiError(ErrorCode.INVALID_REQUEST, "No feature is to be updated.")
+        raise ApiError(ErrorCode.INVALID_REQUEST, "The request contains no feature updates.")
     if len(set(names)) < len(names):
-        raise ApiError(ErrorCode.INVALID_REQUEST, "A feature is named more than once.")
+        raise ApiError(ErrorCode.INVALID_REQUEST, "The request contains the same feature more than once.")
     for update in request.feature_updates:
         reason = _rejection_reason(image, update)
         if reason is not None:
@@ -102,5 +102,5 @@ def _rejection_reason(image: MetadataImage, update: FeatureUpdateKey) -> str | N
     if level > current and lowers:
         return "Can't downgrade to a newer version."
     if level != current and name not in CHANGEABLE:
-        return f"It stays {current}: this program works by that level."
+        return f"raftkafka only implements level {current} of this feature."
     return None

@@ -100,18 +100,25 @@ def _result(item: AlterPartitionItem, partition: PartitionRegistration) -> Alter
 
 def _reject_newer_epochs(partition: PartitionRegistration, item: AlterPartitionItem) -> None:
     if item.leader_epoch > partition.leader_epoch:
-        raise ApiError(ErrorCode.NOT_CONTROLLER, f"leader epoch {item.leader_epoch} is newer than ours, {partition.leader_epoch}")
+        raise ApiError(
+            ErrorCode.NOT_CONTROLLER, f"leader epoch {item.leader_epoch} is newer than the controller's {partition.leader_epoch}"
+        )
     if item.partition_epoch > partition.partition_epoch:
-        raise ApiError(ErrorCode.NOT_CONTROLLER, f"partition epoch {item.partition_epoch} is newer than ours, {partition.partition_epoch}")
+        raise ApiError(
+            ErrorCode.NOT_CONTROLLER,
+            f"partition epoch {item.partition_epoch} is newer than the controller's {partition.partition_epoch}",
+        )
 
 
 def _reject_stale_proposal(partition: PartitionRegistration, sender: NodeId, item: AlterPartitionItem) -> None:
     if item.leader_epoch < partition.leader_epoch:
-        raise ApiError(ErrorCode.FENCED_LEADER_EPOCH, f"leader epoch {item.leader_epoch}, the current one is {partition.leader_epoch}")
+        raise ApiError(
+            ErrorCode.FENCED_LEADER_EPOCH, f"leader epoch {item.leader_epoch} is older than the current epoch {partition.leader_epoch}"
+        )
     if sender != partition.leader:
         raise ApiError(ErrorCode.INVALID_REQUEST, f"the leader is {partition.leader}")
     if item.partition_epoch < partition.partition_epoch:
-        reason = f"partition epoch {item.partition_epoch}, the current one is {partition.partition_epoch}"
+        reason = f"partition epoch {item.partition_epoch} is older than the current epoch {partition.partition_epoch}"
         raise ApiError(ErrorCode.INVALID_UPDATE_VERSION, reason)
 
 
@@ -120,11 +127,13 @@ def _validate_isr(
 ) -> None:
     members = [member.node_id for member in item.new_isr]
     if not set(members) <= set(partition.replicas) or len(set(members)) != len(members):
-        raise ApiError(ErrorCode.INVALID_REQUEST, f"ISR {members} is no part of the replicas {list(partition.replicas)}")
+        raise ApiError(
+            ErrorCode.INVALID_REQUEST, f"ISR {members} has duplicates or is not a subset of the replicas {list(partition.replicas)}"
+        )
     if sender not in members:
-        raise ApiError(ErrorCode.INVALID_REQUEST, f"ISR {members} lacks the leader {sender}")
+        raise ApiError(ErrorCode.INVALID_REQUEST, f"ISR {members} does not contain the leader {sender}")
     if item.leader_recovery_state == RECOVERING and len(members) > 1:
-        raise ApiError(ErrorCode.INVALID_REQUEST, "a leader that recovers from an unclean election has an ISR of its own")
+        raise ApiError(ErrorCode.INVALID_REQUEST, "a leader that is recovering from an unclean election must be the only ISR member")
     if item.leader_recovery_state == RECOVERING and partition.leader_recovery_state == RECOVERED:
         raise ApiError(ErrorCode.INVALID_REQUEST, "the leader recovery state cannot go from RECOVERED to RECOVERING")
     ineligible = [f"{member.node_id} ({reason})" for member in item.new_isr if (reason := why_ineligible(image, member, disabled_rules))]

@@ -33,7 +33,7 @@ import attrs
 
 from raftkafka.base.ids import NodeId, PartitionKey
 
-MORE = "more in the next round"
+MORE = "more moves will follow in the next round"
 """The verdict of a round that reached `max_moves`."""
 
 REQUEST_COST_BYTES = 8 << 10
@@ -261,7 +261,7 @@ def why_balanced(loads: Mapping[NodeId, float], limits: BalanceLimits, tolerance
     if highest < limits.negligible_load:
         return "the load is too small to matter"
     if highest <= mean_load(loads) * (1 + tolerance):
-        return f"no broker carries more than {100 * tolerance:.0f} % above the mean"
+        return f"no broker's load is more than {100 * tolerance:.0f} % above the mean"
     return ""
 
 
@@ -344,13 +344,13 @@ def _why_stuck(state: _PlannerState, partitions: Sequence[LoadedPartition]) -> s
     hot = hottest(state.loads)
     led = [partition for partition in partitions if state.led[partition.key] == hot]
     if not led:
-        return f"broker {hot} leads nothing; what it carries are followers"
+        return f"broker {hot} leads no partitions with traffic; its load comes from follower replicas"
     biggest = max(led, key=lambda partition: partition.shift)
     share = biggest.load.of_leader(len(biggest.replicas)) / state.loads[hot]
     if share > 0.5:
         return f"{biggest.name} alone is {100 * share:.0f} % of the load of broker {hot}: split it into more partitions"
     if all(len(partition.candidates) < 2 for partition in led):
-        return f"no partition of broker {hot} has another replica in sync that could lead it"
+        return f"no partition of broker {hot} has another in-sync replica that could be the leader"
     if any(partition.pinned and len(partition.candidates) > 1 for partition in led):
-        return f"what could move from broker {hot} has moved lately"
-    return f"no move of leaders makes broker {hot} notably cooler"
+        return f"the movable partitions of broker {hot} are in cooldown after a recent move"
+    return f"no leader move would significantly reduce the load of broker {hot}"

@@ -264,14 +264,12 @@ def _plan(
 
 def _verdict(state: _PlannerState) -> str:
     if not state.eligible_targets:
-        return "no live broker takes replicas"
+        return "no live broker accepts replicas"
     fewest, most = min(state.count.values()), max(state.count.values())
     if most - fewest <= 1:
         return f"every broker has {_between(fewest, most)} replicas"
     poorest, richest = (min(state.eligible_targets, key=lambda each: (sign * state.count[each], each)) for sign in (1, -1))
-    return (
-        f"broker {richest} has {most} replicas and broker {poorest} {fewest}; no further one may move, because of racks or moves under way"
-    )
+    return f"broker {richest} has {most} replicas and broker {poorest} has {fewest}; no more can move because of racks or reassignments in progress"
 
 
 def _why_shared(state: _PlannerState, old: NodeIds, new: NodeIds) -> str:
@@ -279,14 +277,14 @@ def _why_shared(state: _PlannerState, old: NodeIds, new: NodeIds) -> str:
     added = [replica for replica in new if replica not in old]
     if added:
         removed = [replica for replica in old if replica not in new]
-        return f"the share of each broker is {share} replicas: one less on broker {_ids(removed)}, one more on broker {_ids(added)}"
+        return f"each broker should have {share} replicas: one fewer on broker {_ids(removed)}, one more on broker {_ids(added)}"
     leaders = _share(sum(state.preferred.values()), len(state.eligible_targets))
-    return f"the share of each broker is to lead {leaders} partitions: broker {new[0]} instead of {old[0]}"
+    return f"each broker should lead {leaders} partitions: broker {new[0]} instead of {old[0]}"
 
 
 def _why_drained(node_id: NodeId, old: NodeIds, new: NodeIds) -> str:
     added = [replica for replica in new if replica not in old]
-    return f"broker {node_id} is drained; of those that may take this, broker {_ids(added)} has the fewest replicas"
+    return f"broker {node_id} is being drained; broker {_ids(added)} has the fewest replicas of the eligible brokers"
 
 
 def _share(total: int, brokers: int) -> str:

@@ -50,7 +50,7 @@ def plan_offloading(
         if verdict:
             break
         if len(moves) == max_moves:
-            verdict = "more when this is done"
+            verdict = "more moves may follow when this one completes"
             break
         touched = {move.key for move in moves}
         offered = [each for each in now if not each.pinned and each.key not in touched]
@@ -127,7 +127,7 @@ def _why(partition: PlacedPartition, hot: NodeId, target: NodeId, loads: Mapping
     role = "leading" if hot == partition.leader else "following"
     after = f"{_rate(loads[hot] - shift)} and {_rate(loads[target] + shift)}"
     return (
-        f"broker {hot} carries {_rate(loads[hot])} and broker {target} {_rate(loads[target])}; "
+        f"broker {hot} has a load of {_rate(loads[hot])} and broker {target} has {_rate(loads[target])}; "
         f"{role} {partition.name} is {_rate(shift)} of it; afterwards {after}"
     )
 
@@ -143,8 +143,8 @@ def _why_stuck(brokers: Sequence[PlacedBroker], partitions: Sequence[PlacedParti
         return f"{biggest.name} alone is {100 * share:.0f} % of the load of broker {hot}: split it into more partitions"
     others = [taker for taker in eligible_targets(brokers) if taker != hot]
     if all(all(other in partition.replicas for other in others) for partition in held):
-        return f"every other live broker has a replica of all that broker {hot} carries: another broker would help"
-    return f"no move of a replica makes broker {hot} notably cooler"
+        return f"every other live broker already has all partitions of broker {hot}: add a broker"
+    return f"no replica move would significantly reduce the load of broker {hot}"
 
 
 def _rate(load: float) -> str:

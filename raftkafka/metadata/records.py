@@ -278,7 +278,7 @@ def read_batch(data: Buffer) -> Iterator[Record]:
     except (ValueError, msgpack.exceptions.UnpackException) as error:
         raise DecodeError(f"a metadata entry is not a list of records: {error}") from None
     if unpacker.tell() != len(data):
-        raise DecodeError(f"{len(data) - unpacker.tell()} bytes behind the last metadata record of an entry")
+        raise DecodeError(f"{len(data) - unpacker.tell()} unexpected bytes after the last metadata record of an entry")
 
 
 def _to_list(record: Record) -> list[Any]:
@@ -298,6 +298,6 @@ def _from_list(item: Any) -> Record:
         raise DecodeError(f"a metadata record was written by a newer version of raftkafka (type {number!r}, version {version!r})")
     names = _FIELDS[cls]
     if len(item) - 2 != len(names):
-        raise DecodeError(f"{cls.__name__} has {len(item) - 2} fields in place of {len(names)}")
+        raise DecodeError(f"{cls.__name__} has {len(item) - 2} fields instead of {len(names)}")
     record: Record = cls(**dict(zip(names, item[2:], strict=True)))
     return record

@@ -93,7 +93,7 @@ def _decode_entries(encoded: Any, base_offset: int) -> tuple[Entry, ...]:
         raise PeerError("the entries are not a list")
     entries = [_decode_entry(offset, item) for offset, item in enumerate(encoded, base_offset)]
     if entries and not entries[-1].ends_batch:
-        raise PeerError("the last batch is cut off")
+        raise PeerError("the last batch is incomplete")
     return tuple(entries)
 
 
@@ -102,5 +102,5 @@ def _decode_entry(offset: int, encoded: Any) -> Entry:
         raise PeerError(f"entry {offset} is malformed")
     epoch, kind, data, ends_batch = encoded[:4]
     if not 0 < epoch <= _HIGHEST_INT or kind not in _KINDS:
-        raise PeerError(f"entry {offset} has epoch {epoch} and kind {kind}")
+        raise PeerError(f"entry {offset} has an invalid epoch ({epoch}) or kind ({kind})")
     return Entry(offset, epoch, _KINDS[kind], data, ends_batch)

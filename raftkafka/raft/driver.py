@@ -137,7 +137,7 @@ class RaftDriver:
 
     def persisted(self, token: int, now_ms: int) -> None:
         """Reports that the `Persist` with this token has completed."""
-        assert token == self._persisting, f"persisted {token}, but {self._persisting} is under way"
+        assert token == self._persisting, f"persisted {token}, but {self._persisting} is in flight"
         self._persisting = None
         self._store.complete_persist()
         self._node.log_persisted(self._store.durable_end_offset)

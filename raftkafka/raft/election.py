@@ -49,7 +49,7 @@ def on_election_timeout(state: RaftState, now_ms: int) -> None:
 
 def announce_observer(state: RaftState, now_ms: int) -> None:
     """Sends `ObserveRequest` to all voters and contacts. The one that is the leader starts replicating the log to this observer."""
-    state.become_unattached(state.epoch, deadline_ms=now_ms + state.config.observe_interval_ms, reason="no leader heard")
+    state.become_unattached(state.epoch, deadline_ms=now_ms + state.config.observe_interval_ms, reason="no leader is known")
     for node_id in dict.fromkeys((*state.other_voters, *state.contacts)):
         announce_to(state, node_id)
 
@@ -103,7 +103,7 @@ def _request_votes(state: RaftState, *, pre_vote: bool, transfer: bool) -> None:
 def on_vote_response(state: RaftState, source: NodeId, response: VoteResponse, now_ms: int) -> None:
     """Counts a granted or rejected vote. Ignores a response that belongs to an earlier round."""
     if response.epoch > state.epoch:
-        state.become_unattached(response.epoch, deadline_ms=now_ms + state.short_timeout_ms(), reason=f"node {source} is ahead")
+        state.become_unattached(response.epoch, deadline_ms=now_ms + state.short_timeout_ms(), reason=f"node {source} has a higher epoch")
         return
     role = state.role
     round_matches = isinstance(role, Prospective if response.pre_vote else Candidate) and response.request_epoch == state.epoch
@@ -224,7 +224,7 @@ def _rejection_reason(state: RaftState, source: NodeId, request: VoteRequest, no
     if not request.transfer and state.follows_live_leader(now_ms):
         return "a leader is alive"
     if _candidate_log(request) < _own_log(state) and not state.config.unsafe_skips(Rule.COMPARE_LOGS):
-        return f"this log goes further, to {state.log.end_offset} in epoch {state.log.last_epoch}"
+        return f"this node's log is newer, with end offset {state.log.end_offset} in epoch {state.log.last_epoch}"
     if request.pre_vote or request.epoch > state.epoch:
         return None  # This node cannot have voted in the epoch that the sender wants to lead.
     if state.config.unsafe_skips(Rule.VOTE_ONCE_PER_EPOCH):

@@ -28,12 +28,12 @@ def accept_leader(state: RaftState, source: NodeId, epoch: int, now_ms: int) -> 
         return None
     role = state.role
     if epoch == state.epoch and isinstance(role, Leader):
-        raise PeerError(f"node {source} sends as the leader of epoch {epoch}, which this node leads")
+        raise PeerError(f"node {source} claims to be the leader of epoch {epoch}, but this node is")
     state.last_leader = LeaderContact(source, now_ms)
     if epoch > state.epoch or not isinstance(role, Follower):
         return state.become_follower(epoch, source, now_ms)
     if role.leader_id != source:
-        raise PeerError(f"nodes {role.leader_id} and {source} both send as leader of epoch {epoch}")
+        raise PeerError(f"nodes {role.leader_id} and {source} both claim to be the leader of epoch {epoch}")
     role.contact_ms = now_ms
     role.deadline_ms = now_ms + state.election_timeout_ms()
     role.leader_lost = False

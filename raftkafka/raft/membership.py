@@ -37,11 +37,11 @@ from raftkafka.raft.voters import Voter, VoterSet, encode_voters
 class VoterChangeError(enum.Enum):
     """The reason why the leader rejected a voter change. The first four are retriable."""
 
-    CHANGE_IN_PROGRESS = "another change of the voters is not committed yet"
+    CHANGE_IN_PROGRESS = "another voter change is not committed yet"
     EPOCH_NOT_COMMITTED = "the leader has not committed an entry of its own epoch yet"
-    NOT_CAUGHT_UP = "the node does not observe, or has not caught up"
-    NO_MAJORITY_LEFT = "too few of the voters that would be left are there"
-    DUPLICATE_VOTER = "the node is a voter already"
+    NOT_CAUGHT_UP = "the node is not an observer, or has not caught up with the leader"
+    NO_MAJORITY_LEFT = "too few of the remaining voters are responding to form a majority"
+    DUPLICATE_VOTER = "the node is already a voter"
     VOTER_NOT_FOUND = "there is no such voter"
     LAST_VOTER = "the last voter cannot be removed"
 

@@ -45,7 +45,7 @@ class NotLeader(Exception):
     definite = True
 
     def __init__(self, leader_id: NodeId | None, epoch: int) -> None:
-        super().__init__(f"not the leader; in epoch {epoch} that is {'unknown' if leader_id is None else f'node {leader_id}'}")
+        super().__init__(f"not the leader; the leader of epoch {epoch} is {'unknown' if leader_id is None else f'node {leader_id}'}")
         self.leader_id = leader_id
         self.epoch = epoch
 

@@ -73,7 +73,7 @@ def recover_log(disk: Disk, files: Sequence[SegmentFile], *, start_offset: int, 
     damage = log.damage
     if damage is not None and damage.durable_offset > damage.offset:
         raise CorruptRecord(
-            f"{damage.where}: offset {damage.offset} is damaged or missing, but the log had been stable to {damage.durable_offset}"
+            f"{damage.where}: offset {damage.offset} is damaged or missing, but the log was durable up to offset {damage.durable_offset}"
         )
     return log
 

@@ -153,7 +153,7 @@ def record_response(state: RaftState, source: NodeId, response: AppendResponse |
     """
     epoch, directory_id = response.epoch, response.directory_id
     if epoch > state.epoch:
-        state.become_unattached(epoch, deadline_ms=now_ms + state.round_timeout_ms(), reason=f"node {source} is ahead")
+        state.become_unattached(epoch, deadline_ms=now_ms + state.round_timeout_ms(), reason=f"node {source} has a higher epoch")
         return None
     if epoch < state.epoch or not isinstance(state.role, Leader):
         return None
@@ -173,7 +173,7 @@ def record_response(state: RaftState, source: NodeId, response: AppendResponse |
 
 def _on_accepted(state: RaftState, replica: Replica, end_offset: int, now_ms: int) -> None:
     if end_offset > state.log.end_offset:
-        raise PeerError(f"node {replica.node_id} says to hold {end_offset} offsets of a log that ends at {state.log.end_offset}")
+        raise PeerError(f"node {replica.node_id} acknowledged end offset {end_offset}, but the leader's log ends at {state.log.end_offset}")
     replica.match_offset = max(replica.match_offset, end_offset)
     replica.next_offset = max(replica.next_offset, replica.match_offset)
     replica.probing = False
@@ -259,7 +259,7 @@ def _resign_after_removal(state: RaftState, role: Leader, now_ms: int) -> None:
     if successors:
         best = max(successors, key=lambda replica: (replica.match_offset, replica.contact_ms, -replica.node_id))
         state.send(best.node_id, TimeoutNow(epoch=state.epoch))
-    state.become_unattached(state.epoch, deadline_ms=now_ms + state.config.observe_interval_ms, reason="this node has no vote any more")
+    state.become_unattached(state.epoch, deadline_ms=now_ms + state.config.observe_interval_ms, reason="this node is no longer a voter")
 
 
 def check_quorum(state: RaftState, role: Leader, now_ms: int) -> None:
@@ -269,7 +269,7 @@ def check_quorum(state: RaftState, role: Leader, now_ms: int) -> None:
     oldest_ms = now_ms - state.check_quorum_timeout_ms
     responding = int(state.is_voter) + sum(1 for replica in role.replicas.values() if replica.is_voter and replica.contact_ms > oldest_ms)
     if responding < state.majority:
-        state.become_unattached(state.epoch, deadline_ms=now_ms + state.election_timeout_ms(), reason="no majority answers")
+        state.become_unattached(state.epoch, deadline_ms=now_ms + state.election_timeout_ms(), reason="a majority is not responding")
 
 
 def forget_observer(state: RaftState, role: Leader, node_id: NodeId, now_ms: int) -> None:

@@ -182,7 +182,7 @@ class RaftState:
 
     def become_follower(self, epoch: int, leader_id: NodeId, now_ms: int) -> Follower:
         """Becomes a follower of `leader_id`, in the current epoch or a higher one."""
-        self.resign_if_leader("another leads a higher epoch")
+        self.resign_if_leader("another node is the leader of a higher epoch")
         if epoch > self.epoch:
             self.write_vote(epoch, None)
         self.failed_rounds = self.votes_without_leader = 0

@@ -99,7 +99,7 @@ def _at_rest(cluster: RealCluster) -> BalanceClusterResponse | None:
 
 
 def _goes_home(reason: str) -> bool:
-    return "first replica" in reason
+    return "preferred leader" in reason
 
 
 def _wait_until(scales: Scales, at_s: float) -> None:

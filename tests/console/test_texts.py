@@ -16,7 +16,7 @@ PAGES = Path(__file__).parents[2] / "raftkafka/console/pages"
 TEXTS = {path.stem: json.loads(path.read_text(encoding="utf-8")) for path in (PAGES / "texts").glob("*.json")}
 CALL = re.compile(r"""\bt\((?:"([\w.-]+)"|`([^`]+)`|\w+ \? "([\w.-]+)" : "([\w.-]+)")""")
 
-PARTS = {"role": "leading", "after": "7 and 7", "of_load": "", "carried": "in exchange"}
+PARTS = {"role": "leading", "after": "7 and 7", "load_note": "", "cause": "second half of a swap"}
 """What in the sentences of the controller is no number and no name."""
 
 
@@ -24,9 +24,9 @@ def reasons() -> Iterator[str]:
     """All sentences of the controller, for moves and for their absence, as its source has them."""
     for module in (balance_round, load_balance, auto_reassignment, replica_offloading):
         for node in ast.walk(ast.parse(Path(module.__file__).read_text(encoding="utf-8"))):
-            if isinstance(node, ast.FunctionDef) and "why" in node.name:
+            if isinstance(node, ast.FunctionDef) and ("why" in node.name or node.name == "throttle_conflict"):
                 yield from (text for each in ast.walk(node) if isinstance(each, ast.Return) for text in texts_in(each))
-            elif isinstance(node, ast.Assign) and ast.unparse(node.targets[0]) in ("why", "verdict", "carried"):
+            elif isinstance(node, ast.Assign) and ast.unparse(node.targets[0]) in ("why", "verdict", "cause"):
                 yield from texts_in(node)
 
 

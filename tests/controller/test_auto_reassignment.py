@@ -69,7 +69,9 @@ def reassign(world: BalanceWorld, partition: int, replicas: list[int] | None) ->
 def test_replica_move_is_throttled_until_it_completes(world: BalanceWorld) -> None:
     moving = until_moving(world)
     assert moving.fields["target"] in (3, 4)
-    assert moving.fields["why"].startswith("no move of leaders makes broker 1 notably cooler; broker 1 carries 24.0 MB/s")
+    assert moving.fields["why"].startswith(
+        "no leader move would significantly reduce the load of broker 1; broker 1 has a load of 24.0 MB/s"
+    )
     topic, index = moving.fields["partition"].split("-")
     target = moving.fields["target"]
     assert world.partition(topic, int(index)).adding_replicas == (target,)
@@ -118,13 +120,13 @@ def test_nothing_moves_while_an_administrator_reassigns(world: BalanceWorld) -> 
     world.copy_ms = None
     reassign(world, 0, [1, 3])
     assert of_kind(world.pass_time(30_000), "replica-moving") == []
-    assert world.balance().verdict.endswith("no replica is moved while an administrator's reassignment is under way")
+    assert world.balance().verdict.endswith("no replica is moved while an administrator's reassignment is in progress")
 
 
 def test_a_throttle_of_an_administrator_is_not_touched(world: BalanceWorld) -> None:
     set_config(world, ResourceType.TOPIC, "t", FOLLOWER_REPLICAS, "*")
     assert of_kind(world.pass_time(30_000), "replica-moving") == []
-    assert world.balance().verdict.endswith("t has throttled replicas, which are an administrator's")
+    assert world.balance().verdict.endswith("t has replicas that an administrator has throttled")
     assert configs(world, ResourceType.TOPIC, "t")[FOLLOWER_REPLICAS] == "*"
 
 
@@ -142,7 +144,7 @@ def test_nothing_moves_while_a_broker_is_down(world: BalanceWorld) -> None:
     world.kill(4)
     world.silent.add(4)
     assert of_kind(world.pass_time(30_000), "replica-moving") == []
-    assert world.balance().verdict.endswith("no replica is moved while broker 4 is away")
+    assert world.balance().verdict.endswith("no replica is moved while broker 4 is down")
 
 
 def test_move_is_cancelled_when_target_broker_goes_down(world: BalanceWorld) -> None:

@@ -39,8 +39,8 @@ def test_leaders_on_one_broker_are_spread_within_seconds(world: BalanceWorld) ->
     events = world.moves(world.pass_time(5_000))
     assert world.excess() <= 1.1
     assert all(line.fields["source"] == 1 for line in events)
-    assert "above the mean; then it carries" in events[0].fields["why"]
-    assert world.moves(world.pass_time(60_000)) == [], "a steady load has come to rest"
+    assert "above the mean; after the move it has" in events[0].fields["why"]
+    assert world.moves(world.pass_time(60_000)) == [], "the balancer must converge under a steady load"
 
 
 def test_balancer_follows_a_shifting_load(world: BalanceWorld) -> None:
@@ -143,8 +143,8 @@ def test_moved_partitions_get_a_cooldown(world: BalanceWorld) -> None:
     skewed(world)
     world.pass_time(4_000)
     moved = {(move.topic, move.partition) for move in world.balance().recent}
-    resting = {(each.topic, each.partition) for each in world.balance().partitions if each.resting_ms}
-    assert moved == resting != set()
+    in_cooldown = {(each.topic, each.partition) for each in world.balance().partitions if each.resting_ms}
+    assert moved == in_cooldown != set()
     world.pass_time(11_000)
     assert not any(each.resting_ms for each in world.balance().partitions)
 
@@ -215,7 +215,7 @@ def test_restarted_broker_regains_idle_leaderships_immediately(world: BalanceWor
     world.join_isr("t", 2, [3, 2, 1])
     events = world.moves(world.pass_time(500))
     assert [(line.fields["partition"], line.fields["target"]) for line in events] == [("t-0", 1), ("t-2", 1)]
-    assert events[0].fields["why"] == "broker 1 is its first replica and in sync"
+    assert events[0].fields["why"] == "broker 1 is the preferred leader and is in sync"
 
 
 def test_preferred_elections_wait_a_second_to_be_batched(world: BalanceWorld) -> None:
@@ -268,7 +268,7 @@ def test_offsets_topic_moves_only_for_preferred_elections(world: BalanceWorld) -
         world.write("__consumer_offsets", index, 2 * MB)
     events = world.pass_time(20_000)
     assert world.moves(events) == []
-    assert world.balance().verdict.startswith("no partition of broker 1 has another replica in sync that could lead it")
+    assert world.balance().verdict.startswith("no partition of broker 1 has another in-sync replica that could be the leader")
     world.kill(1)
     world.register(1)
     world.pass_time(2_000)
@@ -276,7 +276,7 @@ def test_offsets_topic_moves_only_for_preferred_elections(world: BalanceWorld) -
         world.join_isr("__consumer_offsets", index, [2, 3, 1])
     world.pass_time(2_000)
     leaders = [world.partition("__consumer_offsets", index).leader for index in range(4)]
-    assert sorted(leaders) == [1, 1, 2, 2], "they go home until that would make broker 1 the hotter one"
+    assert sorted(leaders) == [1, 1, 2, 2], "preferred elections must stop before broker 1 has the higher load"
 
 
 def test_no_leadership_moves_to_a_cordoned_broker() -> None:

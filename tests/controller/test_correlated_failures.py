@@ -28,7 +28,7 @@ def restart(world: World, node_id: int) -> ErrorCode:
 @pytest.mark.parametrize("min_insync_replicas", [1, 2])
 def test_two_of_three_brokers_recover_without_the_third(min_insync_replicas: int) -> None:
     world = all_killed(min_insync_replicas=min_insync_replicas)
-    assert restart(world, 2) == ErrorCode.DUPLICATE_BROKER_REGISTRATION, "the others may live, and not have spoken yet"
+    assert restart(world, 2) == ErrorCode.DUPLICATE_BROKER_REGISTRATION, "the other brokers may be alive and not have sent a heartbeat yet"
     assert restart(world, 3) == ErrorCode.DUPLICATE_BROKER_REGISTRATION
     world.now_ms += GRACE_MS
     assert restart(world, 2) == ErrorCode.NONE

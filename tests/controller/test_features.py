@@ -43,7 +43,7 @@ def test_dry_run_and_unchanged_level_write_nothing(world: World) -> None:
         (TRANSACTIONS, 1, UPGRADE, "without setting the upgrade type to either safe or unsafe downgrade"),
         (TRANSACTIONS, 1, 7, "does not support the given upgrade type"),
         ("group.version", 2, UPGRADE, "only supports versions 0-1"),
-        ("metadata.version", 25, SAFE_DOWNGRADE, "It stays 30"),
+        ("metadata.version", 25, SAFE_DOWNGRADE, "only implements level 30"),
         ("no.such", 1, UPGRADE, "does not support this feature"),
     ],
 )

@@ -137,4 +137,4 @@ def test_every_move_of_a_large_decision_is_logged_with_its_reason() -> None:
         world.join_isr("t", index, [2, 3, 1])
     events = world.moves(world.pass_time(2_000))
     assert sorted(str(line.fields["partition"]) for line in events) == sorted(f"t-{index}" for index in range(60))
-    assert all("first replica" in str(line.fields["why"]) for line in events)
+    assert all("preferred leader" in str(line.fields["why"]) for line in events)

@@ -154,7 +154,7 @@ def test_a_new_broker_gets_its_share_of_each_topic_and_of_the_leaderships() -> N
     assert copies(plan) == 18
     moved_to_4 = [move.name[:2] for move in plan.moves if 4 in move.added]
     assert (moved_to_4.count("t0"), moved_to_4.count("t1")) == (9, 9)
-    assert plan.moves[0].why.startswith("the share of each broker is 18 replicas: one less on broker ")
+    assert plan.moves[0].why.startswith("each broker should have 18 replicas: one fewer on broker ")
 
 
 def test_bytes_are_shared_as_well_as_replicas() -> None:
@@ -224,7 +224,7 @@ def test_partitions_without_another_replica_are_spread_over_idle_brokers() -> No
     plan = plan_offloading([broker(1), broker(2)], busy, LIMITS, max_moves=4)
     assert [share.load for share in plan.after.values()] == [10.0 * MB, 10.0 * MB]
     assert plan.moves[0].why == (
-        "broker 1 carries 20.0 MB/s and broker 2 0.0 MB/s; leading t0-0 is 5.0 MB/s of it; afterwards 15.0 MB/s and 5.0 MB/s"
+        "broker 1 has a load of 20.0 MB/s and broker 2 has 0.0 MB/s; leading t0-0 is 5.0 MB/s of it; afterwards 15.0 MB/s and 5.0 MB/s"
     )
 
 
@@ -243,7 +243,7 @@ def test_smallest_partition_wins_a_tie() -> None:
     ("partitions", "verdict"),
     [
         ([partition(0, [1], bytes_in=9.0 * MB), partition(1, [1], bytes_in=1.0 * MB)], "t0-0 alone is 90 % of the load of broker 1"),
-        ([partition(index, [1, 2], bytes_in=9.0 * MB) for index in range(4)], "every other live broker has a replica"),
+        ([partition(index, [1, 2], bytes_in=9.0 * MB) for index in range(4)], "every other live broker already has"),
         ([partition(0, [1], bytes_in=9.0)], "the load is too small to matter"),
     ],
 )

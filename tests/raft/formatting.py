@@ -28,44 +28,39 @@ from raftkafka.raft.voters import VoterSet, decode_voters
 def format_message(message: RaftMessage) -> str:
     match message:
         case VoteRequest():
-            question = (
-                f"would you vote for me? I am in epoch {message.epoch}" if message.pre_vote else f"vote for me in epoch {message.epoch}"
-            )
-            asked = ", the leader asked me to" if message.transfer else ""
-            return f"{question}{asked}; my log ends at {message.end_offset} in epoch {message.last_epoch}"
+            kind = "pre-vote" if message.pre_vote else "vote"
+            transfer = " (leadership transfer)" if message.transfer else ""
+            return f"{kind} request{transfer}, epoch {message.epoch}; log ends at {message.end_offset} in epoch {message.last_epoch}"
         case VoteResponse(granted=True):
-            return f"yes, I would, in epoch {message.request_epoch}" if message.pre_vote else f"you have my vote in epoch {message.epoch}"
+            return f"pre-vote granted, epoch {message.request_epoch}" if message.pre_vote else f"vote granted, epoch {message.epoch}"
         case VoteResponse():
-            return f"no; I am in epoch {message.epoch}"
+            return f"{'pre-vote' if message.pre_vote else 'vote'} rejected; voter is in epoch {message.epoch}"
         case AppendRequest(entries=()):
-            return (
-                f"heartbeat of epoch {message.epoch} at {message.base_offset} (after epoch {message.previous_epoch}), {_committed(message)}"
-            )
+            return f"heartbeat at {message.base_offset} (previous epoch {message.previous_epoch}), {_leader_state(message)}"
         case AppendRequest():
-            entries = format_entries(message.entries)
-            return f"append {entries} (after epoch {message.previous_epoch}), epoch {message.epoch}, {_committed(message)}"
+            return f"append {format_entries(message.entries)} (previous epoch {message.previous_epoch}), {_leader_state(message)}"
         case AppendResponse(accepted=True):
-            return f"I have all below {message.end_offset}"
+            return f"accepted, end offset {message.end_offset}"
         case AppendResponse():
-            diverging = f"epoch {message.diverging_epoch} ends at {message.diverging_end_offset} here"
-            return f"no, not at {message.base_offset}: {diverging}; I am in epoch {message.epoch}, my log ends at {message.end_offset}"
+            diverging = f"epoch {message.diverging_epoch} ends at {message.diverging_end_offset}"
+            return f"rejected at {message.base_offset}: {diverging}; follower is in epoch {message.epoch}, log ends at {message.end_offset}"
         case ObserveRequest():
-            return f"I observe, my log ends at {message.end_offset}"
+            return f"observe request; log ends at {message.end_offset}"
         case SnapshotRequest():
             part = f"bytes {message.position} to {message.position + len(message.data)} of {message.size_bytes}"
             return f"snapshot at {message.end_offset} (epoch {message.snapshot_epoch}), {part}"
         case SnapshotResponse():
-            return f"of the snapshot at {message.end_offset} I have {message.next_position} bytes"
+            return f"received {message.next_position} bytes of the snapshot at {message.end_offset}"
         case TimeoutNow():
-            return f"start an election now, in place of epoch {message.epoch}"
+            return f"TimeoutNow, epoch {message.epoch}"
         case LeaderHint():
-            return f"node {message.leader_id} leads epoch {message.epoch}"
+            return f"leader hint: node {message.leader_id} leads epoch {message.epoch}"
         case Resigned():
-            return f"I lead epoch {message.epoch} no more"
+            return f"resigned as leader of epoch {message.epoch}"
 
 
-def _committed(message: AppendRequest) -> str:
-    return f"committed below {message.high_watermark}"
+def _leader_state(message: AppendRequest) -> str:
+    return f"epoch {message.epoch}, high watermark {message.high_watermark}"
 
 
 def format_entries(entries: Sequence[Entry]) -> str:
@@ -104,7 +99,7 @@ def format_effect(effect: DriverEffect) -> str:
         case LeadershipGained(epoch=epoch, start_offset=start_offset):
             return f"leads epoch {epoch} from offset {start_offset}"
         case LeadershipLost(epoch=epoch):
-            return f"leads epoch {epoch} no more"
+            return f"no longer leads epoch {epoch}"
         case LeaderChanged(epoch=epoch, leader=leader):
             return f"the leader of epoch {epoch} is {'unknown' if leader is None else f'node {leader}'}"
         case VotersChanged(voters=voters):

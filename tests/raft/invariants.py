@@ -69,8 +69,8 @@ class Invariants:
         """Checks a node after it has loaded its files."""
         state = node.state
         sent_epoch = self._sent_epoch.get(node.identity, 0)
-        require(state.epoch >= sent_epoch, f"Q5: node {node.node_id} is back in epoch {state.epoch} but had spoken in {sent_epoch}")
-        require(state.log.end_offset >= node.durable_end_offset, f"Q7: node {node.node_id} lost what was stable")
+        require(state.epoch >= sent_epoch, f"Q5: node {node.node_id} restarted in epoch {state.epoch} after sending in {sent_epoch}")
+        require(state.log.end_offset >= node.durable_end_offset, f"Q7: node {node.node_id} lost durable entries")
         self._high_watermarks[node.node_id] = state.high_watermark
         self._checked_logs.pop(node.node_id, None)
 
@@ -127,7 +127,7 @@ class Invariants:
                 known = self.committed[entry.offset]
                 require(known == entry, f"Q8: node {node.node_id} committed {entry} where {known} had been committed")
             else:
-                require(entry.offset == len(self.committed), f"Q8: node {node.node_id} left out offset {len(self.committed)}")
+                require(entry.offset == len(self.committed), f"Q8: node {node.node_id} skipped offset {len(self.committed)}")
                 self.committed.append(entry)
 
     def _check_log(self, node: SimNode) -> None:

@@ -128,7 +128,7 @@ class ScriptCluster:
         for member in self._named(nodes):
             member.driver, member.persists = None, deque()
             member.disk.crash(DeterministicRandom(member.node_id))
-            self.out.append(f"{member.node_id}   is off")
+            self.out.append(f"{member.node_id}   lost power")
 
     def do_damage(self, node: str, prefix: str, position: str) -> None:
         """Flips one bit in the first file whose name starts with `prefix`. A negative position counts from the end."""
@@ -150,7 +150,7 @@ class ScriptCluster:
     def do_isolate(self, *nodes: str) -> None:
         for node in nodes:
             self.isolated[NodeId(int(node))] = None
-            self.out.append(f"{node}   is cut off")
+            self.out.append(f"{node}   is isolated")
 
     def do_heal(self) -> None:
         self.isolated.clear()
@@ -226,13 +226,13 @@ class ScriptCluster:
 
     def do_in_flight(self, source: str, to: str) -> None:
         """Prints the messages in flight from one node to another."""
-        self.out += [f"{a} -> {b}  under way: {format_message(message)}" for a, b, message in self._in_flight(source, to)]
+        self.out += [f"{a} -> {b}  in flight: {format_message(message)}" for a, b, message in self._in_flight(source, to)]
 
     def do_repeat(self, source: str, to: str) -> None:
         """Duplicates the first message in flight and puts the duplicate at the end of the queue."""
         first = self._in_flight(source, to)[0]
         self.queue.append(first)
-        self.out.append(f"{source} -> {to}  twice: {format_message(first[2])}")
+        self.out.append(f"{source} -> {to}  duplicated: {format_message(first[2])}")
 
     def do_lost(self, node: str, peer: str) -> None:
         """Tells a node that a peer's process has exited."""
@@ -249,7 +249,7 @@ class ScriptCluster:
         try:
             last = member.driver.propose([value.encode() for value in values], self.now_ms)
         except NotLeader as rejection:
-            self.out.append(f"{node}   refuses: {rejection}")
+            self.out.append(f"{node}   rejects: {rejection}")
             return
         self.out.append(f"{node}   proposed, last offset {last}")
         self._process_effects(member)
@@ -274,7 +274,7 @@ class ScriptCluster:
         try:
             offset = change(member.driver)
         except (NotLeader, VoterChangeRejected) as rejection:
-            self.out.append(f"{leader}   refuses: {rejection}")
+            self.out.append(f"{leader}   rejects: {rejection}")
             return
         self.out.append(f"{leader}   proposed, offset {offset}")
         self._process_effects(member)
@@ -292,7 +292,7 @@ class ScriptCluster:
                 continue
             status = member.driver.status(self.now_ms)
             log = format_log(member.driver._node.state.log)
-            self.out.append(f"{member.node_id}   {status.role}, epoch {status.epoch}, committed below {status.high_watermark}, log {log}")
+            self.out.append(f"{member.node_id}   {status.role}, epoch {status.epoch}, high watermark {status.high_watermark}, log {log}")
 
     # -- helpers
 
@@ -401,5 +401,5 @@ def run_script(text: str) -> str:
         elif line.startswith("#"):
             out.append(line)
         else:
-            assert expecting, f"neither prose (#) nor a command (>): {line}"
+            assert expecting, f"neither a comment (#) nor a command (>): {line}"
     return "\n".join(out) + "\n"

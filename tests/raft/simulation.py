@@ -322,7 +322,7 @@ class Simulation:
             self.blocked_links |= {(a, b) for a in side for b in self.nodes if b not in side}
             if self.rng.random() < 0.7:
                 self.blocked_links |= {(b, a) for a, b in self.blocked_links}
-        self.log(f"cut {sorted(self.blocked_links)}")
+        self.log(f"partition {sorted(self.blocked_links)}")
 
     def _heal(self) -> None:
         self.log("heal")
@@ -354,16 +354,16 @@ class Simulation:
 
     def _check_progress(self) -> None:
         leaders = [node for node in self.running() if isinstance(node.state.role, Leader)]
-        require(len(leaders) == 1, f"liveness: {len(leaders)} leaders after all was healed")
+        require(len(leaders) == 1, f"liveness: {len(leaders)} leaders after the faults ended")
         committed_before = len(self.invariants.committed)
         self._propose(leaders[0], 3)
         self.quiet = True
         self._run_until(self.now_ms + QUIET_MS)
-        require(len(self.invariants.committed) > committed_before, "liveness: nothing is committed after all was healed")
+        require(len(self.invariants.committed) > committed_before, "liveness: nothing is committed after the faults ended")
         applied = {node.node_id: node.applied for node in self.nodes.values()}
         require(set(applied.values()) == {leaders[0].state.log.end_offset}, f"liveness: not all nodes have all of the log: {applied}")
         committed_values = set(leaders[0].values)
-        require(all(value in committed_values for value in self.acknowledged), "Q4: an acknowledged value is gone")
+        require(all(value in committed_values for value in self.acknowledged), "Q4: an acknowledged value was lost")
         voters, wiped = leaders[0].state.voters, [node for node in self.nodes.values() if node.lost_disks]
         require(all(node.node_id in voters and node.state.is_voter for node in wiped), f"liveness: a wiped node has no vote: {voters}")
 

@@ -99,5 +99,5 @@ def test_message_with_one_field_replaced_is_decoded_or_rejected(message: RaftMes
 
 
 def test_incomplete_batch_is_rejected() -> None:
-    with pytest.raises(PeerError, match="cut off"):
+    with pytest.raises(PeerError, match="incomplete"):
         decode_message([2, 1, 0, 0, [[1, 0, b"", False]], 0])

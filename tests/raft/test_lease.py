@@ -62,7 +62,7 @@ def test_quorum_silence_counts_from_start_of_last_acknowledged_round(nodes):
     deliver(three, [one], 9_000)
     assert quorum_silence_ms(one.state, 9_000) == 8_700
     assert quorum_silence_ms(one.state, 9_000, requester=NodeId(3)) == 0
-    assert quorum_silence_ms(one.state, 9_000, requester=NodeId(4)) == 8_700, "it has no vote"
+    assert quorum_silence_ms(one.state, 9_000, requester=NodeId(4)) == 8_700, "node 4 is not a voter"
 
 
 def test_response_from_older_release_counts_from_its_arrival(nodes):

@@ -45,7 +45,7 @@ def test_leaders_that_never_rest_are_noticed(monkeypatch: pytest.MonkeyPatch) ->
     assert [violation.invariant for violation in result.violations] == ["B5 balance-comes-to-rest"]
 
 
-def moved(name: str, why: str = "broker 1 carries 0.5 MB/s, 92 % above the mean") -> Observed:
+def moved(name: str, why: str = "broker 1 has a load of 0.5 MB/s, 92 % above the mean") -> Observed:
     return observed("leader-moved", partition=name, source=1, target=2, leader_epoch=1, why=why)
 
 
@@ -59,7 +59,7 @@ def started_run() -> Iterator[Run]:
 
 def test_a_leader_that_moves_twice_within_its_cooldown_is_noticed(started_run: Run) -> None:
     started_run.world.trace.observed("n1", moved("records-0"))
-    started_run.world.trace.observed("n1", moved("records-0", why="broker 2 is its first replica and in sync"))
+    started_run.world.trace.observed("n1", moved("records-0", why="broker 2 is the preferred leader and is in sync"))
     started_run.world.run_for(10)
     with pytest.raises(Violation, match="B3"):
         started_run.world.trace.observed("n1", moved("records-0"))

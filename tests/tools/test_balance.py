@@ -41,7 +41,7 @@ def broker(
 ONE_MOVE = BalanceClusterResponse(
     strategy="load",
     settled=True,
-    verdict="no broker carries more than 5 % above the mean",
+    verdict="no broker's load is more than 5 % above the mean",
     brokers=[broker(1, 40_000_000, 30_000_000, leaders=8), broker(2, 20_000_000, 30_000_000), broker(3, 0, 0, state="shutting_down")],
     moves=[BalanceClusterMove(topic="orders", partition=0, kind="leader", source=1, target=2, reason="broker 1 cools from 40 to 30 MB/s")],
     partitions=[
@@ -62,7 +62,7 @@ BROKER  STATE          LEADERS  REPLICAS        IN    OUT  REQ/S       LOAD  OF 
      2  active               0         8     0 B/s  0 B/s      0  20.0 MB/s     67 %  ########....|...........  30.0 MB/s
      3  shutting down        0         8     0 B/s  0 B/s      0      0 B/s      0 %  ............|...........      0 B/s
 
-The next round would make 1 move (--execute makes them now); then: no broker carries more than 5 % above the mean
+The next round would make 1 move (--execute makes them now); then: no broker's load is more than 5 % above the mean
 PARTITION  MOVE           WHY
 orders-0   leader 1 to 2  broker 1 cools from 40 to 30 MB/s
 

@@ -26,16 +26,16 @@ would vote for n{x} in epoch {} < n{x} asks whether it would be elected, in epoc
 asks for votes to lead epoch {} < me asks whether it would be elected, in epoch {}
 asks for votes to lead epoch {} < me is told by {} to lead after epoch {}
 epoch {} → {e}: node {x} asks for votes < n{x} asks for votes to lead epoch {e}
-epoch {} → {e}: node {x} is ahead < n{x} {} epoch {e}{}
+epoch {} → {e}: node {x} has a higher epoch < n{x} {} epoch {e}{}
 votes for n{x} in epoch {e} < n{x} asks for votes to lead epoch {e}
 refuses n{x} its vote in epoch {e}: {} < n{x} asks for votes to lead epoch {e}
 LEADS the quorum in epoch {e} from offset {} < * votes for {me} in epoch {e}
 follows n{x} in epoch {e} < n{x} LEADS the quorum in epoch {e} {}
 follows n{x} in epoch {e} < healed
 is told by n{x} to lead after epoch {e} < n{x} hands epoch {e} over to {me}
-resigns in epoch {}: no majority answers < * begins: {}
+resigns in epoch {}: a majority is not responding < * begins: {}
 resigns in epoch {}: node {x} asks for votes < n{x} asks for votes to lead epoch {}
-resigns in epoch {}: another leads a higher epoch < * LEADS the quorum in epoch {}
+resigns in epoch {}: another node is the leader of a higher epoch < * LEADS the quorum in epoch {}
 is not elected in epoch {}: {} < me asks {} epoch {}
 steps back for n{x} in epoch {} < n{x} asks {} epoch {}
 cuts its log from {} < me follows n{} in epoch {}
@@ -62,7 +62,7 @@ controller elects n{x} < me controller lets {} shut down
 controller elects n{x} < me controller unfences {}
 controller moves leadership {} < me controller FENCES {}
 controller moves leadership {} < me controller lets {} shut down
-controller moves leadership {} → n{x}, epoch {}: {} is its first replica and in sync < * controller expands isr {}
+controller moves leadership {} → n{x}, epoch {}: {} is the preferred leader and is in sync < * controller expands isr {}
 has no leader < * controller FENCES {}
 has no leader < * controller lets {} shut down
 LEADS in epoch {e} from offset {} < * controller elects {me}

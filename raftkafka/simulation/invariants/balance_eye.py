@@ -11,7 +11,7 @@ from raftkafka.simulation.invariants import balance
 from raftkafka.simulation.world import World
 
 MOVED, COPIED, BEGAN = "leader-moved", "replica-moving", "controller-active"
-HOME = "is its first replica"
+HOME = "is the preferred leader"
 """Identifies a preferred leader election by its logged reason. The cooldown and the limit per round do not apply to it."""
 
 

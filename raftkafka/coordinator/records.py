@@ -1,6 +1,6 @@
-"""Records of a coordinator's topic: to batches for an append, and from the batches of a log.
+"""Encodes the records of a coordinator's topic into batches, and decodes them from the log.
 
-Invariant: the bytes are Kafka's (record batch v2, no compression), so that Apache's tools read the topic.
+Invariant: the format is Kafka's (record batch v2, uncompressed), so that Apache Kafka's tools can read the topic.
 """
 
 from __future__ import annotations
@@ -27,7 +27,7 @@ from raftkafka.storage.record_batch import (
 )
 
 MAX_BATCH_BYTES = 512 << 10
-"""Records are put into one batch up to this size (before framing), well under any sensible max.message.bytes."""
+"""The maximum payload of one batch. It is well below any sensible `max.message.bytes`."""
 
 
 MAX_VARINT_BITS = 28
@@ -36,16 +36,16 @@ KeyValue = tuple[bytes, bytes | None]
 
 
 class CoordinatorRecord(NamedTuple):
-    """A change to be written: a key, and a value or None (a tombstone)."""
+    """A record to be written: a key, and a value or None for a tombstone."""
 
     key: bytes
     value: bytes | None
     change: Any = None
-    """What the state machine would read from them, so that it need not: it was made from this."""
+    """The decoded form of the record, which saves the state machine from decoding what it has just encoded."""
 
 
 class BatchProducer(NamedTuple):
-    """Whose transaction a change belongs to."""
+    """The producer whose transaction a batch belongs to."""
 
     producer_id: int
     producer_epoch: int
@@ -55,18 +55,18 @@ NO_PRODUCER = BatchProducer(-1, -1)
 
 
 class LogRecord(NamedTuple):
-    """A change that has its place in the log. With a producer id it counts when that producer's transaction is committed."""
+    """A record with its log offset. If it has a producer id, it takes effect when that producer's transaction commits."""
 
     offset: int
     key: bytes
     value: bytes | None
     producer_id: int = -1
     change: Any = None
-    """See `CoordinatorRecord.change`; None for a record that comes from the log."""
+    """See `CoordinatorRecord.change`. None for a record that was read from the log."""
 
 
 class TransactionEnd(NamedTuple):
-    """A producer's transaction has ended: its changes before this place in the log count now, or never."""
+    """A transaction marker, which commits or aborts the producer's earlier records."""
 
     offset: int
     producer_id: int
@@ -77,7 +77,7 @@ LogEntry = LogRecord | TransactionEnd
 
 
 class EncodedRecords:
-    """Records that are encoded a few at a time before they are written together, so that the step which writes them is short."""
+    """Records that are encoded incrementally and written together, which keeps the step that writes them short."""
 
     def __init__(self, records: Iterable[CoordinatorRecord] = ()) -> None:
         self._records: list[CoordinatorRecord] = []
@@ -95,7 +95,7 @@ class EncodedRecords:
             self._records.append(record)
 
     def followed_by(self, records: Iterable[CoordinatorRecord]) -> EncodedRecords:
-        """These, and then others; these stay as they are."""
+        """Returns a copy with these records appended."""
         joined = EncodedRecords()
         joined._records, joined._payload = self._records.copy(), self._payload.copy()
         joined.add(*records)
@@ -106,7 +106,7 @@ class EncodedRecords:
         return len(self._payload)
 
     def batch(self, wall_ms: int) -> tuple[bytes, list[CoordinatorRecord]]:
-        """All of them as one batch."""
+        """Returns all records encoded as one batch, together with the list of records."""
         count = len(self._records)
         header = read_header(build_batch([]))._replace(
             base_timestamp=wall_ms, max_timestamp=wall_ms, last_offset_delta=count - 1, record_count=count
@@ -117,7 +117,7 @@ class EncodedRecords:
 def encode_batches(
     records: Iterable[CoordinatorRecord] | EncodedRecords, *, wall_ms: int, producer: BatchProducer = NO_PRODUCER
 ) -> Iterator[tuple[bytes, list[CoordinatorRecord]]]:
-    """The records as batches of a bounded size, each with the records that it holds; their timestamp is `wall_ms`."""
+    """Yields batches of bounded size, each with the records that it contains. All records get the timestamp `wall_ms`."""
     if isinstance(records, EncodedRecords) and records.size_bytes <= MAX_BATCH_BYTES and producer is NO_PRODUCER:
         yield records.batch(wall_ms)
         return
@@ -144,11 +144,11 @@ def _encode_batch(group: list[CoordinatorRecord], wall_ms: int, producer: BatchP
 
 
 def read_keyed(data: Buffer, position: int, header: BatchHeader, *, at_once: int) -> Iterator[list[KeyValue]]:
-    """The records of one batch that is part of no transaction, keys and values alone, in lists of `at_once`.
+    """Yields the keys and values of a non-transactional batch, in lists of at most `at_once` records.
 
-    Raises `CorruptRecord` when they are not what the header says.
+    Raises `CorruptRecord` if the records do not match the batch header.
 
-    A coordinator reads millions of them when it begins, so the lengths, which nearly always are one or two bytes, are read in place.
+    A coordinator may load millions of records, so varints are decoded inline. Nearly all of them are one or two bytes long.
     """
     if header.compression_id not in Compression._value2member_map_:
         raise CorruptRecord(f"unknown compression {header.compression_id}")
@@ -162,11 +162,11 @@ def read_keyed(data: Buffer, position: int, header: BatchHeader, *, at_once: int
                 if size >= 0x80:
                     size, body = _long_varint(plain, start)
                 end = body + (size >> 1)
-                cursor = body + 1  # behind the attributes
-                while plain[cursor] >= 0x80:  # the difference of times
+                cursor = body + 1  # skip the attributes
+                while plain[cursor] >= 0x80:  # skip the timestamp delta
                     cursor += 1
                 cursor += 1
-                while plain[cursor] >= 0x80:  # that of offsets
+                while plain[cursor] >= 0x80:  # skip the offset delta
                     cursor += 1
                 size, key_start = plain[cursor + 1], cursor + 2
                 if size >= 0x80:
@@ -179,7 +179,7 @@ def read_keyed(data: Buffer, position: int, header: BatchHeader, *, at_once: int
                 if size >= 0x80:
                     size, value_start = _long_varint(plain, key_end)
                 value_end = value_start if size & 1 else value_start + (size >> 1)
-                if value_end >= end:  # behind the value there is the number of headers
+                if value_end >= end:  # the header count must follow the value
                     raise IndexError("its key and value are longer than it")
                 found.append((key, None if size & 1 else plain[value_start:value_end]))
                 start = end
@@ -194,7 +194,7 @@ def read_keyed(data: Buffer, position: int, header: BatchHeader, *, at_once: int
 
 
 def _long_varint(data: bytes, position: int) -> tuple[int, int]:
-    """A varint as it is written (its lowest bit is the sign), and the position behind it."""
+    """Returns a varint in its zigzag encoding, and the position after it."""
     value = shift = 0
     while True:
         byte = data[position]
@@ -208,9 +208,9 @@ def _long_varint(data: bytes, position: int) -> tuple[int, int]:
 
 
 def decode_batches(data: Buffer) -> tuple[list[LogEntry], int]:
-    """What whole batches say, and the offset after the last batch; `data` is not empty.
+    """Returns the entries of complete batches, and the offset after the last batch. `data` must not be empty.
 
-    Raises `CorruptRecord`, also for a wrong checksum.
+    Raises `CorruptRecord` for invalid data, including a wrong checksum.
     """
     entries: list[LogEntry] = []
     end_offset = -1
@@ -222,7 +222,7 @@ def decode_batches(data: Buffer) -> tuple[list[LogEntry], int]:
 
 
 def decode_batch(data: Buffer, position: int, header: BatchHeader) -> list[LogEntry]:
-    """The records of one batch, or the end of a transaction; nothing for a control batch of another kind."""
+    """Returns the records or the transaction marker of one batch. Other control batches yield no entries."""
     if header.is_control:
         marker = read_end_transaction_marker(data, position)
         if marker is None:

@@ -1,7 +1,7 @@
-"""What a client is told when the coordinator's log refuses an append or does not commit it in time.
+"""Maps the errors of a failed or timed-out append to the errors that a coordinator's clients expect.
 
-A client must not see the codes of the internal topic (its topic is not the one that is unknown); it looks for the coordinator again, or
-waits. Sources: Kafka's `CoordinatorOperationExceptionHelper`.
+A client would misread an error about the internal topic as one about its own topic. The mapped errors make it look up the coordinator again
+or retry later. Source: Apache Kafka's `CoordinatorOperationExceptionHelper`.
 """
 
 from __future__ import annotations
@@ -22,5 +22,5 @@ _TRANSLATED = {
 
 
 def client_error(error: ApiError) -> ErrorCode:
-    """The code that a client of a coordinator gets for a refusal, its own or the log's."""
+    """Returns the error code that a client receives for an error from the coordinator or its log."""
     return _TRANSLATED.get(error.code, error.code)

@@ -1,30 +1,31 @@
-"""Runs one replicated state machine (a *shard*) per partition of a coordinator's topic.
+"""Runs one replicated state machine, called a *shard*, for each partition of a coordinator's topic that this node leads.
 
-The life of a shard: `elected` opens it, its log is loaded, the high watermark reaches the end of what was loaded, and the shard begins (a
-client is told COORDINATOR_LOAD_IN_PROGRESS meanwhile); then it is active. `resigned` ends it and answers everything that still waits with
-NOT_COORDINATOR. Its next term begins again from the log. What may be long is done in slices (`base.slices`): loading, beginning,
-forgetting, and what a shard itself has to do for all that it holds.
+`elected` creates a shard and loads its log. When the high watermark reaches the end of the loaded log, the shard starts its timers and
+becomes active. Until then, clients get COORDINATOR_LOAD_IN_PROGRESS. `resigned` ends the shard's *term* and fails all waiting requests with
+NOT_COORDINATOR. The next term loads the log again. Loading, starting, unloading and other long operations run as tasks of the cooperative
+scheduler.
 
 Invariants
-- A shard's replicated state is changed only by `replay`, in the order of the log, once for each record; while active at the moment of
-  the append. So the live state is the replay of the log up to its end, always (rule T11).
-- What waits for a commit is completed in the order of the log, exactly once: with None when the high watermark has passed its last
-  record, or with an `ApiError` when the shard resigns or the commit takes longer than `commit_timeout_ms` (the record may then still
-  become committed: the client's answer is indefinite, as in Kafka).
-- An append that the log refuses has changed nothing.
-- What fails for a reason that nobody foresaw may have left a shard half-changed: its term ends, and it begins again from its log. One that
-  fails while it loads stays closed until the next election. Neither costs another shard anything.
-- An active shard knows everything that an earlier leader has acknowledged, as committed: a new leader's high watermark may lag behind what
-  clients have been told, so it answers nobody before it has caught up.
-- A lapsed session (`session_lost`) pauses the shards, because another coordinator may have taken over. New requests get NOT_COORDINATOR,
-  nothing is appended, and no timer or sliced task of a shard runs. State, timers, tasks and parked requests are kept, and continue when the
-  session is valid again. If the session expires first (`session_expired`), parked requests get their responses, so that clients can look
-  for another coordinator. Only `resigned` discards anything.
-- A lapse, or a stall of this process, is not held against clients: it postpones their deadlines (`timers.Outage`), but never restarts them.
-- The topic is compacted: a state depends on the last record of each key only.
+- Only replaying changes a shard's replicated state, once per record and in log order. An active shard replays each record when it appends
+  it, so the live state always equals the replay of the whole log (rule T11).
+- Commit callbacks run exactly once, in log order. A callback gets None when the high watermark passes its last record. It gets an
+  `ApiError` if the shard resigns or the commit takes longer than `commit_timeout_ms`. The record may then still be committed, so the
+  outcome is unknown to the client, as in Kafka.
+- A batch that the log rejects changes nothing.
+- An unexpected exception may leave a shard half-updated, so the runtime ends its term and reloads it from the log. A shard that fails while
+  loading stays unavailable until the next election. Other shards are not affected in either case.
+- An active shard has everything that an earlier leader acknowledged, and knows it to be committed. A new leader's high watermark may lag,
+  so the shard serves no request until it has caught up.
+- A lapsed broker session (`session_lost`) pauses the shards, because another coordinator may have taken over. New requests get
+  NOT_COORDINATOR, nothing is appended, and no timer or task of a shard runs. State, timers, tasks and parked requests are kept, and
+  continue when the session is valid again. If the session expires first (`session_expired`), parked requests get their responses, so that
+  clients can look for another coordinator. Only `resigned` discards anything.
+- A lapse or a process stall does not count against clients. It postpones their deadlines (`timers.Outage`), but never restarts them.
+- The topic is compacted, so the state must depend only on the last record of each key.
 
-Sources: KIP-848 (the coordinator runtime), Kafka's `CoordinatorRuntime`. Differences: a shard decides against its pending state; a failed
-commit never rolls back in place, because a log is only ever cut after its leader has resigned; Kafka serves while its high watermark lags.
+Sources: KIP-848; Apache Kafka's `CoordinatorRuntime`. Differences from Kafka: a shard decides against its uncommitted state. A failed
+commit is never rolled back in place, because a log is truncated only after its leader has resigned. Kafka serves requests while its high
+watermark lags.
 """
 
 from __future__ import annotations
@@ -56,16 +57,16 @@ from raftkafka.coordinator.timers import NEVER_MS, Instant, Outage, Timers
 from raftkafka.storage.record_batch import batches, crc_matches
 
 LOAD_CHUNK_BYTES = 256 << 10
-"""How much of a log is read at once."""
+"""The number of bytes that one read loads from the log."""
 
 LOADED_AT_ONCE = 200
-"""So many records are loaded in one bit of work."""
+"""The number of records that one step loads."""
 
 US_PER_BATCH, US_PER_RECORD, CHECKED_BYTES_PER_US = 5, 3, 1_000
-"""About how long it takes to begin with a batch, to load a record, and to check the bytes of a batch."""
+"""The estimated CPU costs of starting a batch, loading a record, and verifying a checksum."""
 
 DUE_AT_ONCE = 10
-"""So many timers run in one step; when hundreds of members fall silent together, the others have their turn in the next ones."""
+"""The maximum number of timers that one tick runs. If hundreds of members expire together, the rest wait for later ticks."""
 
 STALL_MS = 250
 """If the runtime is called this much later than it asked for, its process was stalled."""
@@ -75,7 +76,7 @@ STALL_CHECK_MS = 2 * STALL_MS
 remove a member whose heartbeat is still in a socket buffer."""
 
 SLOW_CHUNK_BYTES, SLOW_PAUSE_MS = 1_024, 20
-"""How slowly a log is read in the background where the rule is broken that nobody is answered meanwhile."""
+"""The deliberately slow loading speed that is used when the safety rule `LOAD_BEFORE_ANSWERING` is disabled."""
 
 Committed = Callable[[ApiError | None, Instant], None]
 
@@ -84,13 +85,13 @@ class CoordinatorLog(Protocol):
     """The partitions of a coordinator's topic that this node leads."""
 
     def append(self, partition: int, batch: bytes, now_ms: int, *, has_own_epoch: bool = False) -> int:
-        """Appends a record batch with the guarantees of acks=all and returns the new end offset; raises `ApiError`, having done nothing.
+        """Appends a batch with the guarantees of acks=all, and returns the new log end offset. Raises `ApiError` with no effect.
 
-        `has_own_epoch` is said of markers: each transaction of their producer has an epoch of its own.
+        `has_own_epoch` applies to markers. It means that the producer bumps its epoch for every transaction (transaction version 2).
         """
 
     def has_open_transaction(self, partition: int, producer: BatchProducer) -> bool:
-        """Whether the producer, in this epoch, has begun a transaction in the partition that is not ended."""
+        """Returns whether the producer has an open transaction in the partition at this producer epoch."""
 
     def start_offset(self, partition: int) -> int: ...
 
@@ -99,9 +100,9 @@ class CoordinatorLog(Protocol):
     def high_watermark(self, partition: int) -> int: ...
 
     def read(self, partition: int, start_offset: int, max_bytes: int) -> bytes:
-        """Whole batches from the one that holds `start_offset` on, also above the high watermark; empty at the end of the log.
+        """Returns complete batches from the one that contains `start_offset`, including uncommitted ones. Empty at the end of the log.
 
-        Raises `ApiError`, `CorruptRecord` or `DiskError`; the shard then fails and is closed to clients.
+        Raises `ApiError`, `CorruptRecord` or `DiskError`. The shard then fails and stops serving clients.
         """
 
 
@@ -109,35 +110,35 @@ class Shard(Protocol):
     """A replicated state machine."""
 
     def load(self, records: Sequence[KeyValue]) -> None:
-        """Changes the replicated state as `replay` does, by records that are all committed before anybody asks for them."""
+        """Applies records during loading, with the same effect as `replay`. They will be committed before the shard serves requests."""
 
     def load_transactional(self, entries: Sequence[LogEntry]) -> None:
-        """As `load`: records that are part of a transaction, and the ends of transactions."""
+        """Like `load`, for transactional records and transaction markers."""
 
     def replay(self, entry: LogEntry) -> None:
-        """Changes the replicated state; never refuses."""
+        """Applies one log entry to the replicated state. It must never reject the entry."""
 
     def committed(self, high_watermark: int) -> None:
-        """Everything below this offset is committed."""
+        """Tells the shard that all records below the high watermark are committed."""
 
     def begin(self, instant: Instant) -> Work:
-        """All that was loaded is committed: start what the state calls for (timers). Nobody is answered before it is done."""
+        """Starts the timers once all loaded records are committed. The shard serves no request until this task ends."""
 
     def release_parked(self, instant: Instant) -> None:
         """Responds to parked requests with NOT_COORDINATOR because the session has expired. The shard may still continue later."""
 
     def end(self, instant: Instant) -> None:
-        """Nobody is answered any more: answer what is parked with NOT_COORDINATOR, and keep the replicated state alone."""
+        """Responds to parked requests with NOT_COORDINATOR because the term has ended. It must not change the replicated state."""
 
     def forget(self) -> Work:
-        """Gives back the memory of the replicated state: the term is over."""
+        """Frees the memory of the replicated state after the term has ended."""
 
 
 S = TypeVar("S", bound=Shard)
 
 
 class ShardHandle:
-    """What a shard is given: its timers and its way to the log."""
+    """A shard's access to the runtime: its timers, its log and the scheduler."""
 
     def __init__(self, runtime: CoordinatorRuntime[S], partition: int, leader_epoch: int) -> None:
         self.partition = partition
@@ -156,52 +157,52 @@ class ShardHandle:
         producer: BatchProducer = NO_PRODUCER,
         outlives_session: bool = False,
     ) -> None:
-        """Appends and replays the records; `committed` is called later, or before this returns. Raises `ApiError` when the log refuses.
+        """Appends and replays the records. `committed` is called later or before this returns. Raises `ApiError` if the append fails.
 
-        Many records are cut into several batches, and a refusal of a later one leaves the earlier ones in place. With a `producer` they are
-        part of its transaction. Use `outlives_session` if `committed` continues a state transition rather than a single request: it then
-        keeps waiting when the session expires.
+        Many records are split into several batches. If a later batch fails, the earlier ones remain. With a `producer`, the records belong
+        to its transaction. Use `outlives_session` if `committed` continues a state transition rather than a single request: it then keeps
+        waiting when the session expires.
         """
         self._runtime.append(self, records, committed, instant, producer=producer, outlives_session=outlives_session)
 
     def end_transaction(
         self, marker: bytes, *, producer_id: int, commits: bool, has_own_epoch: bool, committed: Committed, instant: Instant
     ) -> None:
-        """Appends and replays the marker that ends a producer's transaction; otherwise as `append`."""
+        """Like `append`, for the marker that ends a producer's transaction."""
         self._runtime.end_transaction(
             self, marker, producer_id=producer_id, commits=commits, has_own_epoch=has_own_epoch, committed=committed, instant=instant
         )
 
     def has_open_transaction(self, producer: BatchProducer) -> bool:
-        """Whether the producer has begun a transaction in this partition that is not ended."""
+        """Returns whether the producer has an open transaction in this partition."""
         return self._runtime.has_open_transaction(self.partition, producer)
 
     def now(self) -> Instant:
-        """When the coordinator was last called: for what is done in slices."""
+        """Returns the time of the last call into the coordinator. Background tasks use it as the current time."""
         return self._runtime.now
 
     def work_on(self, work: Work, *, at_once: bool = False) -> None:
-        """Does what is long in slices, as long as the shard is active; with `at_once` what is short is done when this returns."""
+        """Runs a task for as long as the shard is active. With `at_once`, a short task completes before this returns."""
         self._runtime.work_on(self, work, at_once=at_once)
 
     def tell(self, answers: Work) -> None:
-        """Gives answers that nothing can change any more, in slices when they are many, and whatever becomes of the shard."""
+        """Runs a task that sends responses that are already final. The task continues even if the shard's term ends."""
         self._runtime.tell(answers)
 
     def after_commit(self, committed: Committed, instant: Instant) -> None:
-        """Calls `committed` when everything appended so far is committed: at once when nothing is pending."""
+        """Calls `committed` when everything appended so far is committed, or immediately if nothing is pending."""
         if not self.waiting:
             committed(None, instant)
         else:
             self._runtime.wait(self, committed, instant, _Wait.READ)
 
     def observe(self, kind: str, /, **fields: object) -> None:
-        """Reports something that a person may want to know."""
+        """Reports an event about this partition."""
         self._runtime.report(observed(kind, partition=self.partition, **fields))
 
 
 class _Wait(enum.Enum):
-    """What waits for a commit. This decides what happens to it when the session expires."""
+    """The kind of operation that waits for a commit. It decides what happens to the operation when the session expires."""
 
     READ = "read"
     """Fails, because a successor may have changed the state."""
@@ -237,7 +238,7 @@ class _Phase(enum.Enum):
 
 
 class _Term(Generic[S]):
-    """One term of leadership over one partition."""
+    """The period during which this node leads one partition, and the shard that exists for that period."""
 
     def __init__(self, handle: ShardHandle, shard: S) -> None:
         self.handle = handle
@@ -285,7 +286,7 @@ class CoordinatorRuntime(Generic[S]):
         self._session_lost = session_lost
         self._session_expired = session_expired
         self.load_times_ms: Counter[int] = Counter()
-        """How often a partition was loaded, by how long that took."""
+        """A histogram of partition load times: milliseconds to count."""
         self._lapse: _Lapse | None = None
         self._failures = failures or Failures()
         self._terms: dict[int, _Term[S]] = {}
@@ -294,14 +295,14 @@ class CoordinatorRuntime(Generic[S]):
         self._deadlines: deque[_Waiting] = deque()
         self._wake_ms = NEVER_MS
         self.now = Instant(0, 0)
-        """When this was last called: for works, which go on in between."""
+        """The time of the last call. Tasks that run between calls use it as the current time."""
         self._observed: list[Observed] = []
 
     def elected(self, partition: int, leader_epoch: int, instant: Instant) -> None:
-        """This node leads the partition: its log is loaded.
+        """Starts loading a partition that this node now leads.
 
-        A new epoch of a term under way keeps state and timers. That also holds if another node led in between, as long as the local log
-        is the one that the state was built from.
+        If the partition already has a shard, a new leader epoch keeps its state and timers. This also holds if another node led in between,
+        as long as the local log still matches the state.
         """
         self.look_at_session(instant)
         term = self._terms.get(partition)
@@ -321,7 +322,7 @@ class CoordinatorRuntime(Generic[S]):
         return end_offset >= term.next_offset if term.phase is _Phase.LOADING else end_offset == term.handle.end_offset
 
     def _open(self, partition: int, leader_epoch: int) -> None:
-        """A new term with an empty shard, which begins to load."""
+        """Starts a new term with an empty shard, and schedules its loading."""
         handle = ShardHandle(self, partition, leader_epoch)
         term = self._terms[partition] = _Term(handle, self._open_shard(handle))
         term.opened_ms = self.now.now_ms
@@ -341,7 +342,7 @@ class CoordinatorRuntime(Generic[S]):
                 self._loader = self._slices.add(self._load_one_by_one())
 
     def resigned(self, partition: int, instant: Instant) -> None:
-        """This node no longer leads the partition: its waiting clients get NOT_COORDINATOR."""
+        """Unloads a partition that this node no longer leads. Waiting requests get NOT_COORDINATOR."""
         term = self._terms.pop(partition, None)
         if term is None:
             return
@@ -349,7 +350,7 @@ class CoordinatorRuntime(Generic[S]):
         self.report(observed("coordinator-resigned", partition=f"{self._topic}-{partition}", leader_epoch=term.handle.leader_epoch))
 
     def _end(self, term: _Term[S], instant: Instant) -> None:
-        """Tells everybody who waits, whatever becomes of the others, and forgets works and timers."""
+        """Fails every waiting request, even if some callbacks raise, and cancels the term's tasks and timers."""
         for work in term.works:
             self._slices.cancel(work)
         term.works.clear()
@@ -402,7 +403,7 @@ class CoordinatorRuntime(Generic[S]):
             for work in term.works:
                 self._slices.add(work)
         for partition in self.partitions():
-            with contextlib.suppress(ApiError, DiskError):  # not led any more: it is about to resign
+            with contextlib.suppress(ApiError, DiskError):  # this node no longer leads the partition and is about to resign
                 self.high_watermark_advanced(partition, self._log.high_watermark(partition), self.now)
 
     def _postpone(self, outage: Outage) -> None:
@@ -430,7 +431,7 @@ class CoordinatorRuntime(Generic[S]):
     # --- requests and timers
 
     def shard(self, partition: int) -> S:
-        """The active shard; raises NOT_COORDINATOR or COORDINATOR_LOAD_IN_PROGRESS."""
+        """Returns the active shard. Raises NOT_COORDINATOR or COORDINATOR_LOAD_IN_PROGRESS."""
         term = self._terms.get(partition)
         if term is None or term.phase is _Phase.FAILED or self._lapse is not None:
             raise ApiError(ErrorCode.NOT_COORDINATOR)
@@ -439,7 +440,7 @@ class CoordinatorRuntime(Generic[S]):
         return term.shard
 
     def read_end_offset(self, partition: int) -> int | None:
-        """Up to where the log of a partition is read whose clients are answered; None when they are not."""
+        """Returns the offset up to which a partition's log has been read, or None if the partition is not serving clients."""
         try:
             self.shard(partition)
         except ApiError:
@@ -448,7 +449,7 @@ class CoordinatorRuntime(Generic[S]):
         return max(term.next_offset, term.handle.end_offset)
 
     def operate(self, partition: int, operation: Callable[[S], None], instant: Instant) -> None:
-        """Lets an operation work on the active shard. Raises what `shard` does, and what the operation refuses."""
+        """Runs an operation on the active shard. Raises the errors of `shard` and of the operation."""
         self.look_at_session(instant)
         if self._lapse is not None:
             self._lapse.rejected_requests = True
@@ -462,11 +463,11 @@ class CoordinatorRuntime(Generic[S]):
             raise self._begin_again(handle, error, instant) from error
 
     def _begin_again(self, handle: ShardHandle, error: Exception, instant: Instant) -> ApiError:
-        """Ends the term of a shard that something may have left half-changed, and begins another; returns what a client is told."""
+        """Ends the term of a shard that may be half-updated, and reloads it if it was active. Returns the error for the client."""
         partition = handle.partition
         refusal = self._failures.refusal(error, part="coordinator", partition=partition)
         term = self._terms.get(partition)
-        if term is not None and term.handle is handle:  # else it has ended already
+        if term is not None and term.handle is handle:  # otherwise the term has already ended
             del self._terms[partition]
             self._end(term, instant)
             if term.phase is _Phase.ACTIVE:
@@ -477,7 +478,7 @@ class CoordinatorRuntime(Generic[S]):
         return refusal
 
     def active(self, partition: int, leader_epoch: int) -> S | None:
-        """The shard, if it is active in this leader epoch."""
+        """Returns the shard if it is active in this leader epoch."""
         term = self._terms.get(partition)
         is_active = term is not None and term.phase is _Phase.ACTIVE and term.handle.leader_epoch == leader_epoch
         return term.shard if term is not None and is_active else None
@@ -487,11 +488,11 @@ class CoordinatorRuntime(Generic[S]):
         return [term.shard for _, term in sorted(self._terms.items()) if term.phase is _Phase.ACTIVE]
 
     def partitions(self) -> list[int]:
-        """The partitions with a term under way, in order."""
+        """Returns the partitions that have a shard, in ascending order."""
         return sorted(self._terms)
 
     def high_watermark_advanced(self, partition: int, high_watermark: int, instant: Instant) -> None:
-        """Completes what waited for it. During a lapse that is deferred, because the next step of a request may have to append."""
+        """Runs the callbacks of the committed records. During a lapse they are deferred, because a callback may have to append."""
         self.look_at_session(instant)
         term = self._terms.get(partition)
         if term is None:
@@ -505,7 +506,7 @@ class CoordinatorRuntime(Generic[S]):
             self._begin_again(term.handle, error, instant)
 
     def tick(self, instant: Instant) -> None:
-        """Gives up commits that take too long, and runs the shards' timers."""
+        """Fails the commits that have timed out, and runs the shards' timers."""
         self.look_at_session(instant)
         if instant.now_ms < self._wake_ms:
             return
@@ -531,20 +532,20 @@ class CoordinatorRuntime(Generic[S]):
             self.wake_at(self._deadlines[0].deadline_ms)
 
     def next_deadline_ms(self) -> int:
-        """When `tick` has something to do at the earliest; `NEVER_MS` when never."""
+        """Returns the earliest time at which `tick` has work to do, or `NEVER_MS`."""
         return self._wake_ms
 
     def drain(self) -> list[Observed]:
-        """What happened since the last call."""
+        """Returns the events that were reported since the last call."""
         drained, self._observed = self._observed, []
         return drained
 
     def report(self, event: Observed) -> None:
-        """Adds to what `drain` returns."""
+        """Queues an event for `drain`."""
         self._observed.append(event)
 
     def wake_at(self, deadline_ms: int) -> None:
-        """Makes `next_deadline_ms` no later than this."""
+        """Requests a tick no later than the deadline."""
         if deadline_ms < self._wake_ms:
             self._wake_ms = deadline_ms
 
@@ -607,7 +608,7 @@ class CoordinatorRuntime(Generic[S]):
         self._advance(term, self._log.high_watermark(handle.partition), instant)
 
     def wait(self, handle: ShardHandle, committed: Committed, instant: Instant, kind: _Wait) -> None:
-        """Queues `committed` behind the end of the log as it is now."""
+        """Queues `committed` to run when the high watermark reaches the current log end offset."""
         waiting = _Waiting(handle, instant.now_ms + self._commit_timeout_ms, committed, kind)
         handle.waiting.append(waiting)
         self._deadlines.append(waiting)
@@ -629,7 +630,7 @@ class CoordinatorRuntime(Generic[S]):
             self._deadlines.popleft()
 
     def _complete(self, waiting: _Waiting, refusal: ApiError | None, instant: Instant) -> None:
-        """Tells one that waits. When it fails at that, it is told the failure instead, and its shard begins again."""
+        """Runs a commit callback. If it raises, the shard is reloaded and the callback is called again with that error."""
         try:
             waiting.complete(refusal, instant)
         except Exception as error:
@@ -639,7 +640,7 @@ class CoordinatorRuntime(Generic[S]):
             except Exception as another:
                 self._failures.refusal(another, part="coordinator", partition=waiting.handle.partition)
 
-    # --- long work
+    # --- background tasks
 
     def work_on(self, handle: ShardHandle, work: Work, *, at_once: bool) -> None:
         """See `ShardHandle.work_on`."""
@@ -660,19 +661,19 @@ class CoordinatorRuntime(Generic[S]):
         self._slices.begin(answers)
 
     def _add_work(self, term: _Term[S], work: Work, *, at_once: bool = False) -> None:
-        """`at_once`: the first bit is done now, which often is all of it."""
+        """Schedules a task of the term. With `at_once`, its first step runs now, which often completes it."""
         contained = self._contained(term, work)
         if at_once and next(contained, None) is None:
             return
         self._keep(term, self._slices.add(contained))
 
     def _keep(self, term: _Term[S], work: Work) -> None:
-        """Remembers a work that is under way: it ends with the term."""
+        """Tracks a running task, so that it is cancelled when the term ends."""
         term.works = {each: None for each in term.works if each in self._slices}
         term.works[work] = None
 
     def _contained(self, term: _Term[S], work: Work) -> Work:
-        """The work; when it fails, that costs this shard alone."""
+        """Wraps a task so that an exception in it affects only its own shard."""
         try:
             yield from work
         except Exception as error:
@@ -682,7 +683,9 @@ class CoordinatorRuntime(Generic[S]):
                 self._begin_again(term.handle, error, self.now)
 
     def _load_one_by_one(self) -> Work:
-        """One log after the other: the first are soon served, and other works of the node wait for one bit of this and not for fifty."""
+        """Loads the logs one at a time. The first partitions are then served early, and other tasks compete with one loader instead of
+        fifty.
+        """
         while self._to_load:
             term = self._to_load.popleft()
             if self._terms.get(term.handle.partition) is term:
@@ -693,7 +696,7 @@ class CoordinatorRuntime(Generic[S]):
         self._loader = None
 
     def _load(self, term: _Term[S]) -> Work:
-        """Reads the log to its end; where the rule is broken that nobody is answered meanwhile, a little of it."""
+        """Reads the log to its end. If the safety rule `LOAD_BEFORE_ANSWERING` is disabled, it reads only one small chunk."""
         partition, spent_us = term.handle.partition, 0
         while data := self._log.read(partition, term.next_offset, SLOW_CHUNK_BYTES if self._serves_while_loading else LOAD_CHUNK_BYTES):
             for position, header in batches(data):

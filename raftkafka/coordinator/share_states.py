@@ -1,10 +1,10 @@
-"""What the coordinator of a share group, and the leaders of its partitions, ask the share coordinator: it keeps their durable state.
+"""The requests that group coordinators and partition leaders send to the share coordinator, which stores share-partition state.
 
-A *share-partition* is a partition as one share group reads it. Its state is where the group begins to read (`start_offset`) and what became
-of the records behind that. The state has an epoch, given when it is initialized, and knows the newest leader that has read it: who lives in
-an older epoch of either cannot write any more.
+A *share-partition* is a partition as one share group consumes it. Its state is the start offset and the delivery state of the records after
+it. The state has a state epoch, which is set at initialization, and the epoch of the latest leader that has read it. The share coordinator
+rejects a write if either of its epochs is older.
 
-Source: KIP-932 (the five APIs of `StateApi`, which differ in the fields that they use of `StateQuestion` and `StateAnswer`).
+Source: KIP-932. The five APIs of `StateApi` use different fields of the same request and response classes.
 """
 
 from __future__ import annotations
@@ -22,17 +22,17 @@ from raftkafka.coordinator.timers import Instant
 SHARE_STATE_TOPIC = "__share_group_state"
 
 NO_START_OFFSET = -1
-"""Nobody has read the share-partition yet: its first leader finds out where to begin."""
+"""The group has not consumed the share-partition yet. Its first leader determines the start offset."""
 
 
 class DeliveryState(enum.IntEnum):
-    """What became of a record. ACQUIRED is never written: a new leader hands the record out again."""
+    """The delivery state of a record. ACQUIRED is never written, so a new leader delivers such a record again."""
 
     AVAILABLE = 0
     ACQUIRED = 1
     ACKNOWLEDGED = 2
     ARCHIVED = 4
-    """It is not delivered any more: it was rejected, or delivered too often, or there is no such record."""
+    """The record is no longer delivered: it was rejected, reached the delivery limit, or does not exist."""
 
     @property
     def is_final(self) -> bool:
@@ -40,7 +40,7 @@ class DeliveryState(enum.IntEnum):
 
 
 class ShareKey(NamedTuple):
-    """A share-partition. Its text decides who coordinates it."""
+    """Identifies a share-partition. The hash of its string form selects the share coordinator."""
 
     group_id: str
     partition: PartitionKey
@@ -50,7 +50,7 @@ class ShareKey(NamedTuple):
 
 
 class StateBatch(NamedTuple):
-    """Neighbouring records of the same fate; `end_offset` is exclusive."""
+    """Consecutive records with the same state and delivery count. `end_offset` is exclusive."""
 
     first_offset: int
     end_offset: int
@@ -59,22 +59,22 @@ class StateBatch(NamedTuple):
 
 
 class StateApi(enum.IntEnum):
-    """The values are Kafka's API keys."""
+    """The APIs of the share coordinator. The values are Kafka's API keys."""
 
     INITIALIZE = 83
-    """Begins a state with this epoch and start offset, in place of an older one."""
+    """Creates the state with this state epoch and start offset, replacing any older state."""
     READ = 84
-    """Tells all to the leader of this epoch; leaders before it can write no more."""
+    """Returns the full state to a partition leader, and fences leaders with older epochs."""
     WRITE = 85
-    """Takes over a start offset, and what became of some of the records behind it."""
+    """Updates the start offset and the state of some records after it."""
     DELETE = 86
     SUMMARIZE = 87
-    """Tells where the share-partition begins, and how many records behind that are done with."""
+    """Returns the start offset, and the number of records after it whose delivery is complete."""
 
 
 @attrs.frozen(kw_only=True)
 class StateQuestion:
-    """About one share-partition."""
+    """The part of a share coordinator request that concerns one share-partition."""
 
     state_epoch: int = 0
     leader_epoch: int = 0
@@ -85,7 +85,7 @@ class StateQuestion:
 
 @attrs.frozen(kw_only=True)
 class StateAnswer:
-    """Of one share-partition."""
+    """The part of a share coordinator response that concerns one share-partition."""
 
     error_code: ErrorCode = ErrorCode.NONE
     error_message: str | None = None
@@ -100,10 +100,11 @@ Questions = Mapping[PartitionKey, StateQuestion]
 Answered = Callable[[Mapping[PartitionKey, StateAnswer], Instant], None]
 
 AskStates = Callable[[StateApi, str, Questions, Answered], None]
-"""Asks about partitions of a group. There is an answer for each, all at once, after this has returned; COORDINATOR_NOT_AVAILABLE: nobody
-answered in time, and nobody knows whether it was done."""
+"""Sends a request about a group's partitions. The callback runs once, after this returns, with a response for each partition.
+COORDINATOR_NOT_AVAILABLE means that the request timed out and that its outcome is unknown.
+"""
 
 
 def complete_count(batches: Iterable[StateBatch]) -> int:
-    """How many offsets are done with, as far as Kafka's 32 bits can say: those that compaction has left out count too."""
+    """Returns the number of offsets whose delivery is complete, capped at the int32 maximum. Offsets removed by compaction count too."""
     return min(sum(batch.end_offset - batch.first_offset for batch in batches if batch.state.is_final), 2**31 - 1)

@@ -1,10 +1,10 @@
-"""The time at which a call happens, and what is due at a later one.
+"""The current time of a call, and the timers of a coordinator.
 
 Invariants
-- A key has at most one timer; scheduling it again moves it.
-- Timers run in the order of their deadlines, and of their scheduling when those are equal.
+- A key has at most one timer. Scheduling the key again moves that timer.
+- Timers run in the order of their deadlines. Timers with equal deadlines run in the order in which they were scheduled.
 
-Moving a timer to a later time (each heartbeat does it) costs no heap operation: the old heap entry stays and is re-queued when it surfaces.
+Every heartbeat postpones a timer, so that needs no heap operation: the old heap entry stays, and is queued again when it reaches the top.
 """
 
 from __future__ import annotations
@@ -19,7 +19,7 @@ ANY_NUMBER = 1 << 62
 
 
 class Instant(NamedTuple):
-    """When a call happens: `now_ms` (monotonic) for deadlines, `wall_ms` (since 1970) for what goes into records."""
+    """The time of a call: `now_ms` is monotonic and used for deadlines, and `wall_ms` is Unix time and used in records."""
 
     now_ms: int
     wall_ms: int
@@ -59,7 +59,7 @@ class _Timer:
 
 
 class Timers:
-    """Actions by key, each with a deadline; `moved` is told of every new earliest one that may wake the owner sooner."""
+    """Timers by key. `moved` is called with each deadline that is queued, so that the owner can wake up in time."""
 
     def __init__(self, moved: Callable[[int], None] = lambda deadline_ms: None) -> None:
         self._timers: dict[Hashable, _Timer] = {}
@@ -74,9 +74,9 @@ class Timers:
         return key in self._timers
 
     def schedule(self, key: Hashable, deadline_ms: int, action: Action, *, is_fixed: bool = False) -> None:
-        """Runs the action at the deadline unless the key is cancelled or scheduled again before.
+        """Runs the action at the deadline, unless the key is cancelled or scheduled again first.
 
-        `is_fixed` is for periodic checks, which wait for no client: `postpone` does not move them.
+        `is_fixed` is for periodic checks that do not wait for a client. `postpone` does not move them.
         """
         timer = self._timers.get(key)
         if timer is None:
@@ -89,7 +89,7 @@ class Timers:
             self._queue(key, deadline_ms)
 
     def cancel(self, key: Hashable) -> None:
-        """Forgets the timer; nothing happens when there is none."""
+        """Cancels the timer, if there is one."""
         self._timers.pop(key, None)
 
     def postpone(self, outage: Outage) -> None:
@@ -99,18 +99,18 @@ class Timers:
                 timer.deadline_ms = outage.postponed(timer.deadline_ms)
 
     def clear(self) -> None:
-        """Forgets all timers."""
+        """Cancels all timers."""
         self._timers.clear()
         self._heap.clear()
 
     def next_deadline_ms(self) -> int:
-        """No timer is due before this; `NEVER_MS` when there is none."""
+        """Returns a lower bound for the next deadline, or `NEVER_MS` if there are no timers."""
         return self._heap[0][0] if self._heap else NEVER_MS
 
     def run_due(self, instant: Instant, *, at_most: int = ANY_NUMBER) -> int:
-        """Runs what is due at `instant`, also what those actions schedule for then; the earliest first, `at_most` so many.
+        """Runs up to `at_most` due timers, earliest first, and returns how many ran.
 
-        Returns how many that were.
+        This includes timers that the actions themselves schedule, if they are already due.
         """
         count = 0
         while count < at_most and self._heap and self._heap[0][0] <= instant.now_ms:

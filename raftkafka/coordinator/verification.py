@@ -1,7 +1,8 @@
-"""What the leader of a partition, or the coordinator of a group, asks the coordinator of a transaction before its first batch is appended.
+"""The verification request that a partition leader or group coordinator sends before it appends the first batch of a transaction.
 
-Without it a batch that comes late, after the end of its transaction, begins one that nobody ends (rule T6). Clients of the old kind have
-added the partition themselves, so it is only verified; for those with an epoch for each transaction whoever asks adds it.
+Without verification, a batch that arrives after its transaction has ended would open a hanging transaction (rule T6). With transaction
+version 1 the producer has already added the partition, so the transaction coordinator only verifies it. With version 2 this request adds
+it.
 
 Source: KIP-890.
 """
@@ -19,7 +20,7 @@ from raftkafka.coordinator.timers import Instant
 
 @attrs.frozen(kw_only=True)
 class TransactionQuestion:
-    """Whether this producer has a transaction open with these partitions; with `adds`, they are added to it."""
+    """Verifies that the producer has an open transaction that includes these partitions. With `adds`, it adds them instead."""
 
     transactional_id: str
     producer_id: int
@@ -31,11 +32,11 @@ class TransactionQuestion:
 Answered = Callable[[Mapping[TopicPartition, ErrorCode], Instant], None]
 
 AskCoordinator = Callable[[TransactionQuestion, Answered], None]
-"""Asks. The answer has a code for each partition, and comes once, after this has returned; NETWORK_EXCEPTION: nobody answered in time."""
+"""Sends a verification request. The callback runs once, after this returns, with a code per partition. NETWORK_EXCEPTION is a timeout."""
 
 
 class Guard:
-    """Stands for "nothing has happened to this producer's transactions here since we asked": a marker removes it."""
+    """A token that proves that no marker of the producer was appended since verification began. A marker removes the token."""
 
     __slots__ = ("producer_epoch",)
 
@@ -44,13 +45,13 @@ class Guard:
 
 
 Guards = dict[int, Guard]
-"""By producer id."""
+"""The verification guards by producer id."""
 
 
 def marker_passes(guards: Guards, producer_id: int, producer_epoch: int, *, has_own_epoch: bool) -> None:
-    """A marker is appended: an answer that is under way is worth nothing any more.
+    """Removes the producer's guard when a marker is appended, which invalidates any verification in flight.
 
-    With an epoch for each transaction a marker has the epoch of the next one, whose guard it spares.
+    With transaction version 2, a marker carries the epoch of the next transaction, so a guard with that epoch is kept.
     """
     guard = guards.get(producer_id)
     if guard is not None and not (has_own_epoch and guard.producer_epoch == producer_epoch):

@@ -1,22 +1,22 @@
-"""One classic group: its members, who of them waits for what, and what they agree on.
+"""A classic group: its members, their pending requests, and the protocol that they agree on.
 
-This is the soft state of a rebalance, which no log remembers; what survives a failover is the `GroupMetadata` of the last generation.
+The state of a rebalance exists only in memory. Only the `GroupMetadata` of the last generation survives a coordinator failover.
 
 ```
             first join                all joined or timed out            leader's sync committed
    Empty ──────────────▶ PreparingRebalance ──────────────▶ CompletingRebalance ──────────────▶ Stable
      ▲                      │  ▲      ▲                            │                              │
-     └── nobody is left ────┘  │      └──── join, leave, expiry ───┘                              │
+     └── no members left ───┘  │      └──── join, leave, expiry ───┘                              │
                                └───────────── join with a change, leave, expiry ─────────────────┘
-   Dead: removed, or the coordinator has moved
+   Dead: the group was removed, or the coordinator has moved
 ```
 
 Invariants
-- `leader` is a member whenever there are members; members keep the order in which they joined.
+- If the group has members, `leader` is one of them. Members are kept in the order in which they joined.
 - A group instance id belongs to one member (C5).
-- Only members of the current generation have an assignment of it (C1); `protocol` is supported by all of them.
+- Only members of the current generation have an assignment in it (C1), and all of them support `protocol`.
 
-Sources: KIP-134, KIP-345 (static members), KIP-394 (member ids first), KIP-559, KIP-814; Kafka's `ClassicGroup`.
+Sources: KIP-134, KIP-345 (static members), KIP-394 (member id required to join), KIP-559, KIP-814; Apache Kafka's `ClassicGroup`.
 """
 
 from __future__ import annotations
@@ -43,11 +43,11 @@ NO_LEADER = ""
 JoinDone = Callable[[JoinGroupResponse], None]
 SyncDone = Callable[[SyncGroupResponse], None]
 Answer = Callable[[], None]
-"""What is called to give it."""
+"""A callback that sends a prepared response."""
 
 
 class ClassicGroupState(enum.Enum):
-    """The values are Kafka's names, as DescribeGroups and ListGroups say them."""
+    """The state of a classic group. The values are the names that DescribeGroups and ListGroups return."""
 
     EMPTY = "Empty"
     PREPARING_REBALANCE = "PreparingRebalance"
@@ -71,7 +71,7 @@ _ALLOWED_PREVIOUS = {
 
 @attrs.define(eq=False, kw_only=True)
 class Member:
-    """A member; `protocols` are its metadata by protocol name, in its order of preference."""
+    """A member of a classic group. `protocols` maps each protocol name to the member's metadata, in its order of preference."""
 
     member_id: str
     group_instance_id: str | None
@@ -82,38 +82,38 @@ class Member:
     protocols: dict[str, bytes]
     assignment: bytes = b""
     is_new: bool = False
-    """Whether it has not completed a join yet: it then expires although it waits in one."""
+    """True until the member completes its first join. A new member can expire even while its JoinGroup is pending."""
     awaiting_join: JoinDone | None = None
     awaiting_sync: SyncDone | None = None
 
     @property
     def has_satisfied_heartbeat(self) -> bool:
-        """Whether it needs no heartbeat now, because it waits for an answer of ours."""
+        """Whether the member is excused from heartbeats because it is waiting for a JoinGroup or SyncGroup response."""
         return not self.is_new and (self.awaiting_join is not None or self.awaiting_sync is not None)
 
     def complete_sync(self, response: SyncGroupResponse) -> None:
-        """Answers its SyncGroup, if it waits in one."""
+        """Responds to the member's pending SyncGroup request, if there is one."""
         for answer in self.answers_to_sync(response):
             answer()
 
     def complete_join(self, response: JoinGroupResponse) -> None:
-        """Answers its JoinGroup, if it waits in one."""
+        """Responds to the member's pending JoinGroup request, if there is one."""
         for answer in self.answers_to_join(response):
             answer()
 
     def answers_to_sync(self, response: SyncGroupResponse) -> list[Answer]:
-        """The answer to its SyncGroup, if it waits in one: whoever asks for it gives it."""
+        """Detaches the pending SyncGroup request, if any, and returns the callback that responds to it. The caller must run it."""
         done, self.awaiting_sync = self.awaiting_sync, None
         return [] if done is None else [partial(done, response)]
 
     def answers_to_join(self, response: JoinGroupResponse) -> list[Answer]:
-        """As `answers_to_sync`, to its JoinGroup."""
+        """Detaches the pending JoinGroup request, if any, and returns the callback that responds to it. The caller must run it."""
         done, self.awaiting_join = self.awaiting_join, None
         return [] if done is None else [partial(done, response)]
 
 
 class ClassicGroup:
-    """The machine's data and the questions asked of it; `rebalance` and its neighbours make the transitions."""
+    """The in-memory state of a classic group. The modules `rebalance`, `joining`, `syncing` and `leaving` drive its transitions."""
 
     def __init__(self, group_id: str, metadata: GroupMetadata) -> None:
         self.group_id = group_id
@@ -127,7 +127,7 @@ class ClassicGroup:
         self.members: dict[str, Member] = {}
         self.static_members: dict[str, str] = {}
         self.pending_members: dict[str, None] = {}
-        """Ids that were handed out and have not joined yet (KIP-394)."""
+        """Member ids that the coordinator has issued, but that no client has joined with yet (KIP-394)."""
         self.pending_sync: dict[str, None] = {}
         """Members of this generation that have not sent SyncGroup yet."""
         self.new_member_added = False
@@ -142,7 +142,7 @@ class ClassicGroup:
     # --- members
 
     def add(self, member: Member) -> None:
-        """A new member; the first one becomes the leader."""
+        """Adds a new member. The first member becomes the leader."""
         if member.group_instance_id is not None:
             assert member.group_instance_id not in self.static_members, "a static member was added twice"
             self.static_members[member.group_instance_id] = member.member_id
@@ -152,7 +152,7 @@ class ClassicGroup:
         self.pending_members.pop(member.member_id, None)
 
     def remove(self, member_id: str) -> None:
-        """Forgets a member or a pending one; another member becomes the leader if it was it."""
+        """Removes a member or a pending member. If it was the leader, another member becomes the leader."""
         member = self.members.pop(member_id, None)
         if member is not None and member.group_instance_id is not None:
             self.static_members.pop(member.group_instance_id, None)
@@ -162,7 +162,7 @@ class ClassicGroup:
         self.pending_sync.pop(member_id, None)
 
     def replace_static_member(self, old_member_id: str, new_member_id: str) -> Member:
-        """Gives the place of a static member to its next incarnation, and fences the old one (KIP-345)."""
+        """Replaces a static member with its new incarnation, and fences the old member id (KIP-345)."""
         old = self.members[old_member_id]
         old.complete_join(
             JoinGroupResponse(error_code=ErrorCode.FENCED_INSTANCE_ID, member_id=old_member_id, leader=NO_LEADER, protocol_name="")
@@ -181,7 +181,7 @@ class ClassicGroup:
         return new
 
     def validate_member(self, member_id: str, group_instance_id: str | None) -> Member:
-        """The member that a request speaks for; raises UNKNOWN_MEMBER_ID or FENCED_INSTANCE_ID."""
+        """Returns the member that a request names. Raises UNKNOWN_MEMBER_ID or FENCED_INSTANCE_ID."""
         if group_instance_id is not None:
             owner = self.static_members.get(group_instance_id)
             if owner is None:
@@ -194,12 +194,12 @@ class ClassicGroup:
         return member
 
     def accepts(self, member_id: str, max_size: int) -> bool:
-        """Whether a join of this member keeps the group within its maximal size; members that are in may stay."""
+        """Returns whether this member may join without exceeding the maximum group size. Existing members may stay."""
         match self.state:
             case ClassicGroupState.EMPTY | ClassicGroupState.DEAD:
                 return True
             case ClassicGroupState.PREPARING_REBALANCE:
-                # Counted are those who wait: this also pushes out the last to rejoin when the limit has been lowered.
+                # Count only members that have already rejoined. If the limit was lowered, this evicts the members that rejoin last.
                 member = self.members.get(member_id)
                 return (member is not None and member.awaiting_join is not None) or self.awaiting_join_count < max_size
             case _:
@@ -207,17 +207,17 @@ class ClassicGroup:
 
     @property
     def awaiting_join_count(self) -> int:
-        """How many members wait in JoinGroup."""
+        """The number of members with a pending JoinGroup request."""
         return sum(member.awaiting_join is not None for member in self.members.values())
 
     @property
     def has_all_members_joined(self) -> bool:
-        """Whether nobody, known or pending, is missing from the join phase."""
+        """Whether every member, including the pending ones, has sent JoinGroup."""
         return not self.pending_members and all(member.awaiting_join is not None for member in self.members.values())
 
     @property
     def rebalance_timeout_ms(self) -> int:
-        """The longest of the members'."""
+        """The longest rebalance timeout of any member."""
         return max((member.rebalance_timeout_ms for member in self.members.values()), default=0)
 
     def is_leader(self, member_id: str) -> bool:
@@ -232,9 +232,10 @@ class ClassicGroup:
         return self.protocol_type == CONSUMER_PROTOCOL_TYPE
 
     def supports(self, protocol_type: str, protocols: Iterable[str]) -> bool:
-        """Whether a member with these protocols could be part of the group.
+        """Returns whether a member with these protocols is compatible with the group.
 
-        Any will do where there is nobody to agree with: the last member may have left a rebalance that still waits for others.
+        A group without members accepts any protocol name. This also happens during a rebalance, if the last member has left while the group
+        still waits for pending members.
         """
         names = set(protocols)
         if self.state is ClassicGroupState.EMPTY:
@@ -242,14 +243,14 @@ class ClassicGroup:
         return self.protocol_type == protocol_type and bool(names.intersection(self._candidates()) if self.members else names)
 
     def _candidates(self) -> list[str]:
-        """The protocols that every member supports, in the order of preference of the first member."""
+        """Returns the protocols that every member supports, in the first member's order of preference."""
         members = list(self.members.values())
         if not members:
             return []
         return [name for name in members[0].protocols if all(name in member.protocols for member in members[1:])]
 
     def select_protocol(self) -> str:
-        """The protocol that most members prefer among those that all support."""
+        """Returns the protocol that most members prefer among those that all members support."""
         candidates = self._candidates()
         votes = dict.fromkeys(candidates, 0)
         for member in self.members.values():
@@ -257,23 +258,23 @@ class ClassicGroup:
         return max(candidates, key=lambda name: votes[name])
 
     def is_subscribed_to(self, topic: str) -> bool:
-        """Whether the members consume the topic; a consumer group whose subscriptions cannot be read may consume any."""
+        """Returns whether a member subscribes to the topic. If the consumers' subscriptions cannot be parsed, every topic counts."""
         if self.subscribed_topics is None:
             return self.uses_consumer_protocol
         return topic in self.subscribed_topics
 
     @property
     def is_empty(self) -> bool:
-        """Whether nobody is in it, or about to be."""
+        """Whether the group has no members and no pending members."""
         return self.state is ClassicGroupState.EMPTY and not self.pending_members
 
     def unused_since_ms(self, topic: str, committed_ms: int) -> int | None:
-        """Since when (1970) nobody has needed an offset in the topic, committed then; None while somebody may."""
+        """Returns the wall-clock time at which the retention period of an offset in the topic began, or None if it may still be in use."""
         if self.protocol_type is None:
             return committed_ms
         if self.state is ClassicGroupState.EMPTY:
             return self.state_timestamp_ms if self.state_timestamp_ms >= 0 else committed_ms
-        # The members are known, all of them, not to consume the topic.
+        # The offset can expire only if we know for certain that no member subscribes to the topic.
         is_known = self.uses_consumer_protocol and self.state is ClassicGroupState.STABLE and self.subscribed_topics is not None
         return committed_ms if is_known and topic not in (self.subscribed_topics or ()) else None
 
@@ -289,7 +290,7 @@ class ClassicGroup:
     # --- transitions
 
     def transition_to(self, state: ClassicGroupState, wall_ms: int) -> None:
-        """Changes the state; one that does not lead there is a bug."""
+        """Changes the state. An invalid transition is a bug and fails an assertion."""
         assert self.state in _ALLOWED_PREVIOUS[state], f"group {self.group_id} cannot go from {self.state.value} to {state.value}"
         self.previous_state = self.state
         self.state = state
@@ -297,11 +298,11 @@ class ClassicGroup:
 
     @property
     def can_rebalance(self) -> bool:
-        """Whether a rebalance can begin now (false when one is under way, or the group is dead)."""
+        """Whether a rebalance can begin now. False if the group is already preparing one, or is dead."""
         return self.state in _ALLOWED_PREVIOUS[ClassicGroupState.PREPARING_REBALANCE]
 
     def next_generation(self, wall_ms: int) -> None:
-        """Ends the join phase: the members that there are form a new generation and agree on a protocol."""
+        """Ends the join phase: starts a new generation with the current members and selects their protocol."""
         self.generation = self.generation + 1 if self.generation < 2**31 - 1 else 1
         self.protocol = self.select_protocol() if self.members else None
         self.subscribed_topics = self._subscribed_topics()
@@ -309,7 +310,7 @@ class ClassicGroup:
         self.pending_sync.clear()
 
     def elect_joined_leader(self) -> bool:
-        """Makes a member that has joined the leader when the leader has not; False when nobody has joined."""
+        """Ensures that the leader is a member that has rejoined. Returns False if no member has rejoined."""
         leader = self.members.get(self.leader or "")
         if leader is None:
             return False
@@ -320,10 +321,10 @@ class ClassicGroup:
             self.leader = joined.member_id
         return True
 
-    # --- what it looks like from outside
+    # --- records and responses
 
     def metadata(self, assignments: dict[str, bytes]) -> GroupMetadata:
-        """The generation as it is written to the log, with these assignments."""
+        """Returns the current generation with these assignments, in the form that is written to the log."""
         return GroupMetadata(
             protocol_type=self.protocol_type or "",
             generation=self.generation,
@@ -346,7 +347,7 @@ class ClassicGroup:
         )
 
     def join_response(self, member_id: str, *, with_members: bool, skip_assignment: bool = False) -> JoinGroupResponse:
-        """The current generation, for a member of it."""
+        """Returns the JoinGroup response that tells a member about the current generation."""
         members = [
             JoinGroupResponseMember(
                 member_id=member.member_id,
@@ -366,7 +367,7 @@ class ClassicGroup:
         )
 
     def sync_response(self, member: Member) -> SyncGroupResponse:
-        """The member's assignment in the current generation."""
+        """Returns the SyncGroup response with the member's assignment in the current generation."""
         return SyncGroupResponse(protocol_type=self.protocol_type, protocol_name=self.protocol, assignment=member.assignment)
 
 

@@ -1,11 +1,11 @@
-"""OffsetCommit and OffsetFetch: where a group is in each partition.
+"""OffsetCommit and OffsetFetch: the position of a group in each partition.
 
-A commit is accepted from a member of the current generation (C2), or without a generation when nobody is in the group: administrators, and
-consumers that assign partitions to themselves. A commit to a group that does not exist makes it a simple group.
+The coordinator accepts a commit from a member of the current generation (C2). If the group has no members, it also accepts a commit without
+a generation, as sent by admin clients and by consumers with manual assignment. A commit to an unknown group creates a simple group.
 
-A fetch answers what is committed in the log of offsets; with `require_stable` it waits until nothing is pending there, and refuses what an
-open transaction may change (KIP-447). An offset that was committed to a topic which has been deleted and created again under its name is no
-offset of the new topic.
+A fetch returns only offsets whose records are committed in `__consumer_offsets`. With `require_stable` it first waits for pending writes,
+and returns an error for offsets that an open transaction may change (KIP-447). If a topic was deleted and recreated under the same name,
+offsets that were committed to the old topic are not returned.
 """
 
 from __future__ import annotations
@@ -48,7 +48,7 @@ TransactionalCommit = tuple[TopicPartition, TopicId, TxnOffsetCommitRequestParti
 
 
 def resolve_commits(request: OffsetCommitRequest, api_version: int, topics: TopicResolver) -> tuple[OffsetCommitResponse, list[Commit]]:
-    """The answer with the code of every partition that does not exist, and the others, whose codes are still open."""
+    """Returns the response, with an error for each unknown partition, and the commits of the partitions that exist."""
     response = OffsetCommitResponse()
     commits: list[Commit] = []
     for topic in request.topics:
@@ -70,7 +70,7 @@ def resolve_commits(request: OffsetCommitRequest, api_version: int, topics: Topi
 
 
 def fail_commits(commits: Iterable[Commit], code: ErrorCode) -> None:
-    """Gives all partitions that have no code yet this one."""
+    """Sets this error code on every partition that has no error yet."""
     for _, _, _, result in commits:
         if result.error_code == ErrorCode.NONE:
             result.error_code = code
@@ -84,7 +84,7 @@ def commit(
     done: Callable[[], None],
     instant: Instant,
 ) -> None:
-    """Handles OffsetCommit for partitions that exist: sets their codes and calls `done` when that is final. Raises `ApiError` for all."""
+    """Handles OffsetCommit for existing partitions, and calls `done` when their error codes are final. An `ApiError` applies to all."""
     _validate_commit(table, request, commits, context.api_version, instant)
     expire_ms = -1 if request.retention_time_ms < 0 else instant.wall_ms + request.retention_time_ms
     records = list(commit_records(table, request.group_id, commits, instant, expire_ms=expire_ms))
@@ -101,11 +101,11 @@ def commit(
 
 
 def _validate_commit(table: GroupTable, request: OffsetCommitRequest, commits: list[Commit], api_version: int, instant: Instant) -> None:
-    """Raises `ApiError` unless the committer may; a commit also is a sign of life of a classic member."""
+    """Raises `ApiError` unless the sender may commit. A commit also counts as a heartbeat of a classic member."""
     generation = request.generation_id_or_member_epoch
     consumer_group = table.consumers.get(request.group_id)
     if consumer_group is not None:
-        from raftkafka.group.consumer import offsets  # only who has such groups loads it
+        from raftkafka.group.consumer import offsets  # deferred to shorten startup
 
         partitions = [PartitionKey(topic_id, partition.partition) for partition, topic_id, _, _ in commits]
         offsets.validate_commit(table, consumer_group, request.member_id, epoch=generation, partitions=partitions, api_version=api_version)
@@ -133,7 +133,7 @@ def _validate_commit(table: GroupTable, request: OffsetCommitRequest, commits: l
 def commit_records(
     table: GroupTable, group_id: str, commits: Sequence[Commit | TransactionalCommit], instant: Instant, *, expire_ms: int = -1
 ) -> Iterable[CoordinatorRecord]:
-    """What is written of commits; one whose metadata is too long gets its code instead."""
+    """Yields the offset records for these commits. A commit whose metadata is too long gets an error code instead of a record."""
     for partition, topic_id, wanted, result in commits:
         metadata = wanted.committed_metadata or ""
         if java_string_length(metadata) > table.settings.offset_metadata_max_bytes:
@@ -153,13 +153,13 @@ def commit_records(
 def fetch(
     table: GroupTable, request: OffsetFetchRequestGroup, api_version: int, topics: TopicResolver, *, require_stable: bool = False
 ) -> OffsetFetchResponseGroup:
-    """The committed offsets of a group in the partitions asked for, or in all; -1 where there is none.
+    """Returns a group's committed offsets for the requested partitions, or for all partitions. A partition without an offset gets -1.
 
-    With `require_stable` UNSTABLE_OFFSET_COMMIT where an open transaction may change it (KIP-447).
+    With `require_stable`, a partition whose offset an open transaction may change gets UNSTABLE_OFFSET_COMMIT (KIP-447).
     """
     consumer_group = table.consumers.get(request.group_id)
     if consumer_group is not None and table.settings.applies(Rule.FENCE_STALE_EPOCHS):
-        from raftkafka.group.consumer import offsets  # only who has such groups loads it
+        from raftkafka.group.consumer import offsets  # deferred to shorten startup
 
         try:
             offsets.validate_fetch(consumer_group, request.member_id, epoch=request.member_epoch)
@@ -175,7 +175,7 @@ def fetch(
 def _refuse_unstable(
     response: OffsetFetchResponseGroup, staged: Collection[TopicPartition], topics: TopicResolver, *, by_id: bool, asks_for_all: bool
 ) -> None:
-    """Who waits for stable offsets is told where there are none."""
+    """Sets UNSTABLE_OFFSET_COMMIT in the response for each partition that has an offset in an open transaction."""
     missing = dict.fromkeys(staged)
     for topic in response.topics:
         name = topics.name_of(TopicId(bytes(topic.topic_id))) if by_id else topic.name
@@ -217,12 +217,14 @@ def _fetch(table: GroupTable, request: OffsetFetchRequestGroup, api_version: int
 
 
 def no_offset(partition: int, code: ErrorCode = ErrorCode.NONE) -> OffsetFetchResponsePartitions:
-    """What a fetch says where nothing is committed, or of an error."""
+    """Returns the OffsetFetch result for a partition that has no committed offset, or that has an error."""
     return OffsetFetchResponsePartitions(partition_index=partition, committed_offset=_NO_OFFSET, metadata="", error_code=code)
 
 
 def fail_fetch(request: OffsetFetchRequestGroup, error: ApiError) -> OffsetFetchResponseGroup:
-    """A refusal of a whole group; consumers older than 3.9 do not know COORDINATOR_NOT_AVAILABLE here, so it is NOT_COORDINATOR."""
+    """Returns the error response for a group. Consumers before 3.9 cannot handle COORDINATOR_NOT_AVAILABLE here, so it becomes
+    NOT_COORDINATOR.
+    """
     code = client_error(error)
     if code is ErrorCode.COORDINATOR_NOT_AVAILABLE:
         code = ErrorCode.NOT_COORDINATOR
@@ -252,7 +254,7 @@ def _offset(partition: int, committed: CommittedOffset) -> OffsetFetchResponsePa
 
 
 def _is_of_another_topic(committed: CommittedOffset, name: str, topics: TopicResolver) -> bool:
-    """Whether the topic of that name is not the one that the offset was committed to."""
+    """Returns whether the topic was deleted and recreated after the offset was committed."""
     return committed.topic_id != NO_TOPIC_ID and topics.id_of(name) not in (None, committed.topic_id)
 
 

@@ -1,6 +1,7 @@
-"""The consumer protocol: what consumers tell each other in JoinGroup and SyncGroup of the classic protocol.
+"""The subscriptions and assignments that consumers embed in JoinGroup and SyncGroup of the classic protocol.
 
-To a classic group it is opaque but for the subscribed topics. A consumer group with members of the classic protocol speaks it with them.
+For a classic group, the coordinator reads only the subscribed topics. For classic members of a consumer group, it reads subscriptions and
+writes assignments itself.
 """
 
 from __future__ import annotations
@@ -17,16 +18,16 @@ CONSUMER_PROTOCOL_TYPE = "consumer"
 
 _VERSION_BYTES = 2
 _LAST_VERSION = 3
-"""Whoever speaks a later one begins with the fields of this one."""
+"""The latest version that we know. Later versions begin with the same fields."""
 
 
 def subscribed_topics(subscriptions: Iterable[bytes]) -> frozenset[str] | None:
-    """The topics of these members' metadata together; None when one cannot be read (the coordinator then does not know).
+    """Returns the union of the subscribed topics, or None if any subscription cannot be parsed.
 
-    Every version of a subscription begins with the fields of version 0, so version 0 is read whatever it says.
+    Every version of a subscription begins with the fields of version 0, so all of them are parsed as version 0.
     """
     topics: set[str] = set()
-    for subscription in frozenset(subscriptions):  # most members of a group say the same
+    for subscription in frozenset(subscriptions):  # most members of a group have identical subscriptions
         try:
             topics.update(read_message(ConsumerProtocolSubscription, 0, subscription, _VERSION_BYTES)[0].topics)
         except DecodeError:
@@ -35,17 +36,17 @@ def subscribed_topics(subscriptions: Iterable[bytes]) -> frozenset[str] | None:
 
 
 def read_subscription(data: bytes) -> ConsumerProtocolSubscription:
-    """What a member wants, and has. Raises `DecodeError`."""
+    """Parses a member's subscription, including its owned partitions. Raises `DecodeError`."""
     return read_message(ConsumerProtocolSubscription, _version_of(data), data, _VERSION_BYTES)[0]
 
 
 def read_assignment(data: bytes) -> ConsumerProtocolAssignment:
-    """What a leader gave to a member. Raises `DecodeError`."""
+    """Parses the assignment that the group leader gave to a member. Raises `DecodeError`."""
     return read_message(ConsumerProtocolAssignment, _version_of(data), data, _VERSION_BYTES)[0]
 
 
 def write_assignment(partitions: Iterable[PartitionKey], topics: TopicResolver, subscription: bytes) -> bytes:
-    """What a leader would have given to a member with this subscription; topics that are gone are left out."""
+    """Encodes an assignment as a group leader would, in the version of the member's subscription. Deleted topics are omitted."""
     by_name: dict[str, list[int]] = {}
     for topic_id, partition in sorted(partitions):
         name = topics.name_of(topic_id)

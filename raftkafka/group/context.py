@@ -1,4 +1,4 @@
-"""What an operation needs to know beside its request: who asks, and which topics there are."""
+"""The information that a group operation needs in addition to its request: the client, and the topic metadata."""
 
 from __future__ import annotations
 
@@ -9,31 +9,31 @@ from raftkafka.base.ids import TopicId
 
 
 class RequestContext(Protocol):
-    """Who asks, and in which version of the API."""
+    """The client that sent a request, and the API version that it used."""
 
     @property
     def client_id(self) -> str | None: ...
 
     @property
     def client_host(self) -> str:
-        """As Kafka says it: `/127.0.0.1`."""
+        """The client's address in Kafka's format, such as `/127.0.0.1`."""
 
     @property
     def api_version(self) -> int: ...
 
 
 class TopicResolver(Protocol):
-    """The topics of the cluster as this node knows them now."""
+    """This node's current view of the topics in the cluster."""
 
     def name_of(self, topic_id: TopicId) -> str | None: ...
 
     def id_of(self, name: str) -> TopicId | None: ...
 
     def partition_count(self, name: str) -> int:
-        """0 when there is no such topic."""
+        """Returns the number of partitions, or 0 if the topic does not exist."""
 
     def names(self) -> Collection[str]:
-        """All topics; the same object as long as none was created or deleted."""
+        """Returns all topic names. It returns the same object until a topic is created or deleted."""
 
     def version(self) -> object:
-        """The same object as long as nothing has changed about any topic."""
+        """Returns an object that stays the same until any topic changes."""

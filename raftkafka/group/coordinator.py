@@ -1,9 +1,9 @@
-"""The group coordinator: which partition a group belongs to, and the answer of every group API in every version.
+"""The entry point of the group coordinator: routes each group request to the partition that stores the group.
 
-Refusals (`ApiError`) of the operations below become answers here, and only here. A request may be answered during the call or later; its
-`done` is called exactly once.
+Operations reject a request by raising `ApiError`, and this module turns that into the error response for the request's version. The
+callback `done` is called exactly once, either during the call or later.
 
-Groups are classic ones, consumer groups of the new protocol (`consumer`), or share groups (`share`). Not here: streams groups.
+Classic groups, consumer groups and share groups are supported. Streams groups are not.
 """
 
 from __future__ import annotations
@@ -70,22 +70,24 @@ OFFSETS_TOPIC = "__consumer_offsets"
 _FIRST_VERSION_WITH_OWN_EPOCH = 5
 _CANNOT_SAY = (ErrorCode.NETWORK_EXCEPTION, ErrorCode.COORDINATOR_NOT_AVAILABLE, ErrorCode.NOT_COORDINATOR)
 _AGAIN = ErrorCode.COORDINATOR_LOAD_IN_PROGRESS
-"""What a producer is told when its transaction's coordinator cannot say now: it would take the others for news of the group's."""
+"""The error for a producer whose transaction coordinator is unavailable. The producer would take the original errors to be about the group
+coordinator.
+"""
 _FIRST_VERSION_WITH_GROUPS = 8
 _FIRST_VERSION_WITH_TOP_LEVEL_ERROR = 2
 _FIRST_VERSION_WITH_OPERATIONS = 3
 US_PER_DESCRIBED_GROUP, US_PER_WRITTEN_MEMBER = 20, 10
-"""About how long it takes to describe a group, without its members, and to write what was found of a member into the answer."""
+"""The estimated CPU time, in microseconds, to describe a group without its members, and to encode one member in the response."""
 MEMBERS_AT_ONCE = 100
-"""So many are written beside other work."""
+"""A response with more members than this is encoded in a step of its own."""
 Described = TypeVar("Described", DescribedConsumerGroup, DescribedShareGroup)
 
 _GROUP_OPERATIONS = 1 << 3 | 1 << 6 | 1 << 8 | 1 << 10 | 1 << 11
-"""READ, DELETE, DESCRIBE, DESCRIBE_CONFIGS, ALTER_CONFIGS: what a client may do with a group when there are no ACLs."""
+"""The authorized operations on a group when there are no ACLs: READ, DELETE, DESCRIBE, DESCRIBE_CONFIGS and ALTER_CONFIGS."""
 
 
 class GroupCoordinator:
-    """The groups whose partitions of `__consumer_offsets` this node leads."""
+    """Coordinates the groups that are stored in the `__consumer_offsets` partitions that this node leads."""
 
     def __init__(
         self,
@@ -101,8 +103,8 @@ class GroupCoordinator:
         session_expired: Callable[[int], bool] = lambda now_ms: False,
         failures: Failures | None = None,
     ) -> None:
-        """`consumer_settings`, `share_settings`: those of such a group, now. `session_lost` tells at any time whether another node may have
-        taken over, and `session_expired` whether parked requests should stop waiting: see `coordinator.runtime`.
+        """`consumer_settings` and `share_settings` return the current configs of a group. `session_lost` returns whether another node may
+        have taken over, and `session_expired` whether parked requests should stop waiting. See `coordinator.runtime`.
         """
         self._consumer_settings = consumer_settings or (lambda group_id: ConsumerGroupSettings())
         turns = Turns()
@@ -131,73 +133,73 @@ class GroupCoordinator:
             failures=failures,
         )
         self.ask: AskCoordinator | None = None
-        """How the coordinator of a transaction is asked; None where there is none."""
+        """Sends a verification request to a transaction coordinator. None if transactions are not available."""
         self.ask_share_states: AskStates | None = None
-        """How share coordinators are asked; None where there are none."""
+        """Sends a request to the share coordinators. None if they are not available."""
         self.ask_end_offsets: AskEndOffsets | None = None
-        """How the leaders of partitions are asked where these end."""
+        """Requests end offsets from partition leaders."""
         self.verifies = True
-        """`transaction.partition.verification.enable`: whether producers are verified that add their groups to transactions themselves."""
+        """The config `transaction.partition.verification.enable`. It applies to producers that send AddOffsetsToTxn themselves."""
         self._topics = topics
         self._slices = slices
         self._failures = failures or Failures()
         self._settings = settings
         self.committed_offsets = 0
-        """How many offsets groups have committed here since the node started."""
+        """The number of offsets that have been committed on this node since it started."""
 
-    # --- the node's side
+    # --- called by the node
 
     def elected(self, partition: int, leader_epoch: int, now_ms: int, wall_ms: int) -> None:
-        """This node leads the partition of `__consumer_offsets`."""
+        """Starts loading a partition of `__consumer_offsets` that this node now leads."""
         self._runtime.elected(partition, leader_epoch, Instant(now_ms, wall_ms))
 
     def resigned(self, partition: int, now_ms: int, wall_ms: int) -> None:
-        """This node does not lead the partition any more."""
+        """Unloads a partition that this node no longer leads."""
         self._runtime.resigned(partition, Instant(now_ms, wall_ms))
 
     def high_watermark_advanced(self, partition: int, high_watermark: int, now_ms: int, wall_ms: int) -> None:
-        """Answers what waited for it."""
+        """Completes the requests whose records are now committed."""
         self._runtime.high_watermark_advanced(partition, high_watermark, Instant(now_ms, wall_ms))
 
     def topics_deleted(self, topics: Mapping[str, TopicId], now_ms: int, wall_ms: int) -> None:
-        """Removes the offsets in topics that are gone."""
+        """Removes the committed offsets of deleted topics."""
         self._runtime.look_at_session(Instant(now_ms, wall_ms))
-        # One that is loading is left alone: these offsets expire, and are not served for another topic of the name meanwhile.
+        # Shards that are still loading are skipped. Their offsets expire later, and are never returned for a new topic of that name.
         for shard in self._runtime.active_shards():
             shard.remove_offsets_of_topics(topics)
 
     def tick(self, now_ms: int, wall_ms: int) -> None:
-        """Runs what is due."""
+        """Runs the timers that are due."""
         self._runtime.tick(Instant(now_ms, wall_ms))
 
     def next_deadline_ms(self) -> int:
-        """When `tick` has something to do at the earliest."""
+        """Returns the earliest time at which `tick` has work to do."""
         return self._runtime.next_deadline_ms()
 
     def drain(self) -> list[Observed]:
-        """What happened since the last call."""
+        """Returns the events that were reported since the last call."""
         return self._runtime.drain()
 
     @property
     def load_times_ms(self) -> Mapping[int, int]:
-        """How often a partition was loaded since the node started, by how long that took."""
+        """A histogram of partition load times since the node started: milliseconds to count."""
         return self._runtime.load_times_ms
 
     def partitions(self) -> list[int]:
-        """The partitions of `__consumer_offsets` that this node coordinates (or loads)."""
+        """Returns the partitions of `__consumer_offsets` that this node coordinates or is loading."""
         return self._runtime.partitions()
 
     def read_end_offset(self, partition: int) -> int | None:
-        """Up to where this node has read the log of a partition that it answers for; for who checks invariants."""
+        """Returns the offset up to which this node has read a partition that it serves. Used by invariant checkers."""
         return self._runtime.read_end_offset(partition)
 
     def active_table(self, partition: int, leader_epoch: int) -> GroupTable | None:
-        """The groups of a partition, if this node coordinates them in this epoch; for who checks invariants."""
+        """Returns the groups of a partition if this node coordinates them in this leader epoch. Used by invariant checkers."""
         shard = self._runtime.active(partition, leader_epoch)
         return shard.table if shard is not None else None
 
     def table(self, group_id: str) -> GroupTable:
-        """Where a group lives; raises NOT_COORDINATOR, COORDINATOR_NOT_AVAILABLE or COORDINATOR_LOAD_IN_PROGRESS."""
+        """Returns the table that holds a group. Raises NOT_COORDINATOR, COORDINATOR_NOT_AVAILABLE or COORDINATOR_LOAD_IN_PROGRESS."""
         return self._runtime.shard(self._partition_of(group_id)).table
 
     def _partition_of(self, group_id: str) -> int:
@@ -214,7 +216,7 @@ class GroupCoordinator:
         *,
         refusal: ErrorCode = ErrorCode.GROUP_ID_NOT_FOUND,
     ) -> None:
-        """Lets an operation change the table where a group lives; raises as `table` does, and the refusal for a share group."""
+        """Runs an operation on the table that holds a group. Raises the same errors as `table`, or the given code for a share group."""
 
         def operate(shard: GroupShard) -> None:
             if group_id in shard.table.shares:
@@ -246,7 +248,7 @@ class GroupCoordinator:
     def join_group(
         self, request: JoinGroupRequest, context: RequestContext, done: Callable[[JoinGroupResponse], None], now_ms: int, wall_ms: int
     ) -> None:
-        """JoinGroup 0 to 9."""
+        """Handles JoinGroup, versions 0 to 9."""
 
         def answer(response: JoinGroupResponse) -> None:
             response.protocol_name = response.protocol_name or (None if context.api_version >= 7 else "")
@@ -263,7 +265,7 @@ class GroupCoordinator:
     def sync_group(
         self, request: SyncGroupRequest, context: RequestContext, done: Callable[[SyncGroupResponse], None], now_ms: int, wall_ms: int
     ) -> None:
-        """SyncGroup 0 to 5."""
+        """Handles SyncGroup, versions 0 to 5."""
         try:
             syncing.validate_sync(request, context.api_version)
             instant = Instant(now_ms, wall_ms)
@@ -274,21 +276,21 @@ class GroupCoordinator:
     def heartbeat(
         self, request: HeartbeatRequest, context: RequestContext, done: Callable[[HeartbeatResponse], None], now_ms: int, wall_ms: int
     ) -> None:
-        """Heartbeat 0 to 4."""
+        """Handles Heartbeat, versions 0 to 4."""
         code = ErrorCode.NONE
         try:
             _require_group_id(request.group_id)
             instant = Instant(now_ms, wall_ms)
             self._operate(request.group_id, lambda table: syncing.heartbeat(table, request, instant), instant)
         except ApiError as error:
-            # While the group is loading nobody's session ends, and there is nothing that the member should do.
+            # No session expires while the group is loading, so the member does not need to do anything.
             code = ErrorCode.NONE if error.code is ErrorCode.COORDINATOR_LOAD_IN_PROGRESS else client_error(error)
         done(HeartbeatResponse(error_code=code))
 
     def leave_group(
         self, request: LeaveGroupRequest, context: RequestContext, done: Callable[[LeaveGroupResponse], None], now_ms: int, wall_ms: int
     ) -> None:
-        """LeaveGroup 0 to 5."""
+        """Handles LeaveGroup, versions 0 to 5."""
         try:
             _require_group_id(request.group_id)
             instant = Instant(now_ms, wall_ms)
@@ -306,8 +308,8 @@ class GroupCoordinator:
         wall_ms: int,
         client: Client | None = None,
     ) -> None:
-        """ConsumerGroupHeartbeat 0 and 1. With a client the member gets topics that this may know."""
-        from raftkafka.group.consumer import heartbeat  # only who has such groups loads it
+        """Handles ConsumerGroupHeartbeat, versions 0 and 1. A regular expression matches only topics that `client` may describe."""
+        from raftkafka.group.consumer import heartbeat  # deferred to shorten startup
 
         try:
             heartbeat.validate(request, context.api_version, self._consumer_settings(request.group_id))
@@ -324,8 +326,8 @@ class GroupCoordinator:
         now_ms: int,
         wall_ms: int,
     ) -> None:
-        """ShareGroupHeartbeat 1."""
-        from raftkafka.group.share import heartbeat  # only who has such groups loads it
+        """Handles ShareGroupHeartbeat, version 1."""
+        from raftkafka.group.share import heartbeat  # deferred to shorten startup
 
         def beat(shard: GroupShard) -> None:
             heartbeat.heartbeat(shard.table, request, context, done, instant)
@@ -347,7 +349,7 @@ class GroupCoordinator:
         now_ms: int,
         wall_ms: int,
     ) -> None:
-        """OffsetCommit 2 to 10."""
+        """Handles OffsetCommit, versions 2 to 10."""
         response, wanted = commits.resolve_commits(request, context.api_version, self._topics)
         if not wanted:
             done(response)
@@ -372,7 +374,7 @@ class GroupCoordinator:
         now_ms: int,
         wall_ms: int,
     ) -> None:
-        """TxnOffsetCommit 0 to 6."""
+        """Handles TxnOffsetCommit, versions 0 to 6."""
         response, wanted = transactional_commits.resolve(request, context.api_version, self._topics)
         adds = context.api_version >= _FIRST_VERSION_WITH_OWN_EPOCH
 
@@ -438,9 +440,10 @@ class GroupCoordinator:
         now_ms: int,
         wall_ms: int,
     ) -> None:
-        """Writes the marker that ends a producer's transaction in a partition of `__consumer_offsets`: its offsets count now, or never.
+        """Writes a transaction marker to a partition of `__consumer_offsets`, which commits or discards the producer's staged offsets.
 
-        `done` gets None when that is committed. Who asks too early, or the wrong broker, is told NOT_LEADER_OR_FOLLOWER, and asks again.
+        `done` gets None when the marker is committed. If this node is still loading the partition or does not lead it, `done` gets
+        NOT_LEADER_OR_FOLLOWER, and the transaction coordinator retries.
         """
         instant = Instant(now_ms, wall_ms)
         marker = build_end_transaction_marker(
@@ -474,7 +477,7 @@ class GroupCoordinator:
         now_ms: int,
         wall_ms: int,
     ) -> None:
-        """OffsetFetch 1 to 10: one group before version 8, any number of them from then on."""
+        """Handles OffsetFetch, versions 1 to 10. From version 8 on, a request can name several groups."""
         version, instant = context.api_version, Instant(now_ms, wall_ms)
         self._runtime.look_at_session(instant)
         if version >= _FIRST_VERSION_WITH_GROUPS:
@@ -528,7 +531,7 @@ class GroupCoordinator:
         now_ms: int,
         wall_ms: int,
     ) -> None:
-        """DescribeGroups 0 to 6."""
+        """Handles DescribeGroups, versions 0 to 6."""
         response = DescribeGroupsResponse()
         self._runtime.look_at_session(Instant(now_ms, wall_ms))
         for group_id in request.groups:
@@ -549,8 +552,8 @@ class GroupCoordinator:
         now_ms: int,
         wall_ms: int,
     ) -> None:
-        """ConsumerGroupDescribe 0 and 1."""
-        from raftkafka.group.consumer import describing  # only who has such groups loads it
+        """Handles ConsumerGroupDescribe, versions 0 and 1."""
+        from raftkafka.group.consumer import describing  # deferred to shorten startup
 
         def respond(groups: list[DescribedConsumerGroup]) -> None:
             done(ConsumerGroupDescribeResponse(groups=groups))
@@ -566,8 +569,8 @@ class GroupCoordinator:
         now_ms: int,
         wall_ms: int,
     ) -> None:
-        """ShareGroupDescribe 1."""
-        from raftkafka.group.share import describing  # only who has such groups loads it
+        """Handles ShareGroupDescribe, version 1."""
+        from raftkafka.group.share import describing  # deferred to shorten startup
 
         def respond(groups: list[DescribedShareGroup]) -> None:
             done(ShareGroupDescribeResponse(groups=groups))
@@ -582,7 +585,7 @@ class GroupCoordinator:
         refused: Callable[..., Described],
         respond: Callable[[list[Described]], None],
     ) -> Work:
-        """Each group, or why it cannot be described. There may be many groups, and many members in one."""
+        """Describes each group or gives its error. This is a task, because there may be many groups with many members."""
         found = []
         member_count = 0
         for group_id in request.group_ids:
@@ -611,8 +614,8 @@ class GroupCoordinator:
         now_ms: int,
         wall_ms: int,
     ) -> None:
-        """DescribeShareGroupOffsets 0 and 1."""
-        from raftkafka.group.share import offsets  # only who has such groups loads it
+        """Handles DescribeShareGroupOffsets, versions 0 and 1."""
+        from raftkafka.group.share import offsets  # deferred to shorten startup
 
         described: dict[int, DescribeShareGroupOffsetsResponseGroup] = {}
 
@@ -641,8 +644,8 @@ class GroupCoordinator:
         now_ms: int,
         wall_ms: int,
     ) -> None:
-        """AlterShareGroupOffsets 0."""
-        from raftkafka.group.share import offsets  # only who has such groups loads it
+        """Handles AlterShareGroupOffsets, version 0."""
+        from raftkafka.group.share import offsets  # deferred to shorten startup
 
         instant = Instant(now_ms, wall_ms)
         try:
@@ -660,8 +663,8 @@ class GroupCoordinator:
         now_ms: int,
         wall_ms: int,
     ) -> None:
-        """DeleteShareGroupOffsets 0."""
-        from raftkafka.group.share import offsets  # only who has such groups loads it
+        """Handles DeleteShareGroupOffsets, version 0."""
+        from raftkafka.group.share import offsets  # deferred to shorten startup
 
         instant = Instant(now_ms, wall_ms)
         try:
@@ -674,7 +677,7 @@ class GroupCoordinator:
     def list_groups(
         self, request: ListGroupsRequest, context: RequestContext, done: Callable[[ListGroupsResponse], None], now_ms: int, wall_ms: int
     ) -> None:
-        """ListGroups 0 to 5: the groups of this coordinator. One that may have been replaced does not know which those are."""
+        """Handles ListGroups, versions 0 to 5. A broker whose session has lapsed returns an error, because its groups may have moved."""
         self._runtime.look_at_session(Instant(now_ms, wall_ms))
         if self._runtime.is_cut_off:
             done(ListGroupsResponse(error_code=ErrorCode.COORDINATOR_NOT_AVAILABLE))
@@ -697,7 +700,7 @@ class GroupCoordinator:
         now_ms: int,
         wall_ms: int,
     ) -> None:
-        """DeleteGroups 0 to 3."""
+        """Handles DeleteGroups, versions 0 to 3."""
         group_ids = list(dict.fromkeys(request.groups_names))
         results: dict[str, DeletableGroupResult] = {}
 
@@ -736,7 +739,7 @@ class GroupCoordinator:
         now_ms: int,
         wall_ms: int,
     ) -> None:
-        """OffsetDelete 0."""
+        """Handles OffsetDelete, version 0."""
         try:
             _require_group_id(request.group_id)
             instant = Instant(now_ms, wall_ms)
@@ -755,7 +758,7 @@ def _delete_groups(group_ids: list[str], done: Callable[[list[DeletableGroupResu
     table = shard.table
     others = [group_id for group_id in group_ids if group_id not in table.shares]
     for group_id in [group_id for group_id in group_ids if group_id in table.shares]:
-        from raftkafka.group.share.partition_states import delete_group  # only who has such groups loads it
+        from raftkafka.group.share.partition_states import delete_group  # deferred to shorten startup
 
         delete_group(table, group_id, partial(_deleted, group_id, done), instant)
     if others:
@@ -773,7 +776,9 @@ def _as_newer_topics(request: OffsetFetchRequest) -> list[OffsetFetchRequestTopi
 
 
 def _fetch_response(groups: list[OffsetFetchResponseGroup], version: int) -> OffsetFetchResponse:
-    """The groups in the form of the version; an error of a whole group is said once (a group, or the top), and by its partitions in 1."""
+    """Builds the response for this version. A group error is set on the group (8 and later), at the top level (2 to 7) or per partition
+    (1).
+    """
     if version >= _FIRST_VERSION_WITH_GROUPS:
         for group in groups:
             if group.error_code != ErrorCode.NONE:

@@ -1,9 +1,9 @@
-"""What the operations on the groups of one partition work on: the replicated state, the machines of its live groups, timers, the log.
+"""The data that group operations use for one partition: the replicated state, the live classic groups, the timers and the log.
 
 Invariants
-- `machines` holds at most what `state` knows: a group is first written, then joined.
-- A classic group without a machine is Empty; its machine is made when somebody asks for it.
-- A consumer group of the new protocol has no machine: all of it is replicated.
+- Every group in `classic_groups` is also in `state`: a group is written to the log before a member joins it.
+- A classic group that is not in `classic_groups` is Empty. Its `ClassicGroup` is created on demand.
+- A consumer group is never in `classic_groups`, because all of its state is replicated.
 """
 
 from __future__ import annotations
@@ -34,33 +34,34 @@ if TYPE_CHECKING:
     from raftkafka.group.share.share_group import ShareGroup
 
 ConsumerSettings = Callable[[str], ConsumerGroupSettings]
-"""The settings in effect for a consumer group, by its id."""
+"""Returns the current configs of a consumer group, given its id."""
 
 StatesAnswered = Callable[["GroupTable", Mapping[PartitionKey, StateAnswer], Instant], None]
 AskStatesOfGroup = Callable[[StateApi, str, Questions, StatesAnswered, Callable[[ApiError], None]], None]
-"""Asks share coordinators about partitions of a group. What goes on then gets the table as it is by that time; the last argument is told
-when this node does not coordinate the group any more."""
+"""Sends a request about a group's partitions to the share coordinators. The first callback gets the responses and the table that is current
+by then. The second gets an error if this node no longer coordinates the group.
+"""
 
 AskEndOffsets = Callable[[Sequence[PartitionKey], Callable[[Mapping[PartitionKey, int]], None]], None]
-"""Asks the leaders of partitions where these end; one of which nobody can say it now is left out of the answer."""
+"""Requests end offsets from the partition leaders. Partitions whose end offset is unavailable are omitted from the result."""
 
 
 @attrs.frozen(kw_only=True)
 class ShareSupport:
-    """What only share groups need."""
+    """The dependencies that only share groups need."""
 
     settings: Callable[[str], ShareGroupSettings]
-    """Those in effect for a share group, by its id."""
+    """Returns the current configs of a share group, given its id."""
     ask_states: AskStatesOfGroup
     ask_end_offsets: AskEndOffsets
 
 
 US_PER_WATCHED, US_PER_ANSWER = 5, 30
-"""About how long it takes to start the timer of a member's session, and to answer one that waits."""
+"""The estimated CPU time, in microseconds, to start a session timer and to send one response."""
 
 
 def _nothing(error: ApiError | None, instant: Instant) -> None:
-    """For an append whose commit nobody waits for."""
+    """The callback for an append whose commit no request waits for."""
 
 
 class GroupTable:
@@ -92,7 +93,7 @@ class GroupTable:
         self.work_on = handle.work_on
         self._tell = handle.tell
         self.guards: Guards = {}
-        """Producers whose transaction was asked about before their first offsets in it."""
+        """The verification guards of producers whose transactions are being verified before their first offset commit."""
         self.append = handle.append
         self.end_transaction = handle.end_transaction
         self.has_open_transaction = handle.has_open_transaction
@@ -101,43 +102,43 @@ class GroupTable:
 
     @property
     def consumers(self) -> dict[str, ConsumerGroup]:
-        """The consumer groups of the new protocol."""
+        """The consumer groups, by id."""
         return self.state.consumers
 
     @property
     def shares(self) -> dict[str, ShareGroup]:
-        """The share groups."""
+        """The share groups, by id."""
         return self.state.shares
 
     def find(self, group_id: str) -> ClassicGroup | None:
-        """The machine of a classic group that exists."""
+        """Returns the classic group with this id, or None. The group is kept in memory from now on."""
         machine = self.look_at(group_id)
         if machine is not None:
             self.machines[group_id] = machine
         return machine
 
     def look_at(self, group_id: str) -> ClassicGroup | None:
-        """A classic group that exists, to look at: none is kept that nobody has asked for."""
+        """Returns the classic group with this id, or None, for reading only. Unlike `find`, it does not keep the group in memory."""
         machine = self.machines.get(group_id)
         if machine is None and group_id in self.state.groups and group_id not in self.consumers:
             machine = ClassicGroup(group_id, self.state.groups[group_id] or GroupMetadata())
         return machine
 
     def standing(self, group_id: str) -> ClassicGroup | ConsumerGroup | None:
-        """A group of either kind, to look at."""
+        """Returns the classic or consumer group with this id, or None, for reading only."""
         return self.consumers.get(group_id) or self.look_at(group_id)
 
     def removal_of(self, group_id: str) -> list[CoordinatorRecord]:
-        """What takes away a group of either kind, but for its offsets."""
+        """Returns the tombstones that delete a classic or consumer group, but not its offsets."""
         consumer_group = self.consumers.get(group_id)
         if consumer_group is None:
             return [group_record(group_id, None)]
-        from raftkafka.group.consumer.changes import encode  # only who has such groups loads it
+        from raftkafka.group.consumer.changes import encode  # deferred to shorten startup
 
         return [encode(group_id, change) for change in consumer_group.removal()]
 
     def create(self, group_id: str, instant: Instant) -> ClassicGroup:
-        """Writes a new Empty group; raises `ApiError` when the log refuses, and there is then no group."""
+        """Writes and returns a new Empty group. Raises `ApiError`, and creates nothing, if the append fails."""
         assert group_id not in self.state.groups, "a group was created twice"
         metadata = GroupMetadata(state_timestamp_ms=instant.wall_ms)
         self.append([group_record(group_id, metadata)], _nothing, instant)
@@ -148,11 +149,11 @@ class GroupTable:
     def write(
         self, group: ClassicGroup, assignments: dict[str, bytes], committed: Committed, instant: Instant, *, outlives_session: bool = False
     ) -> None:
-        """Writes the group's current generation with these assignments; raises `ApiError` when the log refuses."""
+        """Writes the group's current generation with these assignments. Raises `ApiError` if the append fails."""
         self.append([group_record(group.group_id, group.metadata(assignments))], committed, instant, outlives_session=outlives_session)
 
     def write_tombstones(self, group_ids: Iterable[str], records: list[CoordinatorRecord], committed: Committed, instant: Instant) -> None:
-        """Writes removals in these groups; the machines of those that are gone then go with them."""
+        """Writes tombstones for these groups, and discards the in-memory state of each group that no longer exists."""
         self.append(records, committed, instant)
         for group_id in group_ids:
             if group_id not in self.machines or group_id in self.state.groups:
@@ -163,28 +164,28 @@ class GroupTable:
                 self.timers.cancel(heartbeat_key(group_id, member_id))
 
     def answer_all(self, answers: Iterable[Answer]) -> None:
-        """Gives answers that nothing can change any more: a few at a time when they are many."""
+        """Sends responses that are already final. A large number of them is spread over several steps."""
         self._tell(for_each(answers, lambda answer: answer(), us_each=US_PER_ANSWER))
 
     def report_refusal(self, group_id: str, error: ApiError) -> None:
-        """Reports that the log refused a group's metadata outside of any request."""
+        """Reports a failed write of group metadata that no request is waiting for."""
         self.observe("group-write-refused", group=group_id, error=str(error))
 
     def reporting(self, group_id: str) -> Committed:
-        """For a write that no request waits for: whether the log refused it is reported."""
+        """Returns a commit callback that only reports failures, for a write that no request is waiting for."""
         return lambda error, _: None if error is None else self.report_refusal(group_id, error)
 
 
 def heartbeat_key(group_id: str, member_id: str) -> tuple[str, str, str]:
-    """The timer of a member's session."""
+    """Returns the timer key for a member's session."""
     return ("heartbeat", group_id, member_id)
 
 
 def join_key(group_id: str) -> tuple[str, str]:
-    """The timer of a join phase."""
+    """Returns the timer key for a group's join phase."""
     return ("join", group_id)
 
 
 def sync_key(group_id: str) -> tuple[str, str]:
-    """The timer of the members that have yet to sync."""
+    """Returns the timer key for a group's outstanding SyncGroup requests."""
     return ("sync", group_id)

@@ -1,9 +1,9 @@
-"""JoinGroup: a member enters a group, or comes back into it for the next generation.
+"""JoinGroup: a member joins a group, or rejoins it for the next generation.
 
-A dynamic member without an id first gets one (MEMBER_ID_REQUIRED, from version 4 on, KIP-394). A static member without an id takes the
-place of its previous incarnation, without a rebalance when the group is Stable and would choose the same protocol (KIP-345, KIP-814).
+From version 4 on, a dynamic member without an id first receives one with MEMBER_ID_REQUIRED (KIP-394). A static member without an id
+replaces its previous incarnation. That needs no rebalance if the group is Stable and would select the same protocol (KIP-345, KIP-814).
 
-The order of refusals is Kafka's: empty group id, session timeout, unknown group, size of the group, protocols, member.
+The checks run in Apache Kafka's order: empty group id, session timeout, unknown group, group size, protocols, member.
 """
 
 from __future__ import annotations
@@ -35,7 +35,7 @@ _FIRST_VERSION_WITH_SKIP_ASSIGNMENT = 9
 
 
 def join_error(member_id: str, code: ErrorCode) -> JoinGroupResponse:
-    """A refusal; the protocol name is not nullable before version 7."""
+    """Returns an error response. The protocol name is empty because it is not nullable before version 7."""
     return JoinGroupResponse(error_code=code, member_id=member_id, protocol_name="")
 
 
@@ -46,7 +46,7 @@ def new_member_id(table: GroupTable, prefix: str) -> str:
 
 
 def validate_join(request: JoinGroupRequest, settings: GroupSettings) -> None:
-    """What can be refused without looking at any group."""
+    """Raises `ApiError` if the request is invalid regardless of the state of the group."""
     if not request.group_id:
         raise ApiError(ErrorCode.INVALID_GROUP_ID)
     if not settings.min_session_timeout_ms <= request.session_timeout_ms <= settings.max_session_timeout_ms:
@@ -55,7 +55,7 @@ def validate_join(request: JoinGroupRequest, settings: GroupSettings) -> None:
 
 @attrs.frozen(kw_only=True)
 class _Join:
-    """One JoinGroup request under way."""
+    """A JoinGroup request that is being handled."""
 
     request: JoinGroupRequest
     context: RequestContext
@@ -65,7 +65,7 @@ class _Join:
 
     @property
     def rebalance_timeout_ms(self) -> int:
-        """Version 0 knew one timeout only."""
+        """The member's rebalance timeout. Version 0 has none, so the session timeout is used instead."""
         has_own = self.context.api_version >= 1 and self.request.rebalance_timeout_ms >= 0
         return self.request.rebalance_timeout_ms if has_own else self.request.session_timeout_ms
 
@@ -78,10 +78,10 @@ class _Join:
 
 
 def join(table: GroupTable, request: JoinGroupRequest, context: RequestContext, done: JoinDone, instant: Instant) -> None:
-    """Handles JoinGroup; `done` is called now or when the join phase ends. Raises `ApiError` when the log refuses a new group."""
+    """Handles JoinGroup, and calls `done` now or when the join phase ends. Raises `ApiError` if a new group cannot be written."""
     consumer_group = table.consumers.get(request.group_id)
     if consumer_group is not None:
-        from raftkafka.group.consumer import classic_members, downgrade  # only who has such groups loads them
+        from raftkafka.group.consumer import classic_members, downgrade  # deferred to shorten startup
 
         if not consumer_group.is_empty or request.member_id != UNKNOWN_MEMBER_ID:
             classic_members.join(table, consumer_group, request, context, done, instant)
@@ -113,7 +113,7 @@ def join(table: GroupTable, request: JoinGroupRequest, context: RequestContext, 
 
 
 def _join_unknown(table: GroupTable, group: ClassicGroup, joining: _Join) -> None:
-    """A client without a member id."""
+    """Handles a JoinGroup request without a member id."""
     instance_id = joining.request.group_instance_id
     prefix = joining.context.client_id or "" if instance_id is None else instance_id
     member_id = new_member_id(table, prefix)
@@ -136,7 +136,7 @@ def _join_unknown(table: GroupTable, group: ClassicGroup, joining: _Join) -> Non
 
 
 def _join_known(table: GroupTable, group: ClassicGroup, joining: _Join) -> None:
-    """A member of the group, or one that says so."""
+    """Handles a JoinGroup request with a member id."""
     member_id = joining.request.member_id
     try:
         member = group.validate_member(member_id, joining.request.group_instance_id)
@@ -150,7 +150,7 @@ def _join_known(table: GroupTable, group: ClassicGroup, joining: _Join) -> None:
         case ClassicGroupState.COMPLETING_REBALANCE if changed:
             _update_and_rebalance(table, group, joining, member, "joins with other metadata")
         case ClassicGroupState.COMPLETING_REBALANCE:
-            # It may have missed the answer to its first JoinGroup: it gets the same generation again.
+            # The member may have missed the response to its first JoinGroup, so it gets the same generation again.
             joining.done(group.join_response(member_id, with_members=group.is_leader(member_id)))
         case ClassicGroupState.STABLE if group.is_leader(member_id):
             # The leader may have seen a change that no member's metadata shows, such as new partitions.
@@ -181,7 +181,7 @@ def _add_member(table: GroupTable, group: ClassicGroup, joining: _Join, member_i
     if group.state is ClassicGroupState.PREPARING_REBALANCE and group.previous_state is ClassicGroupState.EMPTY:
         group.new_member_added = True
     group.add(member)
-    # A new member sends no heartbeats while it waits, and its client may be gone: its patience has a limit of its own.
+    # A new member sends no heartbeats while it waits, and its client may have exited, so the wait has its own timeout.
     schedule_heartbeat(table, group, member, joining.instant, timeout_ms=table.settings.new_member_join_timeout_ms)
     rebalance_or_complete_join(table, group, f"{member_id} is new; client reason: {joining.reason}", joining.instant)
 
@@ -190,7 +190,7 @@ def _update(member: Member, joining: _Join) -> None:
     member.protocols = joining.protocols
     member.rebalance_timeout_ms = joining.rebalance_timeout_ms
     member.session_timeout_ms = joining.request.session_timeout_ms
-    # A repeated join takes the place of the earlier one, whose client no longer waits for it.
+    # A repeated JoinGroup replaces the earlier one, which the client has stopped waiting for.
     member.awaiting_join = joining.done
 
 
@@ -200,7 +200,7 @@ def _update_and_rebalance(table: GroupTable, group: ClassicGroup, joining: _Join
 
 
 def _replace_static_member(table: GroupTable, group: ClassicGroup, joining: _Join, old_member_id: str, member_id: str) -> None:
-    """A new incarnation of a static member takes the place of the old one, which is fenced from now on."""
+    """Replaces a static member with its new incarnation, and fences the old member id."""
     table.timers.cancel(heartbeat_key(group.group_id, old_member_id))
     old_leader = group.leader
     old = group.members[old_member_id]
@@ -224,21 +224,21 @@ def _replace_static_member(table: GroupTable, group: ClassicGroup, joining: _Joi
 def _write_replacement(
     table: GroupTable, group: ClassicGroup, joining: _Join, *, old: Member, member: Member, old_leader: str | None
 ) -> None:
-    """Stable and nothing else changes: the group goes on with the same generation and assignment, once that is written."""
+    """Writes the new member id of a static member in a Stable group. The generation and the assignment stay the same."""
     skips_assignment = joining.context.api_version >= _FIRST_VERSION_WITH_SKIP_ASSIGNMENT
 
     def committed(error: ApiError | None, _: Instant) -> None:
         if error is not None:
-            # The record may still become committed, so the replacement stays; the client comes again without an id.
+            # The record may still be committed, so the replacement is kept. The client retries without a member id.
             member.complete_join(join_error(UNKNOWN_MEMBER_ID, client_error(error)))
             return
         if group.state is not ClassicGroupState.STABLE:
-            # Others have begun a rebalance meanwhile: its join counts there, and is answered with the next generation.
+            # A rebalance has begun in the meantime. This JoinGroup is part of it, and gets its response with the next generation.
             return
         is_leader = skips_assignment and group.is_leader(member.member_id)
         response = group.join_response(member.member_id, with_members=is_leader, skip_assignment=is_leader)
         if not skips_assignment and old_leader is not None:
-            # An old client that finds itself the leader would assign again; it must follow its own previous incarnation.
+            # An old client would compute a new assignment if it saw itself as the leader, so we name its previous member id instead.
             response.leader = old_leader
         member.complete_join(response)
 

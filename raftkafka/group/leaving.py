@@ -1,4 +1,4 @@
-"""LeaveGroup: members say goodbye, or an administrator removes static ones by their instance id (from version 3 on, KIP-345)."""
+"""LeaveGroup: members leave, or an admin client removes static members by instance id (from version 3 on, KIP-345)."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ _FIRST_VERSION_WITH_MEMBERS = 3
 
 
 def leave_response(results: list[MemberResponse], api_version: int) -> LeaveGroupResponse:
-    """The answer in the form of the version: a code for each member, or one code before version 3."""
+    """Returns the response for this version: one error code per member, or a single code before version 3."""
     if api_version >= _FIRST_VERSION_WITH_MEMBERS:
         return LeaveGroupResponse(members=results)
     return LeaveGroupResponse(error_code=results[0].error_code)
@@ -25,11 +25,11 @@ def leave_response(results: list[MemberResponse], api_version: int) -> LeaveGrou
 def leave(
     table: GroupTable, request: LeaveGroupRequest, api_version: int, done: Callable[[LeaveGroupResponse], None], instant: Instant
 ) -> None:
-    """Handles LeaveGroup; the answer leaves when what the log says of it is committed."""
+    """Handles LeaveGroup. The response is sent when the resulting records are committed."""
     identities = request.members if api_version >= _FIRST_VERSION_WITH_MEMBERS else [MemberIdentity(member_id=request.member_id)]
     consumer_group = table.consumers.get(request.group_id)
     if consumer_group is not None:
-        from raftkafka.group.consumer import classic_members  # only who has such groups loads it
+        from raftkafka.group.consumer import classic_members  # deferred to shorten startup
 
         def left_consumer_group(results: list[MemberResponse], code: ErrorCode) -> None:
             done(leave_response(results, api_version) if code is ErrorCode.NONE else LeaveGroupResponse(error_code=code))
@@ -63,7 +63,7 @@ def leave(
 
 
 def _remove(table: GroupTable, group: ClassicGroup, identity: MemberIdentity) -> ErrorCode:
-    """Takes one member out, if it may."""
+    """Removes one member, and returns the error code for it."""
     member_id = identity.member_id
     if member_id == UNKNOWN_MEMBER_ID:
         owner = group.static_members.get(identity.group_instance_id or "")

@@ -1,4 +1,4 @@
-"""DescribeGroups and ListGroups: groups as people see them."""
+"""DescribeGroups and ListGroups."""
 
 from __future__ import annotations
 
@@ -12,13 +12,13 @@ from raftkafka.protocol.messages.describe_groups import DescribedGroup, Describe
 from raftkafka.protocol.messages.list_groups import ListedGroup, ListGroupsRequest
 
 CLASSIC, CONSUMER, SHARE = "classic", "consumer", "share"
-"""The types of groups, as ListGroups says them."""
+"""The group types, as ListGroups returns them."""
 
 _FIRST_VERSION_WITH_GROUP_ID_NOT_FOUND = 6
 
 
 def describe(table: GroupTable, group_id: str, api_version: int) -> DescribedGroup:
-    """A group with its members; their metadata only while it is Stable. A group that there is not is Dead."""
+    """Describes a classic group. Member metadata is included only while it is Stable. An unknown group is reported as Dead."""
     group = table.find(group_id)
     if group is None:
         described = DescribedGroup(group_id=group_id, group_state=ClassicGroupState.DEAD.value)
@@ -49,7 +49,7 @@ def _describe_member(group: ClassicGroup, member: Member, *, with_metadata: bool
 
 
 def list_groups(table: GroupTable, request: ListGroupsRequest) -> list[ListedGroup]:
-    """The groups in the states and of the types asked for, however those are capitalised; all when nothing is asked for."""
+    """Returns the groups that match the state and type filters, ignoring case. An empty filter matches all groups."""
     states = {state.lower() for state in request.states_filter}
     types = {group_type.lower() for group_type in request.types_filter}
     listed = []
@@ -71,7 +71,7 @@ def _listed(table: GroupTable, group_id: str) -> ListedGroup:
     if consumer_group is not None:
         state = consumer_group.state.value
         return ListedGroup(group_id=group_id, protocol_type=CONSUMER_PROTOCOL_TYPE, group_state=state, group_type=CONSUMER)
-    # Only Empty groups have no machine, and none needs to be made to list them.
+    # A group without in-memory state is Empty, so it can be listed without creating that state.
     machine, metadata = table.machines.get(group_id), table.state.groups[group_id]
     state = (ClassicGroupState.EMPTY if machine is None else machine.state).value
     protocol_type = (machine.protocol_type if machine is not None else metadata and metadata.protocol_type) or ""

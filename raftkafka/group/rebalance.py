@@ -1,10 +1,10 @@
-"""The transitions of a rebalance: it begins, its join phase completes, members expire.
+"""The transitions of a classic rebalance: starting it, completing its join phase, and expiring members.
 
-A rebalance of an Empty group waits `group.initial.rebalance.delay.ms` for more members, and again as long as new ones keep coming, up to
-the rebalance timeout. Any other waits for all members to join, up to the longest rebalance timeout among them; who has not joined by then
-is removed (static members are kept, until their session ends).
+The first rebalance of an Empty group waits `group.initial.rebalance.delay.ms` for more members. The wait repeats while new members arrive,
+up to the rebalance timeout. Any other rebalance waits until all members have rejoined, up to their longest rebalance timeout. Dynamic
+members that have not rejoined by then are removed. Static members are kept until their sessions expire.
 
-Sources: KIP-134, KIP-345, KIP-568, KAFKA-9752 (pending syncs); Kafka's `GroupMetadataManager`.
+Sources: KIP-134, KIP-345, KIP-568, KAFKA-9752 (pending syncs); Apache Kafka's `GroupMetadataManager`.
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ from raftkafka.protocol.messages.sync_group import SyncGroupResponse
 
 
 def rebalance_or_complete_join(table: GroupTable, group: ClassicGroup, reason: str, instant: Instant) -> None:
-    """After a change of the members: begins a rebalance, or looks whether the one under way can go on."""
+    """Starts a rebalance after a membership change. If one is already being prepared, checks whether its join phase can end."""
     if group.can_rebalance:
         prepare_rebalance(table, group, reason, instant)
     else:
@@ -28,7 +28,7 @@ def rebalance_or_complete_join(table: GroupTable, group: ClassicGroup, reason: s
 
 
 def prepare_rebalance(table: GroupTable, group: ClassicGroup, reason: str, instant: Instant) -> None:
-    """Begins a rebalance; who waits for an assignment is told to join again."""
+    """Starts a rebalance. Members that are waiting for an assignment are told to rejoin."""
     if group.state is ClassicGroupState.COMPLETING_REBALANCE:
         fail_syncs(table, group, ErrorCode.REBALANCE_IN_PROGRESS, instant)
     group.pending_sync.clear()
@@ -47,7 +47,7 @@ def prepare_rebalance(table: GroupTable, group: ClassicGroup, reason: str, insta
 
 
 def complete_join_if_all_joined(table: GroupTable, group: ClassicGroup, instant: Instant) -> None:
-    """Ends the join phase early when nobody is missing; an initial rebalance always lasts its delay."""
+    """Ends the join phase early if all members have joined. An initial rebalance always waits for its full delay."""
     is_initial = group.previous_state is ClassicGroupState.EMPTY
     if group.state is ClassicGroupState.PREPARING_REBALANCE and not is_initial and _may_complete(table, group):
         complete_join(table, group, instant)
@@ -58,7 +58,7 @@ def _may_complete(table: GroupTable, group: ClassicGroup) -> bool:
 
 
 def complete_join(table: GroupTable, group: ClassicGroup, instant: Instant) -> None:
-    """Ends the join phase: removes who has not joined, and gives the others the new generation."""
+    """Ends the join phase: removes the dynamic members that have not rejoined, and sends the new generation to those that have."""
     if group.state is not ClassicGroupState.PREPARING_REBALANCE:
         return
     table.timers.cancel(join_key(group.group_id))
@@ -82,7 +82,7 @@ def _write_empty(table: GroupTable, group: ClassicGroup, instant: Instant) -> No
     try:
         table.write(group, {}, table.reporting(group.group_id), instant)
     except ApiError as error:
-        # The log then still says the last generation; its members are gone and would expire again after a failover.
+        # The log still holds the previous generation. After a failover, its members would be loaded and would expire again.
         table.report_refusal(group.group_id, error)
 
 
@@ -131,7 +131,7 @@ def _schedule_completion(table: GroupTable, group: ClassicGroup, instant: Instan
 
 
 def _expire_pending_sync(table: GroupTable, group: ClassicGroup, generation: int, instant: Instant) -> None:
-    """Removes the members that got the generation and never sent SyncGroup; the others begin again without them."""
+    """Removes the members of this generation that never sent SyncGroup, and starts a new rebalance without them."""
     if generation != group.generation or group.state not in (ClassicGroupState.COMPLETING_REBALANCE, ClassicGroupState.STABLE):
         return
     if not group.pending_sync:
@@ -144,7 +144,7 @@ def _expire_pending_sync(table: GroupTable, group: ClassicGroup, generation: int
 
 
 def fail_syncs(table: GroupTable, group: ClassicGroup, code: ErrorCode, instant: Instant) -> None:
-    """Drops the assignments of a generation that will not become Stable, and tells who waits for one."""
+    """Clears the assignments of a generation that will not become Stable, and fails the pending SyncGroup requests."""
     answers: list[Answer] = []
     for member in group.members.values():
         member.assignment = b""
@@ -156,7 +156,7 @@ def fail_syncs(table: GroupTable, group: ClassicGroup, code: ErrorCode, instant:
 
 
 def schedule_heartbeat(table: GroupTable, group: ClassicGroup, member: Member, instant: Instant, timeout_ms: int | None = None) -> None:
-    """Lets the member's session end after its session timeout (or this one) from now, unless it is heard of before."""
+    """Restarts the member's session timer, with its session timeout or with `timeout_ms`."""
     member_id = member.member_id
     table.timers.schedule(
         heartbeat_key(group.group_id, member_id),
@@ -176,7 +176,7 @@ def watch_members(table: GroupTable, group: ClassicGroup) -> Work:
 
 
 def expire_heartbeat(table: GroupTable, group: ClassicGroup, member_id: str, instant: Instant) -> None:
-    """The session of a member, or the patience with a pending one, is over."""
+    """Removes a member or pending member whose session timer has expired."""
     if group.state is ClassicGroupState.DEAD:
         return
     if member_id in group.pending_members:
@@ -196,7 +196,7 @@ def expire_heartbeat(table: GroupTable, group: ClassicGroup, member_id: str, ins
 
 
 def remove_member(table: GroupTable, group: ClassicGroup, member: Member) -> None:
-    """Takes a member out; a JoinGroup of it that still waits is answered so that it may join anew."""
+    """Removes a member. Its pending requests get UNKNOWN_MEMBER_ID, so that the client joins again as a new member."""
     table.timers.cancel(heartbeat_key(group.group_id, member.member_id))
     member.complete_join(JoinGroupResponse(member_id=UNKNOWN_MEMBER_ID, error_code=ErrorCode.UNKNOWN_MEMBER_ID, protocol_name=""))
     member.complete_sync(SyncGroupResponse(error_code=ErrorCode.UNKNOWN_MEMBER_ID))

@@ -1,9 +1,10 @@
-"""The records of `__consumer_offsets` that classic groups use, as values and as Kafka's bytes.
+"""The `__consumer_offsets` records of classic groups and committed offsets, as Python values and in Kafka's binary format.
 
-A key is its type (int16) and its fields, a value is its version (int16) and its fields; a value of None is a tombstone. Written are the
-versions that Apache Kafka 4.3 writes: group metadata 3, offsets 4 (with the topic id), or 1 when the client set a retention of its own.
-Read are all versions. The records of consumer groups are in `consumer.changes`, those of share groups in `share.changes`; those of streams
-groups are left alone.
+A key is a record type (int16) followed by its fields. A value is a version (int16) followed by its fields, or None for a tombstone. We read
+all versions, and write the same ones as Apache Kafka 4.3: version 3 for group metadata, and version 4 for offsets (version 1 if the client
+sets its own retention time).
+
+The records of consumer groups are in `consumer.changes`, and those of share groups in `share.changes`. Streams group records are ignored.
 """
 
 from __future__ import annotations
@@ -25,22 +26,22 @@ _OFFSET_COMMIT_TYPES = (_LEGACY_OFFSET_COMMIT_TYPE, _OFFSET_COMMIT_TYPE)
 _GROUP_METADATA_TYPE = 2
 CONSUMER_GROUP_TYPES = frozenset({3, 5, 6, 7, 8, 16})
 SHARE_GROUP_TYPES = frozenset(range(10, 16))
-"""The types of keys that are about groups of the newer kinds. The first byte of every key is 0."""
+"""The record types of consumer groups and share groups. All are below 256, so the first byte of every key is 0."""
 _GROUP_METADATA_VERSION = 3
 _OFFSET_VERSION = 4
 _OFFSET_VERSION_WITH_EXPIRY = 1
 OFFSET_KEY_PREFIX = _TYPE.pack(_OFFSET_COMMIT_TYPE)
-"""How the key of a committed offset begins; then follow the group, the topic and the partition."""
+"""The first bytes of an offset record's key. The group, the topic and the partition follow."""
 
 _PLAIN_OFFSET = struct.Struct(">xxqixq")
 _NO_TAGS, _TOPIC_ID_TAG = b"\x00", b"\x01\x00\x10"
 _PLAIN_VERSION, _PLAIN_SIZES = _TYPE.pack(_OFFSET_VERSION), (24, 42)
-"""Of an offset as nearly all are: in the current version, without metadata, and without or with a topic id."""
+"""The version and the sizes of a typical offset value: current version, no metadata, and without or with a topic id."""
 
 
 @attrs.frozen(kw_only=True)
 class MemberMetadata:
-    """A member as the log remembers it; `subscription` is its metadata for the chosen protocol."""
+    """A member as stored in the log. `subscription` is its metadata for the selected protocol."""
 
     member_id: str
     group_instance_id: str | None = None
@@ -54,7 +55,7 @@ class MemberMetadata:
 
 @attrs.frozen(kw_only=True)
 class GroupMetadata:
-    """A generation of a group: without members it is Empty, with members Stable."""
+    """One generation of a classic group as stored in the log. It loads as Stable if it has members, and as Empty otherwise."""
 
     protocol_type: str = ""
     generation: int = 0
@@ -78,7 +79,7 @@ class CommittedOffset:
 
 @attrs.frozen
 class GroupChange:
-    """What a group metadata record says; None removes the group."""
+    """A decoded group metadata record. None deletes the group."""
 
     group_id: str
     metadata: GroupMetadata | None
@@ -86,7 +87,7 @@ class GroupChange:
 
 @attrs.frozen
 class OffsetChange:
-    """What an offset record says; None removes the offset."""
+    """A decoded offset record. None deletes the offset."""
 
     group_id: str
     topic: str
@@ -95,7 +96,7 @@ class OffsetChange:
 
 
 def group_record(group_id: str, metadata: GroupMetadata | None) -> CoordinatorRecord:
-    """The record that makes this the metadata of a group, or removes the group."""
+    """Returns the record that sets a group's metadata, or a tombstone if `metadata` is None."""
     key = _TYPE.pack(_GROUP_METADATA_TYPE) + write_message(schemas.GroupMetadataKey(group=group_id), 0)
     if metadata is None:
         return CoordinatorRecord(key, None, (group_id, None))
@@ -123,7 +124,7 @@ def group_record(group_id: str, metadata: GroupMetadata | None) -> CoordinatorRe
 
 
 def offset_record(group_id: str, topic: str, partition: int, committed: CommittedOffset | None) -> CoordinatorRecord:
-    """The record that commits an offset, or removes it."""
+    """Returns the record that commits an offset, or a tombstone if `committed` is None."""
     key = _TYPE.pack(_OFFSET_COMMIT_TYPE) + write_message(schemas.OffsetCommitKey(group=group_id, topic=topic, partition=partition), 0)
     if committed is None:
         return CoordinatorRecord(key, None)
@@ -131,7 +132,7 @@ def offset_record(group_id: str, topic: str, partition: int, committed: Committe
 
 
 def encode_offset(committed: CommittedOffset) -> bytes:
-    """The value of an offset record."""
+    """Encodes the value of an offset record."""
     value = schemas.OffsetCommitValue(
         offset=committed.offset,
         leader_epoch=committed.leader_epoch,
@@ -144,12 +145,12 @@ def encode_offset(committed: CommittedOffset) -> bytes:
 
 
 def is_plain_offset(value: bytes) -> bool:
-    """Whether the value of an offset record certainly can be read, at a glance: it is one of the usual ones."""
+    """Returns whether an offset value has the typical layout, which is known to be valid without decoding it."""
     return len(value) in _PLAIN_SIZES and value[:2] == _PLAIN_VERSION and value[14] == 1 and value[23:26] in (_NO_TAGS, _TOPIC_ID_TAG)
 
 
 def decode_offset(value: bytes) -> CommittedOffset:
-    """What the value of an offset record says. Raises `DecodeError`."""
+    """Decodes the value of an offset record. Raises `DecodeError`."""
     if is_plain_offset(value):
         offset, leader_epoch, commit_timestamp_ms = _PLAIN_OFFSET.unpack_from(value)
         topic_id = TopicId(value[26:]) if len(value) > _PLAIN_SIZES[0] else NO_TOPIC_ID
@@ -166,7 +167,7 @@ def decode_offset(value: bytes) -> CommittedOffset:
 
 
 def decode_change(key: bytes, value: bytes | None) -> GroupChange | OffsetChange | None:
-    """What a record says; None when it is of a kind that classic groups do not know. Raises `DecodeError`."""
+    """Decodes a group metadata or offset record. Returns None for any other type. Raises `DecodeError`."""
     if is_offset_key(key):
         group_id, partition, stored = read_offset(key, value)
         return OffsetChange(group_id, partition.topic, partition.partition, None if stored is None else decode_offset(stored))
@@ -177,12 +178,12 @@ def decode_change(key: bytes, value: bytes | None) -> GroupChange | OffsetChange
 
 
 def is_offset_key(key: bytes) -> bool:
-    """Whether a record is about the offset of a group in a partition. Raises `DecodeError` for a key without a type."""
+    """Returns whether the key is that of an offset record. Raises `DecodeError` if it is too short to have a type."""
     return _type_of(key) in _OFFSET_COMMIT_TYPES
 
 
 def read_offset(key: bytes, value: bytes | None) -> tuple[str, TopicPartition, bytes | None]:
-    """Whose offset a record is about, in which partition, and its value as `decode_offset` reads it. Raises `DecodeError`."""
+    """Returns the group id, the partition and the value of an offset record. `decode_offset` reads the value. Raises `DecodeError`."""
     offset_key, _ = read_message(schemas.OffsetCommitKey, 0, key, _TYPE.size)
     partition = TopicPartition(offset_key.topic, offset_key.partition)
     if value is not None and _type_of(key) == _LEGACY_OFFSET_COMMIT_TYPE:
@@ -194,7 +195,7 @@ def read_offset(key: bytes, value: bytes | None) -> tuple[str, TopicPartition, b
 
 
 def read_group_key(key: bytes) -> str | None:
-    """The group that a record is the metadata of; None when it is about something else. Raises `DecodeError`."""
+    """Returns the group id of a group metadata record, or None for any other type. Raises `DecodeError`."""
     if _type_of(key) != _GROUP_METADATA_TYPE:
         return None
     group_key, _ = read_message(schemas.GroupMetadataKey, 0, key, _TYPE.size)
@@ -203,12 +204,12 @@ def read_group_key(key: bytes) -> str | None:
 
 
 def is_consumer_group_key(key: bytes) -> bool:
-    """Whether a record is one of a consumer group of the new protocol. Raises `DecodeError` for a key without a type."""
+    """Returns whether the key is that of a consumer group record. Raises `DecodeError` if it is too short to have a type."""
     return _type_of(key) in CONSUMER_GROUP_TYPES
 
 
 def is_share_group_key(key: bytes) -> bool:
-    """Whether a record is one of a share group. Raises `DecodeError` for a key without a type."""
+    """Returns whether the key is that of a share group record. Raises `DecodeError` if it is too short to have a type."""
     return _type_of(key) in SHARE_GROUP_TYPES
 
 
@@ -220,7 +221,7 @@ def _type_of(key: bytes) -> int:
 
 
 def decode_group(data: bytes) -> GroupMetadata:
-    """What the value of a group metadata record says. Raises `DecodeError`."""
+    """Decodes the value of a group metadata record. Raises `DecodeError`."""
     value, _ = read_versioned(schemas.GroupMetadataValue, data)
     return GroupMetadata(
         protocol_type=value.protocol_type,
@@ -234,7 +235,7 @@ def decode_group(data: bytes) -> GroupMetadata:
                 group_instance_id=member.group_instance_id,
                 client_id=member.client_id,
                 client_host=member.client_host,
-                # Version 0 knew no rebalance timeout: the session timeout stood for both.
+                # Version 0 has no rebalance timeout, so the session timeout is used for both.
                 rebalance_timeout_ms=member.rebalance_timeout if member.rebalance_timeout >= 0 else member.session_timeout,
                 session_timeout_ms=member.session_timeout,
                 subscription=bytes(member.subscription),

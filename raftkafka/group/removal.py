@@ -1,12 +1,12 @@
-"""Offsets and groups go: by request (OffsetDelete, DeleteGroups), with their topics, or because nobody came back for them.
+"""Deletes offsets and groups: on request (OffsetDelete, DeleteGroups), when a topic is deleted, or when their retention ends.
 
-An offset expires `offsets.retention.minutes` after its group became Empty, or after its commit for a group without members of its own and
-for a topic that a Stable consumer group no longer subscribes to. A group that is Empty and has no offsets left goes with them.
+An offset expires `offsets.retention.minutes` after its group became Empty. The period starts at the commit instead if the group is a simple
+group, or if a Stable group no longer subscribes to the topic. An Empty group is deleted with its last offset.
 
-Offsets of an open transaction keep theirs, and their group, from expiring. With a group or a topic they go too, and on request: by a
-tombstone, which is later than they are.
+An offset in an open transaction prevents the expiry of the partition's offset and of the group. Explicit deletions still remove it, because
+their tombstone comes later in the log.
 
-Sources: KIP-211, KIP-496; Kafka's `OffsetMetadataManager`.
+Sources: KIP-211, KIP-496; Apache Kafka's `OffsetMetadataManager`.
 """
 
 from __future__ import annotations
@@ -38,11 +38,11 @@ if TYPE_CHECKING:
 AnyGroup = Union[ClassicGroup, "ConsumerGroup"]
 
 US_PER_GROUP, US_PER_OFFSET = 10, 5
-"""About how long it takes to look whether a group, or an offset, is to go."""
+"""The estimated CPU time, in microseconds, to check one group and one offset for removal."""
 
 
 def delete_groups(table: GroupTable, group_ids: list[str], done: Callable[[list[DeletableGroupResult]], None], instant: Instant) -> None:
-    """Removes groups that have no members, with their offsets; `done` gets a result for each when that is committed."""
+    """Deletes empty groups and their offsets. `done` gets one result per group when the tombstones are committed."""
     results = [DeletableGroupResult(group_id=group_id, error_code=_deletion_error(table, group_id)) for group_id in group_ids]
     deleted = dict.fromkeys(result.group_id for result in results if result.error_code == ErrorCode.NONE)
     records: list[CoordinatorRecord] = []
@@ -85,7 +85,7 @@ def delete_offsets(
     done: Callable[[OffsetDeleteResponse], None],
     instant: Instant,
 ) -> None:
-    """Handles OffsetDelete: not for topics that the group consumes. Raises `ApiError` for the whole group."""
+    """Handles OffsetDelete. Offsets of subscribed topics cannot be deleted. An `ApiError` applies to the whole request."""
     group = table.consumers.get(request.group_id) or table.find(request.group_id)
     if group is None:
         raise ApiError(ErrorCode.GROUP_ID_NOT_FOUND)
@@ -112,7 +112,7 @@ def delete_offsets(
 
 
 def _is_set(table: GroupTable, group_id: str, partition: TopicPartition) -> bool:
-    """Whether the group has an offset there, or an open transaction sets one."""
+    """Returns whether the group has an offset for the partition, including one in an open transaction."""
     return table.state.offset(group_id, partition) is not None or partition in table.state.staged.partitions(group_id)
 
 
@@ -123,7 +123,7 @@ def _offset_deletion_error(group: AnyGroup, partition: TopicPartition, topics: T
 
 
 def remove_offsets_of_topics(table: GroupTable, topics: Mapping[str, TopicId], now: Callable[[], Instant]) -> Work:
-    """These topics are gone: so are the offsets in them. One of the same name may have come since, with offsets of its own."""
+    """Removes the offsets of deleted topics. Offsets of a newer topic with the same name are kept."""
 
     def is_gone(group: AnyGroup, partition: TopicPartition) -> bool:
         if partition.topic not in topics:
@@ -135,7 +135,7 @@ def remove_offsets_of_topics(table: GroupTable, topics: Mapping[str, TopicId], n
 
 
 def expire(table: GroupTable, now: Callable[[], Instant]) -> Work:
-    """Removes what has outlived its retention."""
+    """Removes the offsets and the empty groups whose retention has ended."""
 
     def is_expired(group: AnyGroup, partition: TopicPartition) -> bool:
         committed = table.state.offset(group.group_id, partition)
@@ -153,9 +153,9 @@ def _remove(
     *,
     empty_groups: bool = False,
 ) -> Work:
-    """Removes the offsets that are due, of all groups, and with `empty_groups` the groups that then hold nothing.
+    """Removes every offset that `is_due` selects. With `empty_groups`, it also removes empty groups that have no offsets left.
 
-    Between two bits clients commit, join and leave: what is found is written before anybody else has a say.
+    Clients can commit, join and leave between two steps of this task, so each step writes its tombstones before it yields.
     """
     records: dict[str, list[CoordinatorRecord]] = {}
     count = spent_us = 0
@@ -171,7 +171,7 @@ def _remove(
                 records = {}
                 yield spent_us
                 spent_us = 0
-                group = table.standing(group_id)  # somebody may have joined it, or deleted it
+                group = table.standing(group_id)  # a member may have joined, or the group may have been deleted
         is_empty = empty_groups and group is not None and group.is_empty
         if is_empty and len(records.get(group_id, ())) == len(table.state.partitions(group_id)):
             records.setdefault(group_id, []).extend(table.removal_of(group_id))
@@ -196,7 +196,7 @@ def _is_expired(table: GroupTable, group: AnyGroup, topic: str, committed: Commi
 
 
 def _write_in_background(table: GroupTable, records: Mapping[str, list[CoordinatorRecord]], instant: Instant) -> int:
-    """Nobody waits for these; what the log refuses now is found again at the next check. Returns how many were written."""
+    """Writes tombstones without waiting for the commit, and returns their number. After a failed append, the next expiry check retries."""
 
     def committed(error: ApiError | None, _: Instant) -> None:
         if error is not None:

@@ -1,4 +1,4 @@
-"""What an operator sets about groups, under Kafka's property names."""
+"""The configs of the group coordinator. Each attribute is documented with its Kafka property name."""
 
 from __future__ import annotations
 
@@ -11,11 +11,11 @@ import attrs
 from raftkafka.base.rules import NO_RULES, Rule, Rules
 
 CONSUMER_ASSIGNORS = ("uniform", "range")
-"""Those that the coordinator has (`consumer.assignors`)."""
+"""The names of the assignors in `consumer.assignors`."""
 
 
 class MigrationPolicy(enum.Enum):
-    """In which direction a group may change its protocol while members are in it (`group.consumer.migration.policy`)."""
+    """The directions in which a group with members may change its protocol (`group.consumer.migration.policy`)."""
 
     DISABLED = "disabled"
     UPGRADE = "upgrade"
@@ -33,7 +33,7 @@ class MigrationPolicy(enum.Enum):
 
 @attrs.frozen(kw_only=True)
 class ConsumerGroupSettings:
-    """Of groups of the new protocol (KIP-848): `group.consumer...`, some of which a group can have for itself."""
+    """The `group.consumer.*` configs of consumer groups (KIP-848). Some can be overridden per group."""
 
     session_timeout_ms: int = 45_000
     """group.consumer.session.timeout.ms"""
@@ -44,12 +44,12 @@ class ConsumerGroupSettings:
     max_size: int = 2**31 - 1
     """group.consumer.max.size"""
     assignors: tuple[str, ...] = CONSUMER_ASSIGNORS
-    """group.consumer.assignors: the first one is for members that name none."""
+    """group.consumer.assignors. The first one is the default."""
     migration_policy: MigrationPolicy = MigrationPolicy.BIDIRECTIONAL
     """group.consumer.migration.policy"""
 
     def for_group(self, configs: Mapping[str, str]) -> ConsumerGroupSettings:
-        """These, with what was set for one group (`kafka-configs --entity-type groups`)."""
+        """Returns these configs with one group's overrides applied (`kafka-configs --entity-type groups`)."""
         own: dict[str, Any] = {_OF_A_GROUP[name]: int(value) for name, value in configs.items() if name in _OF_A_GROUP}
         return attrs.evolve(self, **own) if own else self
 
@@ -63,7 +63,7 @@ _OF_A_GROUP = {
 
 @attrs.frozen(kw_only=True)
 class ShareGroupSettings:
-    """Of share groups (KIP-932), as far as it concerns their members: `group.share...`, some of which a group can have for itself."""
+    """The `group.share.*` configs for share group membership (KIP-932). Some can be overridden per group."""
 
     session_timeout_ms: int = 45_000
     """group.share.session.timeout.ms"""
@@ -75,7 +75,7 @@ class ShareGroupSettings:
     """group.share.max.size"""
 
     def for_group(self, configs: Mapping[str, str]) -> ShareGroupSettings:
-        """These, with what was set for one group."""
+        """Returns these configs with one group's overrides applied."""
         own: dict[str, Any] = {_OF_A_SHARE_GROUP[name]: int(value) for name, value in configs.items() if name in _OF_A_SHARE_GROUP}
         return attrs.evolve(self, **own) if own else self
 
@@ -85,7 +85,7 @@ _OF_A_SHARE_GROUP = {name.replace("consumer.", "share."): attribute for name, at
 
 @attrs.frozen(kw_only=True)
 class GroupSettings:
-    """The defaults are Kafka's; each attribute names its property."""
+    """The configs of classic groups and committed offsets, with Apache Kafka's defaults."""
 
     initial_rebalance_delay_ms: int = 3_000
     """group.initial.rebalance.delay.ms"""
@@ -96,7 +96,7 @@ class GroupSettings:
     max_size: int = 2**31 - 1
     """group.max.size"""
     new_member_join_timeout_ms: int = 300_000
-    """How long a member that has never completed a join may wait in one (no property in Kafka either)."""
+    """How long a new member may wait in its first JoinGroup. As in Kafka, there is no property for this."""
     offset_metadata_max_bytes: int = 4_096
     """offset.metadata.max.bytes"""
     offsets_retention_ms: int = 10_080 * 60_000
@@ -104,10 +104,10 @@ class GroupSettings:
     offsets_retention_check_interval_ms: int = 600_000
     """offsets.retention.check.interval.ms"""
     offset_commit_timeout_ms: int = 5_000
-    """offsets.commit.timeout.ms: how long an answer waits for its records to be committed."""
+    """offsets.commit.timeout.ms: how long a request waits for its records to be committed."""
     disabled_rules: Rules = NO_RULES
-    """Rules broken on purpose; see `base.rules`."""
+    """The safety rules that are switched off for demonstration. See `base.rules`."""
 
     def applies(self, rule: Rule) -> bool:
-        """Whether the rule is in force."""
+        """Returns whether the safety rule is enabled."""
         return rule not in self.disabled_rules

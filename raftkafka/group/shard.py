@@ -1,4 +1,4 @@
-"""One partition's groups as a shard of the coordinator runtime: what happens when its term begins and ends."""
+"""The groups of one partition as a shard of the coordinator runtime: loading them, starting their timers, and unloading them."""
 
 from __future__ import annotations
 
@@ -24,11 +24,11 @@ from raftkafka.protocol.messages.sync_group import SyncGroupResponse
 _EXPIRY_KEY = ("expiry",)
 
 US_PER_GROUP, US_PER_RESTORED_MEMBER = 20, 2
-"""About how long it takes to begin with a group that has members."""
+"""The estimated CPU time, in microseconds, to restore one group and one member after loading."""
 
 
 class GroupShard:
-    """Implements `coordinator.runtime.Shard`; the operations work on its `table`."""
+    """Implements `coordinator.runtime.Shard`. Group operations act on its `table`."""
 
     def __init__(
         self,
@@ -60,7 +60,7 @@ class GroupShard:
         self.table.state.committed(high_watermark)
 
     def begin(self, instant: Instant) -> Work:
-        """Gives every member a whole session to be heard of, and a group that is larger than allowed a rebalance."""
+        """Gives every member a full session timeout, and rebalances each classic group that exceeds the maximum size."""
         table = self.table
         yield from table.state.finish_loading()
         for group_id in [group_id for group_id, metadata in table.state.groups.items() if metadata is not None and metadata.members]:
@@ -71,12 +71,12 @@ class GroupShard:
             if len(group.members) > table.settings.max_size:
                 prepare_rebalance(table, group, "the group is larger than group.max.size", table.now())
         for consumer_group in list(table.consumers.values()):
-            from raftkafka.group.consumer.watch import watch_all  # only who has such groups loads it
+            from raftkafka.group.consumer.watch import watch_all  # deferred to shorten startup
 
             yield US_PER_GROUP
             yield from watch_all(table, consumer_group)
         for share_group in list(table.shares.values()):
-            from raftkafka.group.share.heartbeat import watch_all as watch_readers  # only who has such groups loads it
+            from raftkafka.group.share.heartbeat import watch_all as watch_readers  # deferred to shorten startup
 
             yield US_PER_GROUP
             yield from watch_readers(table, share_group)
@@ -97,7 +97,7 @@ class GroupShard:
         self.table.answer_all(answers)
 
     def end(self, instant: Instant) -> None:
-        """Tells everyone who is parked that the coordinator is elsewhere."""
+        """Responds to all parked requests with NOT_COORDINATOR, and discards the in-memory classic groups."""
         for group in self.table.machines.values():
             group.transition_to(ClassicGroupState.DEAD, instant.wall_ms)
             for member in group.members.values():
@@ -111,7 +111,7 @@ class GroupShard:
         return self.table.state.forget()
 
     def remove_offsets_of_topics(self, topics: Mapping[str, TopicId]) -> None:
-        """These topics are gone, and the offsets in them go in the background."""
+        """Starts a background task that removes the offsets of deleted topics."""
         self.table.work_on(remove_offsets_of_topics(self.table, topics, self._handle.now))
 
     def _schedule_expiry(self, instant: Instant) -> None:

@@ -1,9 +1,10 @@
-"""Offsets that were committed in transactions which are still open: they count when those are committed, and then as if written last.
+"""Offsets that were committed inside open transactions. They take effect when their transaction commits.
 
 Invariants
-- Of two offsets in a partition the one counts whose record comes later in the log, whichever transaction ends first, and whether or not the
-  other was part of one. So a staged offset is dropped as soon as a later one counts: compaction, which keeps the last record, agrees.
-- The order in which transactions ended is that of their markers; the order of a set never reaches an effect.
+- Of two offsets for a partition, the one whose record is later in the log wins. This holds regardless of which transaction ends first, and
+  of whether the other offset is transactional. A staged offset is therefore dropped as soon as a later one takes effect. This matches
+  compaction, which keeps the last record.
+- Transactions end in the order of their markers. Set iteration order never influences an effect.
 
 Sources: KIP-98, KIP-447; redpanda#31483 (live state and a replay resolve the same key differently).
 """
@@ -17,14 +18,14 @@ from raftkafka.base.ids import TopicPartition
 
 
 class StagedOffset(NamedTuple):
-    """An offset as the log has it, and when it was staged: a number that grows."""
+    """An encoded offset value, and an increasing sequence number that tells when it was staged."""
 
     number: int
     value: bytes
 
 
 class StagedOffsets:
-    """By producer, and by group and partition."""
+    """The staged offsets, indexed both by producer and by group and partition."""
 
     def __init__(self) -> None:
         self._by_producer: dict[int, dict[tuple[str, TopicPartition], StagedOffset]] = {}
@@ -35,20 +36,22 @@ class StagedOffsets:
         return bool(self._by_producer)
 
     def stage(self, producer_id: int, group_id: str, partition: TopicPartition, value: bytes) -> None:
-        """The producer's open transaction sets this offset."""
+        """Stages an offset in the producer's open transaction."""
         self._count += 1
         self._by_producer.setdefault(producer_id, {})[group_id, partition] = StagedOffset(self._count, value)
         self._producers.setdefault(group_id, {}).setdefault(partition, {})[producer_id] = None
 
     def take(self, producer_id: int) -> dict[tuple[str, TopicPartition], StagedOffset]:
-        """The offsets of a transaction that has ended."""
+        """Removes and returns the offsets of a transaction that has ended."""
         taken = self._by_producer.pop(producer_id, {})
         for group_id, partition in taken:
             self._forget(producer_id, group_id, partition)
         return taken
 
     def written(self, group_id: str, partition: TopicPartition, *, before: int | None = None) -> None:
-        """An offset counts now that was written after all staged ones, or after those staged before this number."""
+        """Drops the partition's staged offsets because a later offset has taken effect. With `before`, drops only those
+        numbered below it.
+        """
         if not self._by_producer:
             return
         for producer_id in list(self._producers.get(group_id, {}).get(partition, ())):
@@ -69,10 +72,9 @@ class StagedOffsets:
             del self._producers[group_id]
 
     def partitions(self, group_id: str) -> Collection[TopicPartition]:
-        """Where the group has staged offsets."""
+        """Returns the partitions for which the group has staged offsets."""
         return self._producers.get(group_id, {})
 
     def clear(self) -> None:
-        """Forgets all."""
         self._by_producer.clear()
         self._producers.clear()

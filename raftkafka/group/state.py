@@ -1,17 +1,17 @@
 """The replicated state of one partition of `__consumer_offsets`: groups and their committed offsets.
 
 Invariants
-- `replay` and `load` are the only things that change it, and they never refuse: the live state of a leader and the state that a new leader
-  rebuilds from the log are the same function of the log (rule T11).
-- `offset` and `offsets` answer the latest state, also what is not committed yet, for decisions; `committed_...` answer what is committed,
-  for clients: an offset that a client has seen never goes back because of a failover.
-- It depends on the last record of each key only, so compaction changes nothing: a group exists while it has metadata or offsets, staged
-  ones included. One that only has offsets is a *simple group*: its metadata is None. (In Kafka a simple group without offsets still exists
-  until the next check.)
-- A group is a classic one or a consumer group, never both: one of the new protocol is in `consumers`, and in `groups` its metadata is None.
-- A share group is in `shares` alone: it has no offsets, and its id is no other group's.
-- Offsets of an open transaction are staged (`staged_offsets`), and no offsets yet: nothing that asks for offsets sees them.
-- Offsets are kept as the log has them, and read when somebody asks: there may be millions, of which few are ever asked for.
+- Only `replay` and `load` change the state, and they never reject a record. The live state of a leader therefore equals the state that a
+  new leader rebuilds from the log (rule T11).
+- `offset` and `offsets` return the latest state, including uncommitted records, and are used for decisions. `committed_offset` and
+  `committed_offsets` are used for responses, so a failover never rolls back an offset that a client has seen.
+- The state depends only on the last record of each key, so compaction does not change it. A group exists while it has metadata or offsets,
+  including staged offsets. A *simple group* has only offsets, and its metadata is None. (In Kafka, a simple group without offsets exists
+  until the next expiry check.)
+- A group is never both a classic group and a consumer group. A consumer group is in `consumers`, and its metadata in `groups` is None.
+- A share group is only in `shares`. It has no offsets, and no other group has its id.
+- The offsets of an open transaction are staged (`staged_offsets`), and lookups do not return them.
+- Offsets are kept encoded and are decoded on demand, because there may be millions and few are ever read.
 """
 
 from __future__ import annotations
@@ -50,14 +50,14 @@ if TYPE_CHECKING:
 GroupOffsets = dict[TopicPartition, CommittedOffset]
 
 KNOWN_PARTITIONS = 100_000
-"""So many partitions are remembered while loading; then this begins anew."""
+"""The maximum size of the partition cache that is used during loading. The cache is cleared when it is full."""
 
 READ_GROUP_US, READ_CHANGE_US, READ_BYTES_PER_US, FORGOTTEN_PER_US = 20, 40, 20, 10
-"""About how long it takes to read the metadata of a group, and to forget offsets."""
+"""The estimated CPU costs of decoding group records and of freeing offsets."""
 
 
 class GroupState:
-    """Groups by id, in the order of their first record, and their offsets."""
+    """The groups of a partition by id, in the order of their first records, and their offsets."""
 
     def __init__(self) -> None:
         self.groups: dict[str, GroupMetadata | None] = {}
@@ -66,20 +66,20 @@ class GroupState:
         self._offsets: dict[str, dict[TopicPartition, bytes]] = {}
         self._uncommitted: deque[tuple[int, str, TopicPartition, bytes | None]] = deque()
         self._committed_before: dict[tuple[str, TopicPartition], bytes | None] = {}
-        """For each offset with uncommitted changes: its committed value."""
+        """The last committed value of each offset that has uncommitted changes."""
         self.staged = StagedOffsets()
         self._unread: dict[str, bytes] = {}
-        """The last metadata of groups that were loaded: only that is worth reading."""
+        """The latest undecoded metadata of each loaded group. Earlier records of the group are never decoded."""
         self._unread_changes: dict[bytes, bytes] = {}
-        """Likewise the last records of consumer groups and share groups, by their keys."""
+        """The latest undecoded records of consumer groups and share groups, by key."""
         self._known_partitions: dict[bytes, TopicPartition] = {}
-        """By how keys write them, while loading."""
+        """A cache from the encoded topic and partition of a key to its decoded form, used during loading."""
         self.unreadable_count = 0
 
-    # --- what changes it
+    # --- replaying and loading
 
     def replay(self, record: LogEntry) -> None:
-        """Applies one record, or the end of a transaction; a record that cannot be read changes nothing and is counted."""
+        """Applies one record or transaction marker. A record that cannot be decoded is counted and skipped."""
         if isinstance(record, TransactionEnd):
             for group_id, partition, staged in self._take_staged(record):
                 self._replay_offset(record.offset, group_id, partition, staged)
@@ -107,7 +107,7 @@ class GroupState:
             self.unreadable_count += 1
 
     def _replay_known(self, record: LogRecord) -> None:
-        """A change that was written here a moment ago. When a large group changes there are thousands of them at once."""
+        """Applies a record that this node has just written, without decoding it. A large group writes thousands at once."""
         kind = record.key[1]
         group_id, change = record.change
         if kind in CONSUMER_GROUP_TYPES:
@@ -123,7 +123,7 @@ class GroupState:
         self._uncommitted.append((offset, group_id, partition, value))
 
     def _stage(self, record: LogRecord) -> None:
-        """A record of a transaction: only offsets are committed in one."""
+        """Stages a transactional record. Only offsets can be written in a transaction."""
         try:
             if record.value is not None and is_offset_key(record.key):
                 group_id, partition, value = read_offset(record.key, record.value)
@@ -134,7 +134,7 @@ class GroupState:
             self.unreadable_count += 1
 
     def _take_staged(self, end: TransactionEnd) -> list[tuple[str, TopicPartition, bytes]]:
-        """The offsets that count from now on, since their transaction has ended; those that never will are forgotten."""
+        """Removes the staged offsets of a finished transaction. Returns them if it committed, and nothing if it aborted."""
         taken = self.staged.take(end.producer_id)
         if end.commits:
             for (group_id, partition), offset in taken.items():
@@ -145,7 +145,7 @@ class GroupState:
         return []
 
     def load_transactional(self, entries: Sequence[LogEntry]) -> None:
-        """As `load`, for the records of transactions and for their ends."""
+        """Like `load`, for transactional records and transaction markers."""
         for entry in entries:
             if isinstance(entry, TransactionEnd):
                 for group_id, partition, value in self._take_staged(entry):
@@ -154,9 +154,10 @@ class GroupState:
                 self._stage(entry)
 
     def load(self, records: Sequence[KeyValue]) -> None:
-        """Applies records that are all committed before anybody asks for them; `finish_loading` follows the last of them.
+        """Applies records during loading. They will all be committed before the state is served. Call `finish_loading` after the last one.
 
-        This is `replay` for millions of records: nearly all of them are offsets, and many in a row are of one group.
+        This is a faster `replay` for millions of records. It exploits that nearly all are offsets, and that consecutive ones often belong
+        to one group.
         """
         known, group_key = self._known_partitions, b""
         of_group: dict[TopicPartition, bytes] = {}
@@ -181,7 +182,7 @@ class GroupState:
             of_group[partition] = value
 
     def _load_slowly(self, key: bytes, value: bytes | None) -> None:
-        """Any other record, or the first one that names a partition."""
+        """Loads a record that the fast path cannot handle, including the first record of each partition."""
         try:
             if is_offset_key(key):
                 group_id, partition, value = read_offset(key, value)
@@ -193,13 +194,13 @@ class GroupState:
                 return
             changed = read_group_key(key)
             if changed is not None:
-                # A group that was often rebalanced has many such records, and only the last one counts.
+                # A group that rebalanced often has many metadata records, and only the last one needs decoding.
                 self._unread.pop(changed, None)
                 self._put_group(changed, None)
                 if value is not None:
                     self._unread[changed] = value
             elif is_consumer_group_key(key) or is_share_group_key(key):
-                # Likewise: who has what in a group changes often. One that is gone has left a tombstone for each.
+                # Assignments also change often. A deleted group has a tombstone for each of its keys.
                 self._unread_changes.pop(key, None)
                 if value is not None:
                     self._unread_changes[key] = value
@@ -232,7 +233,7 @@ class GroupState:
         self._known_partitions.clear()
 
     def forget(self) -> Work:
-        """Gives back the memory, a little at a time."""
+        """Frees the state's memory over several steps."""
         self._uncommitted.clear()
         self._committed_before.clear()
         self.staged.clear()
@@ -272,13 +273,13 @@ class GroupState:
         self._forget_if_empty(group_id)
 
     def _forget_if_empty(self, group_id: str) -> None:
-        """A group without metadata and offsets is none."""
+        """Removes a group that has neither metadata nor offsets."""
         holds_nothing = self.groups.get(group_id) is None and group_id not in self.consumers and group_id not in self._offsets
         if holds_nothing and not self.staged.partitions(group_id):
             self.groups.pop(group_id, None)
 
     def _put(self, group_id: str, partition: TopicPartition, value: bytes | None) -> bytes | None:
-        """Sets or removes an offset and returns what was there."""
+        """Sets or removes an offset, and returns its previous value."""
         if value is not None:
             offsets = self._offsets_of(group_id)
             previous = offsets.get(partition)
@@ -292,7 +293,7 @@ class GroupState:
         return previous
 
     def _offsets_of(self, group_id: str) -> dict[TopicPartition, bytes]:
-        """The offsets of a group, to be changed; there is such a group from now on."""
+        """Returns the mutable offsets of a group, and creates the group if necessary."""
         offsets = self._offsets.get(group_id)
         if offsets is None:
             offsets = self._offsets[group_id] = {}
@@ -300,7 +301,7 @@ class GroupState:
         return offsets
 
     def committed(self, high_watermark: int) -> None:
-        """Everything below this log offset is committed."""
+        """Marks all records below the high watermark as committed."""
         while self._uncommitted and self._uncommitted[0][0] < high_watermark:
             _, group_id, partition, value = self._uncommitted.popleft()
             if self._offsets.get(group_id, {}).get(partition) is value:
@@ -308,34 +309,34 @@ class GroupState:
             else:
                 self._committed_before[group_id, partition] = value
 
-    # --- what is asked of it
+    # --- queries
 
     @property
     def offset_count(self) -> int:
-        """How many offsets all groups have."""
+        """The total number of offsets in all groups."""
         return sum(map(len, self._offsets.values()))
 
     def offset(self, group_id: str, partition: TopicPartition) -> CommittedOffset | None:
-        """The latest offset, committed or not."""
+        """Returns the latest offset, even if its record is not committed yet."""
         return _read(self._offsets.get(group_id, {}).get(partition))
 
     def offsets(self, group_id: str) -> GroupOffsets:
-        """All latest offsets of a group."""
+        """Returns all of a group's latest offsets."""
         return {partition: decode_offset(value) for partition, value in self._offsets.get(group_id, {}).items()}
 
     def partitions(self, group_id: str) -> list[TopicPartition]:
-        """Where the group has a latest offset, or a staged one."""
+        """Returns the partitions for which the group has an offset, including staged offsets."""
         return list(dict.fromkeys((*self._offsets.get(group_id, {}), *self.staged.partitions(group_id))))
 
     def committed_offset(self, group_id: str, partition: TopicPartition) -> CommittedOffset | None:
-        """The committed offset."""
+        """Returns the latest offset whose record is committed."""
         key = (group_id, partition)
         if key in self._committed_before:
             return _read(self._committed_before[key])
         return self.offset(group_id, partition)
 
     def committed_offsets(self, group_id: str) -> Iterator[tuple[TopicPartition, CommittedOffset]]:
-        """All committed offsets of a group, by topic and partition."""
+        """Yields all of a group's offsets whose records are committed, sorted by topic and partition."""
         removed = (partition for group, partition in self._committed_before if group == group_id)
         for partition in sorted({*self._offsets.get(group_id, {}), *removed}):
             committed = self.committed_offset(group_id, partition)
@@ -343,7 +344,7 @@ class GroupState:
                 yield partition, committed
 
 
-# Only who has groups of the newer kinds loads what follows.
+# The imports below are deferred to shorten startup.
 
 
 def _read_consumer_group_change(key: bytes, value: bytes | None) -> tuple[str, ConsumerGroupChange]:

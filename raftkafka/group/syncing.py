@@ -1,7 +1,8 @@
-"""SyncGroup and Heartbeat: the members of a generation get their assignments and stay in touch.
+"""SyncGroup and Heartbeat: the members of a generation receive their assignments and keep their sessions alive.
 
-The leader's SyncGroup brings the assignments of all; they are written to the log, and handed out when that is committed. Who syncs before
-the leader waits for it. Before that the assignments are nobody's: a failover in between begins with the generation before.
+The group leader's SyncGroup contains the assignments of all members. The coordinator writes them to the log and responds once they are
+committed. Members that sync before the leader wait for it. If the coordinator fails over before the commit, its successor starts from the
+previous generation.
 """
 
 from __future__ import annotations
@@ -19,7 +20,7 @@ _FIRST_VERSION_NAMING_PROTOCOL = 5
 
 
 def validate_sync(request: SyncGroupRequest, api_version: int) -> None:
-    """What can be refused without looking at any group."""
+    """Raises `ApiError` if the request is invalid regardless of the state of the group."""
     if not request.group_id:
         raise ApiError(ErrorCode.INVALID_GROUP_ID)
     if api_version >= _FIRST_VERSION_NAMING_PROTOCOL and (request.protocol_type is None or request.protocol_name is None):
@@ -27,10 +28,10 @@ def validate_sync(request: SyncGroupRequest, api_version: int) -> None:
 
 
 def sync(table: GroupTable, request: SyncGroupRequest, done: SyncDone, instant: Instant) -> None:
-    """Handles SyncGroup; `done` is called now or when the leader's assignments are committed. Raises `ApiError` for a refusal."""
+    """Handles SyncGroup, and calls `done` now or when the leader's assignments are committed. Raises `ApiError` to reject it."""
     consumer_group = table.consumers.get(request.group_id)
     if consumer_group is not None:
-        from raftkafka.group.consumer import classic_members  # only who has such groups loads it
+        from raftkafka.group.consumer import classic_members  # deferred to shorten startup
 
         classic_members.sync(table, consumer_group, request, done, instant)
         return
@@ -56,13 +57,13 @@ def sync(table: GroupTable, request: SyncGroupRequest, done: SyncDone, instant: 
 
 
 def _write_assignments(table: GroupTable, group: ClassicGroup, request: SyncGroupRequest, instant: Instant) -> None:
-    """Writes the leader's assignments; a member that it left out has an empty one."""
+    """Writes the leader's assignments. A member that the leader omitted gets an empty assignment."""
     assignments = dict.fromkeys(group.members, b"")
     assignments.update((each.member_id, bytes(each.assignment)) for each in request.assignments if each.member_id in group.members)
     generation = group.generation
 
     def committed(error: ApiError | None, later: Instant) -> None:
-        # Meanwhile a member may have joined or left, and the group be in another rebalance: then this is the past.
+        # If a member joined or left in the meantime, another rebalance has begun and these assignments are obsolete.
         if group.state is not ClassicGroupState.COMPLETING_REBALANCE or group.generation != generation:
             return
         if error is None:
@@ -83,7 +84,7 @@ def _become_stable(table: GroupTable, group: ClassicGroup, assignments: dict[str
         member.assignment = assignments.get(member.member_id, b"")
         answer = member.answers_to_sync(group.sync_response(member))
         if answer:
-            # Its session was not watched while it waited for us.
+            # The member's session could not expire while it was waiting, so its timer starts again now.
             schedule_heartbeat(table, group, member, instant)
         answers += answer
     group.transition_to(ClassicGroupState.STABLE, instant.wall_ms)
@@ -92,10 +93,10 @@ def _become_stable(table: GroupTable, group: ClassicGroup, assignments: dict[str
 
 
 def heartbeat(table: GroupTable, request: HeartbeatRequest, instant: Instant) -> None:
-    """Handles Heartbeat: extends the member's session. Raises `ApiError`, REBALANCE_IN_PROGRESS when the member should join again."""
+    """Handles Heartbeat and extends the member's session. Raises `ApiError`, with REBALANCE_IN_PROGRESS if the member must rejoin."""
     consumer_group = table.consumers.get(request.group_id)
     if consumer_group is not None:
-        from raftkafka.group.consumer import classic_members  # only who has such groups loads it
+        from raftkafka.group.consumer import classic_members  # deferred to shorten startup
 
         classic_members.heartbeat(table, consumer_group, request, instant)
         return

@@ -1,9 +1,10 @@
-"""TxnOffsetCommit: offsets that count when their transaction is committed (KIP-98).
+"""TxnOffsetCommit: offsets that take effect when their transaction commits (KIP-98).
 
 Invariants
-- The first offsets of a transaction are written only when its coordinator has the partition of this group in it: else nobody would ever say
-  whether they count (rule T6). An answer that is older than a marker is worth nothing.
-- Who commits for a group is a member of its current generation, if it says that it is a member at all (C2, KIP-447).
+- The first offsets of a transaction are written only after the transaction coordinator confirms that the transaction includes this
+  partition. Otherwise no marker would ever commit or abort them (rule T6). A marker that arrives in the meantime invalidates the
+  confirmation.
+- If the request names a member, that member must belong to the current generation (C2, KIP-447).
 
 Sources: KIP-98, KIP-447 (members and generations), KIP-890 (verification), KIP-1319 (topic ids).
 """
@@ -63,7 +64,7 @@ def resolve(
 
 
 def fail(commits: list[TransactionalCommit], code: ErrorCode) -> None:
-    """Gives all partitions that have no code yet this one."""
+    """Sets this error code on every partition that has no error yet."""
     for _, _, _, result in commits:
         if result.error_code == ErrorCode.NONE:
             result.error_code = code
@@ -83,12 +84,12 @@ def error_for_version(code: ErrorCode, api_version: int) -> ErrorCode:
 
 
 def producer_of(request: TxnOffsetCommitRequest) -> BatchProducer:
-    """Whose transaction it is."""
+    """Returns the producer id and epoch of the request."""
     return BatchProducer(request.producer_id, request.producer_epoch)
 
 
 def must_ask(table: GroupTable, request: TxnOffsetCommitRequest) -> Guard | None:
-    """Whether the transaction's coordinator is to be asked first; the guard is given back with `commit`."""
+    """Returns a guard if the transaction must be verified first, and None otherwise. The caller passes the guard to `commit`."""
     if table.has_open_transaction(producer_of(request)):
         return None
     guard = table.guards.get(request.producer_id)
@@ -106,7 +107,7 @@ def commit(
     done: Callable[[], None],
     instant: Instant,
 ) -> None:
-    """Sets the codes of partitions that exist, and calls `done` when that is final. Raises `ApiError` for all of them."""
+    """Writes the offsets of existing partitions, and calls `done` when their error codes are final. An `ApiError` applies to all."""
     producer = producer_of(request)
     if guard is not None and table.guards.get(request.producer_id) is not guard and not table.has_open_transaction(producer):
         raise ApiError(ErrorCode.INVALID_TXN_STATE, "the transaction has ended while its coordinator was asked")
@@ -129,7 +130,7 @@ def commit(
 def _validate(
     table: GroupTable, request: TxnOffsetCommitRequest, api_version: int, commits: list[TransactionalCommit], instant: Instant
 ) -> None:
-    """Raises `ApiError` unless the committer may: also while the group is in a rebalance, as long as its generation is the current one."""
+    """Raises `ApiError` unless the sender may commit. A commit during a rebalance is allowed if it has the current generation."""
     consumer_group = table.consumers.get(request.group_id)
     if consumer_group is not None:
         _validate_in_consumer_group(table, consumer_group, request, commits)
@@ -144,7 +145,7 @@ def _validate(
     if not table.settings.applies(Rule.FENCE_STALE_GENERATIONS):
         return
     if request.generation_id < 0 and not request.member_id and request.group_instance_id is None:
-        return  # clients of before KIP-447 do not say who they are
+        return  # clients from before KIP-447 do not identify their member
     if request.generation_id < 0 and group.state is ClassicGroupState.EMPTY:
         return  # a consumer that assigns partitions to itself may still have a group.instance.id
     member = group.validate_member(request.member_id, request.group_instance_id)
@@ -156,8 +157,8 @@ def _validate(
 def _validate_in_consumer_group(
     table: GroupTable, group: ConsumerGroup, request: TxnOffsetCommitRequest, commits: list[TransactionalCommit]
 ) -> None:
-    """Validates the member as OffsetCommit does, unless the producer names no member, as those from before KIP-447 cannot."""
-    from raftkafka.group.consumer import offsets  # only who has such groups loads it
+    """Validates the member as OffsetCommit does. Producers from before KIP-447 name no member, and are not validated."""
+    from raftkafka.group.consumer import offsets  # deferred to shorten startup
 
     if request.generation_id < 0 and not request.member_id and request.group_instance_id is None:
         return

@@ -1,31 +1,32 @@
-"""When members are to ask again: a coordinator has time for others, however many groups settle at once, and whoever came together.
+"""Spreads the heartbeats of all groups over time, so that many simultaneous rebalances do not overload the coordinator.
 
-A group that has changed wants to hear of its members every 0.1 s. Each such wish takes a turn, and when there are more wishes than turns,
-the turns come later. Members of settled groups come at their interval; those that came together are asked to come one after the other.
+A group that has just changed wants a heartbeat from each member every 0.1 s. Each heartbeat reserves a time slot, and is delayed if the
+slots around its preferred time are taken. Members of stable groups use their normal interval, but may be moved earlier so that members that
+started together do not stay synchronized.
 """
 
 from __future__ import annotations
 
 MS_PER_TURN = 2
 SPAN_MS = 50
-"""Turns are given out for so much time at once."""
+"""The length of a time bucket. Slots are counted per bucket."""
 TURNS_IN_SPAN = SPAN_MS // MS_PER_TURN
 EARLIER_SHARE = 5
-"""Members of a settled group may be asked to come earlier by this part of their interval."""
+"""The heartbeat interval of a stable group may be shortened by at most one part in this many."""
 
 
 class Turns:
-    """Of one node, for all its groups."""
+    """The heartbeat slots of one node, shared by all its groups."""
 
     def __init__(self) -> None:
         self._taken: dict[int, int] = {}
-        """By span of time: how many turns are taken."""
+        """The number of reserved slots in each time bucket."""
         self._free_after: dict[int, int] = {}
-        """By a span that is full: one from which on others may have room."""
+        """For each full bucket, the next bucket that may have a free slot."""
         self._now = 0
 
     def take(self, now_ms: int, *, soonest_ms: int, latest_ms: int) -> int:
-        """After what time somebody may ask again that would like to after `soonest_ms`, and has to after `latest_ms`."""
+        """Reserves a slot and returns the member's heartbeat interval. The member prefers `soonest_ms`, and must not exceed `latest_ms`."""
         self._forget_before(now_ms // SPAN_MS)
         last = (now_ms + latest_ms) // SPAN_MS
         if soonest_ms >= latest_ms:

@@ -1,9 +1,12 @@
-"""Share groups (KIP-932), but for their members: records that many read together, each given to one of them at a time.
+"""Record delivery for share groups (KIP-932): many members consume one partition, and each record is locked to one member at a time.
 
-    share_partition                   who has which record: the state machine
-    led_partition                     one that this broker leads: read from its coordinator, and written there when it changes
-    sessions, leader                  ShareFetch and ShareAcknowledge
-    state_records, states, coordinator   the share coordinator: the durable part, in `__share_group_state`
+Membership is in `raftkafka.group.share`. Read these modules in order:
 
-Nothing here is loaded before somebody has such a group.
+    share_partition, runs       the state machine that tracks the delivery state of each record
+    led_partition               loads that state from the share coordinator, and writes changes back
+    leader, sessions, fetches   ShareFetch and ShareAcknowledge on the partition leader
+    coordinator, decisions      the share coordinator
+    states, state_records       its replicated state in `__share_group_state`
+
+A broker imports this package only when it first needs it, which shortens startup.
 """

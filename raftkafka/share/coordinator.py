@@ -1,6 +1,6 @@
-"""The share coordinator: which partition of `__share_group_state` a share-partition belongs to, and the answer of each of its APIs.
+"""The share coordinator: routes each request to the partition of `__share_group_state` that stores the share-partition.
 
-An answer leaves when all that it rests on is committed. States of topics that are deleted go with them.
+A response is sent only when all the state that it depends on is committed. Deleting a topic also deletes its state.
 """
 
 from __future__ import annotations
@@ -26,13 +26,13 @@ from raftkafka.share.state_records import state_record
 from raftkafka.share.states import ShareStates
 
 LOOK_US = 2
-"""About how long it takes to see whether a state is of a topic that is gone."""
+"""The estimated CPU time, in microseconds, to check whether a state belongs to a deleted topic."""
 US_PER_ANSWER = 150
-"""About how long it takes to decide on one share-partition, and to write what becomes of it."""
+"""The estimated CPU time, in microseconds, to handle one share-partition and write its state."""
 
 
 def _nothing(error: ApiError | None, instant: Instant) -> None:
-    """For a record whose commit nobody waits for."""
+    """The callback for an append whose commit no request waits for."""
 
 
 class ShareShard:
@@ -47,7 +47,7 @@ class ShareShard:
         self.state.load(records)
 
     def load_transactional(self, entries: Sequence[LogEntry]) -> None:
-        """No state is part of a transaction."""
+        """Does nothing, because share state is never written in a transaction."""
 
     def replay(self, entry: LogEntry) -> None:
         """See `ShareStates.replay`."""
@@ -55,10 +55,10 @@ class ShareShard:
             self.state.replay(entry)
 
     def committed(self, high_watermark: int) -> None:
-        """Answers wait for it by themselves."""
+        """Does nothing, because every response waits for its own commit."""
 
     def begin(self, instant: Instant) -> Work:
-        """Nothing is due by itself."""
+        """Finishes loading. This shard has no timers to start."""
         yield from self.state.finish_loading()
         if self.state.unreadable_count:
             self._handle.observe("share-records-unreadable", count=self.state.unreadable_count)
@@ -67,17 +67,17 @@ class ShareShard:
         """Requests only wait for commits, and the runtime releases those."""
 
     def end(self, instant: Instant) -> None:
-        """Who waits is told by the runtime."""
+        """Does nothing, because the runtime fails the waiting requests."""
 
     def forget(self) -> Work:
-        """A state is small, and there is one for each partition of a group."""
+        """Frees all states in one step. They are small, and there is only one per group and partition."""
         self.state.states.clear()
         yield LOOK_US
 
     def ask(
         self, api: StateApi, key: ShareKey, question: StateQuestion, done: Callable[[StateAnswer, Instant], None], instant: Instant
     ) -> None:
-        """Answers when it is committed. Raises `ApiError` when the log refuses, and nothing has changed."""
+        """Handles one request, and calls `done` when its state is committed. Raises `ApiError`, with no effect, if the append fails."""
         known = self.state.states.get(key)
         decision = decide(api, known, question, instant.wall_ms)
 
@@ -90,20 +90,20 @@ class ShareShard:
             self._handle.append([state_record(key, decision.state)], committed, instant)
 
     def remove_topics(self, topics: Collection[TopicId]) -> Work:
-        """These topics are gone, and so are the states of their partitions."""
+        """Deletes the state of all partitions of these deleted topics."""
         for key in list(self.state.states):
             if key.partition.topic_id in topics and key in self.state.states:
-                with contextlib.suppress(ApiError):  # it stays then, and nobody asks for it
+                with contextlib.suppress(ApiError):  # the state then remains, but is never requested again
                     self._handle.append([state_record(key, None)], _nothing, self._handle.now())
             yield LOOK_US
 
     def work_on(self, work: Work) -> None:
-        """Does what is long in slices."""
+        """Runs a background task for as long as the shard is active."""
         self._handle.work_on(work)
 
 
 class ShareCoordinator:
-    """The share-partitions whose partitions of `__share_group_state` this node leads."""
+    """Coordinates the share-partitions that are stored in the `__share_group_state` partitions that this node leads."""
 
     def __init__(
         self,
@@ -117,10 +117,10 @@ class ShareCoordinator:
         disabled_rules: Rules = NO_RULES,
         failures: Failures | None = None,
     ) -> None:
-        """`partition_count`: of `__share_group_state`, 0 while there is no such topic."""
+        """`partition_count` returns the number of partitions of `__share_group_state`, or 0 if the topic does not exist yet."""
         self._partition_count = partition_count
         self.write_times_ms: Counter[int] = Counter()
-        """How often a state was written, by how long it took until that was committed."""
+        """A histogram of the time to commit a state write: milliseconds to count."""
         self._runtime = CoordinatorRuntime(
             topic=SHARE_STATE_TOPIC,
             log=log,
@@ -133,50 +133,50 @@ class ShareCoordinator:
             failures=failures,
         )
 
-    # --- the node's side
+    # --- called by the node
 
     def elected(self, partition: int, leader_epoch: int, now_ms: int, wall_ms: int) -> None:
-        """This node leads the partition of `__share_group_state`."""
+        """Starts loading a partition of `__share_group_state` that this node now leads."""
         self._runtime.elected(partition, leader_epoch, Instant(now_ms, wall_ms))
 
     def resigned(self, partition: int, now_ms: int, wall_ms: int) -> None:
-        """This node does not lead the partition any more."""
+        """Unloads a partition that this node no longer leads."""
         self._runtime.resigned(partition, Instant(now_ms, wall_ms))
 
     def high_watermark_advanced(self, partition: int, high_watermark: int, now_ms: int, wall_ms: int) -> None:
-        """Answers what waited for it."""
+        """Completes the requests whose records are now committed."""
         self._runtime.high_watermark_advanced(partition, high_watermark, Instant(now_ms, wall_ms))
 
     def tick(self, now_ms: int, wall_ms: int) -> None:
-        """Runs what is due."""
+        """Runs the timers that are due."""
         self._runtime.tick(Instant(now_ms, wall_ms))
 
     def next_deadline_ms(self) -> int:
-        """When `tick` has something to do at the earliest."""
+        """Returns the earliest time at which `tick` has work to do."""
         return self._runtime.next_deadline_ms()
 
     def drain(self) -> list[Observed]:
-        """What happened since the last call."""
+        """Returns the events that were reported since the last call."""
         return self._runtime.drain()
 
     def topics_deleted(self, topics: Collection[TopicId]) -> None:
-        """Removes the states of their partitions. A coordinator that loads just now keeps them: nobody asks for them any more."""
+        """Deletes the state of deleted topics. A shard that is still loading keeps that state, which is never requested again."""
         for shard in self._runtime.active_shards():
             shard.work_on(shard.remove_topics(topics))
 
     def active_shard(self, partition: int, leader_epoch: int) -> ShareShard | None:
-        """The states of a partition, if this node coordinates them in this epoch; for who checks invariants."""
+        """Returns the shard of a partition if it is active in this leader epoch. Used by invariant checkers."""
         return self._runtime.active(partition, leader_epoch)
 
     @property
     def load_times_ms(self) -> Mapping[int, int]:
-        """How often a partition was loaded since the node started, by how long that took."""
+        """A histogram of partition load times since the node started: milliseconds to count."""
         return self._runtime.load_times_ms
 
     # --- the APIs
 
     def ask(self, api: StateApi, group_id: str, questions: Questions, answered: Answered, instant: Instant) -> None:
-        """The five APIs; NOT_COORDINATOR for a share-partition that another node coordinates. Many are worked on in slices."""
+        """Handles any of the five APIs, in several steps if the request is large. Share-partitions of other nodes get NOT_COORDINATOR."""
         answers: dict[PartitionKey, StateAnswer] = {}
 
         def done(partition: PartitionKey, answer: StateAnswer, later: Instant) -> None:
@@ -222,5 +222,5 @@ def _refused(error: ApiError) -> StateAnswer:
 
 
 def answers_for(questions: Questions, error: ApiError) -> Mapping[PartitionKey, StateAnswer]:
-    """The same refusal for each share-partition."""
+    """Returns the same error response for every share-partition of a request."""
     return dict.fromkeys(questions, _refused(error))

@@ -1,4 +1,4 @@
-"""What a broker counts of the share-partitions that it leads, since it started. What happens costs an addition."""
+"""The counters for the share-partitions that a broker leads, since it started. Each event costs one addition."""
 
 from __future__ import annotations
 
@@ -12,18 +12,18 @@ from raftkafka.base.ids import NO_TOPIC_ID, TopicId
 
 @attrs.define(eq=False)
 class ShareCounts:
-    """Each partition that a request names counts, of fetches only those with records or an error."""
+    """Counters for share metrics. Requests count once per partition. A fetched partition counts only if it has records or an error."""
 
     fetches: Counter[tuple[TopicId, int]] = attrs.field(factory=Counter)
-    """By topic and error code. Deleted and unknown topics count under `NO_TOPIC_ID`."""
+    """Fetches by topic and error code. Deleted and unknown topics count under `NO_TOPIC_ID`."""
     acknowledgements: Counter[tuple[TopicId, int]] = attrs.field(factory=Counter)
-    """Likewise; those in fetches too."""
+    """Acknowledgements by topic and error code, including those inside fetch requests."""
     records: Counter[int] = attrs.field(factory=Counter)
-    """By what members have said of them."""
+    """Acknowledged records by acknowledgement type."""
     load_times_ms: Counter[int] = attrs.field(factory=Counter)
-    """How long it took until members could read from a share-partition."""
+    """A histogram of the time until a share-partition was ready for fetches: milliseconds to count."""
     closed_sessions: int = 0
-    """Those that ended with their connection."""
+    """The number of share sessions that ended because their connection closed."""
 
     def topics_deleted(self, topics: Collection[TopicId]) -> None:
         """Drops the counters of these topics. The totals keep their counts, because a counter metric must never decrease."""

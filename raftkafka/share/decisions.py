@@ -1,10 +1,10 @@
-"""What the share coordinator answers about one share-partition, and what it writes for that.
+"""Computes the share coordinator's response and new state for one request about one share-partition.
 
-Who lives in an older epoch, of the state or of the partition's leader, is refused: that is the whole defence against two leaders, since
-whoever reads a state has his epoch written first.
+A request with an older state epoch or leader epoch is rejected. This is enough to fence an old leader, because a new leader's epoch is
+written before it receives the state.
 
-Source: KIP-932; Apache Kafka's ShareCoordinatorShard. Difference: a repeated INITIALIZE changes nothing, so that an answer which was lost
-cannot set a group back that has begun to read.
+Source: KIP-932; Apache Kafka's ShareCoordinatorShard. Unlike in Kafka, a repeated INITIALIZE changes nothing, so a retry after a lost
+response cannot rewind a group that has begun to consume.
 """
 
 from __future__ import annotations
@@ -28,14 +28,14 @@ from raftkafka.share.state_records import ShareState
 
 
 class Decision(NamedTuple):
-    """An answer, and the state from then on; the same as before when nothing is to be written."""
+    """A response and the resulting state. The state is the same object as before if nothing needs to be written."""
 
     answer: StateAnswer
     state: ShareState | None
 
 
 def decide(api: StateApi, known: ShareState | None, question: StateQuestion, wall_ms: int) -> Decision:
-    """Answers a question about a share-partition whose state is `known`."""
+    """Handles a request for a share-partition whose current state is `known`."""
     if question.start_offset < NO_START_OFFSET:
         return _refusal(known, ErrorCode.INVALID_REQUEST, f"{question.start_offset} is no offset")
     match api:
@@ -105,7 +105,7 @@ def _write(known: ShareState | None, question: StateQuestion, wall_ms: int) -> D
 
 
 def _merged(start_offset: int, batches: tuple[StateBatch, ...]) -> tuple[StateBatch, ...]:
-    """One batch after the other from the start on; what comes later is newer, and counts."""
+    """Merges batches into a contiguous sequence from the start offset. Later batches override earlier ones."""
     runs: Runs[tuple[DeliveryState, int]] = Runs(start_offset)
     for batch in batches:
         first_offset = max(batch.first_offset, start_offset)

@@ -1,6 +1,7 @@
-"""ShareFetch requests until they are answered, and those that wait for records.
+"""ShareFetch requests in progress, and the index of those that are parked until records arrive.
 
-Invariant: what a member reads does not change while it waits, since its next request ends the wait: so each is found by its partitions.
+Invariant: a session's partitions do not change while its fetch is parked, because the member's next request completes that fetch first.
+Parked fetches can therefore be indexed by partition.
 """
 
 from __future__ import annotations
@@ -19,14 +20,14 @@ from raftkafka.share.sessions import FINAL_EPOCH, ShareSession
 K = TypeVar("K")
 
 Room = Callable[[], int]
-"""How many bytes of records an answer may hold now."""
+"""Returns how many bytes of records a response may hold now."""
 RequireRight = Callable[[TopicId], None]
-"""Raises `ApiError` when whoever asks may not read the topic now."""
+"""Raises `ApiError` if the client is not currently authorized to read the topic."""
 
 
 @attrs.define(eq=False)
 class ShareFetch:
-    """A ShareFetch until it is answered. `is_over`: it waits for no more records."""
+    """A ShareFetch request that has no response yet. `is_over` is true once it has stopped waiting for records."""
 
     session: ShareSession
     request: share_fetch.ShareFetchRequest
@@ -36,7 +37,7 @@ class ShareFetch:
     deadline_ms: int
     results: dict[PartitionKey, share_fetch.PartitionData] = attrs.field(factory=dict)
     unheard: int = 0
-    """Of how many partitions it is not known yet whether the member was heard."""
+    """The number of partitions whose acknowledgements are still being processed."""
     is_over: bool = False
     is_answered: bool = False
 
@@ -55,7 +56,7 @@ class ShareFetch:
             self.session.unreported = {key: None for key, result in self.results.items() if result.error_code and key in partitions}
 
     def result(self, key: PartitionKey) -> share_fetch.PartitionData:
-        """What is answered of a partition."""
+        """Returns the result for a partition, and creates it if necessary."""
         if key not in self.results:
             self.results[key] = share_fetch.PartitionData(partition_index=key.partition, records=b"")
         return self.results[key]
@@ -66,7 +67,7 @@ class ShareFetch:
 
 
 class ParkedFetches:
-    """Those that wait, in the order in which they came."""
+    """The fetches that are waiting for records, in order of arrival."""
 
     def __init__(self) -> None:
         self._by_member: dict[tuple[str, str], dict[ShareFetch, None]] = {}
@@ -80,14 +81,14 @@ class ParkedFetches:
             yield from fetches
 
     def add(self, fetch: ShareFetch) -> None:
-        """It waits for records of all partitions of its session."""
+        """Parks a fetch on all partitions of its session."""
         session = fetch.session
         self._by_member.setdefault((session.group_id, session.member_id), {})[fetch] = None
         for partition in session.partitions:
             self._by_partition.setdefault(ShareKey(session.group_id, partition), {})[fetch] = None
 
     def remove(self, fetch: ShareFetch) -> None:
-        """It waits no more, if it did."""
+        """Removes the fetch if it is parked."""
         if fetch not in self:
             return
         session = fetch.session
@@ -96,11 +97,11 @@ class ParkedFetches:
             _remove(self._by_partition, ShareKey(session.group_id, partition), fetch)
 
     def of_member(self, group_id: str, member_id: str) -> list[ShareFetch]:
-        """Those of one member."""
+        """Returns the parked fetches of one member."""
         return list(self._by_member.get((group_id, member_id), ()))
 
     def of_partition(self, key: ShareKey) -> Mapping[ShareFetch, None]:
-        """Those that may get records from there."""
+        """Returns the fetches that are waiting for records from this share-partition."""
         return self._by_partition.get(key, {})
 
 

@@ -1,17 +1,17 @@
-"""ShareFetch and ShareAcknowledge: members of share groups read from the partitions that this broker leads.
+"""Handles ShareFetch and ShareAcknowledge for the partitions that this broker leads.
 
-In one request what is said of earlier records comes first. When all of that is written, or refused, the member is given new ones: so the
-time of their locks begins with the answer. That leaves when there are records, an error, or no time left.
-A fetch with MinBytes 0 does not wait for records, and neither does one with MaxRecords 0 or MaxBytes 0.
+The leader processes the acknowledgements in a request first. It acquires new records only after these are written or rejected, so the lock
+duration starts with the response. It responds when it has records or an error, or when the wait time ends. A fetch with MinBytes 0,
+MaxRecords 0 or MaxBytes 0 does not wait for records.
 
 Invariants
-- While the broker's session with the controller has lapsed (`session_lost`), the leader hands out nothing: another leader may give the
-  same records to other members. It keeps its state, locks and share sessions, and fetches wait. They get NOT_LEADER_OR_FOLLOWER only
-  when the session has expired (`session_expired`).
-- Nobody asks whether a member is in its group; a member is who has a share session.
-- When a session ends, with its connection or by its member, what the member has is available at once.
-- A share-partition is remembered while its group has a session here. Its next leader, or this one, begins again from its durable state.
-- A new leader epoch is another leadership, unless it follows the known one directly: then nobody else can have led in between.
+- While the broker's session with the controller has lapsed (`session_lost`), the leader delivers no records, because another leader may
+  deliver the same ones. It keeps its state, locks and share sessions, and fetches wait. They get NOT_LEADER_OR_FOLLOWER only when the
+  session has expired (`session_expired`).
+- The leader does not check group membership. Any client with a share session counts as a member.
+- When a share session is closed or its connection drops, the member's records are released immediately.
+- A share-partition stays in memory while its group has a session on this broker. Afterward it is loaded again from its durable state.
+- A new leader epoch discards the in-memory state, unless it is exactly one higher. In that case no other broker can have led in between.
 
 Source: KIP-932; Apache Kafka's SharePartitionManager.
 """
@@ -39,14 +39,14 @@ from raftkafka.share.share_partition import Acknowledgement, AcknowledgeType, Wi
 
 MAX_MEMBER_ID_LENGTH = 36
 EXACT_MODE = 1
-"""Of ShareAcquireMode: not one record more than MaxRecords."""
+"""The ShareAcquireMode value that makes MaxRecords a strict limit."""
 
 READ_BYTES = 256 << 10
-"""So much is read for a fetch, unless it wants to wait for more: members want some hundred records, and mostly say no limit of bytes."""
+"""The bytes to read for a fetch, unless MinBytes is larger. Members want a few hundred records, and rarely set a useful byte limit."""
 
 
 class ShareLeader:
-    """The share-partitions that members read from here."""
+    """Serves the share-partitions that this broker leads."""
 
     def __init__(
         self,
@@ -61,7 +61,7 @@ class ShareLeader:
         disabled_rules: Rules = NO_RULES,
         failures: Failures | None = None,
     ) -> None:
-        """`settings` are those of a group, as they are now."""
+        """`settings` returns the current configs of a group."""
         self._log = log
         self._ask = ask
         self._settings = settings
@@ -79,7 +79,7 @@ class ShareLeader:
         self._parked = ParkedFetches()
         self._ready: dict[ShareFetch, None] = {}
 
-    # --- the node's side
+    # --- called by the node
 
     @property
     def has_work(self) -> bool:
@@ -87,14 +87,14 @@ class ShareLeader:
         return bool(self._ready)
 
     def process_pending(self, instant: Instant) -> None:
-        """Looks again for records for those who may get some now."""
+        """Retries the parked fetches for which records may now be available."""
         while self._ready:
             fetch = next(iter(self._ready))
             del self._ready[fetch]
             self._look(fetch, instant)
 
     def tick(self, instant: Instant) -> None:
-        """Ends locks and long polls. Must also be called when the broker's session is valid again or has expired."""
+        """Expires locks and parked fetches. Must also be called when the broker's session is valid again or has expired."""
         is_expired = self._session_expired(instant.now_ms)
         if (is_expired and not self._was_expired) or (self._has_paused_fetches and not self._is_paused(instant)):
             self._has_paused_fetches = False
@@ -103,35 +103,35 @@ class ShareLeader:
         self._timers.run_due(instant)
 
     def next_deadline_ms(self) -> int:
-        """When `tick` has something to do."""
+        """Returns the earliest time at which `tick` has work to do."""
         return self._timers.next_deadline_ms()
 
     def high_watermark_advanced(self, key: PartitionKey) -> None:
-        """There may be new records."""
+        """Wakes the fetches that are parked on this partition, because it may have new records."""
         for partitions in self._groups.values():
             if key in partitions:
                 self._wake(partitions[key])
 
     def leadership_lost(self, key: PartitionKey, instant: Instant) -> None:
-        """This broker does not lead the partition any more."""
+        """Drops the share-partitions of a partition that this broker no longer leads."""
         for partitions in list(self._groups.values()):
             if key in partitions:
                 self._lost(partitions[key], ApiError(ErrorCode.NOT_LEADER_OR_FOLLOWER, "another broker leads the partition"), instant)
 
     def connection_closed(self, connection: object, instant: Instant) -> None:
-        """Whoever spoke on it last is gone."""
+        """Ends the share sessions whose last request came on this connection."""
         for session in self._sessions.of_connection(connection):
             self.counts.closed_sessions += 1
             self._end(session, instant)
 
     def led_partitions(self) -> Iterator[LedPartition]:
-        """All that is remembered, for who only looks."""
+        """Yields all share-partitions in memory, for reading only."""
         for partitions in self._groups.values():
             yield from partitions.values()
 
     @property
     def sessions(self) -> ShareSessions:
-        """Those of members, for who only looks."""
+        """The share sessions, for reading only."""
         return self._sessions
 
     # --- the APIs
@@ -146,7 +146,7 @@ class ShareLeader:
         room: Room,
         require_right: RequireRight,
     ) -> None:
-        """ShareFetch 1 and 2. Raises `ApiError` for a refusal of the whole request."""
+        """Handles ShareFetch, versions 1 and 2. Raises `ApiError` to reject the whole request."""
         group_id, member_id = _who(request)
         epoch = request.share_session_epoch
         told = _acknowledgements(request.topics)
@@ -191,7 +191,7 @@ class ShareLeader:
         connection: object,
         require_right: RequireRight,
     ) -> None:
-        """ShareAcknowledge 1 and 2. Raises `ApiError` for a refusal of the whole request."""
+        """Handles ShareAcknowledge, versions 1 and 2. Raises `ApiError` to reject the whole request."""
         group_id, member_id = _who(request)
         epoch = request.share_session_epoch
         if epoch == INITIAL_EPOCH:
@@ -224,7 +224,7 @@ class ShareLeader:
     # --- sessions
 
     def _enter(self, group_id: str, member_id: str, epoch: int, connection: object) -> ShareSession:
-        """The session of a request. One that still waits in it is not interested any more."""
+        """Returns the share session of a request, and completes any earlier fetch of the member that is still parked."""
         session = self._sessions.enter(group_id, member_id, epoch, connection)
         for fetch in self._parked.of_member(group_id, member_id):
             self._finish(fetch)
@@ -255,7 +255,7 @@ class ShareLeader:
         heard: Callable[[PartitionKey, ApiError | None, Instant], None],
         instant: Instant,
     ) -> None:
-        """What the member says of its records; `heard` is called for each partition."""
+        """Applies a member's acknowledgements, and calls the callback once for each partition."""
 
         def count_and_hear(key: PartitionKey, error: ApiError | None, later: Instant) -> None:
             self.counts.acknowledgements[self._counted_topic(key), 0 if error is None else int(error.code)] += 1
@@ -284,7 +284,7 @@ class ShareLeader:
     # --- fetching
 
     def _look(self, fetch: ShareFetch, instant: Instant) -> None:
-        """Looks for records; when there are not enough yet, and no error, the fetch is parked."""
+        """Tries to acquire records for a fetch. Parks the fetch if there are too few records and no error."""
         if fetch.unheard:
             self._park(fetch)
             return
@@ -292,7 +292,7 @@ class ShareLeader:
         self._has_paused_fetches |= is_paused
         found = [] if is_paused else self._read_all(fetch, instant)
         if fetch.is_over:
-            return  # a partition was lost with which it waited
+            return  # the broker lost one of the fetch's partitions, which completed the fetch
         is_late = instant.now_ms >= fetch.deadline_ms
         if sum(len(read) for _, read in found) >= fetch.request.min_bytes or is_late:
             self._acquire_all(fetch, found, instant)
@@ -313,13 +313,13 @@ class ShareLeader:
         return self._session_lost(instant.now_ms) and not self._session_expired(instant.now_ms)
 
     def _park(self, fetch: ShareFetch) -> None:
-        """It is looked at again when something has changed, and when its time is over."""
+        """Parks a fetch. It is retried when one of its partitions changes, and at its deadline."""
         if fetch not in self._parked:
             self._parked.add(fetch)
             self._timers.schedule(("fetch", id(fetch)), fetch.deadline_ms, lambda later: self._look(fetch, later))
 
     def _read_all(self, fetch: ShareFetch, instant: Instant) -> list[tuple[LedPartition, ReadBatches]]:
-        """What there is for the member, nobody's yet."""
+        """Reads candidate batches from the session's partitions, without acquiring any records yet."""
         found: list[tuple[LedPartition, ReadBatches]] = []
         left = min(fetch.request.max_bytes, fetch.room(), max(READ_BYTES, fetch.request.min_bytes))
         for key in list(fetch.session.partitions):
@@ -367,10 +367,10 @@ class ShareLeader:
                     led.look_at_changes(instant)
             except ApiError as error:
                 fetch.refuse(led.key.partition, error)
-                return  # the fetch may have its answer already
+                return  # the fetch may already have been completed
             if not acquired:
                 if led.records.version != version:
-                    self._ready[fetch] = None  # there was nothing for members, and there may be something behind it
+                    self._ready[fetch] = None  # these batches had no deliverable records, but later ones may
                 continue
             key = led.key.partition
             records = read.between(acquired[0].first_offset, acquired[-1].end_offset)
@@ -385,7 +385,7 @@ class ShareLeader:
             self._log.sent(key, len(records))
 
     def _finish(self, fetch: ShareFetch) -> None:
-        """It waits for no more records."""
+        """Stops the fetch from waiting for records, and responds once its acknowledgements are complete."""
         self._parked.remove(fetch)
         self._ready.pop(fetch, None)
         self._timers.cancel(("fetch", id(fetch)))
@@ -414,7 +414,7 @@ class ShareLeader:
     # --- the partitions
 
     def _lead(self, key: ShareKey, instant: Instant) -> LedPartition:
-        """The share-partition, which is read from its coordinator if need be. Raises `ApiError` when this broker does not lead it."""
+        """Returns the share-partition, and starts loading it if necessary. Raises `ApiError` if this broker is not the leader."""
         if self._session_lost(instant.now_ms):
             raise ApiError(ErrorCode.NOT_LEADER_OR_FOLLOWER, "another broker may lead the partition by now")
         epoch = self._log.readable(key.partition, reads_committed=False).leader_epoch
@@ -450,11 +450,11 @@ class ShareLeader:
         self._forget_if_idle(led, instant)
 
     def _wake(self, led: LedPartition) -> None:
-        """Whoever waits for records of it looks again."""
+        """Marks the fetches that are parked on this share-partition for a retry."""
         self._ready.update(self._parked.of_partition(led.key))
 
     def _lost(self, led: LedPartition, error: ApiError, instant: Instant) -> None:
-        """This broker has nothing to say there any more: who waits for records of it is told."""
+        """Drops a share-partition that this broker can no longer serve, and fails the fetches that are parked on it."""
         self._forget(led)
         led.close(error, instant)
         for fetch in list(self._parked.of_partition(led.key)):
@@ -477,7 +477,7 @@ class ShareLeader:
 
 
 def _who(request: Any) -> tuple[str, str]:
-    """The group and the member of a request."""
+    """Validates and returns the group id and the member id of a request."""
     if not request.group_id:
         raise ApiError(ErrorCode.INVALID_REQUEST, "a share group has a name")
     if not request.member_id or len(request.member_id) > MAX_MEMBER_ID_LENGTH:
@@ -486,7 +486,7 @@ def _who(request: Any) -> tuple[str, str]:
 
 
 def _partitions(topics: Iterable[Any]) -> Iterator[tuple[PartitionKey, Any]]:
-    """The partitions of a request, with what it says of each."""
+    """Yields the key and the request data of each partition in a request."""
     for topic in topics:
         topic_id = TopicId(bytes(topic.topic_id))
         for partition in topic.partitions:
@@ -494,7 +494,7 @@ def _partitions(topics: Iterable[Any]) -> Iterator[tuple[PartitionKey, Any]]:
 
 
 def _acknowledgements(topics: Iterable[Any]) -> dict[PartitionKey, list[Acknowledgement]]:
-    """What a request says of records. A partition has one answer, however often it is named."""
+    """Returns a request's acknowledgements by partition. A partition that is listed several times still gets only one result."""
     told: dict[PartitionKey, list[Acknowledgement]] = {}
     for key, said in _partitions(topics):
         for batch in said.acknowledgement_batches:

@@ -1,13 +1,13 @@
-"""A share-partition that this broker leads, with its durable state: it is read when somebody asks for it, and written whenever it changes.
+"""A share-partition that this broker leads. Its durable state is loaded on first use, and written after every change.
 
 Invariants
-- One write is under way at a time, and says everything: what is said meanwhile goes with the next one, and what a lost write may have done
-  is overwritten by it.
-- A member is told that it was heard when that is written, or that it was not when this has failed for `PATIENCE_MS`.
-- Where the group begins to read is written before anybody gets a record: another leader would find another place (`latest`), and what was
-  handed out and not acknowledged would be lost.
-- Who is told that a newer leader, or a newer state, exists has nothing to say any more: `lost`.
-- So has one whose work failed for a reason that nobody foresaw (`contained`): the next fetch begins again from the durable state.
+- Only one write is in flight at a time, and it contains the full state. Later changes go into the next write, which also overwrites any
+  effect of a write whose response was lost.
+- An acknowledgement succeeds when it is written, and fails when writes have been failing for `PATIENCE_MS`.
+- The start offset is written before any record is delivered. Otherwise, with `latest`, the next leader would choose a later start offset,
+  and records that were delivered but not acknowledged would be lost.
+- If the share coordinator reports a newer leader epoch or state epoch, the leader gives up the share-partition (`lost`).
+- It does the same after an unexpected exception (`contained`). The next fetch loads the durable state again.
 """
 
 from __future__ import annotations
@@ -29,19 +29,19 @@ from raftkafka.share.settings import OffsetReset, ShareSettings
 from raftkafka.share.share_partition import NEVER_MS, Acknowledgement, SharePartition
 
 RETRY_MS = 100
-"""After so long the share coordinator is asked again that could not answer."""
+"""The delay before a failed request to the share coordinator is retried."""
 PATIENCE_MS = 8_000
-"""So long a member waits for its acknowledgement to be written. A coordinator that moves takes some hundred milliseconds."""
+"""How long an acknowledgement waits while writes fail. A share coordinator failover takes a few hundred milliseconds."""
 
 FENCED = (ErrorCode.FENCED_LEADER_EPOCH, ErrorCode.FENCED_STATE_EPOCH)
 GONE = (ErrorCode.GROUP_ID_NOT_FOUND, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, ErrorCode.UNKNOWN_TOPIC_ID, ErrorCode.INVALID_REQUEST)
-"""What the share coordinator says that has no state for the share-partition: the group, or the topic, was deleted."""
+"""The errors that mean that the share-partition has no state, because its group or its topic was deleted."""
 
 Heard = Callable[[ApiError | None, Instant], None]
 
 
 class LedPartition:
-    """`changed` is called when members may get something that they could not get before, `lost` when this broker has no say any more."""
+    """One share-partition on its leader. It calls `changed` when records may have become available, and `lost` when it gives up."""
 
     def __init__(
         self,
@@ -62,10 +62,10 @@ class LedPartition:
         self.key = key
         self.leader_epoch = leader_epoch
         self.is_ready = False
-        """Whether members may get records."""
+        """Whether the state is loaded, so that records can be delivered."""
         self.is_closed = False
         self.expired_records = 0
-        """How often a lock has ended before its member said something of a record."""
+        """The number of records whose lock expired before the member acknowledged them."""
         self._counts = counts
         self._failures = failures
         self._asked_ms: int | None = None
@@ -88,23 +88,23 @@ class LedPartition:
 
     @property
     def settings(self) -> ShareSettings:
-        """Those of the group, as they are now."""
+        """The current configs of the group."""
         return self._settings(self.key.group_id)
 
     @property
     def records(self) -> SharePartition:
-        """Who has what; once `is_ready`."""
+        """The delivery state of the records. It is available once `is_ready` is true."""
         assert self._records is not None, f"the state of {self.key} was not read yet"
         return self._records
 
     @property
     def is_idle(self) -> bool:
-        """Whether nothing would be lost with this object."""
+        """Whether all changes are durable, so that this object can be discarded."""
         return not self._is_writing and (self._records is None or self._written_version == self._records.version)
 
     @contextmanager
     def contained(self, instant: Instant) -> Iterator[None]:
-        """Around whatever changes `records`. An unforeseen failure gives this share-partition up, and comes out as an `ApiError`."""
+        """Wraps code that changes `records`. An unexpected exception gives up the share-partition, and is raised as an `ApiError`."""
         try:
             yield
         except ApiError:
@@ -115,14 +115,14 @@ class LedPartition:
             raise refusal from error
 
     def _on_its_own(self, action: Callable[[Instant], None], instant: Instant) -> None:
-        """Does what no request has asked for; who waits hears of a failure through `lost`."""
+        """Runs an action outside of any request. Waiting requests learn of a failure through `lost`."""
         with suppress(ApiError), self.contained(instant):
             action(instant)
 
-    # --- reading the state
+    # --- loading the state
 
     def load(self, instant: Instant) -> None:
-        """Asks for the state."""
+        """Requests the durable state from the share coordinator."""
         if self._asked_ms is None:
             self._asked_ms = instant.now_ms
         self._put(StateApi.READ, StateQuestion(leader_epoch=self.leader_epoch), self._read)
@@ -166,7 +166,7 @@ class LedPartition:
         self.look_at_changes(instant)
         self._changed(self, instant)
 
-    # --- writing it
+    # --- writing the state
 
     def follow_log_start(self, log_start_offset: int, instant: Instant) -> None:
         """Moves the start offset past the records that retention or DeleteRecords has removed from the log."""
@@ -177,7 +177,9 @@ class LedPartition:
                 self.look_at_changes(instant)
 
     def acknowledge(self, member_id: str, acknowledgements: list[Acknowledgement], heard: Heard, instant: Instant) -> None:
-        """Takes what a member says; `heard` is called when that is written, or cannot be. Raises `ApiError` for a refusal."""
+        """Applies a member's acknowledgements, and calls back when they are durable or have failed. Raises `ApiError` if
+        they are invalid.
+        """
         if not self.is_ready:
             raise ApiError(ErrorCode.INVALID_RECORD_STATE, "nothing was handed out since this broker leads")
         with self.contained(instant):
@@ -189,13 +191,13 @@ class LedPartition:
         self._on_its_own(self.look_at_changes, instant)
 
     def release(self, member_id: str, instant: Instant) -> None:
-        """The member is gone: what it has is available again."""
+        """Releases the records of a member whose session has ended."""
         with suppress(ApiError), self.contained(instant):
             self.records.release(member_id, self.settings)
             self.look_at_changes(instant)
 
     def look_at_changes(self, instant: Instant) -> None:
-        """To be called after every change of `records`."""
+        """Writes the state and reschedules the lock timer. Must be called after every change to `records`."""
         self.write(instant)
         key = ("locks", self.key)
         deadline_ms = self.records.next_deadline_ms()
@@ -210,7 +212,7 @@ class LedPartition:
         self._changed(self, instant)
 
     def write(self, instant: Instant) -> None:
-        """Writes what is not written yet, unless that is under way."""
+        """Writes the state if it has changed and no write is in flight."""
         records = self.records
         if self._is_writing or self.is_closed or self._written_version == records.version:
             return
@@ -264,7 +266,7 @@ class LedPartition:
         self._ask(api, self.key.group_id, {partition: question}, answered)
 
     def _again(self, answer: StateAnswer, action: Callable[[Instant], None], instant: Instant) -> None:
-        """Goes on after a refusal: later, or never."""
+        """Handles an error from the share coordinator: retries the action later, or gives up the share-partition."""
         if answer.error_code in FENCED:
             self._lost(self, ApiError(ErrorCode.NOT_LEADER_OR_FOLLOWER, "another leader, or another state, is newer"), instant)
         elif answer.error_code in GONE:
@@ -278,7 +280,7 @@ class LedPartition:
         self._timers.schedule(("again", self.key), instant.now_ms + RETRY_MS, partial(self._on_its_own, action))
 
     def close(self, error: ApiError, instant: Instant) -> None:
-        """This broker has nothing to say any more: who waits to be heard is told."""
+        """Stops serving the share-partition, and fails the pending acknowledgements."""
         self.is_closed, self.is_ready = True, False
         self._timers.cancel(("locks", self.key))
         self._timers.cancel(("again", self.key))

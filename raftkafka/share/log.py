@@ -1,4 +1,4 @@
-"""What share groups need of the log of a partition that this broker leads."""
+"""The interface through which share groups read the log of a partition that this broker leads."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ from raftkafka.storage.record_batch import BatchHeader, batches
 
 @attrs.frozen(kw_only=True)
 class ReadableRange:
-    """What members may get at the moment, and who says so; `log_end_offset` is where the log itself ends."""
+    """The offsets that members may currently read, with the leader epoch and the log end offset."""
 
     leader_epoch: int
     start_offset: int
@@ -26,31 +26,31 @@ class ReadableRange:
 
 
 class SharedLog(Protocol):
-    """The partitions that this broker leads. Each method may raise `ApiError`, NOT_LEADER_OR_FOLLOWER when it leads no more."""
+    """The partitions that this broker leads. Any method may raise `ApiError`, such as NOT_LEADER_OR_FOLLOWER."""
 
     def readable(self, key: PartitionKey, *, reads_committed: bool) -> ReadableRange: ...
 
     def read(self, key: PartitionKey, start_offset: int, *, end_offset: int, max_bytes: int) -> Buffer:
-        """Whole batches, one at least if there is one: from that which has `start_offset` to before that which has `end_offset`."""
+        """Returns complete batches from the one that contains `start_offset` up to `end_offset`. The first may exceed `max_bytes`."""
 
     def aborted(self, key: PartitionKey, start_offset: int, end_offset: int) -> Sequence[AbortedTransaction]:
-        """The aborted transactions with records there, in the order of their markers."""
+        """Returns the aborted transactions that have records in this range, in the order of their markers."""
 
     def offset_at(self, key: PartitionKey, timestamp: int) -> int:
-        """The first offset that is not before a time; the end where there is none. OFFSET_NOT_AVAILABLE: ask again soon."""
+        """Returns the first offset at or after a timestamp, or the end offset if there is none. OFFSET_NOT_AVAILABLE is retriable."""
 
     def watch(self, key: PartitionKey) -> None:
-        """The share groups are told when the high watermark of this partition moves."""
+        """Subscribes to changes of the partition's high watermark."""
 
     def unwatch(self, key: PartitionKey) -> None:
-        """They need not be told any more."""
+        """Cancels the subscription of `watch`."""
 
     def sent(self, key: PartitionKey, size_bytes: int) -> None:
-        """A member gets so much of it."""
+        """Counts bytes that were sent to a member."""
 
 
 class ReadBatches:
-    """Whole batches of a log, and how they look to a share group.
+    """Complete batches that were read from a log, with their offset ranges and their visibility to a share group.
 
     `aborted` returns the aborted transactions in a range of offsets, as `SharedLog.aborted` does. It is None for `read_uncommitted`.
     """
@@ -71,7 +71,7 @@ class ReadBatches:
         return len(self._data)
 
     def between(self, first_offset: int, end_offset: int) -> Buffer:
-        """The bytes of the batches with offsets in this range."""
+        """Returns the bytes of the batches that overlap this offset range."""
         inside = [index for index, batch in enumerate(self.batches) if batch.end_offset > first_offset and batch.first_offset < end_offset]
         if not inside:
             return b""

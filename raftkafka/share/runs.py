@@ -1,8 +1,8 @@
-"""Values of consecutive offsets, where many neighbours have the same one.
+"""A run-length encoded map from consecutive offsets to values.
 
 Invariants
 - Every offset in [`start_offset`, `end_offset`) has a value.
-- Neighbours with equal values are one run, so that the cost is that of the differences, and not of the records.
+- Adjacent offsets with equal values form one run, so the cost depends on the number of runs and not on the number of records.
 """
 
 from __future__ import annotations
@@ -15,7 +15,7 @@ V = TypeVar("V")
 
 
 class Run(NamedTuple, Generic[V]):
-    """Offsets from `first_offset` to before `end_offset`."""
+    """The offsets in [`first_offset`, `end_offset`), which all have the same value."""
 
     first_offset: int
     end_offset: int
@@ -23,7 +23,7 @@ class Run(NamedTuple, Generic[V]):
 
 
 class Runs(Generic[V]):
-    """A sequence of runs, which begins empty at an offset."""
+    """A contiguous sequence of runs. It is initially empty and positioned at `start_offset`."""
 
     __slots__ = ("_firsts", "_values", "end_offset")
 
@@ -37,7 +37,7 @@ class Runs(Generic[V]):
         return self._firsts[0] if self._firsts else self.end_offset
 
     def __len__(self) -> int:
-        """How many runs there are."""
+        """Returns the number of runs."""
         return len(self._firsts)
 
     def __iter__(self) -> Iterator[Run[V]]:
@@ -49,7 +49,7 @@ class Runs(Generic[V]):
             yield Run(self._firsts[position], end_offset, self._values[position])
 
     def between(self, first_offset: int, end_offset: int) -> list[Run[V]]:
-        """The runs that have offsets in this range, cut to it."""
+        """Returns the runs that overlap this range, clipped to it."""
         found = []
         for run in self._from(max(0, bisect_right(self._firsts, first_offset) - 1)):
             if run.first_offset >= end_offset:
@@ -59,7 +59,7 @@ class Runs(Generic[V]):
         return found
 
     def put(self, first_offset: int, end_offset: int, value: V) -> None:
-        """Gives these offsets a value. They may go beyond the end, but leave no hole before them."""
+        """Sets the value of these offsets. The range may extend past the end, but must not leave a gap."""
         assert self.start_offset <= first_offset <= self.end_offset, f"offset {first_offset} is outside, or leaves a hole"
         if first_offset >= end_offset:
             return
@@ -72,7 +72,7 @@ class Runs(Generic[V]):
         self._join(low)
 
     def drop_before(self, offset: int) -> None:
-        """Begins at this offset from now on, which may be beyond the end."""
+        """Drops all offsets below this one, which may be past the end."""
         if offset >= self.end_offset:
             self._firsts.clear()
             self._values.clear()
@@ -82,7 +82,7 @@ class Runs(Generic[V]):
             del self._firsts[:index], self._values[:index]
 
     def drop_from(self, offset: int) -> None:
-        """Ends at this offset from now on, unless it ends before."""
+        """Drops this offset and all later ones."""
         if offset <= self.start_offset:
             self._firsts.clear()
             self._values.clear()
@@ -93,7 +93,7 @@ class Runs(Generic[V]):
             self.end_offset = offset
 
     def _begin_at(self, offset: int) -> int:
-        """Cuts a run in two where need be, so that one begins at the offset; its index."""
+        """Splits a run if necessary so that a run starts at the offset, and returns the index of that run."""
         index = bisect_left(self._firsts, offset)
         if offset < self.end_offset and (index == len(self._firsts) or self._firsts[index] != offset):
             self._firsts.insert(index, offset)
@@ -101,6 +101,6 @@ class Runs(Generic[V]):
         return index
 
     def _join(self, index: int) -> None:
-        """Makes one run of this one and the one before it, if they have equal values."""
+        """Merges this run into the previous one if their values are equal."""
         if 0 < index < len(self._firsts) and self._values[index - 1] == self._values[index]:
             del self._firsts[index], self._values[index]

@@ -1,9 +1,9 @@
-"""Share sessions: what one member reads from this broker, remembered between its requests.
+"""Share sessions: the partitions that a member fetches from this broker, remembered between its requests.
 
 Invariants
-- A member has one session here. Its epoch goes 0 (it begins), 1, 2 ... and after the last one 1 again; any other is refused, and the member
-  begins anew.
-- A session lives as long as the connection on which the member spoke last, or until the member ends it.
+- A member has one session per broker. Epoch 0 opens it, and each request increments the epoch, which wraps around to 1. A request with a
+  wrong epoch is rejected, and the member opens a new session.
+- A session ends when the member closes it, or when the connection of its last request closes.
 
 Source: KIP-932; Apache Kafka's ShareSessionCache.
 """
@@ -24,7 +24,7 @@ LAST_EPOCH = 2**31 - 1
 
 @attrs.define(eq=False)
 class ShareSession:
-    """The member reads these partitions, the one first whose turn it is."""
+    """One member's share session. `partitions` is in round-robin order, with the next partition to serve first."""
 
     group_id: str
     member_id: str
@@ -32,12 +32,12 @@ class ShareSession:
     epoch: int = INITIAL_EPOCH
     partitions: dict[PartitionKey, None] = attrs.field(factory=dict)
     given: set[PartitionKey] = attrs.field(factory=set)
-    """From where the member was ever given records."""
+    """The partitions from which the member has ever acquired records."""
     unreported: dict[PartitionKey, None] = attrs.field(factory=dict)
     """The partitions that the next response lists even if they have no records."""
 
     def update(self, added: Iterable[PartitionKey], forgotten: Iterable[PartitionKey]) -> None:
-        """The member wants other partitions."""
+        """Adds partitions to the session, and removes others."""
         for key in added:
             if key not in self.partitions:
                 self.partitions[key] = self.unreported[key] = None
@@ -46,7 +46,7 @@ class ShareSession:
             self.unreported.pop(key, None)
 
     def served(self, key: PartitionKey) -> None:
-        """The member got something from there: the others have their turn first."""
+        """Notes that the member acquired records from the partition, and moves it to the end of the round-robin order."""
         self.given.add(key)
         if key in self.partitions:
             del self.partitions[key]
@@ -54,19 +54,19 @@ class ShareSession:
 
 
 class ShareSessions:
-    """The sessions on this broker; `limit` says how many there may be."""
+    """The share sessions on this broker. `limit` returns their maximum number."""
 
     def __init__(self, limit: Callable[[], int]) -> None:
         self._limit = limit
         self._sessions: dict[tuple[str, str], ShareSession] = {}
         self._sizes: Counter[str] = Counter()
-        """How many of them are of a group."""
+        """The number of sessions of each group."""
 
     def __len__(self) -> int:
         return len(self._sessions)
 
     def enter(self, group_id: str, member_id: str, epoch: int, connection: object) -> ShareSession:
-        """The session of a request, which lives on this connection from now on; raises `ApiError` when there is none of that epoch."""
+        """Opens or continues a session and binds it to this connection. Raises `ApiError` for an unknown session or a wrong epoch."""
         key = (group_id, member_id)
         if epoch == INITIAL_EPOCH:
             if key not in self._sessions and len(self._sessions) >= self._limit():
@@ -86,7 +86,7 @@ class ShareSessions:
         return session
 
     def end(self, session: ShareSession) -> None:
-        """Forgets a session, unless the member has begun another."""
+        """Removes a session, unless the member has already replaced it with a new one."""
         key = (session.group_id, session.member_id)
         if self._sessions.get(key) is session:
             del self._sessions[key]
@@ -96,13 +96,13 @@ class ShareSessions:
 
     @property
     def partition_count(self) -> int:
-        """How many partitions all of them read."""
+        """The total number of partitions in all sessions."""
         return sum(len(session.partitions) for session in self._sessions.values())
 
     def of_connection(self, connection: object) -> list[ShareSession]:
-        """Those that live on it."""
+        """Returns the sessions that are bound to this connection."""
         return [session for session in self._sessions.values() if session.connection is connection]
 
     def has_group(self, group_id: str) -> bool:
-        """Whether a member of the group reads from this broker."""
+        """Returns whether any member of the group has a session on this broker."""
         return group_id in self._sizes

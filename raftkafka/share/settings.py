@@ -1,4 +1,4 @@
-"""How a share group reads, under Kafka's property names."""
+"""The configs for record delivery in share groups. Each attribute is documented with its Kafka property name."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from raftkafka.base.durations import duration_ms
 
 
 class OffsetReset(enum.Enum):
-    """Where a share-partition begins that nobody has read yet."""
+    """The start offset of a share-partition that the group has never consumed."""
 
     EARLIEST = "earliest"
     LATEST = "latest"
@@ -21,7 +21,7 @@ class OffsetReset(enum.Enum):
 
 @attrs.frozen(kw_only=True)
 class ShareSettings:
-    """The defaults are Kafka's. A group can have each for itself: `share...`; those of the broker are `group.share...`."""
+    """Delivery configs with Apache Kafka's defaults. Groups override them as `share.*`, and broker defaults are `group.share.*`."""
 
     record_lock_duration_ms: int = 30_000
     """share.record.lock.duration.ms"""
@@ -39,7 +39,7 @@ class ShareSettings:
     """share.renew.acknowledge.enable"""
 
     def for_group(self, configs: Mapping[str, str]) -> ShareSettings:
-        """These, with what was set for one group (`kafka-configs --entity-type groups`)."""
+        """Returns these configs with one group's overrides applied (`kafka-configs --entity-type groups`)."""
         own: dict[str, Any] = {_NUMBERS[name]: int(value) for name, value in configs.items() if name in _NUMBERS}
         if "share.isolation.level" in configs:
             own["reads_committed"] = configs["share.isolation.level"].lower() == "read_committed"

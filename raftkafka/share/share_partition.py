@@ -1,25 +1,24 @@
-"""The records of a partition as one share group reads them: which are with whom, how often they were delivered, what became of them.
+"""The state machine of a share-partition: the delivery state, delivery count and acquisition lock of each record.
 
 ```
               fetch: count + 1, owner, lock                 accept
  AVAILABLE ────────────────────────────────▶ ACQUIRED ─────────────────▶ ACKNOWLEDGED
-     ▲      release, the lock's end, the member's going │  │  reject, no such record
+     ▲      release, lock expiry, end of the session    │  │  reject, gap
      └──────────────────────────────────────────────────┘  └───────────▶ ARCHIVED
-                                     count at its limit ───────────────▶ ARCHIVED
+                                  delivery limit reached ──────────────▶ ARCHIVED
 ```
 
 Invariants
-- Q1: a record is with one member at most, until that one has said what became of it, or its lock has ended.
-- What a member says of a record counts when it is written (`written`): until then nobody else gets the record, and nobody says anything
-  else of it. When it cannot be written the record is its member's again, or available when its lock has ended meanwhile (KAFKA-18084,
-  KAFKA-19476).
-- `start_offset` moves over records that are done with, and never goes back. Acquiring writes nothing.
-- The lock window (`partition_max_record_locks`) limits only how far `end_offset` advances. It never holds back a record before that.
-- A record is delivered `delivery_count_limit` times at most. A release counts as a delivery, and the count never goes down.
-- Records that were delivered often come in ever smaller company, and for the last time alone: one that ends its consumers takes no others
-  along.
+- Q1: at most one member holds a record, until it acknowledges the record or its lock expires.
+- An acknowledgement takes effect when it is durable (`written`). Until then the record cannot be acquired or acknowledged again. If the
+  write fails, the member holds the record again, unless its lock has expired in the meantime (KAFKA-18084, KAFKA-19476).
+- `start_offset` advances past acknowledged and archived records, and never goes back. Acquiring records writes nothing.
+- The lock window (`partition_max_record_locks`) limits only how far `end_offset` advances. It never holds back an earlier record.
+- A record is delivered at most `delivery_count_limit` times. A released delivery counts, and the count never decreases.
+- Records that are redelivered often come in smaller and smaller batches, and alone on their last attempt. This isolates a poison message,
+  so that it does not use up the delivery attempts of its neighbors.
 
-It does no I/O and reads no clock. Sources: KIP-932, KIP-1206 (exact limits), KIP-1222 (renewal); Apache Kafka's SharePartition.
+This module does no I/O and reads no clock. Sources: KIP-932, KIP-1206 (exact limits), KIP-1222 (renewal); Apache Kafka's SharePartition.
 """
 
 from __future__ import annotations
@@ -40,10 +39,10 @@ NEVER_MS = 1 << 62
 
 
 class AcknowledgeType(enum.IntEnum):
-    """What a member says of a record. The values are Kafka's."""
+    """The ways in which a member can acknowledge a record. The values are Kafka's."""
 
     GAP = 0
-    """There is no such record."""
+    """The offset has no record."""
     ACCEPT = 1
     RELEASE = 2
     REJECT = 3
@@ -51,7 +50,7 @@ class AcknowledgeType(enum.IntEnum):
 
 
 class Acknowledgement(NamedTuple):
-    """Of the records in [`first_offset`, `end_offset`): one type for all, or one for each."""
+    """Acknowledges the records in [`first_offset`, `end_offset`), with one type for all of them or one type per record."""
 
     first_offset: int
     end_offset: int
@@ -59,7 +58,7 @@ class Acknowledgement(NamedTuple):
 
 
 class LogBatch(NamedTuple):
-    """A batch of the log; what is `hidden` is not for members: markers, and records of aborted transactions."""
+    """The offset range of a log batch. Hidden batches are never delivered: they hold markers or records of aborted transactions."""
 
     first_offset: int
     end_offset: int
@@ -67,7 +66,7 @@ class LogBatch(NamedTuple):
 
 
 class Acquired(NamedTuple):
-    """Records that a member has from now on."""
+    """A range of records that a member has just acquired."""
 
     first_offset: int
     end_offset: int
@@ -76,8 +75,9 @@ class Acquired(NamedTuple):
 
 @attrs.frozen(kw_only=True)
 class Wish:
-    """How many records a fetch wants: exactly so many at most, or whole batches until there are as many. `batch_size`: how many it would
-    like to acknowledge together."""
+    """The limits of one fetch. `max_records` is strict if `is_exact`, and is otherwise rounded up to complete batches. `batch_size` is the
+    number of records that the member prefers to acknowledge together.
+    """
 
     max_records: int
     batch_size: int = 1
@@ -86,15 +86,16 @@ class Wish:
 
 @attrs.frozen(eq=False)
 class Lock:
-    """What a member was given at once."""
+    """The acquisition lock on the records that a member acquired together."""
 
     member_id: str
     deadline_ms: int
 
 
 class Delivery(NamedTuple):
-    """The fate of a record so far. `lock` is set while it is ACQUIRED, `next_state` as well when its member has said something of it that
-    is not written yet; `version` is that of the change."""
+    """The delivery state of a record. `lock` is set while the record is ACQUIRED. `next_state` is set while an acknowledgement is being
+    written, and `version` is the version of that change.
+    """
 
     state: DeliveryState = DeliveryState.AVAILABLE
     delivery_count: int = 0
@@ -107,7 +108,7 @@ NEW = Delivery()
 
 
 class SharePartition:
-    """`version` counts the changes that are to be written. Without `counts_releases` each delivery is the first one."""
+    """The in-flight records of a share-partition. `version` increases with every change that must be written."""
 
     def __init__(self, start_offset: int, batches: Iterable[StateBatch] = (), *, counts_releases: bool = True) -> None:
         self.version = 0
@@ -123,26 +124,26 @@ class SharePartition:
 
     @property
     def start_offset(self) -> int:
-        """The first record that is not done with."""
+        """The offset of the first record that is neither acknowledged nor archived."""
         return self._runs.start_offset
 
     @property
     def end_offset(self) -> int:
-        """Nothing from here on was ever handed out."""
+        """The offset after the last record that was ever delivered."""
         return self._runs.end_offset
 
     @property
     def run_count(self) -> int:
-        """How many runs of records with the same fate there are."""
+        """The number of runs of records with the same delivery state."""
         return len(self._runs)
 
     def __iter__(self) -> Iterator[Run[Delivery]]:
         return iter(self._runs)
 
-    # --- handing out
+    # --- acquiring
 
     def next_offset(self, settings: ShareSettings) -> int | None:
-        """From where the next records are to be read; None when too many between the first and the last one are with members."""
+        """Returns the offset to read next, or None if no record is available and the lock window is full."""
         for run in self._runs:
             if run.value.state is DeliveryState.AVAILABLE:
                 return run.first_offset
@@ -152,7 +153,7 @@ class SharePartition:
         return settings.partition_max_record_locks - (self._runs.end_offset - self._runs.start_offset)
 
     def acquire(self, member_id: str, batches: Iterable[LogBatch], wish: Wish, settings: ShareSettings, now_ms: int) -> list[Acquired]:
-        """Gives a member available records of these batches, read from `next_offset` on; what the log leaves out is done with."""
+        """Acquires available records for a member from batches that were read at `next_offset`. Gaps in the log are archived."""
         lock = Lock(member_id, now_ms + settings.record_lock_duration_ms)
         acquired: list[Acquired] = []
         left, offset = wish.max_records, self.next_offset(settings)
@@ -186,7 +187,7 @@ class SharePartition:
     def _take(
         self, first_offset: int, end_offset: int, lock: Lock, left: int, has_others: bool, settings: ShareSettings
     ) -> tuple[list[Acquired], bool]:
-        """Locks what is available there, `left` records at most; and whether no others may come with them."""
+        """Locks up to `left` available records in the range. Returns them, and whether the fetch must stop here to isolate redeliveries."""
         taken: list[Acquired] = []
         for run in self._runs.between(first_offset, end_offset):
             count = run.value.delivery_count if self._counts_releases else 0
@@ -206,7 +207,7 @@ class SharePartition:
         return taken, False
 
     def _skip(self, first_offset: int, end_offset: int) -> None:
-        """There is nothing for members here."""
+        """Archives the available offsets of a range that has no deliverable records."""
         if end_offset > max(first_offset, self._runs.end_offset):
             self._runs.put(self._runs.end_offset, end_offset, NEW)
         for run in self._runs.between(first_offset, end_offset):
@@ -214,7 +215,7 @@ class SharePartition:
                 self._runs.put(run.first_offset, run.end_offset, Delivery(DeliveryState.ARCHIVED, run.value.delivery_count))
                 self.version += 1
 
-    # --- what members say
+    # --- acknowledging
 
     def acknowledge(self, member_id: str, acknowledgements: Iterable[Acknowledgement], settings: ShareSettings, now_ms: int) -> int | None:
         """Applies all of a member's acknowledgements or none. Returns the version that must be durable before the response, if any.
@@ -255,7 +256,7 @@ class SharePartition:
         return version
 
     def written(self, version: int) -> None:
-        """What was said up to this version counts."""
+        """Makes the acknowledgements up to this version take effect, now that they are durable."""
         for run in list(self._runs):
             value = run.value
             if value.next_state is not None and value.version <= version:
@@ -263,8 +264,10 @@ class SharePartition:
         self._move_start()
 
     def not_written(self, version: int, settings: ShareSettings, now_ms: int) -> None:
-        """What was said up to this version is forgotten: members were told so, or will not ask. What the state says now is to be written:
-        nobody knows what became of the last try."""
+        """Rolls back the acknowledgements up to this version after their write has failed.
+
+        The outcome of that write is unknown, so the version increases and the state is written again.
+        """
         for run in list(self._runs):
             value = run.value
             if value.next_state is not None and value.version <= version:
@@ -272,14 +275,14 @@ class SharePartition:
         self.version += 1
         self.expire(settings, now_ms)
 
-    # --- locks that end
+    # --- releasing locks
 
     def release(self, member_id: str, settings: ShareSettings) -> None:
-        """The member is gone: what it has and has said nothing of is given back."""
+        """Releases the unacknowledged records of a member whose session has ended."""
         self._give_back(lambda lock: lock.member_id == member_id, settings)
 
     def expire(self, settings: ShareSettings, now_ms: int) -> int:
-        """Takes back the records whose lock has ended; how many."""
+        """Releases the records whose locks have expired, and returns their number."""
         return self._give_back(lambda lock: lock.deadline_ms <= now_ms, settings)
 
     def _give_back(self, ends: Callable[[Lock], bool], settings: ShareSettings) -> int:
@@ -296,7 +299,7 @@ class SharePartition:
         return count
 
     def next_deadline_ms(self) -> int:
-        """When the next lock ends; `NEVER_MS` when nobody has anything."""
+        """Returns the time at which the next lock expires, or `NEVER_MS` if there are no locks."""
         return min((run.value.lock.deadline_ms for run in self._runs if run.value.lock and run.value.next_state is None), default=NEVER_MS)
 
     # --- the log and the durable state
@@ -310,15 +313,16 @@ class SharePartition:
             self.version += 1
 
     def log_ends_at(self, offset: int) -> None:
-        """What is behind the offset was lost by an unclean election: other records will have these offsets."""
+        """Drops the records from this offset on. An unclean leader election lost them, and new records will reuse their offsets."""
         if offset < self._runs.end_offset:
             self._runs.drop_from(offset)
             self.version += 1
 
     def durable(self) -> tuple[int, list[StateBatch]]:
-        """What is to be written now: the start offset, and what became of everything behind it.
+        """Returns the state to write: the start offset, and the state of all records after it.
 
-        As if all that members have said counted already. A delivery under way is none yet: a new leader hands the record out again.
+        Pending acknowledgements are included as if they had taken effect. An acquired record is written as available and without its
+        current delivery, so a new leader delivers it again.
         """
         runs: Runs[tuple[DeliveryState, int]] = Runs(self._runs.start_offset)
         for run in self._runs:
@@ -340,7 +344,7 @@ class SharePartition:
 
 
 def company_of(count: int, size: int, limit: int) -> int | None:
-    """How many of `size` records that were delivered `count` times may come together; None: all, and others with them."""
+    """Returns how many of `size` records with this delivery count may be delivered together, or None if they need no isolation."""
     doubtful = max(2, (limit + 1) // 2)
     if count >= limit - 1:
         return 1
@@ -357,7 +361,7 @@ def _is_held(value: Delivery, member_id: str, now_ms: int) -> bool:
 
 
 def _told(value: Delivery, kind: AcknowledgeType, version: int, lock: Lock, settings: ShareSettings) -> Delivery:
-    """The record after its member has said this of it."""
+    """Returns the delivery state of a record after this acknowledgement."""
     match kind:
         case AcknowledgeType.RENEW:
             return value._replace(lock=lock)
@@ -371,7 +375,7 @@ def _told(value: Delivery, kind: AcknowledgeType, version: int, lock: Lock, sett
 
 
 def _by_type(acknowledgement: Acknowledgement) -> Iterable[tuple[int, int, AcknowledgeType]]:
-    """Ranges of one type each."""
+    """Splits an acknowledgement into ranges that have one type each."""
     first_offset, end_offset, types = acknowledgement
     try:
         if len(types) == 1:
@@ -386,7 +390,7 @@ def _by_type(acknowledgement: Acknowledgement) -> Iterable[tuple[int, int, Ackno
 
 
 def _append(acquired: list[Acquired], taken: Iterable[Acquired], batch_size: int) -> None:
-    """Adds what was taken of a batch of the log; small neighbours become one until they are as large as the member likes."""
+    """Appends the acquired ranges of one log batch, and merges adjacent ranges up to the member's preferred batch size."""
     for each in taken:
         last = acquired[-1] if acquired else None
         if (

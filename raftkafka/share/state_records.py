@@ -1,7 +1,7 @@
-"""The records of `__share_group_state`, as values and as Kafka's bytes.
+"""The records of `__share_group_state`, as Python values and in Kafka's binary format.
 
-A key is its type (int16) and its fields, a value its version (int16) and its fields; a value of None is a tombstone. Written are whole
-states (type 0), since the topic is compacted; Kafka's type 1, which says what has changed, is not there and is read over.
+A key is a record type (int16) followed by its fields. A value is a version (int16) followed by its fields, or None for a tombstone. We
+write only full snapshots (type 0), because the topic is compacted. Kafka's incremental updates (type 1) are skipped when reading.
 """
 
 from __future__ import annotations
@@ -23,7 +23,7 @@ _SNAPSHOT_TYPE = 0
 
 @attrs.frozen(kw_only=True)
 class ShareState:
-    """What is durable of a share-partition. `delivery_complete_count` of the records behind its start are done with."""
+    """The durable state of a share-partition. `delivery_complete_count` counts acknowledged and archived records after the start."""
 
     state_epoch: int
     leader_epoch: int = 0
@@ -31,13 +31,13 @@ class ShareState:
     delivery_complete_count: int = 0
     state_batches: tuple[StateBatch, ...] = ()
     snapshot_epoch: int = 0
-    """Counts the records of this state."""
+    """A sequence number that increases with each write of this state."""
     created_ms: int = 0
     written_ms: int = 0
 
 
 def state_record(key: ShareKey, state: ShareState | None) -> CoordinatorRecord:
-    """The record that makes this the state of a share-partition, or removes it."""
+    """Returns the record that sets the state of a share-partition, or a tombstone if `state` is None."""
     (topic_id, partition) = key.partition
     schema = schemas.ShareSnapshotKey(group_id=key.group_id, topic_id=topic_id, partition=partition)
     encoded = _TYPE.pack(_SNAPSHOT_TYPE) + write_message(schema, 0)
@@ -62,7 +62,7 @@ def state_record(key: ShareKey, state: ShareState | None) -> CoordinatorRecord:
 
 
 def read_key(key: bytes) -> ShareKey | None:
-    """The share-partition that a record is about; None for a record of another kind. Raises `DecodeError`."""
+    """Returns the share-partition of a snapshot record, or None for any other type. Raises `DecodeError`."""
     if len(key) < _TYPE.size:
         raise DecodeError(f"a record key of {len(key)} bytes, shorter than its type")
     if _TYPE.unpack_from(key)[0] != _SNAPSHOT_TYPE:
@@ -72,7 +72,7 @@ def read_key(key: bytes) -> ShareKey | None:
 
 
 def decode_state(value: bytes) -> ShareState:
-    """What the value of a record says. Raises `DecodeError`."""
+    """Decodes the value of a snapshot record. Raises `DecodeError`."""
     read, _ = read_versioned(schemas.ShareSnapshotValue, value)
     try:
         batches = tuple(

@@ -1,9 +1,9 @@
 """The replicated state of one partition of `__share_group_state`: the durable states of share-partitions.
 
 Invariants
-- `replay`, and `load` with `finish_loading`, are the only things that change it, and they never refuse: the live state of a leader and the
-  state that a new leader rebuilds from the log are the same function of the log (rule T11).
-- It depends on the last record of each key only, so compaction changes nothing.
+- Only `replay`, `load` and `finish_loading` change the state, and they never reject a record. The live state of a leader therefore equals
+  the state that a new leader rebuilds from the log (rule T11).
+- The state depends only on the last record of each key, so compaction does not change it.
 """
 
 from __future__ import annotations
@@ -17,31 +17,31 @@ from raftkafka.coordinator.share_states import ShareKey
 from raftkafka.share.state_records import ShareState, decode_state, read_key
 
 READ_US = 20
-"""About how long it takes to read a record."""
+"""The estimated CPU time, in microseconds, to decode one record."""
 
 
 class ShareStates:
-    """States by share-partition."""
+    """The durable state of each share-partition."""
 
     def __init__(self) -> None:
         self.states: dict[ShareKey, ShareState] = {}
         self.unreadable_count = 0
         self._unread: dict[bytes, bytes] = {}
-        """The last record of each key that was loaded."""
+        """The latest undecoded record of each loaded key."""
 
     def replay(self, record: LogRecord) -> None:
-        """Applies one record; one that cannot be read changes nothing and is counted."""
+        """Applies one record. A record that cannot be decoded is counted and skipped."""
         self._apply(record.key, record.value)
 
     def load(self, records: Sequence[KeyValue]) -> None:
-        """Takes records that are all committed before anybody asks for them; only the last one of each key is worth reading."""
+        """Collects records during loading. Only the last record of each key is kept, and `finish_loading` decodes it."""
         for key, value in records:
             self._unread.pop(key, None)
             if value is not None:
                 self._unread[key] = value
 
     def finish_loading(self) -> Work:
-        """Reads what was loaded. A record stays in `_unread` until it is applied, so a cancelled call can be repeated."""
+        """Decodes the loaded records. A record stays in `_unread` until it is applied, so a cancelled call can be repeated."""
         for key in list(self._unread):
             self._apply(key, self._unread.pop(key))
             yield READ_US

@@ -1,12 +1,15 @@
-"""Consumer groups of the new protocol (KIP-848): the coordinator assigns partitions, and each member moves on by itself.
+"""Consumer groups (KIP-848): the coordinator assigns the partitions, and each member moves to its assignment independently.
 
-    heartbeat          a member joins, lives, confirms and leaves: the one request of the protocol
-    classic_members    members that still speak the classic protocol, in such a group
-    upgrade, downgrade a living group changes from one kind to the other
-    target, assignors  who should have which partition
-    reconciliation     the next step of one member towards that
-    leaving            members go, by their own wish or because nothing is heard of them
-    group, changes     the replicated state, and the records that change it
+Read `group.modern` first, and then these modules in order:
 
-Nothing here is loaded before somebody has such a group.
+    values, consumer_group    the replicated state
+    changes                   the records that change it
+    heartbeat, joining        ConsumerGroupHeartbeat, the only request of the protocol
+    target, assignors         compute the target assignment
+    reconciliation            moves one member a step toward its target assignment
+    leaving, member_timers    remove members that leave or time out
+    classic_members           serves members that still use the classic protocol
+    upgrade, downgrade        convert a group between the two protocols while it has members
+
+A broker imports this package only when it first needs it, which shortens startup.
 """

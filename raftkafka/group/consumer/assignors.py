@@ -1,16 +1,16 @@
-"""The assignors of the coordinator: who should have which partition.
+"""The server-side assignors, which compute the target assignment of a consumer group.
 
-- `uniform`: everybody gets as many partitions as all others, give or take one, and keeps what it had as far as that allows. Members with
-  different subscriptions are balanced as far as those let them be.
-- `range`: of each topic every member gets a run of neighbouring partitions, so that partitions of the same number, of topics that have as
-  many, stay together. It knows no past: the order of the members' ids decides.
+- `uniform`: the partition counts of any two members differ by at most one, and each member keeps as many of its partitions as possible.
+  Members with different subscriptions are balanced as far as their subscriptions allow.
+- `range`: each member gets a contiguous range of each topic, so topics with equal partition counts are co-partitioned. It is not sticky:
+  the order of the member ids decides.
 
-Results are those of Apache Kafka 4.3.1, where members and topics come in the order of a Java HashMap; here they come in that of their ids.
-Racks are not looked at, as in Kafka.
+The results match Apache Kafka 4.3.1, except that Kafka visits members and topics in Java HashMap order and we visit them in id order. As in
+Kafka, racks are ignored.
 
-Each is a work (`base.slices`) that ends with its result: there may be hundreds of members and thousands of partitions.
+Each assignor is a task for the cooperative scheduler, because a group may have hundreds of members and thousands of partitions.
 
-Sources: KIP-848; what Kafka's own assignors answer (a test compares).
+Sources: KIP-848; the output of Apache Kafka's assignors, which a test compares with ours.
 """
 
 from __future__ import annotations
@@ -25,16 +25,16 @@ from raftkafka.base.ids import PartitionKey, TopicId
 from raftkafka.group.consumer.values import Partitions
 
 MAX_ROUNDS = 16
-"""So often partitions are moved between members whose subscriptions overlap; then it is good enough."""
+"""The maximum number of balancing rounds for members whose subscriptions differ."""
 AT_ONCE = 500
-"""So many partitions are looked at in one bit of work."""
+"""The number of partitions that one step of the task processes."""
 US_PER_MEMBER, US_PER_PARTITION = 2, 1
-"""About how long it takes to look at one."""
+"""The estimated CPU time, in microseconds, to process one member and one partition."""
 
 
 @attrs.frozen(kw_only=True)
 class Claimant:
-    """A member as an assignor sees it: what it wants, by topic id, and what it should have had until now."""
+    """The assignor's input for one member: its subscribed topic ids and its previous target assignment."""
 
     member_id: str
     instance_id: str | None
@@ -43,14 +43,14 @@ class Claimant:
 
 
 Counts = Mapping[TopicId, int]
-"""How many partitions each topic has that somebody wants."""
+"""The partition count of each subscribed topic."""
 Assigning = Generator[int, None, dict[str, Partitions]]
 """A work that ends with the partitions of each member."""
 Assignor = Callable[[Sequence[Claimant], Counts], Assigning]
 
 
 def assign_uniform(claimants: Sequence[Claimant], counts: Counts) -> Assigning:
-    """Balanced and sticky."""
+    """Computes a balanced and sticky assignment."""
     members = sorted(claimants, key=lambda each: each.member_id)
     if all(member.topics == members[0].topics for member in members):
         return _uniform_for_all(members, counts)
@@ -58,7 +58,10 @@ def assign_uniform(claimants: Sequence[Claimant], counts: Counts) -> Assigning:
 
 
 def _uniform_for_all(members: Sequence[Claimant], counts: Counts) -> Assigning:
-    """All want the same topics: each has a quota. One more goes to who has that already, else to the last members."""
+    """Assigns equal quotas to members that all have the same subscription.
+
+    Leftover partitions go to members that are already above the quota, and otherwise to the last members.
+    """
     if not members:
         return {}
     topics = members[0].topics
@@ -92,7 +95,10 @@ def _uniform_for_all(members: Sequence[Claimant], counts: Counts) -> Assigning:
 
 
 class _UniformForEach:
-    """Members want different topics: first what nobody has goes to who has least, then the most burdened give to the least burdened."""
+    """The uniform assignor for members with different subscriptions.
+
+    It first gives unassigned partitions to the least loaded members, and then moves partitions from the most loaded to the least loaded.
+    """
 
     def __init__(self, members: Sequence[Claimant], counts: Counts) -> None:
         self._members = members
@@ -117,7 +123,7 @@ class _UniformForEach:
         return {member.member_id: frozenset(partitions) for member, partitions in zip(self._members, assigned, strict=True)}
 
     def _keep(self, index: int, member: Claimant) -> int:
-        """Everybody begins with what it had and still wants; how much that is."""
+        """Lets the member keep its previous partitions of the topics that it still subscribes to, and returns their number."""
         for topic in member.topics:
             self._subscribers.setdefault(topic, []).append(index)
         had = [partition for partition in member.had if partition.topic_id in member.topics]
@@ -126,7 +132,7 @@ class _UniformForEach:
         return len(had)
 
     def _urgency(self, topic: TopicId) -> tuple[float, int, TopicId]:
-        """Topics with many partitions for each subscriber come first."""
+        """Returns a sort key that puts the topics with the most partitions per subscriber first."""
         subscribers = len(self._subscribers[topic])
         return -self._counts[topic] / subscribers, subscribers, topic
 
@@ -150,7 +156,7 @@ class _UniformForEach:
         self._sizes[index] += 1
 
     def _balance(self, topics: Sequence[TopicId]) -> Iterator[int]:
-        """Goes round the topics until a whole round has changed nothing."""
+        """Balances the topics in turn until a full round changes nothing."""
         last_changed: int | None = None
         for _ in range(MAX_ROUNDS):
             for position, topic in enumerate(topics):
@@ -160,7 +166,7 @@ class _UniformForEach:
                     last_changed = position
 
     def _balance_topic(self, topic: TopicId) -> Generator[int, None, bool]:
-        """Moves partitions of one topic between its subscribers until none has two more than another; whether it moved any."""
+        """Moves a topic's partitions between its subscribers until their loads differ by at most one. Returns whether any moved."""
         subscribers = self._subscribers[topic]
         sizes = [self._sizes[index] for index in subscribers]
         yield US_PER_MEMBER * len(subscribers) // 10
@@ -179,7 +185,7 @@ class _UniformForEach:
         while most:
             burden, first_burden, negative = most[0]
             if not owned.get(-negative):
-                heapq.heappop(most)  # it has nothing more of this topic to give
+                heapq.heappop(most)  # this member has no more partitions of the topic
                 continue
             size, first_size, index = least[0]
             if -burden - size <= 1:
@@ -194,7 +200,7 @@ class _UniformForEach:
 
 
 def assign_range(claimants: Sequence[Claimant], counts: Counts) -> Assigning:
-    """Topic by topic; static members come first, in the order of their instance ids."""
+    """Assigns contiguous ranges, topic by topic. Static members come first, ordered by instance id."""
     members = sorted(claimants, key=lambda each: (each.instance_id is None, each.instance_id or each.member_id))
     assigned: dict[str, list[PartitionKey]] = {member.member_id: [] for member in members}
     for topic in sorted({topic for member in members for topic in member.topics}):
@@ -210,7 +216,7 @@ def assign_range(claimants: Sequence[Claimant], counts: Counts) -> Assigning:
 
 
 def _all_partitions(topics: frozenset[TopicId] | tuple[TopicId, ...], counts: Counts) -> Iterator[list[PartitionKey]]:
-    """In their order, a bit of work at a time."""
+    """Yields all partitions of the topics in order, in lists that are small enough for one step."""
     for topic in sorted(topics):
         for start in range(0, counts[topic], AT_ONCE):
             yield [PartitionKey(topic, partition) for partition in range(start, min(start + AT_ONCE, counts[topic]))]
@@ -221,4 +227,4 @@ def _us(partitions: int) -> int:
 
 
 ASSIGNORS: Mapping[str, Assignor] = {"uniform": assign_uniform, "range": assign_range}
-"""By the name that clients and `group.consumer.assignors` say."""
+"""The assignors, by the names that clients and `group.consumer.assignors` use."""

@@ -1,7 +1,7 @@
-"""The changes of a consumer group, and their records in `__consumer_offsets`: Kafka's types 3 to 8 and 16, with values of version 0.
+"""The changes to a consumer group and their records in `__consumer_offsets`: Kafka's types 3 to 8 and 16, with value version 0.
 
-A change whose value is None takes away what an earlier one has said: its record is a tombstone. Type 4, which Kafka wrote before 4.1, says
-nothing that is needed: it is only read over.
+A change whose value is None deletes the key, so its record is a tombstone. Type 4, which Kafka wrote before 4.1, is not needed and is
+skipped.
 """
 
 from __future__ import annotations
@@ -26,7 +26,7 @@ _TYPE = struct.Struct(">h")
 
 @attrs.frozen
 class EpochChange:
-    """The group is at this epoch; `metadata_hash` stands for the topics that it wants, as they were."""
+    """Sets the group epoch; None deletes the group. `metadata_hash` is the hash of the subscribed topics' metadata at that epoch."""
 
     epoch: int | None
     metadata_hash: int = 0
@@ -34,7 +34,7 @@ class EpochChange:
 
 @attrs.frozen
 class MemberChange:
-    """Who a member is."""
+    """Sets a member's metadata and subscription; None removes the member."""
 
     member_id: str
     member: Member | None
@@ -42,7 +42,7 @@ class MemberChange:
 
 @attrs.frozen
 class TargetEpochChange:
-    """The targets are those of this epoch of the group, computed at `assigned_ms` (since 1970)."""
+    """Records that the target assignment belongs to this group epoch, and was computed at the wall-clock time `assigned_ms`."""
 
     epoch: int | None
     assigned_ms: int = 0
@@ -50,7 +50,7 @@ class TargetEpochChange:
 
 @attrs.frozen
 class TargetChange:
-    """What a member should have."""
+    """Sets a member's target assignment."""
 
     member_id: str
     partitions: Partitions | None
@@ -58,7 +58,7 @@ class TargetChange:
 
 @attrs.frozen
 class HoldingChange:
-    """What a member has."""
+    """Sets a member's current assignment."""
 
     member_id: str
     holding: Holding | None
@@ -66,7 +66,7 @@ class HoldingChange:
 
 @attrs.frozen
 class RegexChange:
-    """What a regular expression stands for."""
+    """Sets the topics that a regular expression matches."""
 
     regex: str
     resolved: ResolvedRegex | None
@@ -76,7 +76,7 @@ Change = EpochChange | MemberChange | TargetEpochChange | TargetChange | Holding
 
 
 def encode(group_id: str, change: Change) -> CoordinatorRecord:
-    """The record of a change."""
+    """Returns the record for a change."""
     key: object
     value: object | None
     match change:
@@ -111,7 +111,7 @@ def encode(group_id: str, change: Change) -> CoordinatorRecord:
 
 
 def decode(key: bytes, value: bytes | None) -> tuple[str, Change]:
-    """Whose change a record is, and which; for keys of `records.is_consumer_group_key`. Raises `DecodeError`."""
+    """Returns the group id and the change of a record whose key passes `records.is_consumer_group_key`. Raises `DecodeError`."""
     key_class, value_class, change = _READERS[_TYPE.unpack_from(key)[0]]
     read_key, _ = read_message(key_class, 0, key, _TYPE.size)
     read_value = None if value is None else read_versioned(value_class, value)[0]
@@ -155,7 +155,7 @@ def _holding_value(holding: Holding) -> schemas.ConsumerGroupCurrentMemberAssign
 
 
 def by_topic(partitions: Iterable[PartitionKey]) -> dict[TopicId, list[int]]:
-    """The numbers of partitions by topic, in order."""
+    """Returns the partition numbers grouped by topic id, with both sorted."""
     topics: defaultdict[TopicId, list[int]] = defaultdict(list)
     for topic_id, partition in partitions:
         topics[topic_id].append(partition)
@@ -173,7 +173,7 @@ def _with_epochs(held: Mapping[PartitionKey, int]) -> list[schemas.TopicPartitio
     return found
 
 
-# --- reading
+# --- decoding
 
 
 def _read_epoch(key: Any, value: Any) -> Change:
@@ -210,7 +210,7 @@ def _read_target(key: Any, value: Any) -> Change:
 
 
 def partitions_in(topics: Iterable[Any]) -> Partitions:
-    """The partitions of a message that names them by topic id."""
+    """Returns the partitions of a message that lists them by topic id."""
     return frozenset(chain.from_iterable(partition_keys(TopicId(bytes(topic.topic_id)), topic.partitions) for topic in topics))
 
 
@@ -232,7 +232,7 @@ def _read_holding(key: Any, value: Any) -> Change:
 
 
 def _held(topics: Iterable[Any], member_epoch: int) -> dict[PartitionKey, int]:
-    """Records of before KIP-1251 have no epochs of partitions: that of the member stands for them."""
+    """Returns the assignment epoch of each partition. Records from before KIP-1251 have none, so the member epoch is used instead."""
     held: dict[PartitionKey, int] = {}
     for topic in topics:
         epochs = topic.assignment_epochs or [member_epoch] * len(topic.partitions)

@@ -1,8 +1,8 @@
-"""Members of the classic protocol in a consumer group, while it is on its way from one protocol to the other.
+"""Serves members that use the classic protocol in a consumer group, during a migration between the two protocols.
 
-There is no barrier: JoinGroup is answered at once, with the member's epoch as its generation and no leader, and SyncGroup brings the part
-that the member may have now. Heartbeat sends it back to JoinGroup when there is something to give back, or to get. An eager member has
-given up everything when it joins; a cooperative one says what it has kept.
+There is no group-wide barrier. The coordinator responds to JoinGroup immediately, with the member epoch as the generation and without a
+leader. SyncGroup returns the partitions that the member may own now. Heartbeat tells the member to rejoin when it has partitions to revoke
+or to receive. An eager member has revoked all its partitions when it joins, and a cooperative member reports the ones that it still owns.
 
 Sources: KIP-848; Apache Kafka's GroupMetadataManager.
 """
@@ -46,20 +46,21 @@ def join(
     done: Callable[[JoinGroupResponse], None],
     instant: Instant,
 ) -> None:
-    """Handles JoinGroup. Raises `ApiError` for a refusal."""
+    """Handles JoinGroup. Raises `ApiError` to reject the request."""
     protocols = tuple((protocol.name, bytes(protocol.metadata)) for protocol in request.protocols)
     member_id = request.member_id or new_member_id(table, request.group_instance_id or context.client_id or "")
     subscription = _accepted(table, group, member_id, request, protocols)
     owned, newcomer = _owned(subscription, table.topics), newcomer_key(group.group_id, member_id)
     if not request.member_id and request.group_instance_id is None and context.api_version >= _FIRST_VERSION_REQUIRING_MEMBER_ID:
-        if owned:  # not every client forgets its partitions with its id
+        if owned:  # some clients keep their partitions after they lose their member id
             table.timers.schedule(newcomer, instant.now_ms + request.session_timeout_ms, lambda _: None)
         done(JoinGroupResponse(error_code=ErrorCode.MEMBER_ID_REQUIRED, member_id=member_id, protocol_name=""))
         return
     draft = Draft(group)
     _check_instance(group, request.member_id, request.group_instance_id)
     if owned and request.member_id and member_id not in group.members and newcomer not in table.timers:
-        # It has been taken for dead. Let in as it is, it would give its partitions back with a commit, behind those who have gone on there.
+        # This member has expired. If it rejoined as it is, it would commit old offsets when it revokes its partitions, and overwrite the
+        # progress of their new owners.
         raise ApiError(ErrorCode.UNKNOWN_MEMBER_ID)
     table.timers.cancel(newcomer)
     settings = table.consumer_settings(group.group_id)
@@ -97,7 +98,7 @@ def join(
 def _accepted(
     table: GroupTable, group: ConsumerGroup, member_id: str, request: JoinGroupRequest, protocols: tuple[tuple[str, bytes], ...]
 ) -> ConsumerProtocolSubscription:
-    """What the member wants; INCONSISTENT_GROUP_PROTOCOL when it cannot be part of this group."""
+    """Returns the member's subscription. Raises INCONSISTENT_GROUP_PROTOCOL if the member is not compatible with the group."""
     refusal = ""
     offered = {name for name, _ in protocols}
     others = [member.classic for other, member in group.members.items() if member.classic is not None and other != member_id]
@@ -117,7 +118,7 @@ def _accepted(
 
 
 def _check_instance(group: ConsumerGroup, member_id: str, instance_id: str | None) -> None:
-    """A static member that says its member id must be the one that has the instance id now."""
+    """Raises `ApiError` if a static member sends a member id that does not currently own its instance id."""
     owner = group.static_member(instance_id)
     if instance_id is None or not member_id:
         return
@@ -139,7 +140,7 @@ def _owned(subscription: ConsumerProtocolSubscription, topics: TopicResolver) ->
 def sync(
     table: GroupTable, group: ConsumerGroup, request: SyncGroupRequest, done: Callable[[SyncGroupResponse], None], instant: Instant
 ) -> None:
-    """Handles SyncGroup. Raises `ApiError` for a refusal."""
+    """Handles SyncGroup. Raises `ApiError` to reject the request."""
     member_id = request.member_id
     classic = _classic_member(group, member_id, request.group_instance_id, request.generation_id)
     if request.protocol_type not in (None, CONSUMER_PROTOCOL_TYPE) or request.protocol_name not in (None, classic.protocols[0][0]):
@@ -163,7 +164,7 @@ def sync(
 
 
 def heartbeat(table: GroupTable, group: ConsumerGroup, request: HeartbeatRequest, instant: Instant) -> None:
-    """Handles Heartbeat. Raises `ApiError`, REBALANCE_IN_PROGRESS when the member should join again."""
+    """Handles Heartbeat. Raises `ApiError` to reject it, with REBALANCE_IN_PROGRESS if the member must rejoin."""
     member_id = request.member_id
     _classic_member(group, member_id, request.group_instance_id, request.generation_id)
     watch_session(table, group, member_id, instant)

@@ -1,15 +1,15 @@
-"""One consumer group: its members, who should have what, and who has what. Only records change it.
+"""A consumer group: its members and their target and current assignments. Only replayed records change it.
 
 ```
-   a subscription, a member or a topic changes     the target is computed         each member gets there
-   epoch goes up ───────────────▶ Assigning ───────────────▶ Reconciling ───────────────▶ Stable
+   a subscription, member or topic changes    the target is computed     every member reaches its target
+   group epoch is bumped ───────▶ Assigning ───────────────▶ Reconciling ───────────────▶ Stable
 ```
 
 Invariants
-- C1: a partition is in the hands of one member at most: from the moment at which it is told, until that member confirms that it has given
-  it back, leaves, or is removed.
-- The epoch of a member is that of the target which it has reached, or an earlier one; it never gets ahead of the group's.
-- Nothing here depends on the order of members: after a failover they come in another one.
+- C1: at most one member owns a partition. Ownership starts when the coordinator assigns the partition, and ends when the member confirms
+  the revocation, leaves or is removed.
+- A member epoch is at most the epoch of the target assignment that the member has reached, and never exceeds the group epoch.
+- Nothing depends on the order of the members, because the order changes after a coordinator failover.
 """
 
 from __future__ import annotations
@@ -41,7 +41,7 @@ V = TypeVar("V")
 
 
 class ConsumerGroupState(enum.Enum):
-    """The values are Kafka's names."""
+    """The state of a consumer group. The values are Kafka's names."""
 
     EMPTY = "Empty"
     ASSIGNING = "Assigning"
@@ -51,7 +51,7 @@ class ConsumerGroupState(enum.Enum):
 
 @attrs.define
 class ConsumerGroup:
-    """The replicated state of a group, and the questions asked of it."""
+    """The replicated state of a consumer group."""
 
     group_id: str
     epoch: int = INITIAL_GROUP_EPOCH
@@ -65,12 +65,12 @@ class ConsumerGroup:
     pace: Pace = attrs.field(factory=Pace, eq=False, repr=False)
     _owners: dict[PartitionKey, str] | None = attrs.field(default=None, init=False, eq=False, repr=False)
     _shares_owners: bool = attrs.field(default=False, init=False, eq=False, repr=False)
-    """Whether a copy may have the same ones."""
+    """Whether a copy of the group may share `_owners`, which must then be copied before it is changed."""
     _static_members: dict[str, str] | None = attrs.field(default=None, init=False, eq=False, repr=False)
     _topics: Counter[str] | None = attrs.field(default=None, init=False, eq=False, repr=False)
 
     def copy(self) -> ConsumerGroup:
-        """Another group like this one, to try changes on."""
+        """Returns a copy that can be changed without affecting this group."""
         copy = ConsumerGroup(
             group_id=self.group_id,
             epoch=self.epoch,
@@ -88,8 +88,8 @@ class ConsumerGroup:
         return copy
 
     def apply(self, change: Change) -> bool:
-        """Takes over what a record says; False when that is the end of the group."""
-        match change:  # the first ones come by the thousand, and patterns without fields are matched in a third of the time
+        """Applies a change. Returns False if the change deletes the group."""
+        match change:  # the first cases occur by the thousand, and a pattern without fields matches three times faster
             case MemberChange():
                 _put(self.members, change.member_id, change.member)
                 self._static_members = self._topics = None
@@ -116,15 +116,15 @@ class ConsumerGroup:
     # --- members
 
     def holding(self, member_id: str) -> Holding:
-        """What a member has."""
+        """Returns a member's current assignment."""
         return self.holdings.get(member_id, NO_HOLDING)
 
     def target(self, member_id: str) -> Partitions:
-        """What a member should have."""
+        """Returns a member's target assignment."""
         return self.targets.get(member_id, NO_PARTITIONS)
 
     def static_member(self, instance_id: str | None) -> str | None:
-        """The id of the member that has this instance id."""
+        """Returns the id of the member with this instance id, if any."""
         if instance_id is None:
             return None
         if self._static_members is None:
@@ -135,7 +135,7 @@ class ConsumerGroup:
 
     @property
     def owners(self) -> dict[PartitionKey, str]:
-        """Who has which partition, or has yet to confirm that it gave it back."""
+        """The owner of each partition. A member owns a revoked partition until it confirms the revocation."""
         if self._owners is None:
             self._owners = {}
             for member_id, holding in self.holdings.items():
@@ -144,7 +144,7 @@ class ConsumerGroup:
 
     @property
     def state(self) -> ConsumerGroupState:
-        """How far the group is; it goes through all the members."""
+        """The state of the group. Computing it iterates over all members."""
         if not self.members:
             return ConsumerGroupState.EMPTY
         if self.epoch > self.target_epoch:
@@ -155,18 +155,18 @@ class ConsumerGroup:
 
     @property
     def is_empty(self) -> bool:
-        """Whether nobody is in it."""
+        """Whether the group has no members."""
         return not self.members
 
     @property
     def has_only_classic_members(self) -> bool:
-        """Whether it has members, and all of them speak the classic protocol."""
+        """Whether the group has members and all of them use the classic protocol."""
         return bool(self.members) and all(member.classic is not None for member in self.members.values())
 
     # --- topics
 
     def wanted_by(self, member: Member) -> frozenset[str]:
-        """The topics that a member subscribes to, by name and by its regular expression as far as that is resolved."""
+        """Returns the topics that a member subscribes to, by name or through its regular expression if that has been resolved."""
         return self._wanted(member.topics, member.regex)
 
     def _wanted(self, topics: tuple[str, ...], regex: str) -> frozenset[str]:
@@ -175,7 +175,7 @@ class ConsumerGroup:
 
     @property
     def topics(self) -> Counter[str]:
-        """The topics that somebody subscribes to, and how many members do."""
+        """The subscribed topics, each with its number of subscribers."""
         if self._topics is None:
             self._topics = Counter()
             for subscription, count in Counter((member.topics, member.regex) for member in self.members.values()).items():
@@ -183,17 +183,17 @@ class ConsumerGroup:
         return self._topics
 
     def is_subscribed_to(self, topic: str) -> bool:
-        """Whether a member wants the topic."""
+        """Returns whether any member subscribes to the topic."""
         return topic in self.topics
 
     def unused_since_ms(self, topic: str, committed_ms: int) -> int | None:
-        """Since when (1970) nobody has needed an offset in the topic, committed then; None while somebody does."""
+        """Returns the wall-clock time at which the retention period of an offset in the topic began, or None if it is still in use."""
         return None if self.is_subscribed_to(topic) else committed_ms
 
-    # --- its end
+    # --- deletion
 
     def removal(self) -> Iterator[Change]:
-        """What takes the group away, with whoever is in it."""
+        """Yields the changes that delete the group and all its members."""
         for member_id in sorted(self.members):
             yield from removal_of_member(member_id)
         for regex in sorted(self.regexes):
@@ -203,12 +203,12 @@ class ConsumerGroup:
 
 
 def removal_of_member(member_id: str) -> tuple[Change, ...]:
-    """What takes a member away."""
+    """Returns the changes that remove a member."""
     return HoldingChange(member_id, None), TargetChange(member_id, None), MemberChange(member_id, None)
 
 
 def _pass_on(owners: dict[PartitionKey, str], member_id: str, before: Holding, after: Holding) -> None:
-    """A member has something else than before."""
+    """Updates `owners` after a member's current assignment has changed."""
     for partition in (*before.assigned, *before.revoked):
         if owners.get(partition) == member_id:
             del owners[partition]

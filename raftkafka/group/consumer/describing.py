@@ -1,4 +1,4 @@
-"""ConsumerGroupDescribe: a group, its members, what they have and what they should have."""
+"""ConsumerGroupDescribe: a group, its members, and their current and target assignments."""
 
 from __future__ import annotations
 
@@ -18,11 +18,11 @@ _CLASSIC_MEMBER, _CONSUMER_MEMBER = 0, 1
 
 
 US_PER_MEMBER = 10
-"""About how long it takes to describe one."""
+"""The estimated CPU time, in microseconds, to describe one member."""
 
 
 def describe(table: GroupTable, group_id: str) -> Generator[int, None, DescribedGroup]:
-    """The group as it is when this begins; GROUP_ID_NOT_FOUND also for a classic one, which clients then ask for in their other way."""
+    """Describes the group as of the first step. A classic group gets GROUP_ID_NOT_FOUND, so clients fall back to DescribeGroups."""
     group = table.consumers.get(group_id)
     if group is None:
         is_classic = group_id in table.state.groups
@@ -62,7 +62,7 @@ def _member(group: ConsumerGroup, member_id: str, topics: TopicResolver) -> Memb
 
 
 def _assignment(partitions: Iterable[PartitionKey], topics: TopicResolver) -> Assignment:
-    """By topic; one that is gone has no name, and is left out."""
+    """Groups the partitions by topic, and omits deleted topics."""
     named = [(topics.name_of(topic_id), topic_id, numbers) for topic_id, numbers in by_topic(partitions).items()]
     return Assignment(
         topic_partitions=[

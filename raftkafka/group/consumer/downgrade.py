@@ -1,11 +1,11 @@
-"""A consumer group becomes a classic group again, when the last member of the new protocol has gone and the others have reached one epoch.
+"""Converts a consumer group back to a classic group, once only classic members remain and all of them have reached the group epoch.
 
-It is of that generation, and rebalances so that it has a leader. Apache Kafka does not wait for the epoch: members that are behind then
-lose what they have, and read again what they had not committed. `group.consumer.migration.policy` may forbid it: the group then stays as it
-is. An empty one becomes a classic group whatever that says.
+That epoch becomes the generation, and the group rebalances to elect a leader. Apache Kafka does not wait for the epoch, so members that lag
+lose their partitions and reprocess uncommitted records. `group.consumer.migration.policy` may forbid the downgrade, and the group then
+stays a consumer group. An empty group is converted regardless of the policy.
 
-What a large group is to become is worked out between all else, and written in one step if nothing has changed meanwhile; else that begins
-anew. Until then it is a consumer group, whose members keep what they have.
+For a large group, a background task prepares the records and writes them in one step. It starts over if the group has changed in the
+meantime. Until the write, the group is still a consumer group and its members keep their partitions.
 
 Sources: KIP-848; Apache Kafka's GroupMetadataManager and ClassicGroup.fromConsumerGroup.
 """
@@ -34,19 +34,19 @@ from raftkafka.group.rebalance import prepare_rebalance, watch_members
 from raftkafka.group.records import GroupMetadata, group_record
 
 US_PER_MEMBER, US_PER_REMOVAL = 40, 8
-"""About how long it takes to describe a member as a classic one, and to encode a record that takes away what there is of it."""
+"""The estimated CPU time, in microseconds, to convert one member and to encode one tombstone."""
 US_PER_WRITTEN = 8
-"""About how long it takes, for each member, to put the new group together, and to write it in the place of the old one."""
+"""The estimated CPU time per member, in microseconds, to build the classic group and to write it."""
 
 
 def end(table: GroupTable, group: ConsumerGroup, instant: Instant) -> None:
-    """Takes away an empty consumer group, so that a classic one can have its place; its offsets stay. Raises `ApiError`."""
+    """Deletes an empty consumer group so that a classic group can take its id. Its offsets are kept. Raises `ApiError`."""
     assert group.is_empty, "a group was taken away with members in it"
     table.append([encode(group.group_id, change) for change in group.removal()], lambda error, _: None, instant)
 
 
 def becomes_classic(table: GroupTable, group: ConsumerGroup) -> bool:
-    """Whether only classic members are in the group, have all reached its epoch, and may be a classic group."""
+    """Returns whether the group has only classic members, all of them are at the group epoch, and a downgrade is allowed."""
     return (
         group.has_only_classic_members
         and table.consumer_settings(group.group_id).migration_policy.allows_downgrade
@@ -62,12 +62,12 @@ def _common_protocols(group: ConsumerGroup) -> set[str]:
 
 
 def takes_long(group: ConsumerGroup) -> bool:
-    """Whether it takes too long for one step to convert the group."""
+    """Returns whether the conversion is too slow for a single step."""
     return (US_PER_MEMBER + 3 * US_PER_REMOVAL) * len(group.members) > AT_ONCE_US
 
 
 def convert_in_bits(table: GroupTable, group: ConsumerGroup, why: str) -> None:
-    """Begins to make a large group that `becomes_classic` one, unless that is under way."""
+    """Starts the background task that downgrades a large group, unless it is already running."""
     if not group.pace.is_converting:
         group.pace.is_converting = True
         table.work_on(_convert_in_bits(table, group, why))
@@ -84,7 +84,7 @@ def _convert_in_bits(table: GroupTable, group: ConsumerGroup, why: str) -> Work:
                 yield US_PER_WRITTEN * len(seen.members)
                 return
     except ApiError as error:
-        table.report_refusal(group.group_id, error)  # the next heartbeat begins anew
+        table.report_refusal(group.group_id, error)  # the next heartbeat starts the conversion again
     finally:
         group.pace.is_converting = False
 
@@ -92,13 +92,13 @@ def _convert_in_bits(table: GroupTable, group: ConsumerGroup, why: str) -> Work:
 def convert_to_classic(
     table: GroupTable, group: ConsumerGroup, after: ConsumerGroup, why: str, committed: Committed, instant: Instant
 ) -> None:
-    """Makes the members that are left (`after`) a classic group, which rebalances. Raises `ApiError` when the log refuses."""
+    """Converts the remaining members (`after`) to a classic group, which then rebalances. Raises `ApiError` if the append fails."""
     _succeed(table, group, run_through(_successor(group, after, table.topics, instant)), why, committed, instant)
 
 
 @attrs.frozen
 class _Successor:
-    """The classic group, and the records that put it in the place of the consumer group."""
+    """The new classic group, and the records that replace the consumer group with it."""
 
     machine: ClassicGroup
     records: EncodedRecords

@@ -1,6 +1,6 @@
-"""What a request does to a group, step by step: each step sees what those before it have decided, and all of it is written together.
+"""Collects the changes that one request makes to a group. Each change sees the earlier ones, and all are written together.
 
-Invariant: the group itself stays as it is until the log has taken the records. Who is refused has changed nothing.
+Invariant: the real group is unchanged until the records are appended to the log, so a rejected request has no effect.
 """
 
 from __future__ import annotations
@@ -13,21 +13,21 @@ from raftkafka.group.consumer.consumer_group import ConsumerGroup
 
 
 class Draft:
-    """A copy of a group, and the changes that were made to it."""
+    """A copy of a group, and the changes that were applied to the copy."""
 
     def __init__(self, group: ConsumerGroup, *, first: EncodedRecords | None = None) -> None:
-        """`first`: records of something else that must come before, such as the end of a classic group."""
+        """`first` holds records that must be written before the changes, such as the tombstone of a classic group."""
         self.group = group.copy()
         self.changes: list[Change] = []
         self._first = first
 
     def put(self, *changes: Change) -> None:
-        """Makes changes."""
+        """Applies the changes to the copy and remembers them."""
         for change in changes:
             self.group.apply(change)
         self.changes += changes
 
     def records(self) -> Iterable[CoordinatorRecord]:
-        """What is to be written; nothing when nothing has changed."""
+        """Returns the records to write."""
         changes = [encode(self.group.group_id, change) for change in self.changes]
         return changes if self._first is None else self._first.followed_by(changes)

@@ -1,9 +1,9 @@
-"""ConsumerGroupHeartbeat: the one request of the protocol, by which a member joins, lives, confirms, asks again and leaves.
+"""ConsumerGroupHeartbeat: the request with which a member joins, keeps its session alive, confirms revocations and leaves.
 
-An answer brings the member's partitions when they have changed, when it joins, and when it has said all about itself, as clients do after
-an answer that was lost. Null means "as it was".
+The response contains the member's assignment if it has changed, if the member is joining, or if the request sets all fields, as clients do
+after a lost response. A null field means "unchanged".
 
-The order of refusals is Kafka's: what the request itself says, the group, its size, the member, its epoch.
+The checks run in Apache Kafka's order: the request itself, the group, its size, the member, and the member epoch.
 """
 
 from __future__ import annotations
@@ -42,7 +42,7 @@ _FIRST_VERSION_WITH_CLIENT_MEMBER_ID = 1
 
 
 def refused(error: ApiError) -> ConsumerGroupHeartbeatResponse:
-    """The answer that says no. UNKNOWN_SERVER_ERROR would end the consumer: it is told to look for its coordinator, and to ask again."""
+    """Returns an error response. UNKNOWN_SERVER_ERROR is fatal to a consumer, so it becomes a retriable coordinator error."""
     code = client_error(error)
     if code is ErrorCode.UNKNOWN_SERVER_ERROR:
         code = ErrorCode.COORDINATOR_NOT_AVAILABLE
@@ -85,7 +85,7 @@ def heartbeat(
     done: HeartbeatDone,
     instant: Instant,
 ) -> None:
-    """Handles ConsumerGroupHeartbeat; `done` is called when what was decided is committed. Raises `ApiError` for a refusal."""
+    """Handles ConsumerGroupHeartbeat, and calls `done` when its records are committed. Raises `ApiError` to reject the request."""
     if request.member_epoch in (LEAVE_EPOCH, AWAY_EPOCH):
         _leave(table, request, done, instant)
         return
@@ -123,7 +123,8 @@ def _when_committed(response: ConsumerGroupHeartbeatResponse, done: HeartbeatDon
 def _group(table: GroupTable, group_id: str) -> ConsumerGroup:
     group = table.consumers.get(group_id)
     if group is None and table.find(group_id) is not None:
-        # It has become a classic one, as when the session of this member ended. Clients join again on this error, and die of the other.
+        # The group was downgraded, for example when this member's session expired. Clients rejoin after UNKNOWN_MEMBER_ID, whereas
+        # GROUP_ID_NOT_FOUND is fatal to them.
         raise ApiError(ErrorCode.UNKNOWN_MEMBER_ID, f"Group {group_id} has no members of the new protocol.")
     if group is None:
         raise ApiError(ErrorCode.GROUP_ID_NOT_FOUND, f"Consumer group {group_id} not found.")
@@ -138,7 +139,7 @@ def _leave(table: GroupTable, request: ConsumerGroupHeartbeatRequest, done: Hear
 
 
 def _check_member(group: ConsumerGroup, member_id: str, request: ConsumerGroupHeartbeatRequest, owned: Partitions | None) -> None:
-    """Raises `ApiError` unless the member is in the group, at the epoch that it says, or at the one after and has missed the answer."""
+    """Raises `ApiError` unless the member is in the group and sends its current epoch, or its previous one after a lost response."""
     instance_id = request.instance_id
     owner = group.static_member(instance_id)
     if instance_id is not None and owner is None:
@@ -162,7 +163,7 @@ def _check_member(group: ConsumerGroup, member_id: str, request: ConsumerGroupHe
 
 
 def _take_back(draft: Draft, member_id: str, request: ConsumerGroupHeartbeatRequest, owned: Partitions | None) -> None:
-    """Lets a member in that is not known, with what it says that it has: what must not be done."""
+    """Admits an unknown member with the partitions that it claims to own. This breaks the safety rule `LOST_MEMBERS_JOIN_ANEW`."""
     if member_id not in draft.group.members and owned is not None:
         epoch = min(request.member_epoch, draft.group.epoch)
         holding = Holding(epoch=epoch, previous_epoch=epoch, assigned=dict.fromkeys(sorted(owned), epoch))
@@ -170,7 +171,7 @@ def _take_back(draft: Draft, member_id: str, request: ConsumerGroupHeartbeatRequ
 
 
 def _described(member: Member, request: ConsumerGroupHeartbeatRequest, context: RequestContext) -> Member:
-    """The member with what the request says of it; what it does not say stays."""
+    """Returns the member updated with the fields of the request. Fields that the request omits keep their values."""
     names, regex = request.subscribed_topic_names, request.subscribed_topic_regex
     return attrs.evolve(
         member,

@@ -1,7 +1,7 @@
-"""What a member of either protocol goes through when it speaks: its place, its wishes, the group's next target, and its own next step.
+"""The steps that ConsumerGroupHeartbeat and JoinGroup share: admit the member, update its subscription, assign, reconcile and write.
 
-Sources: KIP-848, KIP-345; Apache Kafka's GroupMetadataManager. Differences: a static member that returns under its own member id is taken
-back, and one that returns with a new id is no further member of a full group (KAFKA-20601).
+Sources: KIP-848, KIP-345; Apache Kafka's GroupMetadataManager. Differences from Kafka: a static member may rejoin with its own member id,
+and a static member that rejoins with a new id does not count as an additional member of a full group (KAFKA-20601).
 """
 
 from __future__ import annotations
@@ -33,9 +33,10 @@ from raftkafka.security.authorizer import Client
 
 
 def take_place(draft: Draft, member_id: str, instance_id: str | None, *, is_classic: bool, max_size: int) -> None:
-    """Lets a member into the group; one with the instance id of another takes its place, with all that it has and should have.
+    """Admits a member. If another member has the same instance id, the new member replaces it and inherits its assignments.
 
-    UNRELEASED_INSTANCE_ID when that one lives, and neither of them is a classic member. GROUP_MAX_SIZE_REACHED.
+    Raises UNRELEASED_INSTANCE_ID if the other member is still active and neither uses the classic protocol. Raises GROUP_MAX_SIZE_REACHED
+    if the group is full.
     """
     group = draft.group
     owner = group.static_member(instance_id)
@@ -67,9 +68,10 @@ def speak(
     *,
     client: Client | None = None,
 ) -> Holding:
-    """The member is this now, and says that it has `owned` (None: it does not say); returns what it has from now on, as the draft says.
+    """Updates the member in the draft, computes a new target assignment if one is due, and returns the member's new current assignment.
 
-    A regular expression stands for topics that `client` may know (None: for all).
+    `owned` holds the partitions that the member reports, or None if it reports nothing. A regular expression matches only topics that
+    `client` may describe, or all topics if `client` is None.
     """
     group = draft.group
     settings = table.consumer_settings(group.group_id)
@@ -104,7 +106,7 @@ def speak(
 
 
 def write(table: GroupTable, draft: Draft, member_id: str, committed: Committed, instant: Instant) -> None:
-    """Writes what the draft says. Raises `ApiError` when the log refuses: then nothing has happened, and nobody has been told anything."""
+    """Writes the draft and restarts the member's timers. Raises `ApiError`, with no effect, if the append fails."""
     group_id = draft.group.group_id
     before = table.consumers.get(group_id)
     gone = sorted(before.members.keys() - draft.group.members.keys()) if before is not None else []
@@ -121,7 +123,7 @@ def write(table: GroupTable, draft: Draft, member_id: str, committed: Committed,
     for other in gone:
         cancel_timers(table, group_id, other)
     watch_session(table, group, member_id, instant)
-    if before is None and len(group.members) > 1:  # it was a classic group
+    if before is None and len(group.members) > 1:  # the group was just upgraded from the classic protocol
         table.work_on(watch_others(table, group))
     if draft.changes:
         watch_revocation(table, group, member_id, instant)

@@ -1,7 +1,7 @@
-"""Members go: they say so, their session ends, or they do not give back in time what they were told to.
+"""Removes members that leave, whose session expires, or that do not revoke partitions in time.
 
-A static member may say that it will be back: then it keeps its place, and what it has, until its session ends. Who goes leaves the others a
-new epoch; they are told in their next heartbeats.
+A static member may leave temporarily. It then keeps its membership and its partitions until its session expires. Removing a member bumps
+the group epoch, and the other members learn of it from their next heartbeats.
 
 Sources: KIP-848, KIP-345; Apache Kafka's GroupMetadataManager.
 """
@@ -26,13 +26,13 @@ from raftkafka.group.consumer.watch import cancel_timers, revocation_key
 from raftkafka.group.group_table import GroupTable, heartbeat_key
 
 RETRY_MS = 1_000
-"""When the log refuses to let a member go whose time is up, it is tried again after this."""
+"""The delay before the removal of an expired member is retried after a failed append."""
 
 
 def leave(
     table: GroupTable, group: ConsumerGroup, member_id: str, instance_id: str | None, epoch: int, committed: Committed, instant: Instant
 ) -> None:
-    """A member says that it leaves. Raises `ApiError`."""
+    """Handles a member's request to leave. Raises `ApiError` to reject it."""
     if instance_id is not None:
         owner = group.static_member(instance_id)
         if owner is None:
@@ -53,7 +53,7 @@ def leave(
 
 
 def remove(table: GroupTable, group: ConsumerGroup, member_ids: Sequence[str], why: str, committed: Committed, instant: Instant) -> None:
-    """Takes members out of the group. Raises `ApiError` when the log refuses, and they are still in it."""
+    """Removes members from the group. Raises `ApiError` if the append fails, and the members then remain."""
     draft = Draft(group)
     for member_id in member_ids:
         draft.put(*removal_of_member(member_id))
@@ -61,7 +61,7 @@ def remove(table: GroupTable, group: ConsumerGroup, member_ids: Sequence[str], w
     if is_to_be_classic and not takes_long(draft.group):
         convert_to_classic(table, group, draft.group, why, committed, instant)
     else:
-        if not is_to_be_classic:  # else what they had is shared out when the group rebalances
+        if not is_to_be_classic:  # otherwise the rebalance after the downgrade reassigns their partitions
             look_at_topics(draft, table.topics, changed=True)
         table.append(draft.records(), committed, instant)
         if is_to_be_classic:
@@ -73,7 +73,7 @@ def remove(table: GroupTable, group: ConsumerGroup, member_ids: Sequence[str], w
 
 
 def remove_late(table: GroupTable, group_id: str, member_id: str, why: str, instant: Instant) -> None:
-    """The time of a member is up."""
+    """Removes a member whose timer has expired, and retries later if the append fails."""
     group = table.consumers.get(group_id)
     if group is None or member_id not in group.members:
         return

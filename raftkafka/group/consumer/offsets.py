@@ -1,7 +1,7 @@
-"""Who may commit and fetch offsets of a consumer group.
+"""Validates OffsetCommit and OffsetFetch requests for a consumer group.
 
-A member may commit at its epoch; also at an earlier one, in partitions that it has had since then: so the commit counts that it makes while
-it gives something back. Once a partition has gone to another member, a late commit of the one before is stale.
+A member may commit with its current epoch. It may also use an earlier epoch for partitions that it has owned since that epoch, so a commit
+during a revocation succeeds. Once a partition has moved to another member, a late commit from the previous owner is stale.
 
 Sources: KIP-848, KIP-1251; Apache Kafka's ConsumerGroup.validateOffsetCommit and validateOffsetFetch.
 """
@@ -28,7 +28,7 @@ def validate_commit(
     partitions: Iterable[PartitionKey],
     api_version: int = _FIRST_VERSION_FOR_MEMBERS,
 ) -> None:
-    """Raises `ApiError` unless the committer may commit in all of these partitions."""
+    """Raises `ApiError` unless the sender may commit offsets for all of these partitions."""
     if (epoch < 0 and group.is_empty) or not table.settings.applies(Rule.FENCE_STALE_EPOCHS):
         return
     member = group.members.get(member_id)
@@ -49,7 +49,7 @@ def validate_commit(
 
 
 def validate_fetch(group: ConsumerGroup, member_id: str | None, *, epoch: int) -> None:
-    """Raises `ApiError` unless who asks is a member at exactly this epoch, or does not say that it is one."""
+    """Raises `ApiError` if the request names a member that is unknown or is not at exactly this epoch."""
     if member_id is None and epoch < 0:
         return
     member = group.members.get(member_id or "")

@@ -1,10 +1,10 @@
-"""How fast a group goes on: when its next target is computed, and how soon its members are to ask again.
+"""Decides when a group's next target assignment is computed, and how soon its members send their next heartbeats.
 
-Apache Kafka computes a target in the next heartbeat of a member, at most once a second, and lets every member ask each 5 s: consumers that
-start together wait that long. Here a group that has just changed asks often until it has settled, and how often a target may be computed
-follows from the size of the group, up to `consumer.assignment.interval.ms`.
+Apache Kafka computes a target assignment during a heartbeat, at most once per second, and members send a heartbeat every 5 s. Consumers
+that start together therefore wait that long. Here, a group that has just changed uses a short heartbeat interval for a while. The minimum
+time between target assignments grows with the size of the group, up to `consumer.assignment.interval.ms`.
 
-Nothing of this is replicated: after a failover a group that has not settled goes on as if it had just changed.
+This state is not replicated. After a coordinator failover, a group that is not stable is treated as if it had just changed.
 """
 
 from __future__ import annotations
@@ -14,13 +14,13 @@ from typing import Protocol
 import attrs
 
 QUICK_MS = 100
-"""A member of a group that has just changed asks again after this at the earliest."""
+"""The shortest heartbeat interval, used for a group that has just changed."""
 MS_PER_MEMBER = 4
-"""So that a group has 250 quick heartbeats a second at the most, and its coordinator time for others."""
+"""Limits a group to 250 fast heartbeats per second, so that the coordinator has time for other groups."""
 
 
 class Intervals(Protocol):
-    """The settings of a group of either kind whose members are assigned partitions by the coordinator."""
+    """The configs that consumer groups and share groups have in common."""
 
     @property
     def heartbeat_interval_ms(self) -> int: ...
@@ -31,7 +31,7 @@ class Intervals(Protocol):
 
 @attrs.define
 class Resolution:
-    """The topics that a regular expression stands for, as long as there are these names, and these rules of who may know them."""
+    """The cached matches of a regular expression. They are valid while the topic names and the ACLs are unchanged."""
 
     names: object
     rules: object
@@ -40,29 +40,29 @@ class Resolution:
 
 @attrs.define
 class Pace:
-    """What the coordinator remembers of a group besides its records."""
+    """The in-memory state that the coordinator keeps for a group in addition to its records."""
 
     changed_ms: int | None = None
-    """When something last happened that a member has to be told."""
+    """The time of the last change that members need to learn about."""
     assigned_ms: int | None = None
-    """When the last target was computed."""
+    """The time at which the last target assignment was computed."""
     is_assigning: bool = False
-    """Whether the next target is being computed, between all else."""
+    """Whether a background task is computing the next target assignment."""
     is_converting: bool = False
-    """Whether what it is to be as a classic group is being worked out."""
+    """Whether a background task is preparing the downgrade to a classic group."""
     seen_topics: object = None
-    """What the topics were when the group was last compared with them."""
+    """The version of the topic metadata that the group was last checked against."""
     resolutions: dict[str, Resolution] = attrs.field(factory=dict)
-    """What each regular expression stands for, as was last found out."""
+    """The cached matches of each regular expression."""
 
     def may_assign(self, settings: Intervals, *, members: int, now_ms: int) -> bool:
-        """Whether the next target may be computed now."""
+        """Returns whether the next target assignment may be computed now."""
         if self.assigned_ms is None:
             return True
         return now_ms - self.assigned_ms >= min(settings.assignment_interval_ms, MS_PER_MEMBER * members)
 
     def heartbeat_interval_ms(self, settings: Intervals, *, members: int, now_ms: int) -> int:
-        """After what time a member is to ask again: soon while the others may not have been told yet what has changed."""
+        """Returns the interval until a member's next heartbeat. It is short while members may not yet know about the last change."""
         interval_ms = settings.heartbeat_interval_ms
         if self.changed_ms is None or now_ms - self.changed_ms >= 2 * interval_ms:
             return interval_ms

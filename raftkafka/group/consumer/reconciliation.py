@@ -1,13 +1,12 @@
-"""The next step of one member towards its target: first it gives back, then it gets what is free.
+"""Moves one member a step toward its target assignment: the member first revokes partitions, and then receives those that are free.
 
-| what there is, the first that fits | state | epoch | the member has |
+| first matching condition | new state | member epoch | assigned partitions |
 | --- | --- | --- | --- |
-| something to give back, and it has not said that it did | UNREVOKED_PARTITIONS | stays | what it keeps |
-| free partitions for it | STABLE, or UNRELEASED_PARTITIONS when others have the rest | the target's | what it keeps, and those |
-| partitions for it that others have | UNRELEASED_PARTITIONS | the target's | what it keeps |
-| nothing | STABLE | the target's | what it keeps |
+| it still owns partitions that it must revoke | UNREVOKED_PARTITIONS | unchanged | those it keeps |
+| other members still own some of its target | UNRELEASED_PARTITIONS | the target's | those it keeps, plus the free ones |
+| otherwise | STABLE | the target's | its whole target |
 
-Sources: KIP-848; Apache Kafka's CurrentAssignmentBuilder; KAFKA-16147 (what is pending is still owned).
+Sources: KIP-848; Apache Kafka's CurrentAssignmentBuilder; KAFKA-16147 (a partition pending revocation is still owned).
 """
 
 from __future__ import annotations
@@ -23,27 +22,27 @@ from raftkafka.group.consumer.values import Holding, MemberState, Partitions
 
 @attrs.frozen(kw_only=True)
 class Aim:
-    """Where a member is to get to, and what is known of it now."""
+    """A member's target assignment, together with the other inputs that reconciliation needs."""
 
     target: Partitions
     epoch: int
     owned: Partitions | None
-    """What it says that it has; None when it does not say."""
+    """The partitions that the member reports as owned, or None if the request omits them."""
     topics: Set[TopicId | None]
-    """Those that it subscribes to."""
+    """The ids of the topics that the member subscribes to."""
     member_id: str
     owners: Mapping[PartitionKey, str]
-    """Who has which partition."""
+    """The current owner of each partition in the group."""
     subscription_changed: bool = False
-    """Whether it has just said that it wants other topics."""
+    """Whether the member changed its subscription in this request."""
 
 
 def next_step(holding: Holding, aim: Aim) -> Holding:
-    """What the member has from now on; the same as before when it cannot move, or need not."""
+    """Returns the member's next current assignment. It is unchanged if the member has reached its target or cannot make progress."""
     is_revoking = holding.state is MemberState.UNREVOKED_PARTITIONS
     if holding.is_at(aim.epoch) or (is_revoking and _has_any(aim, holding.revoked)):
         return _without_unwanted(holding, aim) if aim.subscription_changed else holding
-    # Once it has done what it was told at its epoch, there may be something to give back again, at the epoch after.
+    # The member has completed the revocation of its epoch. If it must revoke more partitions, it does so at the next epoch.
     return _towards(holding, aim, min(holding.epoch + 1, aim.epoch) if is_revoking else holding.epoch)
 
 
@@ -59,7 +58,7 @@ def _towards(holding: Holding, aim: Aim, epoch: int) -> Holding:
 
 
 def _without_unwanted(holding: Holding, aim: Aim) -> Holding:
-    """A topic that the member has just unsubscribed from is taken away at once, before there is a new target."""
+    """Revokes the partitions of topics that the member has just unsubscribed from, without waiting for a new target assignment."""
     kept, unwanted = _split(holding.assigned, _wanted(holding.assigned.keys(), aim.topics))
     if not unwanted:
         return holding
@@ -70,14 +69,14 @@ def _without_unwanted(holding: Holding, aim: Aim) -> Holding:
 
 
 def _wanted(partitions: Set[PartitionKey], topics: Set[TopicId | None]) -> Set[PartitionKey]:
-    """Those of the topics: nearly always all of them, and that is found quickly."""
+    """Returns the partitions that belong to these topics. The common case, in which all of them do, has a fast path."""
     if topics >= set(map(itemgetter(0), partitions)):
         return partitions
     return frozenset(partition for partition in partitions if partition.topic_id in topics)
 
 
 def _split(assigned: Mapping[PartitionKey, int], kept: Set[PartitionKey]) -> tuple[dict[PartitionKey, int], dict[PartitionKey, int]]:
-    """What stays, and what does not."""
+    """Splits the assigned partitions into those that the member keeps and those that it must revoke."""
     others = {partition: assigned[partition] for partition in sorted(assigned.keys() - kept)}
     if not others:
         return dict(assigned), others
@@ -85,7 +84,7 @@ def _split(assigned: Mapping[PartitionKey, int], kept: Set[PartitionKey]) -> tup
 
 
 def _has_any(aim: Aim, revoked: Collection[PartitionKey]) -> bool:
-    """Whether the member may still have something that it was told to give back."""
+    """Returns whether the member may still own any of the revoked partitions."""
     return bool(revoked) and (aim.owned is None or any(partition in aim.owned for partition in revoked))
 
 

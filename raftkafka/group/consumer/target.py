@@ -1,8 +1,8 @@
-"""Who should have what: a group learns of its topics, and its next target is computed.
+"""Tracks the topics that a consumer group subscribes to, and computes its target assignment.
 
 Sources: KIP-848; Apache Kafka's TargetAssignmentBuilder, ConsumerGroup.computePreferredServerAssignor and TopicRegexResolver.
-Differences: a regular expression is resolved at once, by a member that has it, and again whenever a topic was created or deleted, or a
-right given or taken away; the hash of the topics is our own.
+Differences from Kafka: a regular expression is resolved immediately, during the heartbeat of a member that uses it, and again after a topic
+is created or deleted or an ACL changes. The metadata hash is computed differently.
 """
 
 from __future__ import annotations
@@ -31,15 +31,16 @@ from raftkafka.metadata.acls import AclResource, Operation
 from raftkafka.security.authorizer import Client
 
 US_PER_CLAIMANT, US_PER_TARGET = 3, 40
-"""About how long it takes to look at a member for a target, and to write the target of one."""
+"""The estimated CPU time, in microseconds, to prepare one member for the assignor and to write one member's target."""
 TARGETS_AT_ONCE = 20
-"""So many are written in one bit of work."""
+"""The number of member targets that one step writes."""
 
 
 def resolve_regex(draft: Draft, regex: str, topics: TopicResolver, client: Client | None, instant: Instant) -> bool:
-    """Finds the topics that the regular expression of a member stands for; whether they are others than before.
+    """Resolves a member's regular expression to topics, and returns whether the result has changed.
 
-    They are those that its client may DESCRIBE. Members with the same expression share them: they are meant to have the same rights.
+    Only topics that the client may DESCRIBE match. Members with the same expression share the result, so they should have the same
+    permissions.
     """
     group, resolutions = draft.group, draft.group.pace.resolutions
     names, rules = topics.names(), None if client is None else client.authorizer.rules
@@ -58,7 +59,7 @@ def resolve_regex(draft: Draft, regex: str, topics: TopicResolver, client: Clien
 
 
 def look_at_topics(draft: Draft, topics: TopicResolver, *, changed: bool) -> None:
-    """Gives the group a new epoch when it has changed itself, or when the topics that it wants have."""
+    """Bumps the group epoch if the group has `changed`, or if the metadata of its subscribed topics has changed."""
     group, pace = draft.group, draft.group.pace
     if not changed and pace.seen_topics is topics.version():
         return
@@ -71,14 +72,14 @@ def look_at_topics(draft: Draft, topics: TopicResolver, *, changed: bool) -> Non
 
 
 def matching_topics(regex: str, names: Iterable[str]) -> tuple[str, ...]:
-    """The topics whose whole name matches; INVALID_REGULAR_EXPRESSION when it is none of RE2's."""
-    in_bytes = regex.isascii()  # as the names of topics are; re2 has far less to do then
+    """Returns the topics whose full name matches. Raises INVALID_REGULAR_EXPRESSION if the expression is not valid RE2."""
+    in_bytes = regex.isascii()  # topic names are ASCII, and re2 is much faster on bytes
     compiled = compiled_pattern(regex.encode() if in_bytes else regex, named=f"SubscribedTopicRegex `{regex}`")
     return tuple(sorted(name for name in names if compiled.fullmatch(name.encode() if in_bytes else name)))
 
 
 def metadata_hash(wanted: Iterable[str], topics: TopicResolver) -> int:
-    """Another number when a topic that is wanted comes, goes, comes again, or gets partitions; a signed one of 64 bits."""
+    """Returns a signed 64-bit hash that changes when a subscribed topic is created, deleted, recreated or gains partitions."""
     digest = xxhash.xxh3_64()
     for name in sorted(wanted):
         topic_id = topics.id_of(name)
@@ -89,13 +90,13 @@ def metadata_hash(wanted: Iterable[str], topics: TopicResolver) -> int:
 
 
 def assign(draft: Draft, settings: ConsumerGroupSettings, topics: TopicResolver, instant: Instant) -> None:
-    """Computes the target of the group's epoch."""
+    """Computes the target assignment for the current group epoch and adds it to the draft."""
     targets = run_through(_targets(draft.group, settings, topics))
     draft.put(*_changed(draft.group, targets), TargetEpochChange(draft.group.epoch, instant.wall_ms))
 
 
 def _targets(group: ConsumerGroup, settings: ConsumerGroupSettings, topics: TopicResolver) -> Assigning:
-    """What each member should have, from what each should have had until now."""
+    """Computes the new target assignment of each member from the previous one."""
     ids = {name: topic_id for name in group.topics if (topic_id := topics.id_of(name)) is not None}
     claimants: list[Claimant] = []
     taken: set[PartitionKey] = set()
@@ -113,25 +114,25 @@ def _changed(group: ConsumerGroup, targets: Mapping[str, Partitions]) -> list[Ta
     return [TargetChange(member_id, partitions) for member_id, partitions in targets.items() if group.targets.get(member_id) != partitions]
 
 
-# --- in a large group
+# --- large groups
 
 
 def is_large(group: ConsumerGroup, topics: TopicResolver) -> bool:
-    """Whether its target takes too long to compute for one step."""
+    """Returns whether the target assignment is too slow to compute in a single step."""
     return US_PER_TARGET * len(group.members) + sum(map(topics.partition_count, group.topics)) > AT_ONCE_US
 
 
 def assign_nothing(draft: Draft, instant: Instant) -> None:
-    """The first target of a large group gives nobody anything: a member that joins needs an epoch, and the next one is computed in bits."""
+    """Gives a large group an empty first target, because a joining member needs an epoch. A background task computes the real one."""
     draft.put(TargetEpochChange(draft.group.epoch, instant.wall_ms), EpochChange(draft.group.epoch + 1, draft.group.metadata_hash))
 
 
 def assign_in_bits(table: GroupTable, group: ConsumerGroup) -> None:
-    """Begins to compute the target of a large group's epoch; members go on towards the one before meanwhile.
+    """Starts a background task that computes the target assignment of a large group. Meanwhile, members use the previous target.
 
-    The targets of members are written a few at a time, and then that they are those of this epoch. Until then some are new and some old:
-    that costs somebody a detour at the worst, since a partition stays with its owner whatever targets say. A coordinator that takes over
-    in between computes them again.
+    The task writes the members' targets a few at a time, and writes the target epoch last. Until then, old and new targets are mixed. That
+    can cause an unnecessary move but is safe, because a partition stays with its owner until it is revoked. After a failover, the new
+    coordinator computes the targets again.
     """
     if not group.pace.is_assigning:
         group.pace.is_assigning = True
@@ -144,25 +145,26 @@ def _assign_in_bits(table: GroupTable, group: ConsumerGroup) -> Work:
         targets = yield from _targets(group, table.consumer_settings(group.group_id), table.topics)
         changes = (change for change in _changed(group, targets) if change.member_id in group.members)
         yield len(targets)
-        while table.consumers.get(group.group_id) is group and group.target_epoch < epoch:  # else it is gone, or was faster as a small one
+        # otherwise the group was deleted, or shrank and was assigned inline
+        while table.consumers.get(group.group_id) is group and group.target_epoch < epoch:
             some: Sequence[Change] = list(islice(changes, TARGETS_AT_ONCE)) or [TargetEpochChange(epoch, table.now().wall_ms)]
             table.append([encode(group.group_id, change) for change in some], lambda error, _: None, table.now())
             yield US_PER_TARGET * len(some)
         pace.assigned_ms = pace.changed_ms = table.now().now_ms
         report_assigned(table, group)
     except ApiError as error:
-        table.report_refusal(group.group_id, error)  # the next heartbeat begins anew
+        table.report_refusal(group.group_id, error)  # the next heartbeat starts the task again
     finally:
         pace.is_assigning = False
 
 
 def report_assigned(table: GroupTable, group: ConsumerGroup) -> None:
-    """Says that there is another target."""
+    """Reports an event for the new target assignment."""
     topics = ", ".join(sorted(group.topics))
     table.observe("group-assigned", group=group.group_id, epoch=group.target_epoch, members=len(group.members), topics=topics)
 
 
 def preferred_assignor(group: ConsumerGroup, settings: ConsumerGroupSettings) -> str:
-    """The one that most members name; of several that are named as often the first of the settings, as when nobody names any."""
+    """Returns the assignor that most members request. In a tie, or if no member requests one, the order in the config decides."""
     votes = Counter(member.assignor for member in group.members.values())
     return max(settings.assignors, key=lambda name: votes[name])

@@ -1,10 +1,10 @@
-"""A classic group becomes a consumer group, when the first member of the new protocol joins it.
+"""Converts a classic group to a consumer group when the first member that uses the consumer protocol joins.
 
-Everybody keeps what he had, the generation goes on as the group's epoch, and who waits for a generation is told to join again.
-`group.consumer.migration.policy` may forbid it; an empty group becomes one whatever that says.
+Every member keeps its partitions, and the generation becomes the group epoch. Members with a pending JoinGroup or SyncGroup are told to
+rejoin. `group.consumer.migration.policy` may forbid the upgrade, but an empty group is converted regardless of the policy.
 
-What a living group is to become is worked out a few members at a time. A large one goes on as it is meanwhile, and who has joined is told
-that the coordinator is loading: he comes again, and then all is written in one short step.
+The members are converted a few at a time. Meanwhile a large group keeps working as a classic group, and the joining member gets
+COORDINATOR_LOAD_IN_PROGRESS. When that member retries, the prepared records are written in one short step.
 
 Sources: KIP-848; Apache Kafka's GroupMetadataManager and ConsumerGroup.fromClassicGroup.
 """
@@ -32,16 +32,17 @@ from raftkafka.protocol.messages.join_group import JoinGroupResponse
 from raftkafka.protocol.messages.sync_group import SyncGroupResponse
 
 CLIENTS_ASSIGNORS = frozenset({"range", "roundrobin", "sticky", "cooperative-sticky"})
-"""What these put into assignments beside the partitions (librdkafka's sticky ones: the assignment before) can be done without."""
+"""Client-side assignors whose user data can safely be dropped. librdkafka's sticky assignors store the previous assignment there."""
 
 US_PER_MEMBER = 130
-"""About how long it takes to work out what a member is to become."""
+"""The estimated CPU time, in microseconds, to convert one member."""
 
 
 def open_for_join(table: GroupTable, group_id: str) -> Draft:
-    """The group that a member of the new protocol joins: a consumer group, what was an empty one of the other kind, or a new one.
+    """Returns a draft of the consumer group to join. It creates the group, or upgrades a classic group, if necessary.
 
-    GROUP_ID_NOT_FOUND for a living classic group that may not change, COORDINATOR_LOAD_IN_PROGRESS for a large one that is about to.
+    Raises GROUP_ID_NOT_FOUND if a classic group with members cannot be upgraded, and COORDINATOR_LOAD_IN_PROGRESS while the upgrade of a
+    large group is being prepared.
     """
     group = table.consumers.get(group_id)
     if group is not None:
@@ -63,7 +64,7 @@ def _upgraded(table: GroupTable, machine: ClassicGroup) -> Draft:
     if not upgrade.is_under_way:
         table.work_on(upgrade.go_on(), at_once=True)
     if upgrade.refusal is not None:
-        machine.upgrade = None  # who tries again may find another group
+        machine.upgrade = None  # the group may have changed by the next attempt
         raise upgrade.refusal
     if upgrade.changed_members():
         raise ApiError(ErrorCode.COORDINATOR_LOAD_IN_PROGRESS, f"Group {machine.group_id} is about to become a consumer group.")
@@ -89,27 +90,27 @@ def _not_a_consumer_group(machine: ClassicGroup, why: str) -> ApiError:
 
 
 class Upgrade:
-    """What a classic group of one generation is to become, as far as that is worked out."""
+    """The consumer group that is being prepared from one generation of a classic group."""
 
     def __init__(self, machine: ClassicGroup, topics: TopicResolver) -> None:
         self.group = ConsumerGroup(machine.group_id)
         self.records = EncodedRecords([group_record(machine.group_id, None)])
         self.is_under_way = False
         self.refusal: ApiError | None = None
-        """Why it cannot become one, if that was found out meanwhile."""
+        """The error that stopped the conversion, if any."""
         self._machine = machine
         self._generation = machine.generation
         self._topics = topics
         self._names = topics.names()
         self._seen: dict[str, tuple[dict[str, bytes], bytes]] = {}
-        """The metadata and the assignment from which each member was worked out."""
+        """The protocol metadata and the assignment that each member had when it was converted."""
 
     def is_of(self, machine: ClassicGroup) -> bool:
-        """Whether the group is still in the same generation, and no topic has come or gone."""
+        """Returns whether the group is still in the same generation, and no topic has been created or deleted."""
         return self._generation == machine.generation and self._names is self._topics.names()
 
     def changed_members(self) -> list[str]:
-        """Who is not worked out yet, or has joined again, got another assignment, or gone since."""
+        """Returns the members that are not converted yet, or that have rejoined, been reassigned or left since their conversion."""
         members = self._machine.members
         new = [member_id for member_id, member in members.items() if not self._is_known(member)]
         return new + [member_id for member_id in self._seen if member_id not in members]
@@ -119,7 +120,7 @@ class Upgrade:
         return protocols is member.protocols and assignment is member.assignment
 
     def go_on(self) -> Work:
-        """Works out all members, and those again that change meanwhile."""
+        """Converts all members, and repeats this for members that change in the meantime."""
         self.is_under_way = True
         try:
             while self.is_of(self._machine) and (changed := self.changed_members()):
@@ -130,7 +131,7 @@ class Upgrade:
             self.is_under_way = False
 
     def _take_over(self, member_id: str) -> None:
-        """Works out one member as it is now. Raises `ApiError` when it cannot be in a consumer group."""
+        """Converts one member in its current state. Raises `ApiError` if it cannot be a member of a consumer group."""
         member = self._machine.members.get(member_id)
         if member is None:
             self._seen.pop(member_id, None)
@@ -167,7 +168,7 @@ class Upgrade:
         return TargetChange(member_id, held), HoldingChange(member_id, holding)
 
     def give_each_partition_once(self) -> None:
-        """Nothing keeps the leader of a classic group from giving a partition to two members: the first one has it."""
+        """Keeps each partition only with its first owner, because the leader of a classic group can assign it to several members."""
         taken: set[PartitionKey] = set()
         for member_id in self._machine.members:
             held = self.group.target(member_id)
@@ -177,7 +178,7 @@ class Upgrade:
 
 
 def _partitions_of(member: ClassicMember, topics: TopicResolver, assignor: str | None) -> list[PartitionKey]:
-    """What a member of a classic group has. While it waits for its next assignment, that is what it says itself that it has kept."""
+    """Returns the partitions of a classic member. While it waits for an assignment, these are the ones that it reports as owned."""
     found: Sequence[AssignedTopicPartition | OwnedTopicPartition]
     if member.assignment:
         assignment = read_assignment(member.assignment)
@@ -195,7 +196,7 @@ def _partitions_of(member: ClassicMember, topics: TopicResolver, assignor: str |
 
 
 def retire_machine(table: GroupTable, group_id: str) -> None:
-    """The classic group is none any more: who waits in it is told to join again."""
+    """Discards the in-memory state of an upgraded classic group, and tells members with pending requests to rejoin."""
     machine = table.machines.pop(group_id, None)
     if machine is None:
         return

@@ -1,9 +1,9 @@
-"""What a consumer group consists of, as its records say it.
+"""The immutable values that make up a consumer group and are stored in its records.
 
-An *epoch* counts versions: of a group (who is in it, and wants what), of its target, of a member. A partition in a member's hands has the
-epoch of the member at which it got it.
+An *epoch* is a version number. The group epoch versions the membership and the subscriptions. The target assignment and each member also
+have an epoch. Each assigned partition carries the member epoch at which the member received it.
 
-Sources: KIP-848; KIP-1251 (the epoch of each partition).
+Sources: KIP-848; KIP-1251 (assignment epochs).
 """
 
 from __future__ import annotations
@@ -19,27 +19,27 @@ Partitions = frozenset[PartitionKey]
 NO_PARTITIONS: Partitions = frozenset()
 
 LEAVE_EPOCH = -1
-"""What a member says that leaves for good."""
+"""The member epoch that a member sends to leave the group permanently."""
 AWAY_EPOCH = -2
-"""What a static member says that will be back, and the epoch that it has meanwhile."""
+"""The member epoch that a static member sends to leave temporarily. It keeps this epoch until it returns."""
 JOIN_EPOCH = 0
 INITIAL_GROUP_EPOCH = 1
 """The epoch of a new group and of its empty target assignment, as in Apache Kafka. The first member raises it to 2."""
 
 
 class MemberState(enum.IntEnum):
-    """How far a member is on its way to the target."""
+    """The progress of a member toward its target assignment."""
 
     STABLE = 0
     UNREVOKED_PARTITIONS = 1
-    """It has yet to say that it has given back what it must."""
+    """The member has not yet confirmed that it revoked partitions."""
     UNRELEASED_PARTITIONS = 2
-    """It waits for what others have yet to give back."""
+    """The member is waiting for other members to revoke partitions."""
 
 
 @attrs.frozen(kw_only=True)
 class ClassicProtocols:
-    """What a member said in JoinGroup that speaks the classic protocol: its metadata by protocol, in its order of preference."""
+    """The JoinGroup data of a classic member: its session timeout, and its metadata for each protocol in order of preference."""
 
     session_timeout_ms: int
     protocols: tuple[tuple[str, bytes], ...]
@@ -47,14 +47,14 @@ class ClassicProtocols:
 
 @attrs.frozen(kw_only=True)
 class Member:
-    """Who a member is and what it wants. `regex` is empty when it has none; `classic` is None for one of the new protocol."""
+    """A member's metadata and subscription. `regex` is empty if it has none, and `classic` is None unless it uses the classic protocol."""
 
     instance_id: str | None = None
     rack_id: str | None = None
     client_id: str = ""
     client_host: str = ""
     topics: tuple[str, ...] = ()
-    """In the order of their names, once each."""
+    """The subscribed topic names, sorted and without duplicates."""
     regex: str = ""
     rebalance_timeout_ms: int = -1
     assignor: str | None = None
@@ -63,23 +63,23 @@ class Member:
 
 @attrs.frozen(kw_only=True)
 class Holding:
-    """What a member has. Both maps give the epoch at which it got the partition."""
+    """The partitions that a member currently owns. Both maps give the epoch at which the member received each partition."""
 
     epoch: int = JOIN_EPOCH
     previous_epoch: int = JOIN_EPOCH
     state: MemberState = MemberState.STABLE
     assigned: Mapping[PartitionKey, int] = attrs.field(factory=dict)
     revoked: Mapping[PartitionKey, int] = attrs.field(factory=dict)
-    """What it was told to give back: its own until it says that it has."""
+    """The partitions that the member must revoke. It owns them until it confirms the revocation."""
 
     def is_at(self, target_epoch: int) -> bool:
-        """Whether it has all that the target of this epoch gives it, and nothing else."""
+        """Returns whether the member owns exactly its target assignment of this epoch."""
         return self.state is MemberState.STABLE and self.epoch == target_epoch
 
 
 @attrs.frozen(kw_only=True)
 class ResolvedRegex:
-    """The topics that a regular expression stands for, as of a version of the metadata."""
+    """The topics that a regular expression matched at one version of the metadata."""
 
     topics: tuple[str, ...]
     version: int = 0

@@ -1,13 +1,13 @@
-"""The timers of members: their sessions, and how long they may take over something that they were told.
+"""Starts the timers of consumer group members. The coordinator removes a member when any of its timers expires.
 
-| timer | runs | and then |
-| --- | --- | --- |
-| session | from the last heartbeat | the member is removed |
-| revocation | while it has something to give back, at one epoch | the same |
-| rejoin | a member of the classic protocol was told to join again | the same |
-| sync | it has joined, and was not heard of since | the same |
+| timer | runs |
+| --- | --- |
+| session | from the last heartbeat |
+| revocation | while the member has partitions to revoke at one epoch |
+| rejoin | from the time that a classic member is told to rejoin |
+| sync | from a classic member's JoinGroup until its SyncGroup |
 
-A new coordinator starts the first two afresh.
+A new coordinator restarts the session and revocation timers.
 """
 
 from __future__ import annotations
@@ -25,40 +25,40 @@ TimerKey = tuple[str, str, str]
 
 
 def revocation_key(group_id: str, member_id: str) -> TimerKey:
-    """The timer of a member that has something to give back."""
+    """Returns the timer key for a member that must revoke partitions."""
     return ("revocation", group_id, member_id)
 
 
 def rejoin_key(group_id: str, member_id: str) -> TimerKey:
-    """The timer of a classic member that has to join again."""
+    """Returns the timer key for a classic member that must rejoin."""
     return ("rejoin", group_id, member_id)
 
 
 def newcomer_key(group_id: str, member_id: str) -> TimerKey:
-    """The timer of a classic member that was given its id, and has to join with it."""
+    """Returns the timer key for a classic member that has received its member id and must join with it."""
     return ("newcomer", group_id, member_id)
 
 
 def member_sync_key(group_id: str, member_id: str) -> TimerKey:
-    """The timer of a classic member that has joined."""
+    """Returns the timer key for a classic member that has joined and must send SyncGroup."""
     return ("member-sync", group_id, member_id)
 
 
 def cancel_timers(table: GroupTable, group_id: str, member_id: str) -> None:
-    """The member is gone."""
+    """Cancels the timers of a member that has been removed."""
     for key in (heartbeat_key, revocation_key, rejoin_key, member_sync_key):
         table.timers.cancel(key(group_id, member_id))
 
 
 def watch_session(table: GroupTable, group: ConsumerGroup, member_id: str, instant: Instant) -> None:
-    """Lets the member's session end after its time from now, unless it is heard of before."""
+    """Restarts the member's session timer."""
     classic = group.members[member_id].classic
     timeout_ms = classic.session_timeout_ms if classic is not None else table.consumer_settings(group.group_id).session_timeout_ms
     _schedule(table, heartbeat_key(group.group_id, member_id), timeout_ms, "its session has expired", instant)
 
 
 def watch_revocation(table: GroupTable, group: ConsumerGroup, member_id: str, instant: Instant) -> None:
-    """Gives the member its rebalance timeout while it has something to give back; one of the classic protocol has other timers."""
+    """Starts the revocation timer if the member has partitions to revoke, and cancels it otherwise. Classic members do not use it."""
     key = revocation_key(group.group_id, member_id)
     member = group.members[member_id]
     if member.classic is None and group.holding(member_id).state is MemberState.UNREVOKED_PARTITIONS:
@@ -68,14 +68,14 @@ def watch_revocation(table: GroupTable, group: ConsumerGroup, member_id: str, in
 
 
 def watch_rejoin(table: GroupTable, group: ConsumerGroup, member_id: str, instant: Instant) -> None:
-    """A classic member was told to join again; being told once more gives it no more time."""
+    """Starts the rejoin timer of a classic member. A timer that is already running is not extended."""
     key = rejoin_key(group.group_id, member_id)
     if key not in table.timers:
         _schedule(table, key, group.members[member_id].rebalance_timeout_ms, "it did not join again in time", instant)
 
 
 def watch_sync(table: GroupTable, group: ConsumerGroup, member_id: str, instant: Instant) -> None:
-    """A classic member has joined, and is to ask for its partitions."""
+    """Replaces the rejoin timer of a classic member that has joined with the sync timer."""
     table.timers.cancel(rejoin_key(group.group_id, member_id))
     key = member_sync_key(group.group_id, member_id)
     _schedule(table, key, group.members[member_id].rebalance_timeout_ms, "it did not sync in time", instant)
@@ -89,7 +89,7 @@ def _schedule(table: GroupTable, key: TimerKey, timeout_ms: int, why: str, insta
 
 
 def watch_others(table: GroupTable, group: ConsumerGroup) -> Work:
-    """The group was a classic one until now: everybody has a whole session to be heard of."""
+    """Gives every member of a group that was just upgraded a full session timeout."""
 
     def watch(member_id: str) -> None:
         if member_id in group.members:
@@ -99,7 +99,7 @@ def watch_others(table: GroupTable, group: ConsumerGroup) -> Work:
 
 
 def watch_all(table: GroupTable, group: ConsumerGroup) -> Work:
-    """A new coordinator begins: everybody has a whole session to be heard of."""
+    """Starts the timers of all members after the group was loaded. Every member gets a full session timeout."""
 
     def watch(member_id: str) -> None:
         watch_session(table, group, member_id, table.now())

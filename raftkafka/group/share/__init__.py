@@ -1,11 +1,12 @@
-"""The members of share groups (KIP-932): the coordinator of the group says who reads which partitions, which many may read at once.
+"""Share group membership (KIP-932): the group coordinator assigns partitions, and several members may consume the same partition.
 
-    heartbeat                a member joins, lives and leaves
-    target, assignor         who should read which partition
-    partition_states         partitions get a durable state before anybody reads them, and lose it with the group
-    offsets, describing      what administrators ask for
+Read `group.modern` first, and then these modules in order:
+
     share_group, changes     the replicated state, and the records that change it
+    heartbeat                ShareGroupHeartbeat: a member joins, keeps its session alive and leaves
+    target, assignor         compute the target assignment
+    partition_states         initializes and deletes share-partition state in the share coordinator
+    offsets, describing      admin requests
 
-Who has which record is decided by the leaders of the partitions: `raftkafka.share`. Nothing here is loaded before somebody has such a
-group.
+Partition leaders decide which member gets which record; see `raftkafka.share`. A broker imports this package only when it first needs it.
 """

@@ -1,10 +1,10 @@
-"""The assignor `simple` of share groups: every partition has two readers, where there are as many, and every member something to read.
+"""The `simple` assignor of share groups. Each partition gets two members if possible, and each member gets at least one partition.
 
-What a killed member had acquired is available at once, but only to who reads the partition: with one reader it would wait for the member's
-session to end. Partitions go round the members, so that all have about as many. It knows no past: members of a share group hand nothing
-over when they read something else.
+When a member crashes, its acquired records are released immediately, but only another member of the same partition can take them. With one
+member per partition, they would wait for its session to expire. Partitions are assigned round-robin. The assignor is not sticky, because
+members of a share group have no state to hand over.
 
-Source: KIP-932. Difference: Apache Kafka gives a partition a second reader only when there are more members than partitions.
+Source: KIP-932. Apache Kafka differs: it gives a partition a second member only if there are more members than partitions.
 """
 
 from __future__ import annotations
@@ -16,13 +16,13 @@ from raftkafka.group.consumer.assignors import Assigning
 
 READERS = 2
 AT_ONCE = 200
-"""So many partitions are given out in one bit of work."""
+"""The number of partitions that one step assigns."""
 US_PER_PARTITION = 2
-"""About how long it takes to give one out."""
+"""The estimated CPU time, in microseconds, to assign one partition."""
 
 
 def assign_simple(wanted: Mapping[str, Collection[TopicId]], counts: Mapping[TopicId, int]) -> Assigning:
-    """What each member reads, who wants these topics; `counts` has the partitions of each topic."""
+    """Computes each member's partitions from its subscribed topics. `counts` gives the partition count of each topic."""
     assigned: dict[str, set[PartitionKey]] = {member_id: set() for member_id in sorted(wanted)}
     turn = 0
     for topic_id in sorted(counts):
@@ -43,7 +43,7 @@ def assign_simple(wanted: Mapping[str, Collection[TopicId]], counts: Mapping[Top
 
 
 def _choice(position: int, topics: Sequence[TopicId], counts: Mapping[TopicId, int]) -> Iterator[PartitionKey]:
-    """One partition of these topics, another for each position; nothing where there is none."""
+    """Yields one partition of these topics, chosen by `position`, or nothing if they have no partitions."""
     total = sum(counts.get(topic_id, 0) for topic_id in topics)
     position %= total or 1
     for topic_id in topics:

@@ -30,7 +30,7 @@ _TYPE = struct.Struct(">h")
 
 
 def encode(group_id: str, change: Change) -> CoordinatorRecord:
-    """The record of a change."""
+    """Returns the record for a change."""
     key: object
     value: object | None = None
     match change:
@@ -74,7 +74,7 @@ def encode(group_id: str, change: Change) -> CoordinatorRecord:
 
 
 def decode(key: bytes, value: bytes | None) -> tuple[str, Change]:
-    """Whose change a record is, and which; for keys of `records.is_share_group_key`. Raises `DecodeError`."""
+    """Returns the group id and the change of a record whose key passes `records.is_share_group_key`. Raises `DecodeError`."""
     key_class, value_class, change = _READERS[_TYPE.unpack_from(key)[0]]
     read_key, _ = read_message(key_class, 0, key, _TYPE.size)
     read_value = None if value is None else read_versioned(value_class, value)[0]
@@ -99,7 +99,7 @@ def _states_value(states: PartitionStates) -> schemas.ShareGroupStatePartitionMe
     )
 
 
-# --- reading
+# --- decoding
 
 
 def _read_member(key: Any, value: Any) -> Change:

@@ -1,4 +1,4 @@
-"""ShareGroupDescribe: a group, its members, and what they read."""
+"""ShareGroupDescribe: a group, its members and their assignments."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ US_PER_MEMBER = 10
 
 
 def describe(table: GroupTable, group_id: str) -> Generator[int, None, DescribedGroup]:
-    """The group as it is when this begins; GROUP_ID_NOT_FOUND also for one of another kind."""
+    """Describes the group as of the first step. A group of another type gets GROUP_ID_NOT_FOUND."""
     group = table.shares.get(group_id)
     if group is None:
         reason = f"Group {group_id} is not a share group." if group_id in table.state.groups else f"Group {group_id} not found."

@@ -1,9 +1,9 @@
-"""ShareGroupHeartbeat: the one request by which a member of a share group joins, lives and leaves.
+"""ShareGroupHeartbeat: the request with which a member of a share group joins, keeps its session alive and leaves.
 
-A member reads what its target says as soon as it asks: nobody has to give anything back first. An answer brings the partitions when they
-have changed, when the member has said what it wants, and when it has missed an answer.
+A member gets its target assignment with its next heartbeat, because no other member has to revoke partitions first. The response contains
+the assignment if it has changed, if the request contains a subscription, or if the member has missed a response.
 
-Sources: KIP-932; Apache Kafka's GroupMetadataManager, whose order of refusals this is.
+Sources: KIP-932; Apache Kafka's GroupMetadataManager, which runs its checks in the same order.
 """
 
 from __future__ import annotations
@@ -40,7 +40,7 @@ HeartbeatDone = Callable[[ShareGroupHeartbeatResponse], None]
 
 
 def refused(error: ApiError) -> ShareGroupHeartbeatResponse:
-    """The answer that says no. UNKNOWN_SERVER_ERROR would end the consumer: it is told to look for its coordinator, and to ask again."""
+    """Returns an error response. UNKNOWN_SERVER_ERROR is fatal to a consumer, so it becomes a retriable coordinator error."""
     code = client_error(error)
     if code is ErrorCode.UNKNOWN_SERVER_ERROR:
         code = ErrorCode.COORDINATOR_NOT_AVAILABLE
@@ -48,7 +48,7 @@ def refused(error: ApiError) -> ShareGroupHeartbeatResponse:
 
 
 def validate(request: ShareGroupHeartbeatRequest) -> None:
-    """What can be refused without looking at any group."""
+    """Raises `ApiError` if the request is invalid regardless of the state of the group."""
     for name, value in (("GroupId", request.group_id), ("MemberId", request.member_id), ("RackId", request.rack_id)):
         if value is not None and not value.strip():
             raise ApiError(ErrorCode.INVALID_REQUEST, f"{name} can't be empty.")
@@ -61,7 +61,7 @@ def validate(request: ShareGroupHeartbeatRequest) -> None:
 def heartbeat(
     table: GroupTable, request: ShareGroupHeartbeatRequest, context: RequestContext, done: HeartbeatDone, instant: Instant
 ) -> None:
-    """Handles ShareGroupHeartbeat; `done` is called when what was decided is committed. Raises `ApiError` for a refusal."""
+    """Handles ShareGroupHeartbeat, and calls `done` when its records are committed. Raises `ApiError` to reject the request."""
     member_id, joins = request.member_id, request.member_epoch == JOIN_EPOCH
     group = _group(table, request.group_id, joins=joins)
     settings = table.share_settings(group.group_id)
@@ -127,7 +127,7 @@ def _require_member(group: ShareGroup, member_id: str) -> None:
 
 
 def _check_epoch(group: ShareGroup, member_id: str, epoch: int) -> None:
-    """Raises `ApiError` unless the member is in the group, at the epoch that it says, or at the one after and has missed the answer."""
+    """Raises `ApiError` unless the member is in the group and sends its current epoch, or its previous one after a lost response."""
     _require_member(group, member_id)
     reading = group.reading(member_id)
     if epoch not in (reading.epoch, reading.previous_epoch):
@@ -139,7 +139,7 @@ def _check_epoch(group: ShareGroup, member_id: str, epoch: int) -> None:
 
 
 def _described(member: Member, request: ShareGroupHeartbeatRequest, context: RequestContext) -> Member:
-    """The member with what the request says of it; what it does not say stays."""
+    """Returns the member updated with the fields of the request. Fields that the request omits keep their values."""
     names = request.subscribed_topic_names
     return attrs.evolve(
         member,
@@ -158,7 +158,7 @@ def _when_committed(response: ShareGroupHeartbeatResponse, done: HeartbeatDone) 
 
 
 def _write(table: GroupTable, draft: ShareDraft, member_id: str, committed: Committed, instant: Instant) -> None:
-    """Writes what the draft says. Raises `ApiError` when the log refuses: then nothing has happened, and nobody has been told anything."""
+    """Writes the draft and restarts the member's session timer. Raises `ApiError`, with no effect, if the append fails."""
     if draft.changes:
         table.append(draft.records(), committed, instant)
     else:
@@ -170,11 +170,11 @@ def _write(table: GroupTable, draft: ShareDraft, member_id: str, committed: Comm
     initialize_missing(table, group, instant)
 
 
-# --- members that go
+# --- removing members
 
 
 def remove(table: GroupTable, group: ShareGroup, member_id: str, why: str, committed: Committed, instant: Instant) -> None:
-    """Takes a member out of the group. Raises `ApiError` when the log refuses, and it is still in it."""
+    """Removes a member from the group. Raises `ApiError` if the append fails, and the member then remains."""
     draft = ShareDraft(group)
     draft.put(*removal_of_member(member_id))
     look_at_topics(draft, table.topics, changed=True)
@@ -185,7 +185,7 @@ def remove(table: GroupTable, group: ShareGroup, member_id: str, why: str, commi
 
 
 def watch_session(table: GroupTable, group_id: str, member_id: str, instant: Instant) -> None:
-    """Lets the member's session end after its time from now, unless it is heard of before."""
+    """Restarts the member's session timer."""
     timeout_ms = table.share_settings(group_id).session_timeout_ms
     table.timers.schedule(heartbeat_key(group_id, member_id), instant.now_ms + timeout_ms, partial(_expire, table, group_id, member_id))
 
@@ -203,7 +203,7 @@ def _expire(table: GroupTable, group_id: str, member_id: str, instant: Instant) 
 
 
 def watch_all(table: GroupTable, group: ShareGroup) -> Work:
-    """A new coordinator begins: everybody has a whole session to be heard of."""
+    """Starts the session timers after the group was loaded. Every member gets a full session timeout."""
 
     def watch(member_id: str) -> None:
         watch_session(table, group.group_id, member_id, table.now())

@@ -1,6 +1,6 @@
-"""Where a share group begins to read, as administrators see and change it: Describe-, Alter- and DeleteShareGroupOffsets.
+"""The admin APIs for a share group's start offsets: DescribeShareGroupOffsets, AlterShareGroupOffsets and DeleteShareGroupOffsets.
 
-Changes are for groups without members. A new start makes a new state, so that whoever led before has no say any more.
+Offsets can be changed only while the group is empty. A new start offset gets a new state epoch, which fences writes of the old state.
 
 Sources: KIP-932, KIP-1226 (lag); Apache Kafka's GroupCoordinatorService.
 """
@@ -43,7 +43,7 @@ def describe(
     request: DescribeShareGroupOffsetsRequestGroup,
     done: Callable[[DescribeShareGroupOffsetsResponseGroup], None],
 ) -> None:
-    """Asks for the states of the partitions, of all that have one when none are named, and for the ends of their logs."""
+    """Responds with the start offset and the lag of the requested partitions. If none are named, it covers all that have state."""
     group_id = request.group_id
     group = table.shares.get(group_id)
     if group is None:
@@ -105,7 +105,7 @@ def _described(
 def alter(
     table: GroupTable, request: AlterShareGroupOffsetsRequest, done: Callable[[AlterShareGroupOffsetsResponse], None], instant: Instant
 ) -> None:
-    """Lets the group, which is made if there is none, begin somewhere else. Raises `ApiError` for the whole request."""
+    """Sets the group's start offsets, and creates the group if necessary. An `ApiError` applies to the whole request."""
     group = table.shares.get(request.group_id)
     if group is None and request.group_id in table.state.groups:
         raise ApiError(ErrorCode.GROUP_ID_NOT_FOUND, f"Group {request.group_id} is not a share group.")
@@ -141,7 +141,7 @@ def alter(
 def delete(
     table: GroupTable, request: DeleteShareGroupOffsetsRequest, done: Callable[[DeleteShareGroupOffsetsResponse], None], instant: Instant
 ) -> None:
-    """Forgets where the group is in these topics. Raises `ApiError` for the whole request."""
+    """Deletes the group's start offsets for these topics. An `ApiError` applies to the whole request."""
     group = table.shares.get(request.group_id)
     if group is None:
         raise ApiError(ErrorCode.GROUP_ID_NOT_FOUND, f"Group {request.group_id} not found.")

@@ -1,9 +1,9 @@
-"""Partitions get a durable state before a group reads them, and lose it with the group.
+"""Initializes the durable state of a share-partition before it is assigned, and deletes that state with the group.
 
-What is to be done is written first, then the share coordinator is asked, then it is written that it was done: whoever coordinates the group
-in between does it again. A state that there is already stays as it is.
+Each operation has three steps: write the intent, send the request to the share coordinator, and write the result. If the group coordinator
+fails over in between, its successor repeats the request. Existing state is left unchanged.
 
-Source: KIP-932; Apache Kafka's GroupMetadataManager. Difference: what failed is tried again with the next heartbeat.
+Source: KIP-932; Apache Kafka's GroupMetadataManager. Unlike Kafka, we retry a failed initialization with the next heartbeat.
 """
 
 from __future__ import annotations
@@ -25,11 +25,11 @@ from raftkafka.group.share.share_group import EpochChange, PartitionStates, Shar
 Topics = Mapping[TopicId, TopicStates]
 Answers = Mapping[PartitionKey, StateAnswer]
 Told = Callable[[ApiError | None], None]
-"""What is called when something is written, or has failed."""
+"""A callback for when an operation is committed or has failed."""
 
 
 def initialize_missing(table: GroupTable, group: ShareGroup, instant: Instant) -> None:
-    """Sees to it that all partitions that somebody wants get a state, unless that is under way."""
+    """Starts to initialize the subscribed partitions that have no state, unless an initialization is already in progress."""
     missing = _missing(group, table.topics)
     if not missing or group.is_initializing:
         return
@@ -37,7 +37,7 @@ def initialize_missing(table: GroupTable, group: ShareGroup, instant: Instant) -
 
 
 def _nothing(error: ApiError | None) -> None:
-    """Nobody waits for it: members are told by their next heartbeats."""
+    """Ignores the result. Members learn of new partitions from their next heartbeats."""
 
 
 def initialize(
@@ -49,7 +49,7 @@ def initialize(
     *,
     anew: bool = False,
 ) -> None:
-    """Gives these partitions a state, `anew` also those that have one. `done` is called when that is written, or has failed."""
+    """Initializes the state of these partitions, and calls `done` on commit or failure. With `anew`, existing state is replaced."""
     group_id = group.group_id
 
     def failed(error: ApiError) -> None:
@@ -90,7 +90,7 @@ def initialize(
 
 
 def _note_initialized(table: GroupTable, group_id: str, answers: Answers, done: Told, instant: Instant) -> None:
-    """Writes which partitions have a state now: they can be read."""
+    """Records which partitions are now initialized, so that they can be assigned."""
     group = table.shares.get(group_id)
     if group is None:
         done(ApiError(ErrorCode.GROUP_ID_NOT_FOUND))
@@ -113,7 +113,7 @@ def _note_initialized(table: GroupTable, group_id: str, answers: Answers, done: 
 
 
 def _refusal_in(answers: Answers) -> ApiError | None:
-    """The first one, if there is any."""
+    """Returns the first error in the responses, if any."""
     refused = next((answer for answer in answers.values() if answer.error_code is not ErrorCode.NONE), None)
     return None if refused is None else ApiError(refused.error_code, refused.error_message or "")
 
@@ -121,10 +121,10 @@ def _refusal_in(answers: Answers) -> ApiError | None:
 def delete(
     table: GroupTable, group: ShareGroup, topics: Collection[TopicId], done: Callable[[ApiError | None, Instant], None], instant: Instant
 ) -> None:
-    """Takes the states of these topics away. `done` is called when that is written, or has failed. Raises `ApiError`."""
+    """Deletes the state of these topics, and calls `done` on commit or failure. Raises `ApiError` if the append fails."""
     group_id, keys = group.group_id, [key for key in group.states.known if key.topic_id in topics]
     for topic_id, name in group.states.deleting.items():
-        if topic_id in topics:  # an earlier try has failed half-way: what it left would fence the next group of this name
+        if topic_id in topics:  # an earlier attempt failed halfway, and its leftover state would fence a new group with this id
             keys += [PartitionKey(topic_id, number) for number in range(table.topics.partition_count(name))]
 
     def rest(states: PartitionStates, *, deleting: Mapping[TopicId, str]) -> PartitionStates:
@@ -163,7 +163,7 @@ def delete(
 
 
 def delete_group(table: GroupTable, group_id: str, done: Callable[[ErrorCode], None], instant: Instant) -> None:
-    """Takes a group without members away, with all its states."""
+    """Deletes an empty share group and the state of all its partitions."""
 
     def told(error: ApiError | None, _: Instant) -> None:
         done(ErrorCode.NONE if error is None else client_error(error))
@@ -195,7 +195,7 @@ def delete_group(table: GroupTable, group_id: str, done: Callable[[ErrorCode], N
 
 
 def _missing(group: ShareGroup, topics: TopicResolver) -> dict[TopicId, TopicStates]:
-    """The partitions that somebody wants and that have no state."""
+    """Returns the subscribed partitions whose state is not initialized."""
     missing: dict[TopicId, TopicStates] = {}
     for name in sorted(group.topics):
         topic_id = topics.id_of(name)

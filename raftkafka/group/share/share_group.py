@@ -1,8 +1,8 @@
-"""One share group: its members, what each reads, and which of its partitions have a durable state. Only records change it.
+"""A share group: its members, their assignments, and the partitions that have durable state. Only replayed records change it.
 
 Invariants
-- Partitions are shared, so a member reads what its target says as soon as it hears of it; nobody has to give anything back first.
-- Only partitions whose state is initialized are in a target.
+- Partitions are shared, so a member receives its target assignment without waiting for another member to revoke anything.
+- A target assignment contains only partitions whose state is initialized.
 """
 
 from __future__ import annotations
@@ -23,7 +23,7 @@ V = TypeVar("V")
 
 
 class ShareGroupState(enum.Enum):
-    """The values are Kafka's names."""
+    """The state of a share group. The values are Kafka's names."""
 
     EMPTY = "Empty"
     STABLE = "Stable"
@@ -31,18 +31,18 @@ class ShareGroupState(enum.Enum):
 
 @attrs.frozen(kw_only=True)
 class Member:
-    """Who a member is, and what it wants."""
+    """A member's metadata and subscription."""
 
     rack_id: str | None = None
     client_id: str = ""
     client_host: str = ""
     topics: tuple[str, ...] = ()
-    """In the order of their names, once each."""
+    """The subscribed topic names, sorted and without duplicates."""
 
 
 @attrs.frozen(kw_only=True)
 class Reading:
-    """What a member reads, and the epoch of the group at which it was told."""
+    """A member's current assignment, and the epoch at which the member received it."""
 
     epoch: int = 0
     previous_epoch: int = 0
@@ -50,7 +50,7 @@ class Reading:
 
 
 class TopicStates(NamedTuple):
-    """Partitions of a topic, by number, that have something in common."""
+    """A topic name and a set of its partition numbers."""
 
     name: str
     partitions: frozenset[int]
@@ -58,16 +58,16 @@ class TopicStates(NamedTuple):
 
 @attrs.frozen(kw_only=True)
 class PartitionStates:
-    """How far the durable states of share-partitions are, by topic."""
+    """The partitions whose durable state is being initialized, is initialized, or is being deleted, by topic id."""
 
     initializing: Mapping[TopicId, TopicStates] = attrs.field(factory=dict)
     initialized: Mapping[TopicId, TopicStates] = attrs.field(factory=dict)
     deleting: Mapping[TopicId, str] = attrs.field(factory=dict)
-    """The names of topics."""
+    """The names of the topics whose state is being deleted."""
 
     @property
     def known(self) -> frozenset[PartitionKey]:
-        """All that may have a state."""
+        """All partitions that may have state in the share coordinator."""
         topics = (*self.initializing.items(), *self.initialized.items())
         return frozenset(PartitionKey(topic_id, number) for topic_id, topic in topics for number in topic.partitions)
 
@@ -106,7 +106,7 @@ class TargetChange:
 
 @attrs.frozen
 class ReadingChange:
-    """What a member reads."""
+    """Sets a member's current assignment."""
 
     member_id: str
     reading: Reading | None
@@ -114,7 +114,7 @@ class ReadingChange:
 
 @attrs.frozen
 class StatesChange:
-    """Which partitions have a state."""
+    """Sets which partitions have durable state."""
 
     states: PartitionStates | None
 
@@ -124,7 +124,7 @@ Change = EpochChange | MemberChange | TargetEpochChange | TargetChange | Reading
 
 @attrs.define
 class ShareGroup:
-    """The replicated state of a group, and the questions asked of it. `pace` and `is_initializing` are not replicated."""
+    """The replicated state of a share group. Only `pace` and `is_initializing` are not replicated."""
 
     group_id: str
     epoch: int = INITIAL_GROUP_EPOCH
@@ -137,18 +137,18 @@ class ShareGroup:
     states: PartitionStates = attrs.field(factory=PartitionStates)
     pace: Pace = attrs.field(factory=Pace, eq=False, repr=False)
     is_initializing: bool = attrs.field(default=False, eq=False, repr=False)
-    """Whether the share coordinator was asked for states and has not answered yet."""
+    """Whether an initialization request to the share coordinator is in flight."""
 
     _topics: Counter[str] | None = attrs.field(default=None, init=False, eq=False, repr=False)
 
     def copy(self) -> ShareGroup:
-        """Another group like this one, to try changes on."""
+        """Returns a copy that can be changed without affecting this group."""
         copy = attrs.evolve(self, members=dict(self.members), targets=dict(self.targets), readings=dict(self.readings))
         copy._topics = self._topics
         return copy
 
     def apply(self, change: Change) -> bool:
-        """Takes over what a record says; False when that is the end of the group."""
+        """Applies a change. Returns False if the change deletes the group."""
         match change:
             case EpochChange(epoch, metadata_hash):
                 self.epoch, self.metadata_hash = epoch or 0, metadata_hash
@@ -174,24 +174,24 @@ class ShareGroup:
 
     @property
     def topics(self) -> Counter[str]:
-        """The topics that somebody subscribes to, and how many members do."""
+        """The subscribed topics, each with its number of subscribers."""
         if self._topics is None:
             self._topics = Counter(topic for member in self.members.values() for topic in member.topics)
         return self._topics
 
     def reading(self, member_id: str) -> Reading:
-        """What a member reads."""
+        """Returns a member's current assignment."""
         return self.readings.get(member_id) or Reading()
 
     def removal(self) -> Iterator[Change]:
-        """What takes the group away, which has no members."""
+        """Yields the changes that delete the group, which must be empty."""
         yield StatesChange(None)
         yield TargetEpochChange(None)
         yield EpochChange(None)
 
 
 def removal_of_member(member_id: str) -> tuple[Change, ...]:
-    """What takes a member away."""
+    """Returns the changes that remove a member."""
     return ReadingChange(member_id, None), TargetChange(member_id, None), MemberChange(member_id, None)
 
 

@@ -1,6 +1,6 @@
-"""Who should read what: a share group learns of its topics, and its next target is computed.
+"""Tracks the topics that a share group subscribes to, and computes its target assignment.
 
-Sources: KIP-932; Apache Kafka's GroupMetadataManager. Difference: the hash of the topics is our own.
+Sources: KIP-932; Apache Kafka's GroupMetadataManager. The metadata hash is computed differently from Kafka's.
 """
 
 from __future__ import annotations
@@ -26,7 +26,7 @@ from raftkafka.group.share.share_group import Change, EpochChange, ShareGroup, S
 
 
 def look_at_topics(draft: ShareDraft, topics: TopicResolver, *, changed: bool) -> None:
-    """Gives the group a new epoch when it has changed itself, or when the topics that it wants have."""
+    """Bumps the group epoch if the group has `changed`, or if the metadata of its subscribed topics has changed."""
     group = draft.group
     if not changed and group.pace.seen_topics is topics.version():
         return
@@ -37,7 +37,7 @@ def look_at_topics(draft: ShareDraft, topics: TopicResolver, *, changed: bool) -
 
 
 def _forget_deleted_topics(draft: ShareDraft, topics: TopicResolver) -> None:
-    """The share coordinator has deleted the states of their partitions by itself."""
+    """Drops deleted topics from the group's partition states. The share coordinator deletes their durable state on its own."""
     states = draft.group.states
     kept = attrs.evolve(
         states,
@@ -50,7 +50,7 @@ def _forget_deleted_topics(draft: ShareDraft, topics: TopicResolver) -> None:
 
 
 def assign(draft: ShareDraft, topics: TopicResolver, instant: Instant) -> None:
-    """Computes the target of the group's epoch."""
+    """Computes the target assignment for the current group epoch and adds it to the draft."""
     group = draft.group
     draft.put(*_changed(group, run_through(_targets(group, topics))), TargetEpochChange(group.epoch, instant.wall_ms))
 
@@ -67,13 +67,15 @@ def _changed(group: ShareGroup, targets: Mapping[str, Partitions]) -> list[Targe
 
 
 def is_large(group: ShareGroup) -> bool:
-    """Whether its target takes too long to compute for one step. The first one never does: nothing can be read yet."""
+    """Returns whether the target assignment is too slow for a single step. The first one never is, because no partition is
+    initialized yet.
+    """
     readable = sum(len(topic.partitions) for topic in group.states.initialized.values())
     return group.target_epoch > INITIAL_GROUP_EPOCH and US_PER_TARGET * len(group.members) + US_PER_PARTITION * readable > AT_ONCE_US
 
 
 def assign_in_bits(table: GroupTable, group: ShareGroup) -> None:
-    """Begins to compute the target of a large group's epoch; members read what the one before says meanwhile."""
+    """Starts a background task that computes the target assignment of a large group. Meanwhile, members use the previous target."""
     if not group.pace.is_assigning:
         group.pace.is_assigning = True
         table.work_on(_assign_in_bits(table, group))
@@ -98,12 +100,12 @@ def _assign_in_bits(table: GroupTable, group: ShareGroup) -> Work:
 
 
 def report_assigned(table: GroupTable, group: ShareGroup) -> None:
-    """Says that there is another target."""
+    """Reports an event for the new target assignment."""
     table.observe("share-group-assigned", group=group.group_id, epoch=group.target_epoch, members=len(group.members))
 
 
 def readable_counts(group: ShareGroup) -> dict[TopicId, int]:
-    """How many partitions of each topic, from the first one on, have a state."""
+    """Returns for each topic the number of consecutive initialized partitions, starting at partition 0."""
     return {
         topic_id: next(number for number in count() if number not in topic.partitions)
         for topic_id, topic in group.states.initialized.items()

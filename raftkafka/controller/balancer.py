@@ -7,7 +7,7 @@ their schedule but become part of a round.
 Clients notice every move, so the balancer avoids reacting to noise:
 - It moves leaders for load only after `HOT_ROUNDS` consecutive rounds found a broker overloaded, and only if that load is not already
   dropping.
-- A moved partition gets a cooldown, which is doubled if the partition moves again soon.
+- A moved partition gets a cooldown, which is twice as long if the partition moves again soon.
 - Nothing moves for load while a returning broker is waiting for its preferred leader elections.
 
 Invariants

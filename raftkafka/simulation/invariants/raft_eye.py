@@ -203,7 +203,7 @@ class RaftEye:
             raft.controller_has_caught_up(view, self._components.services.image.offset)
 
     def _note_transfer(self, role: Leader, epoch: int) -> None:
-        if role.transfer is not None and role.transfer.told:
+        if role.transfer is not None and role.transfer.timeout_now_sent:
             self._memory.transfers[epoch] = role.transfer.target
 
     def _note_successor(self, role: Leader, epoch: int) -> None:

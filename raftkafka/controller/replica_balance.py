@@ -269,8 +269,10 @@ def _verdict(state: _PlannerState) -> str:
     if most - fewest <= 1:
         return f"every broker has {_between(fewest, most)} replicas"
     poorest, richest = (min(state.eligible_targets, key=lambda each: (sign * state.count[each], each)) for sign in (1, -1))
-    return f"broker {richest} has {most} replicas and broker {poorest} has {fewest}; "
+    return (
+        f"broker {richest} has {most} replicas and broker {poorest} has {fewest}; "
         "no more can move because of racks or reassignments in progress"
+    )
 
 
 def _why_shared(state: _PlannerState, old: NodeIds, new: NodeIds) -> str:

@@ -73,8 +73,8 @@ def decide_create_acls(image: MetadataImage, request: CreateAclsRequest) -> Deci
     for creation in request.creations:
         try:
             acl = _checked(creation)
-        except ApiError as refusal:
-            results.append(AclCreationResult(error_code=refusal.code, error_message=refusal.message))
+        except ApiError as error:
+            results.append(AclCreationResult(error_code=error.code, error_message=error.message))
             continue
         results.append(AclCreationResult())
         if acl not in image.acls.rules:
@@ -89,8 +89,8 @@ def decide_delete_acls(image: MetadataImage, request: DeleteAclsRequest) -> Deci
     for wanted in request.filters:
         try:
             check_filter(wanted)
-        except ApiError as refusal:
-            results.append(DeleteAclsFilterResult(error_code=refusal.code, error_message=refusal.message))
+        except ApiError as error:
+            results.append(DeleteAclsFilterResult(error_code=error.code, error_message=error.message))
             continue
         found = matching_acls(image, wanted)
         removed.update(dict.fromkeys(found))

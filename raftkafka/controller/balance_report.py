@@ -1,6 +1,6 @@
 """BalanceCluster reports the load of each broker and the moves that the next balancing round would make. `execute` runs that round now.
 
-The active controller answers from its in-memory load reports. A requested round plans the same moves as an automatic one. It does not wait
+The active controller responds from its in-memory load reports. A requested round plans the same moves as an automatic one. It does not wait
 for the imbalance to persist, and it runs even if `auto.leader.rebalance.enable` is false.
 """
 

@@ -128,8 +128,8 @@ class _Alteration:
             self._seen.add(resource)
             _validate_resource(self._image, resource_type, resource_name)
             self._records += _records_of(self._image, resource_type, resource_name, changes)
-        except ApiError as refusal:
-            return refusal
+        except ApiError as error:
+            return error
         return None
 
     def decision(self, reply: object, settings: ControllerSettings, *, validate_only: bool) -> Decision:

@@ -69,8 +69,8 @@ class _Elections:
         """Runs one partition's election and returns its result. A repeated partition gets ELECTION_NOT_NEEDED."""
         try:
             self._elect(topic_name, index)
-        except ApiError as refusal:
-            return PartitionResult(partition_id=index, error_code=refusal.code, error_message=refusal.message or None)
+        except ApiError as error:
+            return PartitionResult(partition_id=index, error_code=error.code, error_message=error.message or None)
         return PartitionResult(partition_id=index, error_code=0, error_message=None)
 
     def _elect(self, topic_name: str, index: int) -> None:

@@ -40,11 +40,11 @@ def decide_alter_partition(image: MetadataImage, request: AlterPartition, settin
                 raise ApiError(ErrorCode.INVALID_REQUEST, "the partition is in the request twice")
             seen.add(key)
             result, change = _decide_one(image, request.node_id, item, policy, settings)
-        except ApiError as refusal:
-            results.append(AlterPartitionResult(topic_id=item.topic_id, partition=item.partition, error=refusal.code))
+        except ApiError as error:
+            results.append(AlterPartitionResult(topic_id=item.topic_id, partition=item.partition, error=error.code))
             name = image.topics.by_id[item.topic_id].name if item.topic_id in image.topics.by_id else "?"
             partition = f"{name}-{item.partition}"
-            observations.append(observed("alter-partition-refused", partition=partition, sender=request.node_id, why=str(refusal)))
+            observations.append(observed("alter-partition-refused", partition=partition, sender=request.node_id, why=str(error)))
             continue
         results.append(result)
         if change is not None:

@@ -134,7 +134,7 @@ class LoadReports:
         self._known.clear()
         self._now_ms = now_ms
 
-    def heard(
+    def record_heartbeat(
         self, node_id: NodeId, *, interval_ms: int, traffic: Sequence[PartitionTraffic], rest: tuple[int, ...] = (), now_ms: int
     ) -> None:
         """Records the traffic in a heartbeat from the broker's current process. An `interval_ms` of 0 means that it has no report."""

@@ -66,8 +66,8 @@ def decide_alter_client_quotas(image: MetadataImage, request: AlterClientQuotasR
         code, message = ErrorCode.NONE, None
         try:
             records += _records_of(image, entry, seen)
-        except ApiError as refusal:
-            code, message = refusal.code, refusal.message
+        except ApiError as error:
+            code, message = error.code, error.message
         entries.append(AlteredEntryData(error_code=code, error_message=message, entity=entity_data(entry.entity)))
     reply = AlterClientQuotasResponse(entries=entries)
     if request.validate_only:

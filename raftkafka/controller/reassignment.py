@@ -91,9 +91,9 @@ class _Alteration:
         """Adds one partition's change and returns its result, which may be an error."""
         try:
             self._alter(topic_name, wanted)
-        except ApiError as refusal:
+        except ApiError as error:
             return ReassignablePartitionResponse(
-                partition_index=wanted.partition_index, error_code=refusal.code, error_message=refusal.message or None
+                partition_index=wanted.partition_index, error_code=error.code, error_message=error.message or None
             )
         return ReassignablePartitionResponse(partition_index=wanted.partition_index, error_code=0, error_message=None)
 

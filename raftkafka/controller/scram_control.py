@@ -51,8 +51,8 @@ def decide_alter_scram(image: MetadataImage, request: AlterUserScramCredentialsR
                 records.append(ScramRecord(mechanism=change.mechanism, name=change.name, secrets=None))
             else:
                 raise ApiError(ErrorCode.RESOURCE_NOT_FOUND, "Attempt to delete a user credential that does not exist")
-        except ApiError as refusal:
-            code, message = refusal.code, refusal.message
+        except ApiError as error:
+            code, message = error.code, error.message
         results[change.name] = AlterUserScramCredentialsResult(user=change.name, error_code=code, error_message=message)
     events = [observed("scram-changed", user=each.name, mechanism=_MECHANISM_OF[each.mechanism]) for each in records]
     if records and not image.scram.decoy_key:

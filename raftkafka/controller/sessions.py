@@ -93,7 +93,7 @@ class BrokerSessions:
         if session is None or session.broker_epoch != broker_epoch:
             timeout_ms = self._recorded_timeout_ms(image, node_id)
             self._sessions[node_id] = Session(broker_epoch=broker_epoch, last_contact_ms=now_ms, timeout_ms=timeout_ms)
-        self.heard(node_id, now_ms, -1)
+        self.record_heartbeat(node_id, now_ms, -1)
 
     def _recorded_timeout_ms(self, image: MetadataImage, node_id: NodeId) -> int:
         return max(self._timeout_ms, granted_timeout_ms(image.configs, node_id))
@@ -142,7 +142,7 @@ class BrokerSessions:
     def forget(self, node_id: NodeId) -> None:
         self._sessions.pop(node_id, None)
 
-    def heard(self, node_id: NodeId, now_ms: int, applied_offset: int) -> None:
+    def record_heartbeat(self, node_id: NodeId, now_ms: int, applied_offset: int) -> None:
         """Renews a session. The caller has checked the broker epoch."""
         session = self._sessions[node_id]
         session.last_contact_ms = now_ms

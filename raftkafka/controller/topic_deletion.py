@@ -29,8 +29,8 @@ def decide_delete_topics(image: MetadataImage, request: DeleteTopicsRequest, set
         result = DeletableTopicResult(name=name, topic_id=topic_id)
         try:
             topic = _find(image, name, topic_id, settings, is_repeated=count > 1)
-        except ApiError as refusal:
-            result.error_code, result.error_message = refusal.code, refusal.message or None
+        except ApiError as error:
+            result.error_code, result.error_message = error.code, error.message or None
             results.append(result)
             continue
         result.name, result.topic_id = topic.name, topic.topic_id

@@ -208,8 +208,8 @@ def broker_value_error(name: str, text: str) -> str:
         _check_for_topics(name, text)
     except InvalidValue:
         return ""
-    except ApiError as refusal:
-        return refusal.message
+    except ApiError as error:
+        return error.message
     return ""
 
 

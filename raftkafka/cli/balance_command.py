@@ -25,11 +25,13 @@ WATCH_S = 2.0
 
 
 @click.command("balance")
-@click.option("--bootstrap-server", "bootstrap", metavar="HOST:PORT,...", help="Which cluster; the one of --name when it is not given.")
-@click.option("--name", default="dev", show_default=True, help="Which cluster of this folder.")
-@click.option("--command-config", metavar="FILE", help="How to get in there: the client.properties of Kafka's tools.")
-@click.option("--dry-run", is_flag=True, help="Only show what the next round would move (what happens anyway without --execute).")
-@click.option("--execute", is_flag=True, help="Make the moves of one round now.")
+@click.option(
+    "--bootstrap-server", "bootstrap", metavar="HOST:PORT,...", help="The brokers to connect to. Default: the local cluster of --name."
+)
+@click.option("--name", default="dev", show_default=True, help="The name of a local cluster.")
+@click.option("--command-config", metavar="FILE", help="A client properties file with the security configs, as for the Kafka tools.")
+@click.option("--dry-run", is_flag=True, help="Show the planned moves without making them (the default).")
+@click.option("--execute", is_flag=True, help="Make the planned moves of one round now.")
 @click.option(
     "--watch",
     "watch_s",
@@ -37,14 +39,19 @@ WATCH_S = 2.0
     is_flag=False,
     flag_value=WATCH_S,
     metavar="[SECONDS]",
-    help="Show it again and again.",
+    help="Refresh the output until Ctrl-C.",
 )
 @click.option(
-    "--partitions", "partitions_shown", type=click.IntRange(min=0), default=10, show_default=True, help="How many of the busiest."
+    "--partitions",
+    "partitions_shown",
+    type=click.IntRange(min=0),
+    default=10,
+    show_default=True,
+    help="How many of the busiest partitions to show.",
 )
-@click.option("--json", "as_json", is_flag=True, help="For programs; with --watch one line each time.")
+@click.option("--json", "as_json", is_flag=True, help="Print JSON. With --watch, print one line per refresh.")
 @click.option(
-    "--timeout", "timeout_s", type=click.FloatRange(min=0.1), default=10.0, show_default=True, help="Seconds to wait for an answer."
+    "--timeout", "timeout_s", type=click.FloatRange(min=0.1), default=10.0, show_default=True, help="Seconds to wait for a response."
 )
 def balance(
     bootstrap: str | None,
@@ -68,7 +75,7 @@ def balance(
       raftkafka balance --execute        execute the plan now
     """
     if execute and (dry_run or watch_s is not None):
-        raise click.UsageError("--execute goes neither with --dry-run nor with --watch.")
+        raise click.UsageError("--execute cannot be combined with --dry-run or --watch.")
     from raftkafka.tools.run import exit_code_of
 
     was_named = click.get_current_context().get_parameter_source("name") is not ParameterSource.DEFAULT
@@ -144,7 +151,7 @@ def _run(
                     RequestFailed,
                     ToolError,
                 ) as error:  # A cluster that has no controller or no reachable broker may recover.
-                    show([Section(sentence=f"No answer: {error}")], json.dumps({"error": str(error)}))
+                    show([Section(sentence=f"No response: {error}")], json.dumps({"error": str(error)}))
                 await trio.sleep(watch_s)
 
     own = {"default.api.timeout.ms": str(round(1000 * timeout_s)), "client.id": "raftkafka-balance"}
@@ -162,7 +169,7 @@ async def _fetch_report(cluster: ClusterClient, *, execute: bool, partitions_sho
         response = await request_balance(cluster, execute=execute, timeout_ms=timeout_ms)
     except BalanceUnsupported:
         if execute:
-            raise ToolError("These brokers do not know BalanceCluster, which is raftkafka's own: nothing was moved.") from None
+            raise ToolError("The brokers do not support BalanceCluster, which only raftkafka has. Nothing was moved.") from None
         counts = await count_leaders(cluster)
         return metadata_page(counts), json.dumps({"served": False, "brokers": [attrs.asdict(each) for each in counts]})
     page = balance_page(response, executed=execute, partitions_shown=partitions_shown)

@@ -13,10 +13,10 @@ from collections.abc import Sequence
 USAGE = """\
 Usage: raftkafka broker CONFIG.properties [--override KEY=VALUE]...
 
-  Runs a node with the settings of a server.properties file (examples: {examples}).
-  KAFKA_... variables win over the file (KAFKA_NUM_PARTITIONS=3), and --override wins over both.
-  Its data directory must have been formatted: raftkafka storage format --config CONFIG.properties
-  SIGTERM stops it cleanly; its log goes to stderr.
+  Runs a node with the configs in a server.properties file (examples: {examples}).
+  Variables such as KAFKA_NUM_PARTITIONS=3 override the file, and --override overrides both.
+  Format the data directory first: raftkafka storage format --config CONFIG.properties
+  The node logs to stderr. SIGTERM shuts it down gracefully.
 """
 
 
@@ -75,9 +75,9 @@ def parse_arguments(arguments: Sequence[str]) -> tuple[str, list[str]]:
                 raise UsageError("--override needs KEY=VALUE after it.")
             overrides.append(chosen)
         elif argument.startswith("-"):
-            raise UsageError(f"there is no option {option}.")
+            raise UsageError(f"unknown option {option}.")
         else:
             paths.append(argument)
     if len(paths) != 1:
-        raise UsageError("name one properties file." if not paths else f"name one properties file, not {len(paths)}.")
+        raise UsageError("a properties file is required." if not paths else f"expected one properties file, got {len(paths)}.")
     return paths[0], overrides

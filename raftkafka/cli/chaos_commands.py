@@ -25,9 +25,11 @@ STEADY_PRODUCERS = 2
 
 
 @click.command("chaos")
-@click.option("--time", "time_s", type=click.FloatRange(min=1), help="Seconds of faults and work (120; with --plan until it is done).")
-@click.option("--faults", help="Which faults, separated by commas (all but the special partitions by default), or none; --list shows them.")
-@click.option("--fault-interval", "fault_interval_s", type=click.FloatRange(min=1), help="Begin one fault every so many seconds.")
+@click.option(
+    "--time", "time_s", type=click.FloatRange(min=1), help="The duration of the test in seconds. Default: 120, or the length of --plan."
+)
+@click.option("--faults", help="Comma-separated faults to inject, or none; see --list. Default: all but the special network partitions.")
+@click.option("--fault-interval", "fault_interval_s", type=click.FloatRange(min=1), help="Start a fault at this interval in seconds.")
 @click.option("--busy-loops", type=click.IntRange(0, 200), default=0, help="Run this many processes that compete for CPU time.")
 @click.option(
     "--steady-rate",
@@ -35,20 +37,26 @@ STEADY_PRODUCERS = 2
     help="Send this many records a second from pipelined producers to all three kinds of group, on default settings.",
 )
 @click.option("--system", default="raftkafka", show_default=True, help="raftkafka, or kafka for Apache Kafka.")
-@click.option("--break", "broken_rules", default="", help="Rules that the nodes do without, separated by commas.")
-@click.option("--seed", type=int, default=1, show_default=True, help="Draws the faults and what the clients do.")
-@click.option("--nodes", "node_count", type=click.IntRange(1, 9), default=3, show_default=True)
-@click.option("--name", "cluster", default="", help="Break this cluster of `raftkafka cluster up`, under the clients that it has.")
-@click.option("--plan", "plan_file", metavar="FILE", help="Do this to the nodes, in the words of `raftkafka sim --plan`.")
-@click.option("--workers", type=click.IntRange(0, 100), help="How many clients of ours work at the same time (5; with --name none).")
-@click.option("--transactional-workers", type=click.IntRange(0, 100), help="How many more work in transactions (2; with --name none).")
-@click.option("--rate", type=click.FloatRange(min=0.1), default=60.0, show_default=True, help="Operations a second of one client at most.")
+@click.option("--break", "broken_rules", default="", help="Comma-separated safety rules to disable in the nodes.")
+@click.option("--seed", type=int, default=1, show_default=True, help="The random seed for faults and client operations.")
+@click.option("--nodes", "node_count", type=click.IntRange(1, 9), default=3, show_default=True, help="The number of nodes.")
+@click.option("--name", "cluster", default="", help="Test this running cluster (from `raftkafka cluster up`) under its own client load.")
+@click.option("--plan", "plan_file", metavar="FILE", help="Inject the faults in this file, which has the format of `raftkafka sim --plan`.")
+@click.option("--workers", type=click.IntRange(0, 100), help="The number of concurrent clients. Default: 5, or 0 with --name.")
+@click.option(
+    "--transactional-workers",
+    type=click.IntRange(0, 100),
+    help="The number of additional transactional clients. Default: 2, or 0 with --name.",
+)
+@click.option(
+    "--rate", type=click.FloatRange(min=0.1), default=60.0, show_default=True, help="The maximum operations per second of each client."
+)
 @click.option(
     "--consumers",
     type=click.Choice(["assign", "classic", "consumer", "share"]),
     default="assign",
     show_default=True,
-    help="How they get their keys: by themselves, or as members of a group of this kind.",
+    help="How consumers get partitions: by manual assignment, or from a group of this type.",
 )
 @click.option("--subscribe", is_flag=True, help="The same as --consumers classic.")
 @click.option(
@@ -57,9 +65,9 @@ STEADY_PRODUCERS = 2
     callback=writable_folder,
     default=Path("reports/chaos"),
     show_default=True,
-    help="Where report folders go.",
+    help="The directory for reports.",
 )
-@click.option("--list", "list_faults", is_flag=True, help="Show the faults and exit.")
+@click.option("--list", "list_faults", is_flag=True, help="List the faults and exit.")
 def chaos(
     time_s: float | None,
     faults: str | None,
@@ -86,7 +94,7 @@ def chaos(
     """
     if importlib.util.find_spec("confluent_kafka") is None:
         click.echo(
-            f"chaos needs confluent-kafka, which is not installed here: {sys.executable} -m pip install confluent-kafka",
+            f"chaos needs confluent-kafka, which is not installed. Run: {sys.executable} -m pip install confluent-kafka",
             err=True,
         )
         sys.exit(BAD_INPUT)
@@ -139,7 +147,7 @@ def chaos(
         click.echo(str(error), err=True)
         sys.exit(UNKNOWN)
     except KeyboardInterrupt:
-        click.echo("interrupted before there was anything to report; no process is left.", err=True)
+        click.echo("interrupted before there was anything to report. All processes have been stopped.", err=True)
         sys.exit(UNKNOWN)
     click.echo((done.directory / "report.txt").read_text(), nl=False)
     click.echo(f"\n{done.directory / 'report.html'}")
@@ -164,7 +172,7 @@ def _script(path: str | None) -> tuple[Step, ...]:
         return ()
     faults = script_of(path).plan.faults
     if not faults:
-        raise click.UsageError(f"{path}: there is no fault in it")
+        raise click.UsageError(f"{path}: the plan contains no fault")
     return tuple(
         Step(
             at_s=fault.at_ms / 1000,
@@ -181,7 +189,7 @@ def _script(path: str | None) -> tuple[Step, ...]:
 def _node_id(name: str, fault: object) -> int:
     """Returns the id in a node name, for example 2 for `n2`."""
     if not re.fullmatch(r"n[0-9]+", name):
-        raise click.UsageError(f"{str(fault)!r}: {name} is no node; node 2 is called n2")
+        raise click.UsageError(f"{str(fault)!r}: {name} is not a node name. Write n2 for node 2")
     return int(name[1:])
 
 

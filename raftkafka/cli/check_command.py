@@ -13,7 +13,7 @@ from raftkafka.cluster.output_files import writable_folder
 @click.command("check")
 @click.argument("history", type=click.Path(path_type=Path))
 @click.option(
-    "--out", type=click.Path(path_type=Path), callback=writable_folder, metavar="DIRECTORY", help="Also write plots, as SVG files."
+    "--out", type=click.Path(path_type=Path), callback=writable_folder, metavar="DIRECTORY", help="Also write SVG plots to this directory."
 )
 def check(history: Path, out: Path | None) -> None:
     """Check a recorded client history for consistency.

@@ -43,13 +43,13 @@ def reports_errors(command: Callable[P, None]) -> Callable[P, None]:
             click.echo(unusable(error), err=True)
             sys.exit(1)
         except KeyboardInterrupt:
-            click.echo(f"interrupted; what was started keeps running (`{advised('cluster-down')}` stops it).", err=True)
+            click.echo(f"interrupted. Nodes that have started keep running; stop them with `{advised('cluster-down')}`.", err=True)
             sys.exit(1)
 
     return run
 
 
-name_option = click.option("--name", default="dev", show_default=True, help="Which cluster.")
+name_option = click.option("--name", default="dev", show_default=True, help="The name of the local cluster.")
 node_option = click.option("--node", "node_id", type=int, required=True, help="The id of the node.")
 
 
@@ -63,16 +63,16 @@ def cluster_group() -> None:
 
 @cluster_group.command("up")
 @name_option
-@click.option("--nodes", "node_count", type=int, help="How many nodes (3, or as many as the cluster has).")
-@click.option("--port", "first_port", type=int, help="The port of the first node (9092, or the one the cluster has).")
-@click.option("--console/--no-console", "with_console", default=True, help="Whether its web page is there too (it is).")
+@click.option("--nodes", "node_count", type=int, help="The number of nodes. Default: 3, or the size of the existing cluster.")
+@click.option("--port", "first_port", type=int, help="The port of the first node. Default: 9092, or the port of the existing cluster.")
+@click.option("--console/--no-console", "with_console", default=True, help="Also start the web console (the default).")
 @click.option(
     "--advertise",
     "advertised_host",
     metavar="HOST",
-    help="Serve also clients in containers and on other machines, which reach this one by this name or address; '' ends it.",
+    help="Also serve clients in containers and on other machines, under this host name or address. Pass '' to undo this.",
 )
-@click.option("--secure", "secured", is_flag=True, help="A new cluster that lets in only who has a password, over TLS.")
+@click.option("--secure", "secured", is_flag=True, help="Create a secured cluster, which requires TLS and SASL authentication.")
 @reports_errors
 def up(name: str, node_count: int | None, first_port: int | None, with_console: bool, advertised_host: str | None, secured: bool) -> None:
     """Start a cluster and wait until every broker is unfenced."""
@@ -88,7 +88,7 @@ def up(name: str, node_count: int | None, first_port: int | None, with_console: 
 
 @cluster_group.command("status")
 @name_option
-@click.option("--json", "as_json", is_flag=True, help="For programs; with --watch one line each time.")
+@click.option("--json", "as_json", is_flag=True, help="Print JSON. With --watch, print one line per refresh.")
 @click.option(
     "--watch",
     "watch_s",
@@ -96,7 +96,7 @@ def up(name: str, node_count: int | None, first_port: int | None, with_console: 
     is_flag=False,
     flag_value=WATCH_S,
     metavar="[SECONDS]",
-    help="Show it again and again, until Ctrl-C.",
+    help="Refresh the output until Ctrl-C.",
 )
 @reports_errors
 def status(name: str, as_json: bool, watch_s: float | None) -> None:
@@ -109,7 +109,7 @@ def status(name: str, as_json: bool, watch_s: float | None) -> None:
 
 
 @cluster_group.command("list")
-@click.option("--json", "as_json", is_flag=True, help="For programs.")
+@click.option("--json", "as_json", is_flag=True, help="Print JSON.")
 @reports_errors
 def list_all(as_json: bool) -> None:
     """List all your clusters on this machine, in any directory."""
@@ -179,10 +179,16 @@ def stop(name: str, node_id: int) -> None:
 
 @cluster_group.command("partition")
 @name_option
-@click.option("--from", "from_ids", callback=_node_ids, required=True, help="The nodes to cut off, such as 1 or 1,2.")
-@click.option("--to", "to_ids", callback=_node_ids, default="", help="From which nodes; all others when not given.")
-@click.option("--one-way", is_flag=True, help="Only what the first send to the second is lost, or late.")
-@click.option("--delay", "delay_ms", type=click.IntRange(1, 60_000), metavar="MS", help="Nothing is lost, but comes so much later.")
+@click.option("--from", "from_ids", callback=_node_ids, required=True, help="The nodes to isolate, such as 1 or 1,2.")
+@click.option("--to", "to_ids", callback=_node_ids, default="", help="The nodes to isolate them from. Default: all other nodes.")
+@click.option("--one-way", is_flag=True, help="Affect only the traffic from the --from nodes to the --to nodes.")
+@click.option(
+    "--delay",
+    "delay_ms",
+    type=click.IntRange(1, 60_000),
+    metavar="MS",
+    help="Delay the traffic by this many milliseconds instead of dropping it.",
+)
 @reports_errors
 def partition(name: str, from_ids: list[int], to_ids: list[int], one_way: bool, delay_ms: int | None) -> None:
     """Create a network partition, or delay traffic between nodes."""

@@ -59,15 +59,20 @@ def broker(arguments: tuple[str, ...]) -> None:
 
 
 @commands.command("bench")
-@click.option("--quick", is_flag=True, help="Little of everything: to try the benchmark, not to quote it.")
+@click.option("--quick", is_flag=True, help="Run a short smoke test, whose numbers are not reliable.")
 @click.option(
-    "--leaders", "only_leaders", is_flag=True, help="Only leaders that move: pauses, restarts, skewed load, a broker that returns."
+    "--leaders", "only_leaders", is_flag=True, help="Measure only leader changes: pauses, restarts, skewed load, and a returning broker."
 )
 @click.option("--output", type=click.Path(path_type=Path), callback=writable_file, help="Also write the table to this file.")
-@click.option("--transactions", "only_transactions", is_flag=True, help="Only transactions: how many a second, and how soon they are read.")
-@click.option("--groups", "only_groups", is_flag=True, help="Only consumer groups: how soon they have settled when one comes, and dies.")
-@click.option("--crowds", "only_crowds", is_flag=True, help="Only what a producer feels of hundreds of group members that start together.")
-@click.option("--tls", "only_tls", is_flag=True, help="Only what TLS costs.")
+@click.option(
+    "--transactions",
+    "only_transactions",
+    is_flag=True,
+    help="Measure only transactions: throughput, and the delay until consumers see them.",
+)
+@click.option("--groups", "only_groups", is_flag=True, help="Measure only rebalance times when a consumer joins or crashes.")
+@click.option("--crowds", "only_crowds", is_flag=True, help="Measure only producer latency while hundreds of group members start at once.")
+@click.option("--tls", "only_tls", is_flag=True, help="Measure only the overhead of TLS.")
 def bench(quick: bool, output: Path | None, **only: bool) -> None:
     """Benchmark raftkafka against Apache Kafka.
 
@@ -96,8 +101,8 @@ def config_group() -> None:
 
 
 @config_group.command("keys")
-@click.option("--topic", is_flag=True, help="The keys of topics instead of brokers.")
-@click.option("--acting", is_flag=True, help="Only the broker keys that have an effect here.")
+@click.option("--topic", is_flag=True, help="List topic configs instead of broker configs.")
+@click.option("--acting", is_flag=True, help="List only the broker configs that have an effect in raftkafka.")
 @click.argument("containing", default="")
 def config_keys(topic: bool, acting: bool, containing: str) -> None:
     """List config keys with their types and defaults.
@@ -115,7 +120,7 @@ def config_keys(topic: bool, acting: bool, containing: str) -> None:
 
 @config_group.command("check")
 @click.argument("path", type=click.Path())
-@click.option("--override", "overrides", multiple=True, metavar="KEY=VALUE", help="As for raftkafka broker.")
+@click.option("--override", "overrides", multiple=True, metavar="KEY=VALUE", help="Override a config, as for `raftkafka broker`.")
 def config_check(path: str, overrides: tuple[str, ...]) -> None:
     """Validate a properties file without starting a node.
 
@@ -131,7 +136,7 @@ def config_check(path: str, overrides: tuple[str, ...]) -> None:
         sys.exit(1)
     for notice in config.notices:
         click.echo(notice, err=True)
-    click.echo(f"{path}: node {config.node_id}, {'+'.join(config.process_roles)}: good.")
+    click.echo(f"{path}: node {config.node_id}, {'+'.join(config.process_roles)}: valid.")
 
 
 commands.add_command(balance)

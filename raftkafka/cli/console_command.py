@@ -19,13 +19,25 @@ PASSWORD_VARIABLE = "RAFTKAFKA_CONSOLE_PASSWORD"
 
 @click.command("console")
 @name_option
-@click.option("--bootstrap-server", "bootstrap", metavar="HOST:PORT,...", help="Any cluster, also of Apache Kafka, instead of --name.")
-@click.option("--command-config", metavar="FILE", help="How to get in there: the client.properties of Kafka's tools.")
-@click.option("--port", type=click.IntRange(1, 65_535), help="The first free one from 9080 on when it is not given.")
-@click.option("--host", default="127.0.0.1", show_default=True, help="The address to listen on. Whoever reaches it can change the cluster.")
-@click.option("--allow-host", "allowed_hosts", multiple=True, metavar="NAME", help="Another name under which it may be opened.")
-@click.option("--read-only", is_flag=True, help="Show everything, change nothing.")
-@click.option("--listen-fd", type=int, hidden=True, help="An open listening socket, as `make cluster` hands it over.")
+@click.option(
+    "--bootstrap-server",
+    "bootstrap",
+    metavar="HOST:PORT,...",
+    help="Connect to these brokers instead of the cluster of --name. Apache Kafka works too.",
+)
+@click.option("--command-config", metavar="FILE", help="A client properties file with the security configs, as for the Kafka tools.")
+@click.option("--port", type=click.IntRange(1, 65_535), help="The port to listen on. Default: the first free port from 9080.")
+@click.option(
+    "--host",
+    default="127.0.0.1",
+    show_default=True,
+    help="The address to listen on. Anyone who can reach it may be able to change the cluster.",
+)
+@click.option(
+    "--allow-host", "allowed_hosts", multiple=True, metavar="NAME", help="An additional host name that browsers may use for the console."
+)
+@click.option("--read-only", is_flag=True, help="Disable all actions that change the cluster.")
+@click.option("--listen-fd", type=int, hidden=True, help="An inherited listening socket, which `make cluster` passes.")
 @reports_errors
 def console(
     name: str,
@@ -76,7 +88,7 @@ def console(
             raise ClusterError(
                 f"the console cannot listen on {host}{f':{port}' if port else ''}: {os.strerror(error.errno or 0)}."
             ) from None
-        print(f"console  {address_of(listener)}   (Ctrl-C ends it)", flush=True)
+        print(f"console  {address_of(listener)}   (press Ctrl-C to stop)", flush=True)
     if target.password() == target.own_password and not os.environ.get(PASSWORD_VARIABLE):
         print(f"password {target.own_password}   (with any user name; set {PASSWORD_VARIABLE} to choose one)", flush=True)
     hosts = (*allowed_hosts, *([host] if host not in ("0.0.0.0", "::") else []))

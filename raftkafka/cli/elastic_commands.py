@@ -13,13 +13,13 @@ _throttle = click.option(
     type=click.IntRange(min=1),
     default=DEFAULT_THROTTLE,
     show_default=True,
-    help="How fast replicas are copied: bytes a second on each broker.",
+    help="The replication throttle, in bytes per second per broker.",
 )
 
 
 @click.command("scale-out")
 @name_option
-@click.option("--roles", default="broker", show_default=True, help="broker, or broker,controller.")
+@click.option("--roles", default="broker", show_default=True, help="The roles of the new node: broker, or broker,controller.")
 @_throttle
 @reports_errors
 def scale_out(name: str, roles: str, bytes_per_second: int) -> None:
@@ -32,7 +32,7 @@ def scale_out(name: str, roles: str, bytes_per_second: int) -> None:
 @click.command("scale-in")
 @name_option
 @node_option
-@click.option("--keep-data", is_flag=True, help="Leave the node's files where they are.")
+@click.option("--keep-data", is_flag=True, help="Do not delete the node's files.")
 @_throttle
 @reports_errors
 def scale_in(name: str, node_id: int, keep_data: bool, bytes_per_second: int) -> None:
@@ -45,8 +45,8 @@ def scale_in(name: str, node_id: int, keep_data: bool, bytes_per_second: int) ->
 @click.command("wipe")
 @name_option
 @node_option
-@click.option("--kill", is_flag=True, help="End the node at once instead of cleanly.")
-@click.option("--force", is_flag=True, help="Also when data is lost by it.")
+@click.option("--kill", is_flag=True, help="Kill the node instead of shutting it down gracefully.")
+@click.option("--force", is_flag=True, help="Proceed even if this loses data.")
 @reports_errors
 def wipe(name: str, node_id: int, kill: bool, force: bool) -> None:
     """Stop a node and delete its data, as after a disk failure."""
@@ -70,7 +70,7 @@ def roll(name: str) -> None:
 
 @click.command("secure")
 @name_option
-@click.option("--only", is_flag=True, help="When all clients have moved: nobody gets in through the open listeners any more.")
+@click.option("--only", is_flag=True, help="Stop accepting clients on the plaintext listeners. Use this after all clients have moved.")
 @reports_errors
 def secure(name: str, only: bool) -> None:
     """Enable TLS and SASL without downtime.

@@ -65,4 +65,4 @@ def scripts(directory: Path) -> None:
         write_scripts(directory, program)
     except OSError as error:
         raise click.ClickException(f"{error.filename or directory}: {error.strerror}") from None
-    click.echo(f"{directory}: Apache Kafka's tools, as scripts")
+    click.echo(f"{directory}: wrote the scripts of the Kafka tools")

@@ -12,20 +12,22 @@ import click
 from raftkafka.cluster.output_files import writable_file
 from raftkafka.operating_system import usable_cpu_count
 
-EXIT_CODES = "Exit code: 0 good, 1 an invariant is broken, 2 bad input."
+EXIT_CODES = "Exit codes: 0 success, 1 invariant violation, 2 bad input."
 
-seed_option = click.option("--seed", type=int, help="The seed; with its profile it decides everything. Default: 1.")
+seed_option = click.option("--seed", type=int, help="The random seed. The same seed and profile always give the same run. Default: 1.")
 profile_option = click.option(
     "--profile",
     "profile_name",
     metavar="NAME|FILE",
-    help="What to run; `raftkafka profiles` lists them. NAME+mixed: with clients of every kind.",
+    help="The profile to run; see `raftkafka profiles`. NAME+mixed adds every kind of client.",
 )
 break_option = click.option(
-    "--break", "broken", default="", metavar="RULE[,RULE]", help="Run without these rules; `raftkafka rules` lists them."
+    "--break", "broken", default="", metavar="RULE[,RULE]", help="Disable these safety rules; see `raftkafka rules`."
 )
-plan_option = click.option("--plan", "plan_file", metavar="FILE", help="Do this to the cluster instead of what the seed draws.")
-processes_option = click.option("--jobs", "processes", type=click.IntRange(min=1), help="Processes at once. Default: one per core.")
+plan_option = click.option("--plan", "plan_file", metavar="FILE", help="Inject the faults in this file instead of random faults.")
+processes_option = click.option(
+    "--jobs", "processes", type=click.IntRange(min=1), help="The number of parallel processes. Default: one per core."
+)
 
 
 @click.command("sim", epilog=EXIT_CODES)
@@ -33,20 +35,20 @@ processes_option = click.option("--jobs", "processes", type=click.IntRange(min=1
 @profile_option
 @break_option
 @plan_option
-@click.option("--trace", is_flag=True, help="Print what happens, a line for each thing worth knowing.")
-@click.option("--verbose", is_flag=True, help="Print everything: fetches, heartbeats, what followers append.")
+@click.option("--trace", is_flag=True, help="Print a trace of the important events.")
+@click.option("--verbose", is_flag=True, help="Print a full trace, including fetches, heartbeats and follower appends.")
 @click.option(
     "--history",
     type=click.Path(path_type=Path),
     callback=writable_file,
-    help="Write what the clients did and saw, as `raftkafka check` reads it.",
+    help="Write the client history to this file, for `raftkafka check`.",
 )
 @click.option(
     "--html",
     "page",
     type=click.Path(path_type=Path),
     callback=writable_file,
-    help="Write a page that shows the run: open it in a browser, no network needed.",
+    help="Write an HTML page with a timeline of the run. It works offline.",
 )
 def sim(
     seed: int | None,
@@ -81,11 +83,16 @@ def profiles() -> None:
 
 @click.command("sim-many", epilog=EXIT_CODES)
 @click.option("--seed", type=int, default=1, show_default=True, help="The first seed.")
-@click.option("--fresh", is_flag=True, help="Begin at a seed that chance chooses.")
-@click.option("--count", type=click.IntRange(min=1), default=100, show_default=True, help="How many seeds.")
-@click.option("--profile", "profile_name", metavar="NAME|FILE|all", help="`all`: the profiles take turns, but for those that must fail.")
+@click.option("--fresh", is_flag=True, help="Start at a random seed.")
+@click.option("--count", type=click.IntRange(min=1), default=100, show_default=True, help="The number of seeds.")
+@click.option(
+    "--profile",
+    "profile_name",
+    metavar="NAME|FILE|all",
+    help="The profile to run. `all` rotates through every profile that is not expected to fail.",
+)
 @break_option
-@click.option("--keep-going", is_flag=True, help="Run all seeds, and tell of every failure.")
+@click.option("--keep-going", is_flag=True, help="Run all seeds and report every failure.")
 @processes_option
 def sim_many(seed: int, fresh: bool, count: int, profile_name: str | None, broken: str, keep_going: bool, processes: int | None) -> None:
     """Simulate many seeds in parallel until one fails."""
@@ -94,7 +101,7 @@ def sim_many(seed: int, fresh: bool, count: int, profile_name: str | None, broke
 
     if fresh:
         seed = random.SystemRandom().randrange(1, 1_000_000_000)
-        click.echo(f"from seed {seed} on")
+        click.echo(f"starting at seed {seed}")
     batch = SeedBatch(
         first_seed=seed,
         count=count,
@@ -108,8 +115,10 @@ def sim_many(seed: int, fresh: bool, count: int, profile_name: str | None, broke
 
 @click.command("sim-coverage", epilog=EXIT_CODES)
 @click.option("--seed", type=int, default=1, show_default=True, help="The first seed.")
-@click.option("--count", type=click.IntRange(min=1), help="How many seeds. Default: one per profile.")
-@click.option("--profile", "profile_name", metavar="NAME|FILE|all", default="all", show_default=True, help="As for sim-many.")
+@click.option("--count", type=click.IntRange(min=1), help="The number of seeds. Default: one per profile.")
+@click.option(
+    "--profile", "profile_name", metavar="NAME|FILE|all", default="all", show_default=True, help="The profile to run, as for sim-many."
+)
 @processes_option
 def sim_coverage(seed: int, count: int | None, profile_name: str, processes: int | None) -> None:
     """Report the broker code that simulations never reach.
@@ -133,8 +142,8 @@ def sim_coverage(seed: int, count: int | None, profile_name: str, processes: int
 @profile_option
 @break_option
 @plan_option
-@click.option("--tries", type=click.IntRange(min=1), default=400, show_default=True, help="How many runs to spend on it.")
-@click.option("--output", type=click.Path(path_type=Path), callback=writable_file, help="Where to write the script. Default: seed-N.plan")
+@click.option("--tries", type=click.IntRange(min=1), default=400, show_default=True, help="The maximum number of runs to try.")
+@click.option("--output", type=click.Path(path_type=Path), callback=writable_file, help="The plan file to write. Default: seed-N.plan")
 @processes_option
 def sim_shrink(
     seed: int | None,
@@ -158,8 +167,8 @@ def sim_shrink(
 
 @click.command("sim-speed", epilog=EXIT_CODES)
 @click.option("--seed", type=int, default=1, show_default=True, help="The first seed.")
-@click.option("--count", type=click.IntRange(min=1), default=5, show_default=True, help="How many seeds.")
-@click.option("--batches-per-second", type=click.IntRange(min=1), default=50, show_default=True, help="Of both producers together.")
+@click.option("--count", type=click.IntRange(min=1), default=5, show_default=True, help="The number of seeds.")
+@click.option("--batches-per-second", type=click.IntRange(min=1), default=50, show_default=True, help="The total rate of both producers.")
 def sim_speed(seed: int, count: int, batches_per_second: int) -> None:
     """Measure the speed of the simulator.
 

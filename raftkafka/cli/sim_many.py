@@ -120,7 +120,7 @@ class BatchStats:
     def summary(self, *, with_table: bool) -> str:
         """Returns the summary: the number of seeds, the elapsed time, the failures and the injected faults."""
         failed = self._failed_of.total()
-        verdict = "all good" if not failed and self.seeds == self._count else f"{failed} failed"
+        verdict = "all passed" if not failed and self.seeds == self._count else f"{failed} failed"
         kinds = ", ".join(f"{count} {kind}" for kind, count in sorted(self._faults.items()))
         lines = [f"{self._line()}: {verdict}", f"faults: {kinds or 'none'}"]
         if with_table:

@@ -35,7 +35,7 @@ def shrink_seed(given: RunInput, *, max_tries: int, processes: int, output: Path
                 progress=_show,
             )
         except NothingFails:
-            print(f"Nothing to shrink: {given.command()} breaks no invariant.", file=sys.stderr)
+            print(f"Nothing to shrink: {given.command()} violates no invariant.", file=sys.stderr)
             return 2
     script = str(given.script(shrunk.plan, shrunk.profile))
     print(f"after {shrunk.tries} tries: {len(shrunk.plan.faults)} faults, {shrunk.profile.duration_ms / 1000:g} s\n")

@@ -56,7 +56,9 @@ def simulate(given: RunInput, wanted: RunOutputs | None = None, *, plan_file: st
         if not wanted.trace:
             print_end_of_trace(given)
         traceback.print_exc()
-        print(f"seed {given.seed}: the run itself failed.\nRepeat it with: {given.command(plan_file=plan_file)}", file=sys.stderr)
+        print(
+            f"seed {given.seed}: the simulator raised an exception.\nRepeat it with: {given.command(plan_file=plan_file)}", file=sys.stderr
+        )
         return 1
     if wanted.history is not None:
         _write_history(result, wanted.history)
@@ -66,7 +68,7 @@ def simulate(given: RunInput, wanted: RunOutputs | None = None, *, plan_file: st
         _print_violations(given, result, plan_file)
         return 1
     print(
-        f"seed {given.seed}, profile {given.profile_name}: good; {result.acknowledged} batches acknowledged, "
+        f"seed {given.seed}, profile {given.profile_name}: passed; {result.acknowledged} batches acknowledged, "
         f"{len(result.plan.faults)} faults in {result.virtual_ms / 1000:.1f} virtual s, {result.events} events, digest {result.digest}"
     )
     return 0
@@ -99,7 +101,7 @@ def _write_history(result: Result, path: Path) -> None:
         writer.write(operation)
     writer.close()
     write_whole(path, file.getvalue())
-    print(f"history: {path}; judge it with: raftkafka check {path}")
+    print(f"history: {path}; check it with: raftkafka check {path}")
 
 
 def _write_page(given: RunInput, path: Path, plan_file: str | None) -> None:
@@ -135,17 +137,17 @@ def _print_violations(given: RunInput, result: Result, plan_file: str | None) ->
     rules = "".join(f", without {rule.value}" for rule in given.broken_rules)
     print(f"\n{failure_text(Failure(invariant=first.invariant, text=first.text, before=first.before, after=first.after))}")
     for rule in given.broken_rules:
-        print(f"  left out: {RULE_TEXTS[rule].sentence}\n  then:     {RULE_TEXTS[rule].hazard}")
+        print(f"  disabled: {RULE_TEXTS[rule].sentence}\n  hazard:   {RULE_TEXTS[rule].hazard}")
     key_events = _key_events(given)
     if key_events:
-        print("\nHow it came to that:\n" + "\n".join(key_events))
+        print("\nEvents before the violation:\n" + "\n".join(key_events))
     others = Counter(each.invariant for each in result.violations[1:])
     if others:
         print("\nAlso found: " + ", ".join(f"{count} more of {name}" for name, count in others.items()))
-    plan = "\n".join(f"  {fault}" for fault in result.plan.faults) or "  nothing was done to the cluster"
+    plan = "\n".join(f"  {fault}" for fault in result.plan.faults) or "  no faults"
     print(f"\nseed {given.seed}, profile {given.profile_name}{rules}; the plan:\n{plan}")
-    print(f"\nMake it smaller: {given.command(plan_file=plan_file, target='sim-shrink')}")
-    print(f"See it: {given.command(plan_file=plan_file, page='run.html')}")
+    print(f"\nShrink it with: {given.command(plan_file=plan_file, target='sim-shrink')}")
+    print(f"View it with: {given.command(plan_file=plan_file, page='run.html')}")
     print(f"Repeat it with: {given.command(plan_file=plan_file)}")
 
 

@@ -19,8 +19,8 @@ def _language() -> str:
 
 @click.command("learn")
 @click.argument("number", type=click.IntRange(1), required=False, metavar="[LESSON]")
-@click.option("--lang", help="en or ko. Default: that of the terminal.")
-@click.option("--live/--no-live", default=True, help="Do on real brokers what shows more there.")
+@click.option("--lang", help="The language: en or ko. Default: the locale of the terminal.")
+@click.option("--live/--no-live", default=True, help="Also run the parts of the lesson that use real brokers (the default).")
 def learn(number: int | None, lang: str | None, live: bool) -> None:
     """Study lessons on replicated logs.
 
@@ -33,7 +33,7 @@ def learn(number: int | None, lang: str | None, live: bool) -> None:
     if number is None:
         for lesson in known:
             click.echo(f"{lesson.number:3}  {lesson.title}")
-        click.echo(f"\nOne of them: {'make learn LESSON=3' if in_checkout() else f'{own_name()} learn 3'}")
+        click.echo(f"\nTo start a lesson: {'make learn LESSON=3' if in_checkout() else f'{own_name()} learn 3'}")
         return
     if number > len(known):
         raise click.UsageError(f"there are {len(known)} lessons")
@@ -63,7 +63,9 @@ def _teach(lesson: object, *, live: bool) -> None:
 
 
 @click.command("site")
-@click.option("--output", type=click.Path(path_type=Path), default=Path("site"), show_default=True, help="The folder, which is made anew.")
+@click.option(
+    "--output", type=click.Path(path_type=Path), default=Path("site"), show_default=True, help="The output directory, which is replaced."
+)
 def site(output: Path) -> None:
     """Build a static web site that runs a cluster in the browser.
 
@@ -76,4 +78,4 @@ def site(output: Path) -> None:
     except (BuildError, OSError) as error:
         click.echo(str(error), err=True)
         sys.exit(1)
-    click.echo(f"{output}: {size / 1e6:.0f} MB. Look at it: python3 -m http.server --bind 127.0.0.1 --directory {output} 8000")
+    click.echo(f"{output}: {size / 1e6:.0f} MB. To view it, run: python3 -m http.server --bind 127.0.0.1 --directory {output} 8000")

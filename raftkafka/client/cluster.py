@@ -322,7 +322,7 @@ class ClusterClient:
             )
             if is_permanent or once or trio.current_time() + BACKOFF_S >= deadline:
                 raise Unreachable(
-                    f"No broker answers: {reasons[-1] if reasons else f'there is no broker {broker_id}'}".removesuffix("?").rstrip(".")
+                    f"No broker is reachable: {reasons[-1] if reasons else f'there is no broker {broker_id}'}".removesuffix("?").rstrip(".")
                     + "."
                 )
             if reasons and not warned and self._on_unreachable is not None:

@@ -48,6 +48,6 @@ class PartitionsUnavailable(RequestFailed):
 
     def __init__(self, partitions: Mapping[TopicPartition, ErrorCode], responses: Sequence[tuple[Sequence[TopicPartition], Any]]) -> None:
         named = ", ".join(f"{partition} ({code.name})" for partition, code in partitions.items())
-        super().__init__(f"No leader answered for {named}.", definite=True)
+        super().__init__(f"No leader responded for {named}.", definite=True)
         self.partitions = partitions
         self.responses = responses

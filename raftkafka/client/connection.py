@@ -87,11 +87,13 @@ class BrokerConnection:
         except SecurityError as error:
             raise AuthenticationFailed(str(error).rstrip(".")) from None
         except trio.TooSlowError:
-            raise RequestFailed(f"{self.address} did not let us in within {self._timeout_s:g} s", definite=True) from None
+            raise RequestFailed(f"{self.address} did not complete authentication within {self._timeout_s:g} s", definite=True) from None
         except (trio.BrokenResourceError, trio.ClosedResourceError):
-            raise AuthenticationFailed(f"{self.address} closes the connection during the login: has that listener SASL?") from None
+            raise AuthenticationFailed(
+                f"{self.address} closed the connection during authentication. Check that the listener uses SASL"
+            ) from None
         except LoginRefused as refusal:
-            raise AuthenticationFailed(f"{self.address} does not let us in: {refusal}") from None
+            raise AuthenticationFailed(f"{self.address} rejected the authentication: {refusal}") from None
 
     async def negotiate(self) -> None:
         """Requests the API versions that the broker supports."""
@@ -101,12 +103,12 @@ class BrokerConnection:
             try:
                 response: ApiVersionsResponse = await self._exchange(api, request, version)
             except ConnectionClosed:
-                reason = f"{self.address} closes the connection at the first request, as a port that does not speak Kafka's protocol"
+                reason = f"{self.address} closed the connection after the first request. Check that this is a Kafka listener"
                 raise RequestFailed(reason, definite=True) from None
             if response.error_code == ErrorCode.NONE:
                 self.broker_versions = {each.api_key: (each.min_version, each.max_version) for each in response.api_keys}
                 return
-        raise PeerError(f"{self.address} answers ApiVersions with {ErrorCode(response.error_code).name}")
+        raise PeerError(f"{self.address} responded to ApiVersions with {ErrorCode(response.error_code).name}")
 
     def advertised_versions(self, api: Api) -> tuple[int, int]:
         """Returns the version range that the broker advertises, or (0, -1). Private APIs are never advertised, so we assume support."""
@@ -119,7 +121,7 @@ class BrokerConnection:
         low, high = self.advertised_versions(api)
         version = min(high, api.max_version)
         if version < max(low, api.min_version):
-            raise PeerError(f"{self.address} does not serve {api.name} in versions {api.min_version} to {api.max_version}")
+            raise PeerError(f"{self.address} does not support {api.name} in versions {api.min_version} to {api.max_version}")
         return version
 
     async def request(self, message: object, *, version: int | None = None, timeout_s: float | None = None) -> Any:
@@ -142,7 +144,7 @@ class BrokerConnection:
                     await self._stream.send_all(frame)
                     response_frame = await self._receive_frame()
             except trio.TooSlowError:
-                raise RequestFailed(f"{self.address} did not answer {api.name} within {deadline_s:.3g} s", definite=False) from None
+                raise RequestFailed(f"{self.address} did not respond to {api.name} within {deadline_s:.3g} s", definite=False) from None
             except (trio.BrokenResourceError, trio.ClosedResourceError):
                 raise ConnectionClosed(f"the connection to {self.address} broke during {api.name}", definite=False) from None
             response = _decode(response_frame, api, version, correlation_id, self.address)
@@ -152,7 +154,7 @@ class BrokerConnection:
     async def _receive_frame(self) -> bytes:
         (size_bytes,) = struct.unpack(">i", await self._receive_exactly(4))
         if not 0 <= size_bytes <= MAX_RESPONSE_BYTES:
-            raise PeerError(f"{self.address} announces a response of {size_bytes} bytes: is this a Kafka port?")
+            raise PeerError(f"{self.address} announced a response of {size_bytes} bytes. Check that this is a Kafka port")
         return await self._receive_exactly(size_bytes)
 
     async def _receive_exactly(self, size_bytes: int) -> bytes:
@@ -184,7 +186,7 @@ async def connect(
     except socket.gaierror:
         raise UnknownHost(host) from None
     except OSError:
-        raise RequestFailed(f"nobody listens on {address}", definite=True) from None
+        raise RequestFailed(f"cannot connect to {address}", definite=True) from None
     async with await _encrypted(stream, security, host, address, timeout_s) as wire:
         connection = BrokerConnection(wire, address=address, client_id=client_id, timeout_s=timeout_s)
         if security.mechanism:
@@ -202,12 +204,12 @@ async def _encrypted(stream: trio.SocketStream, security: ClientSecurity, host: 
             await secured.do_handshake()
     except trio.TooSlowError:
         await trio.aclose_forcefully(stream)
-        raise RequestFailed(f"{address} did not greet us with TLS within {timeout_s:g} s", definite=True) from None
+        raise RequestFailed(f"{address} did not complete the TLS handshake within {timeout_s:g} s", definite=True) from None
     except (trio.BrokenResourceError, OSError) as error:
         await trio.aclose_forcefully(stream)
         cause = error.__cause__ or error
-        reason = cause.verify_message if isinstance(cause, ssl.SSLCertVerificationError) else "has that listener TLS?"
-        raise AuthenticationFailed(f"no TLS with {address}: {reason}") from None
+        reason = cause.verify_message if isinstance(cause, ssl.SSLCertVerificationError) else "check that the listener uses TLS"
+        raise AuthenticationFailed(f"the TLS handshake with {address} failed: {reason}") from None
     return secured
 
 
@@ -221,7 +223,7 @@ def _decode(frame: bytes, api: Api, version: int, correlation_id: int, address: 
     try:
         response_id, offset = read_response_header(memoryview(frame), api.key, version)
         if response_id != correlation_id:
-            raise PeerError(f"{address} answered request {response_id} when {correlation_id} was asked")
+            raise PeerError(f"{address} responded with correlation id {response_id} instead of {correlation_id}")
         if api.key == _API_VERSIONS_KEY and frame[offset : offset + 2] == ErrorCode.UNSUPPORTED_VERSION.to_bytes(2, "big"):
             version = 0
         response, _ = read_message(response_class, version, memoryview(frame), offset)

@@ -30,13 +30,13 @@ async def authenticate(round_trip: RoundTrip, *, mechanism: str, exchange: Clien
             _, offset = read_response_header(response_frame, api_key, _VERSION)
             return read_message(response_class, _VERSION, response_frame, offset)[0]
         except DecodeError as error:
-            raise LoginRefused(f"the answer to a login cannot be read: {error}") from None
+            raise LoginRefused(f"the SASL response cannot be decoded: {error}") from None
 
     response = await exchanged(0, _HANDSHAKE, SaslHandshakeRequest(mechanism=mechanism))
     if response.error_code == ErrorCode.UNSUPPORTED_SASL_MECHANISM:
-        raise LoginRefused(f"{mechanism} is not enabled there; these are: {', '.join(response.mechanisms)}")
+        raise LoginRefused(f"{mechanism} is not enabled on the listener. Enabled mechanisms: {', '.join(response.mechanisms)}")
     if response.error_code:
-        raise LoginRefused(f"{ErrorCode(response.error_code).name}: that listener has no SASL")
+        raise LoginRefused(f"{ErrorCode(response.error_code).name}: the listener does not use SASL")
     token, number = exchange.step(None), 1
     while token is not None:
         response = await exchanged(number, _AUTHENTICATE, SaslAuthenticateRequest(auth_bytes=token))

@@ -39,7 +39,7 @@ class ClientSecurity:
             keys = security_keys(resolve_settings(settings))
             protocol = keys.get("security.protocol", "PLAINTEXT").upper()
             if protocol not in PROTOCOLS:
-                raise SecurityError(f"security.protocol: {protocol!r} is none of {', '.join(PROTOCOLS)}.")
+                raise SecurityError(f"security.protocol: {protocol!r} is not one of {', '.join(PROTOCOLS)}.")
             tls = tls_settings(keys) if protocol.endswith("SSL") else None
             security = cls(tls=tls, context=None if tls is None else client_context(tls))
             return _with_sasl(security, keys) if protocol.startswith("SASL") else security

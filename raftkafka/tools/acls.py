@@ -64,35 +64,35 @@ _PRODUCES = (Operation.WRITE, Operation.DESCRIBE, Operation.CREATE)
 
 PARSER = OptionParser(
     script="kafka-acls",
-    summary="This tool helps to manage acls on kafka.",
+    summary="Add, remove and list ACLs.",
     examples=(
         "kafka-acls.sh --bootstrap-server localhost:9092 --add --allow-principal User:alice --producer --topic orders",
         "kafka-acls.sh --bootstrap-server localhost:9092 --list --topic orders",
     ),
     options=(
-        value("bootstrap-server", "A broker to connect to.", argument="server to connect to"),
-        value("bootstrap-controller", "Not supported: ask a broker.", argument="controller to connect to"),
-        value("command-config", "A property file with settings of the admin client.", argument="command-config"),
-        value("resource-pattern-type", "ANY, MATCH, LITERAL or PREFIXED.", argument="type", default="LITERAL"),
-        flag("add", "Add rules."),
-        flag("remove", "Remove rules."),
-        flag("list", "List rules: all, or those of the resources that are named."),
-        value("topic", "A topic; * is all topics.", argument="topic"),
-        flag("cluster", "The cluster."),
-        value("group", "A group; * is all groups.", argument="group"),
-        value("transactional-id", "A transactional id; * is all of them.", argument="transactional-id"),
-        value("delegation-token", "A delegation token; * is all tokens.", argument="delegation-token"),
-        value("user-principal", "A user, as a resource of tokens.", argument="user-principal"),
-        value("operation", "What is allowed or denied.", argument="operation", default="All"),
-        value("allow-principal", "Who may, as User:name; User:* is everybody.", argument="allow-principal"),
-        value("deny-principal", "Who may not. That counts more than what is allowed.", argument="deny-principal"),
-        value("principal", "List the rules of this principal only.", argument="principal"),
-        value("allow-host", "From where those may who are allowed; everywhere without it.", argument="allow-host"),
-        value("deny-host", "From where those may not who are denied; from nowhere without it.", argument="deny-host"),
-        flag("producer", "What a producer needs: WRITE, DESCRIBE and CREATE of topics."),
-        flag("consumer", "What a consumer needs: READ and DESCRIBE of topics, READ of groups."),
-        flag("idempotent", "With --producer: IDEMPOTENT_WRITE of the cluster too."),
-        flag("force", "Do not ask before removing."),
+        value("bootstrap-server", "The brokers to connect to.", argument="server to connect to"),
+        value("bootstrap-controller", "Not supported. Use --bootstrap-server.", argument="controller to connect to"),
+        value("command-config", "A properties file with admin client configs.", argument="command-config"),
+        value("resource-pattern-type", "How resource names match: ANY, MATCH, LITERAL or PREFIXED.", argument="type", default="LITERAL"),
+        flag("add", "Add ACLs."),
+        flag("remove", "Remove ACLs."),
+        flag("list", "List all ACLs, or those of the given resources."),
+        value("topic", "A topic resource. * means all topics.", argument="topic"),
+        flag("cluster", "The cluster resource."),
+        value("group", "A group resource. * means all groups.", argument="group"),
+        value("transactional-id", "A transactional id resource. * means all ids.", argument="transactional-id"),
+        value("delegation-token", "A delegation token resource. * means all tokens.", argument="delegation-token"),
+        value("user-principal", "A user resource, for operations on delegation tokens.", argument="user-principal"),
+        value("operation", "The operation to allow or deny.", argument="operation", default="All"),
+        value("allow-principal", "The principal to allow, as User:name. User:* means all users.", argument="allow-principal"),
+        value("deny-principal", "The principal to deny. Deny takes precedence over allow.", argument="deny-principal"),
+        value("principal", "List only the ACLs of this principal.", argument="principal"),
+        value("allow-host", "The host from which --allow-principal is allowed. Default: all hosts.", argument="allow-host"),
+        value("deny-host", "The host from which --deny-principal is denied. Default: all hosts.", argument="deny-host"),
+        flag("producer", "Use the ACLs that a producer needs: WRITE, DESCRIBE and CREATE on the topics."),
+        flag("consumer", "Use the ACLs that a consumer needs: READ and DESCRIBE on the topics, and READ on the groups."),
+        flag("idempotent", "With --producer, also include IDEMPOTENT_WRITE on the cluster."),
+        flag("force", "Remove ACLs without asking for confirmation."),
     ),
 )
 
@@ -145,7 +145,7 @@ def _check(options: Options) -> None:
     if options.has("bootstrap-server") == options.has("bootstrap-controller"):
         raise UsageError("Only one of --bootstrap-server or --bootstrap-controller must be specified")
     if options.has("bootstrap-controller"):
-        raise ToolError("--bootstrap-controller is not supported: the rules are asked of brokers. Use --bootstrap-server.")
+        raise ToolError("--bootstrap-controller is not supported for ACLs. Use --bootstrap-server.")
     if sum(map(options.has, ACTIONS)) != 1:
         raise UsageError("Command must include exactly one action: --list, --add, --remove. ")
     for role in ("producer", "consumer"):

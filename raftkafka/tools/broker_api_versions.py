@@ -18,11 +18,15 @@ from raftkafka.tools.options import OptionParser, value
 
 PARSER = OptionParser(
     script="kafka-broker-api-versions",
-    summary="This tool helps to retrieve broker version information.",
+    summary="Print the API versions that each broker supports.",
     examples=("kafka-broker-api-versions.sh --bootstrap-server localhost:9092",),
     options=(
-        value("bootstrap-server", "REQUIRED: The server to connect to.", argument="server(s) to use for bootstrapping"),
-        value("command-config", "A property file with settings of the admin client.", argument="command config property file"),
+        value(
+            "bootstrap-server",
+            "REQUIRED: The brokers to connect to, as host:port,host:port.",
+            argument="server(s) to use for bootstrapping",
+        ),
+        value("command-config", "A properties file with admin client configs.", argument="command config property file"),
     ),
 )
 

@@ -47,7 +47,7 @@ _NETWORK_CLIENT = "org.apache.kafka.clients.NetworkClient"
 _UNREACHABLE = (KafkaError._TRANSPORT, KafkaError._RESOLVE, KafkaError._ALL_BROKERS_DOWN)
 _JAVA_NAMES: Mapping[int, tuple[str, str]] = {
     KafkaError._MSG_TIMED_OUT: (PACKAGE + "TimeoutException", "The record was not delivered in time."),
-    KafkaError._TIMED_OUT: (PACKAGE + "TimeoutException", "The brokers did not answer in time."),
+    KafkaError._TIMED_OUT: (PACKAGE + "TimeoutException", "The brokers did not respond in time."),
     KafkaError._TRANSPORT: (PACKAGE + "TimeoutException", "No broker could be reached."),
     KafkaError._ALL_BROKERS_DOWN: (PACKAGE + "TimeoutException", "No broker could be reached."),
     KafkaError._AUTO_OFFSET_RESET: (
@@ -56,7 +56,7 @@ _JAVA_NAMES: Mapping[int, tuple[str, str]] = {
     ),
     KafkaError._UNSUPPORTED_FEATURE: (
         PACKAGE + "UnsupportedVersionException",
-        "The broker does not support what was asked for.",
+        "The broker does not support the request.",
     ),
 }
 _NO_CONSUMER_PROTOCOL = (
@@ -72,7 +72,7 @@ def check_bootstrap(bootstrap: str) -> None:
     except ValueError:
         raise UsageError("Please provide valid host:port like host1:9091,host2:9092\n") from None
     if not any(_resolves(host) for host, _ in addresses):
-        raise ToolError(f"No resolvable bootstrap urls given in bootstrap.servers: none of {bootstrap} has an address.")
+        raise ToolError(f"No resolvable bootstrap urls given in bootstrap.servers: no host in {bootstrap} can be resolved.")
 
 
 def open_producer(

@@ -44,27 +44,27 @@ def main(arguments: Sequence[str]) -> int:
 def _parser() -> CommandParser:
     parser = CommandParser(
         script="kafka-cluster",
-        summary="The Kafka cluster tool.",
+        summary="Print the id and the endpoints of a cluster, or unregister a broker.",
         examples=("kafka-cluster.sh cluster-id --bootstrap-server localhost:9092",),
         help_exit_code=1,
     )
     commands = parser.commands()
     for name, help_text in (
-        ("cluster-id", "Get information about the ID of a cluster."),
-        ("unregister", "Unregister a broker."),
-        ("list-endpoints", "List endpoints"),
+        ("cluster-id", "Print the cluster id."),
+        ("unregister", "Remove a broker's registration from the cluster."),
+        ("list-endpoints", "List the endpoints of the brokers or controllers."),
     ):
         extra = " --id 4" if name == "unregister" else ""
         command = commands.add(name, help_text, examples=(f"kafka-cluster.sh {name} --bootstrap-server localhost:9092{extra}",))
         where = command.add_mutually_exclusive_group(required=True)
         where.add_argument("--bootstrap-server", "-b", metavar="HOST:PORT,...", help="Brokers to connect to.")
         where.add_argument("--bootstrap-controller", "-C", metavar="HOST:PORT,...", help="Controllers to connect to.")
-        command.add_argument("--config", metavar="FILE", help="Old name of --command-config.")
-        command.add_argument("--command-config", "-c", metavar="FILE", help="Property file with settings of the admin client.")
+        command.add_argument("--config", metavar="FILE", help="(DEPRECATED) Use --command-config.")
+        command.add_argument("--command-config", "-c", metavar="FILE", help="A properties file with admin client configs.")
         if name == "unregister":
-            command.add_argument("--id", "-i", type=int, required=True, help="The ID of the broker to unregister.")
+            command.add_argument("--id", "-i", type=int, required=True, help="The id of the broker.")
         if name == "list-endpoints":
-            command.add_argument("--include-fenced-brokers", action="store_true", help="Show fenced brokers too.")
+            command.add_argument("--include-fenced-brokers", action="store_true", help="Also list fenced brokers.")
     return parser
 
 
@@ -79,7 +79,7 @@ async def _list_endpoints(cluster: ClusterClient, endpoint_type: int, include_fe
     response = await _describe(cluster, endpoint_type, include_fenced=include_fenced)
     endpoints = sorted(response.brokers, key=lambda each: each.broker_id)
     if not endpoints:
-        raise ToolError("The cluster names no endpoint.")
+        raise ToolError("The cluster reported no endpoints.")
     host_width = max(len(each.host) for each in endpoints)
     rack_width = max(10, *(len(str(_rack(each.rack))) for each in endpoints))
     if endpoint_type == _CONTROLLERS:

@@ -29,32 +29,30 @@ _TERMINATING = "Error processing message, terminating consumer process: "
 
 PARSER = OptionParser(
     script="kafka-console-share-consumer",
-    summary="This tool helps to read data from Kafka topics using share groups and outputs it to standard output.",
+    summary="Consume records in a share group and print them to standard output.",
     examples=(
         "kafka-console-share-consumer.sh --bootstrap-server localhost:9092 --topic jobs",
         "kafka-console-share-consumer.sh --bootstrap-server localhost:9092 --topic jobs --group workers --release",
     ),
     options=(
-        value("bootstrap-server", "REQUIRED: The server(s) to connect to.", argument="server to connect to"),
-        value("command-config", "Consumer config properties file. --command-property takes precedence.", argument="config file"),
-        value("command-property", "Consumer config properties in the form key=value.", argument="consumer_prop"),
+        value("bootstrap-server", "REQUIRED: The brokers to connect to, as host:port,host:port.", argument="server to connect to"),
+        value("command-config", "A properties file with consumer configs. --command-property overrides it.", argument="config file"),
+        value("command-property", "A consumer config, as key=value. May be repeated.", argument="consumer_prop"),
         value("consumer-config", "(DEPRECATED) Use --command-config.", argument="config file"),
         value("consumer-property", "(DEPRECATED) Use --command-property.", argument="consumer_prop"),
-        flag("enable-systest-events", "Log lifecycle events of the consumer in addition to logging consumed messages."),
+        flag("enable-systest-events", "Also print shutdown_complete on exit, for system tests."),
         value("formatter", "The class that formats records for display.", argument="class", default=DEFAULT_FORMATTER),
-        value(
-            "formatter-config", "Config properties file for the formatter. --formatter-property takes precedence.", argument="config file"
-        ),
-        value("formatter-property", f"{FORMATTER_PROPERTIES}\n print.delivery=true: how often it was delivered", argument="prop"),
-        value("group", "The share group id of the consumer.", argument="share group id", default=DEFAULT_GROUP),
+        value("formatter-config", "A file with formatter properties. --formatter-property overrides it.", argument="config file"),
+        value("formatter-property", f"{FORMATTER_PROPERTIES}\n print.delivery=true: print the delivery count", argument="prop"),
+        value("group", "The share group to join.", argument="share group id", default=DEFAULT_GROUP),
         value("key-deserializer", "The class that deserializes keys.", argument="deserializer for keys"),
-        value("max-messages", "The maximum number of messages to consume before exiting.", argument="num_messages"),
+        value("max-messages", "Exit after this many records.", argument="num_messages"),
         value("property", "(DEPRECATED) Use --formatter-property.", argument="prop"),
-        flag("reject", "Messages are rejected as they are consumed."),
-        flag("reject-message-on-error", "If there is an error when processing a message, reject it instead of halt."),
-        flag("release", "Messages are released as they are consumed."),
-        value("timeout-ms", "Exit if no message is available for consumption for the specified interval.", argument="timeout_ms"),
-        value("topic", "REQUIRED: The topic to consume from.", argument="topic"),
+        flag("reject", "Reject each record after printing it, so that it is not redelivered."),
+        flag("reject-message-on-error", "Reject a record that cannot be formatted instead of exiting."),
+        flag("release", "Release each record after printing it, so that it is redelivered."),
+        value("timeout-ms", "Exit after this many milliseconds without a record.", argument="timeout_ms"),
+        value("topic", "REQUIRED: The topic to consume.", argument="topic"),
         value("value-deserializer", "The class that deserializes values.", argument="deserializer for values"),
     ),
 )
@@ -72,7 +70,7 @@ def main(arguments: Sequence[str]) -> int:
     try:
         formatter = make_formatter(options.text("formatter") or DEFAULT_FORMATTER, _formatter_properties(options))
     except KeyError:
-        raise UsageError(f"{options.text('formatter')}: this tool knows Kafka's own formatters only.") from None
+        raise UsageError(f"{options.text('formatter')}: this tool supports only Kafka's built-in formatters.") from None
     check_bootstrap(settings["bootstrap.servers"])
     run = _Run(options, formatter)
     refused = startup_error(settings, topic)

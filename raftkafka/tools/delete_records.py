@@ -26,11 +26,15 @@ REQUEST_TIMEOUT_MS = 30_000
 
 PARSER = OptionParser(
     script="kafka-delete-records",
-    summary="This tool helps to delete records of the given partitions down to the specified offset.",
+    summary="Delete the records before a given offset in each partition.",
     examples=("kafka-delete-records.sh --bootstrap-server localhost:9092 --offset-json-file offsets.json",),
     options=(
-        value("bootstrap-server", "REQUIRED: The server to connect to.", argument="server(s) to use for bootstrapping"),
-        value("command-config", "A property file with settings of the admin client.", argument="command config property file path"),
+        value(
+            "bootstrap-server",
+            "REQUIRED: The brokers to connect to, as host:port,host:port.",
+            argument="server(s) to use for bootstrapping",
+        ),
+        value("command-config", "A properties file with admin client configs.", argument="command config property file path"),
         value(
             "offset-json-file",
             "REQUIRED: The JSON file with the first offset to keep for each partition (-1: delete everything that is committed):\n"

@@ -23,23 +23,23 @@ REPORT_EVERY = 1000
 
 PARSER = OptionParser(
     script="kafka-e2e-latency",
-    summary="This tool measures end-to-end latency in Kafka by sending messages and timing their reception.",
+    summary="Measure the latency from producing a record to consuming it.",
     examples=(
         "kafka-e2e-latency.sh --bootstrap-server localhost:9092 --topic perf --num-records 1000 --producer-acks all --record-size 100",
     ),
     options=(
+        value("bootstrap-server", "REQUIRED: The brokers to connect to, as host:port,host:port.", argument="bootstrap-server"),
         value(
-            "bootstrap-server", "REQUIRED: The Kafka broker list string in the form HOST1:PORT1,HOST2:PORT2.", argument="bootstrap-server"
+            "command-config", "A properties file with configs for the producer, the consumer and the admin client.", argument="config-file"
         ),
-        value("command-config", "Optional: A property file for the producer, the consumer and the admin client.", argument="config-file"),
-        value("num-headers", "Optional: The number of headers to include in each message.", argument="count", default=0),
-        value("num-records", "REQUIRED: The number of messages to send.", argument="count"),
-        value("producer-acks", "REQUIRED: Producer acknowledgements. Must be '1' or 'all'.", argument="producer-acks"),
-        value("record-header-key-size", "Optional: The size of the message header key in bytes.", argument="bytes", default=0),
-        value("record-header-size", "Optional: The size of message header value in bytes; -1 for null.", argument="bytes", default=0),
-        value("record-key-size", "Optional: The size of the message key in bytes; 0 for no key.", argument="bytes", default=0),
-        value("record-size", "REQUIRED: The size of each message payload in bytes.", argument="bytes"),
-        value("topic", "REQUIRED: The topic to use for the test.", argument="topic-name"),
+        value("num-headers", "How many headers each record has.", argument="count", default=0),
+        value("num-records", "REQUIRED: How many records to produce.", argument="count"),
+        value("producer-acks", "REQUIRED: The producer's acks: 1 or all.", argument="producer-acks"),
+        value("record-header-key-size", "The size of each header key in bytes.", argument="bytes", default=0),
+        value("record-header-size", "The size of each header value in bytes, or -1 for null.", argument="bytes", default=0),
+        value("record-key-size", "The size of each record key in bytes, or 0 for no key.", argument="bytes", default=0),
+        value("record-size", "REQUIRED: The size of each record value in bytes.", argument="bytes"),
+        value("topic", "REQUIRED: The topic to use. It is created if it does not exist.", argument="topic-name"),
     ),
 )
 

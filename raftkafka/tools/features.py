@@ -62,40 +62,42 @@ def main(arguments: Sequence[str]) -> int:
 def _parser() -> CommandParser:
     parser = CommandParser(
         script="kafka-features",
-        summary="This tool manages feature flags in Kafka.",
+        summary="Describe and change the feature levels of a cluster.",
         examples=("kafka-features.sh --bootstrap-server localhost:9092 describe",),
         bare_errors=True,
     )
     where = parser.add_mutually_exclusive_group()
     where.add_argument("--bootstrap-server", metavar="HOST:PORT,...", help="Brokers to connect to.")
     where.add_argument("--bootstrap-controller", metavar="HOST:PORT,...", help="Controllers to connect to.")
-    parser.add_argument("--command-config", metavar="FILE", help="Property file with settings of the admin client.")
+    parser.add_argument("--command-config", metavar="FILE", help="A properties file with admin client configs.")
     commands = parser.commands()
-    commands.add("describe", "Describes the current active feature flags.")
-    for name, help_text in (("upgrade", "Upgrade one or more feature flags."), ("downgrade", "Downgrade one or more feature flags.")):
+    commands.add("describe", "Print the supported and finalized level of each feature.")
+    for name, help_text in (("upgrade", "Raise feature levels."), ("downgrade", "Lower feature levels.")):
         changing = commands.add(
             name, help_text, examples=(f"kafka-features.sh --bootstrap-server localhost:9092 {name} --feature group.version=1",)
         )
         changing.add_argument("--metadata", metavar="RELEASE", help=f"DEPRECATED: the metadata version to {name} to, such as 3.3-IV3.")
-        changing.add_argument("--release-version", metavar="RELEASE", help="The release whose levels all features are to have.")
+        changing.add_argument("--release-version", metavar="RELEASE", help="Set all features to the levels of this release.")
         _add_changes(changing, unsafe=name == "downgrade", feature="A feature and its new level: feature=level.")
     _add_changes(
-        commands.add("disable", "Disable one or more feature flags: the same as downgrading to zero."),
+        commands.add("disable", "Set feature levels to 0."),
         unsafe=True,
         feature="A feature to disable.",
     )
     mapping = commands.add("version-mapping", "Look up the feature levels of a release.")
-    mapping.add_argument("--release-version", metavar="RELEASE", help="Without it: the latest stable release.")
-    dependencies = commands.add("feature-dependencies", "Look up what a feature level depends on.")
-    dependencies.add_argument("--feature", action="append", required=True, metavar="FEATURE=LEVEL", help="May be given several times.")
+    mapping.add_argument("--release-version", metavar="RELEASE", help="The release to look up. Default: the latest stable release.")
+    dependencies = commands.add("feature-dependencies", "Look up the dependencies of a feature level.")
+    dependencies.add_argument(
+        "--feature", action="append", required=True, metavar="FEATURE=LEVEL", help="A feature and its level. May be repeated."
+    )
     return parser
 
 
 def _add_changes(parser: CommandParser, *, unsafe: bool, feature: str) -> None:
     parser.add_argument("--feature", action="append", metavar="FEATURE", help=feature)
     if unsafe:
-        parser.add_argument("--unsafe", action="store_true", help="Do it even if it may irreversibly destroy metadata.")
-    parser.add_argument("--dry-run", action="store_true", help="Only find out whether it could be done.")
+        parser.add_argument("--unsafe", action="store_true", help="Allow a downgrade that can permanently lose metadata.")
+    parser.add_argument("--dry-run", action="store_true", help="Validate the change without applying it.")
 
 
 async def _describe(cluster: ClusterClient) -> None:

@@ -45,24 +45,28 @@ PartitionFilter = Callable[[TopicPartition], bool]
 
 PARSER = OptionParser(
     script="kafka-get-offsets",
-    summary="Print the offsets of topic-partitions, as topic:partition:offset.",
+    summary="Print the offsets of partitions, as topic:partition:offset.",
     examples=(
         "kafka-get-offsets.sh --bootstrap-server localhost:9092 --topic orders",
         "kafka-get-offsets.sh --bootstrap-server localhost:9092 --topic orders --time earliest",
     ),
     options=(
-        value("bootstrap-server", "REQUIRED: The server(s) to connect to.", argument="HOST1:PORT1,...,HOST3:PORT3"),
-        value("command-config", "Property file with settings of the admin client.", argument="config file"),
-        flag("exclude-internal-topics", "Exclude internal topics; by default they are included."),
+        value("bootstrap-server", "REQUIRED: The brokers to connect to, as host:port,host:port.", argument="HOST1:PORT1,...,HOST3:PORT3"),
+        value("command-config", "A properties file with admin client configs.", argument="config file"),
+        flag("exclude-internal-topics", "Omit internal topics."),
         value(
-            "partitions", "Comma separated partition ids; all partitions without it. Not with --topic-partitions.", argument="partition ids"
+            "partitions",
+            "Comma-separated partition numbers. Default: all. Cannot be combined with --topic-partitions.",
+            argument="partition ids",
         ),
         value("time", f"A timestamp in ms, or {_TIMES_TEXT}.", argument="timestamp or word", default="latest"),
-        value("topic", "The topic, or a regular expression; all topics without it. Not with --topic-partitions.", argument="topic"),
+        value(
+            "topic", "A topic or a regular expression. Default: all topics. Cannot be combined with --topic-partitions.", argument="topic"
+        ),
         value(
             "topic-partitions",
-            "Comma separated rules: a topic or a regular expression, then optionally a colon and a partition, or a range: "
-            "0-3 is 0, 1 and 2.",
+            "Comma-separated patterns. Each is a topic or a regular expression, optionally followed by a colon and a partition or a"
+            " range. A range excludes its end, so 0-3 means 0, 1 and 2.",
             argument="topic1:1,topic2:0-3,topic3,topic4:5-,topic5:-3",
         ),
     ),
@@ -96,7 +100,7 @@ def main(arguments: Sequence[str]) -> int:
 async def _print_offsets(cluster: ClusterClient, options: Options, wanted: PartitionFilter, timestamp: int) -> None:
     high = cluster.versions().get(_LIST_OFFSETS_KEY, (0, 0))[1]
     if high < _NEEDED_VERSIONS.get(timestamp, 0):
-        raise ToolError(f"The broker does not support ListOffsets with the special time {timestamp}.")
+        raise ToolError(f"The broker does not support ListOffsets with the special timestamp {timestamp}.")
     metadata = await cluster.metadata()
     partitions = [
         TopicPartition(topic.name or "", each.partition_index)

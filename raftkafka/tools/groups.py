@@ -21,20 +21,20 @@ _LEAST_WIDTH = 20
 
 PARSER = OptionParser(
     script="kafka-groups",
-    summary="This tool helps to list groups of all types.",
+    summary="List groups of all types.",
     examples=(
         "kafka-groups.sh --bootstrap-server localhost:9092 --list",
         "kafka-groups.sh --bootstrap-server localhost:9092 --list --group-type consumer",
     ),
     options=(
-        value("bootstrap-server", "REQUIRED: The server to connect to.", argument="server to connect to"),
-        value("command-config", "A property file with settings of the admin client.", argument="command config property file"),
+        value("bootstrap-server", "REQUIRED: The brokers to connect to, as host:port,host:port.", argument="server to connect to"),
+        value("command-config", "A properties file with admin client configs.", argument="command config property file"),
         flag("list", "List the groups."),
-        value("group-type", f"Only groups of this type: {', '.join(TYPES)}.", argument="type"),
-        value("protocol", "Only groups whose members speak this protocol.", argument="protocol"),
-        flag("consumer", "Only groups of consumers, of either protocol, and those that only have offsets."),
-        flag("share", "Only share groups."),
-        flag("streams", "Only streams groups."),
+        value("group-type", f"List only groups of this type: {', '.join(TYPES)}.", argument="type"),
+        value("protocol", "List only groups with this protocol type.", argument="protocol"),
+        flag("consumer", "List only consumer groups of either protocol, including groups that only store offsets."),
+        flag("share", "List only share groups."),
+        flag("streams", "List only streams groups."),
     ),
 )
 

@@ -28,31 +28,33 @@ _ELECTION_TIMEOUT_MS = 30_000
 
 PARSER = OptionParser(
     script="kafka-leader-election",
-    summary=(
-        "This tool attempts to elect a new leader for a set of topic partitions. The type of elections supported are preferred replicas "
-        "and unclean replicas."
-    ),
+    summary=("Trigger a preferred or an unclean leader election for partitions."),
     examples=(
         "kafka-leader-election.sh --bootstrap-server localhost:9092 --election-type preferred --all-topic-partitions",
         "kafka-leader-election.sh --bootstrap-server localhost:9092 --election-type unclean --topic my-topic --partition 0",
     ),
     options=(
-        value("bootstrap-server", "REQUIRED: host:port of a broker, or several with commas between.", argument="host:port"),
-        value("admin.config", "Old name of --command-config.", argument="config file"),
-        value("command-config", "Properties file with settings of the client.", argument="Config file"),
+        value("bootstrap-server", "REQUIRED: The brokers to connect to, as host:port,host:port.", argument="host:port"),
+        value("admin.config", "(DEPRECATED) Use --command-config.", argument="config file"),
+        value("command-config", "A properties file with admin client configs.", argument="Config file"),
         value(
             "path-to-json-file",
-            "The partitions for which leaders are elected:\n"
-            '{"partitions": [{"topic": "foo", "partition": 1}, {"topic": "foobar", "partition": 2}]}\n'
-            "Not together with --all-topic-partitions or --topic.",
+            "A JSON file with the partitions:\n"
+            '{"partitions": [{"topic": "orders", "partition": 1}, {"topic": "jobs", "partition": 2}]}\n'
+            "Cannot be combined with --all-topic-partitions or --topic.",
             argument="Path to JSON file",
         ),
-        value("topic", "The topic of --partition. Not together with --path-to-json-file or --all-topic-partitions.", argument="topic name"),
-        value("partition", "The partition for which a leader is elected. REQUIRED with --topic.", argument="partition id"),
-        flag("all-topic-partitions", "Elect in all partitions that may be. Not together with --topic or --path-to-json-file."),
+        value(
+            "topic",
+            "The topic of --partition. Cannot be combined with --path-to-json-file or --all-topic-partitions.",
+            argument="topic name",
+        ),
+        value("partition", "The partition number. REQUIRED with --topic.", argument="partition id"),
+        flag("all-topic-partitions", "Select all eligible partitions. Cannot be combined with --topic or --path-to-json-file."),
         value(
             "election-type",
-            'REQUIRED: "preferred" elects the preferred replica where another one leads; "unclean" elects any replica where none leads.',
+            'REQUIRED: "preferred" moves leadership to the preferred replica. "unclean" elects any live replica of a partition '
+            "without a leader, which can lose records.",
             argument="election type",
         ),
     ),
@@ -127,7 +129,7 @@ def _partition(entry: object) -> TopicPartition:
         if name not in fields:
             raise ToolError(f"No such field exists: `{name}`")
         if not isinstance(fields[name], kind):
-            raise ToolError(f"`{name}` of a partition is no {'text' if kind is str else 'number'}: {json.dumps(fields[name])}")
+            raise ToolError(f"`{name}` of a partition is not a {'string' if kind is str else 'number'}: {json.dumps(fields[name])}")
     return TopicPartition(fields["topic"], fields["partition"])
 
 

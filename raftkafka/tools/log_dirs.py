@@ -23,17 +23,21 @@ from raftkafka.tools.options import OptionParser, flag, value
 
 PARSER = OptionParser(
     script="kafka-log-dirs",
-    summary="This tool helps to query log directory usage on the specified brokers.",
+    summary="Print the replicas in each log directory and their sizes, as JSON.",
     examples=(
         "kafka-log-dirs.sh --bootstrap-server localhost:9092 --describe",
         "kafka-log-dirs.sh --bootstrap-server localhost:9092 --describe --topic-list my-topic --broker-list 0,1",
     ),
     options=(
-        value("bootstrap-server", "REQUIRED: the server(s) to connect to.", argument="The server(s) to use for bootstrapping"),
-        value("command-config", "Properties file with settings of the client.", argument="Admin client property file"),
-        flag("describe", "Describe the specified log directories on the specified brokers."),
-        value("topic-list", 'The topics to be queried in the form "topic1,topic2"; all without this option.', argument="Topic list"),
-        value("broker-list", 'The brokers to be queried in the form "0,1,2"; all without this option.', argument="Broker list"),
+        value(
+            "bootstrap-server",
+            "REQUIRED: The brokers to connect to, as host:port,host:port.",
+            argument="The server(s) to use for bootstrapping",
+        ),
+        value("command-config", "A properties file with admin client configs.", argument="Admin client property file"),
+        flag("describe", "REQUIRED: Describe the log directories."),
+        value("topic-list", "Comma-separated topics. Default: all topics.", argument="Topic list"),
+        value("broker-list", "Comma-separated broker ids. Default: all brokers.", argument="Broker list"),
     ),
 )
 

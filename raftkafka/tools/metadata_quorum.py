@@ -71,37 +71,40 @@ def main(arguments: Sequence[str]) -> int:
 
 
 def _parser() -> CommandParser:
-    parser = CommandParser(script="kafka-metadata-quorum", summary="This tool describes kraft metadata quorum status.", examples=_EXAMPLES)
+    parser = CommandParser(
+        script="kafka-metadata-quorum", summary="Describe the metadata quorum, and add or remove controllers.", examples=_EXAMPLES
+    )
     connection = parser.add_mutually_exclusive_group(required=True)
-    connection.add_argument("--bootstrap-server", help="host:port of brokers, with commas between")
-    connection.add_argument("--bootstrap-controller", help="host:port of controllers, with commas between")
+    connection.add_argument("--bootstrap-server", help="The brokers to connect to, as host:port,host:port.")
+    connection.add_argument("--bootstrap-controller", help="The controllers to connect to, as host:port,host:port.")
     parser.add_argument(
-        "--command-config", help="properties file with settings of the client; for add-controller also the controller's properties"
+        "--command-config",
+        help="A properties file with admin client configs. For add-controller, it must also contain the controller's configs.",
     )
     commands = parser.commands()
-    describe = commands.add("describe", "Describe the metadata quorum info", examples=_EXAMPLES)
-    describe.add_argument("--status", action="store_true", help="a short summary of the quorum")
-    describe.add_argument("--replication", action="store_true", help="detailed information about the status of replication")
-    describe.add_argument("--human-readable", action="store_true", help="times as how long ago they were")
+    describe = commands.add("describe", "Print the state of the quorum.", examples=_EXAMPLES)
+    describe.add_argument("--status", action="store_true", help="Print the leader, its epoch, the high watermark and the voters.")
+    describe.add_argument("--replication", action="store_true", help="Print the log end offset and the lag of each replica.")
+    describe.add_argument("--human-readable", action="store_true", help="With --replication, print ages instead of timestamps.")
     add = commands.add(
         "add-controller",
-        "Add a controller to the KRaft controller cluster",
+        "Add a controller as a voter.",
         examples=(
             "kafka-metadata-quorum.sh --bootstrap-server localhost:9092 --command-config controller.properties add-controller --dry-run",
         ),
     )
-    add.add_argument("--dry-run", action="store_true", help="print what would be done, but do not do it")
+    add.add_argument("--dry-run", action="store_true", help="Print the change without applying it.")
     remove = commands.add(
         "remove-controller",
-        "Remove a controller from the KRaft controller cluster",
+        "Remove a controller from the voters.",
         examples=(
             "kafka-metadata-quorum.sh --bootstrap-server localhost:9092 remove-controller "
             "--controller-id 3 --controller-directory-id AAAAAAAAAAAAAAAAAAAAAQ",
         ),
     )
-    remove.add_argument("--controller-id", "-i", type=int, required=True, help="the id of the controller to remove")
-    remove.add_argument("--controller-directory-id", "-d", required=True, help="the directory id of the controller to remove")
-    remove.add_argument("--dry-run", action="store_true", help="print what would be done, but do not do it")
+    remove.add_argument("--controller-id", "-i", type=int, required=True, help="The controller's node id.")
+    remove.add_argument("--controller-directory-id", "-d", required=True, help="The id of the controller's metadata directory.")
+    remove.add_argument("--dry-run", action="store_true", help="Print the change without applying it.")
     return parser
 
 

@@ -197,8 +197,8 @@ class OptionParser:
         )
 
 
-_HELP = flag("help", "Print usage information.", "h")
-_VERSION = flag("version", "Display Kafka version.")
+_HELP = flag("help", "Print this help.", "h")
+_VERSION = flag("version", "Print the Apache Kafka version that this tool mirrors.")
 
 
 def _values_of(option: Option, name: str, attached: str, pending: list[str]) -> list[str]:

@@ -22,36 +22,36 @@ class ToolEntry:
 
 TOOLS: Mapping[str, ToolEntry] = MappingProxyType(
     {
-        "acls": ToolEntry("kafka-acls", "raftkafka.tools.acls", "Who may do what: add, remove and list rules."),
+        "acls": ToolEntry("kafka-acls", "raftkafka.tools.acls", "Manage ACLs."),
         "broker-api-versions": ToolEntry(
-            "kafka-broker-api-versions", "raftkafka.tools.broker_api_versions", "The API versions of each broker."
+            "kafka-broker-api-versions", "raftkafka.tools.broker_api_versions", "Print the API versions of each broker."
         ),
-        "cluster": ToolEntry("kafka-cluster", "raftkafka.tools.cluster", "The id and the endpoints of a cluster; unregister a broker."),
-        "configs": ToolEntry("kafka-configs", "raftkafka.tools.configs", "Describe and change settings, quotas and credentials."),
+        "cluster": ToolEntry("kafka-cluster", "raftkafka.tools.cluster", "Print a cluster's id and endpoints."),
+        "configs": ToolEntry("kafka-configs", "raftkafka.tools.configs", "Manage configs, quotas and credentials."),
         "console-consumer": ToolEntry("kafka-console-consumer", "raftkafka.tools.console_consumer", "Print the records of topics."),
-        "console-producer": ToolEntry("kafka-console-producer", "raftkafka.tools.console_producer", "Send lines of text as records."),
+        "console-producer": ToolEntry("kafka-console-producer", "raftkafka.tools.console_producer", "Produce lines of text as records."),
         "console-share-consumer": ToolEntry(
             "kafka-console-share-consumer",
             "raftkafka.tools.console_share_consumer",
             "Print records as a member of a share group.",
         ),
         "consumer-groups": ToolEntry(
-            "kafka-consumer-groups", "raftkafka.tools.consumer_groups", "List, describe and delete groups, reset their offsets."
+            "kafka-consumer-groups", "raftkafka.tools.consumer_groups", "Manage consumer groups and their offsets."
         ),
-        "consumer-perf-test": ToolEntry(
-            "kafka-consumer-perf-test", "raftkafka.tools.consumer_perf", "Measure how fast records are consumed."
-        ),
+        "consumer-perf-test": ToolEntry("kafka-consumer-perf-test", "raftkafka.tools.consumer_perf", "Measure consumer throughput."),
         "delete-records": ToolEntry("kafka-delete-records", "raftkafka.tools.delete_records", "Delete records before given offsets."),
-        "dump-log": ToolEntry("kafka-dump-log", "raftkafka.tools.dump_log", "What is in the files of a log directory."),
-        "e2e-latency": ToolEntry("kafka-e2e-latency", "raftkafka.tools.e2e_latency", "Measure how long a record takes to its consumer."),
-        "features": ToolEntry("kafka-features", "raftkafka.tools.features", "Feature levels of a cluster."),
-        "get-offsets": ToolEntry("kafka-get-offsets", "raftkafka.tools.get_offsets", "First, last and other offsets of partitions."),
+        "dump-log": ToolEntry("kafka-dump-log", "raftkafka.tools.dump_log", "Print log segments, indexes and snapshots."),
+        "e2e-latency": ToolEntry("kafka-e2e-latency", "raftkafka.tools.e2e_latency", "Measure end-to-end latency."),
+        "features": ToolEntry("kafka-features", "raftkafka.tools.features", "Describe and change feature levels."),
+        "get-offsets": ToolEntry("kafka-get-offsets", "raftkafka.tools.get_offsets", "Print the offsets of partitions."),
         "groups": ToolEntry("kafka-groups", "raftkafka.tools.groups", "List groups of all types."),
-        "leader-election": ToolEntry("kafka-leader-election", "raftkafka.tools.leader_election", "Elect leaders of partitions."),
-        "log-dirs": ToolEntry("kafka-log-dirs", "raftkafka.tools.log_dirs", "What lies in the log directories of brokers."),
-        "metadata-quorum": ToolEntry("kafka-metadata-quorum", "raftkafka.tools.metadata_quorum", "The voters on the metadata."),
+        "leader-election": ToolEntry("kafka-leader-election", "raftkafka.tools.leader_election", "Trigger leader elections."),
+        "log-dirs": ToolEntry("kafka-log-dirs", "raftkafka.tools.log_dirs", "Describe the log directories of brokers."),
+        "metadata-quorum": ToolEntry(
+            "kafka-metadata-quorum", "raftkafka.tools.metadata_quorum", "Describe and change the metadata quorum."
+        ),
         "producer-perf-test": ToolEntry(
-            "kafka-producer-perf-test", "raftkafka.tools.producer_perf", "Measure how fast records are produced."
+            "kafka-producer-perf-test", "raftkafka.tools.producer_perf", "Measure producer throughput and latency."
         ),
         "reassign-partitions": ToolEntry(
             "kafka-reassign-partitions", "raftkafka.tools.reassign_partitions", "Move replicas between brokers and log directories."
@@ -59,16 +59,12 @@ TOOLS: Mapping[str, ToolEntry] = MappingProxyType(
         "server-start": ToolEntry("kafka-server-start", "raftkafka.tools.server_start", "Run a node."),
         "server-stop": ToolEntry("kafka-server-stop", "raftkafka.tools.server_stop", "Stop the nodes that run on this machine."),
         "share-consumer-perf-test": ToolEntry(
-            "kafka-share-consumer-perf-test", "raftkafka.tools.share_consumer_perf", "Measure how fast a share group consumes records."
+            "kafka-share-consumer-perf-test", "raftkafka.tools.share_consumer_perf", "Measure share consumer throughput."
         ),
-        "share-groups": ToolEntry(
-            "kafka-share-groups", "raftkafka.tools.share_groups", "List, describe and delete share groups, reset their offsets."
-        ),
-        "storage": ToolEntry("kafka-storage", "raftkafka.tools.storage", "Format the directories of a node, or show them."),
-        "topics": ToolEntry("kafka-topics", "raftkafka.tools.topics", "Create, delete, describe, or change a topic."),
-        "transactions": ToolEntry(
-            "kafka-transactions", "raftkafka.tools.transactions", "Transactions: list, describe, find what hangs, abort."
-        ),
+        "share-groups": ToolEntry("kafka-share-groups", "raftkafka.tools.share_groups", "Manage share groups and their offsets."),
+        "storage": ToolEntry("kafka-storage", "raftkafka.tools.storage", "Format or describe a node's directories."),
+        "topics": ToolEntry("kafka-topics", "raftkafka.tools.topics", "Create, list, describe, alter and delete topics."),
+        "transactions": ToolEntry("kafka-transactions", "raftkafka.tools.transactions", "List, describe and abort transactions."),
     }
 )
 """The tools by subcommand, in alphabetical order. A new tool needs only an entry here."""

@@ -25,9 +25,7 @@ def run_program(subcommand: str, arguments: Sequence[str]) -> int:
     except Exception as bug:
         if os.environ.get(TRACEBACK_VARIABLE):
             raise
-        _print_error(
-            f"This is a bug of {TOOLS[subcommand].script}: {type(bug).__name__}: {bug}. With {TRACEBACK_VARIABLE}=1 it shows where."
-        )
+        _print_error(f"Bug in {TOOLS[subcommand].script}: {type(bug).__name__}: {bug}. Set {TRACEBACK_VARIABLE}=1 for a traceback.")
         return 1
 
 

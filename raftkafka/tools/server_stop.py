@@ -23,11 +23,11 @@ from raftkafka.tools.options import OptionParser, value
 
 PARSER = OptionParser(
     script="kafka-server-stop",
-    summary="Stops the nodes that run on this machine under this user, cleanly (SIGTERM): all, or those that are named.",
+    summary="Gracefully shut down (SIGTERM) your nodes on this machine, either all of them or the selected ones.",
     examples=("kafka-server-stop.sh", "kafka-server-stop.sh --node-id 1"),
     options=(
-        value("node-id", "Only the node of this id.", argument="id"),
-        value("process-role", "Only the nodes that have exactly these roles.", argument="controller|broker"),
+        value("node-id", "Stop only the node with this id.", argument="id"),
+        value("process-role", "Stop only the nodes with exactly these roles.", argument="controller|broker"),
     ),
     help_when_empty=False,
 )

@@ -46,37 +46,44 @@ def main(arguments: Sequence[str]) -> int:
 def _parser() -> CommandParser:
     parser = CommandParser(
         script="kafka-storage",
-        summary="The Kafka storage tool.",
+        summary="Format or describe the log directories of a node.",
         examples=('kafka-storage.sh format --config server.properties --cluster-id "$(kafka-storage.sh random-uuid)"',),
     )
     commands = parser.commands()
     info = commands.add(
         "info",
-        "Get information about the Kafka log directories on this node.",
+        "Print the node's log directories and their ids.",
         examples=("kafka-storage.sh info --config server.properties",),
     )
-    info.add_argument("--config", "-c", required=True, metavar="FILE", help="The Kafka configuration file to use.")
+    info.add_argument("--config", "-c", required=True, metavar="FILE", help="The node's properties file.")
     _add_format(
         commands.add(
             "format",
-            "Format the Kafka log directories on this node.",
+            "Prepare the node's log directories for its first start.",
             examples=("kafka-storage.sh format --config server.properties --cluster-id MkU3OEVBNTcwNTJENDM2Qg",),
         )
     )
     mapping = commands.add("version-mapping", "Look up the feature levels of a release.")
-    mapping.add_argument("--release-version", "-r", metavar="RELEASE", help="Without it: the latest stable release.")
-    dependencies = commands.add("feature-dependencies", "Look up what a feature level depends on.")
+    mapping.add_argument("--release-version", "-r", metavar="RELEASE", help="The release to look up. Default: the latest stable release.")
+    dependencies = commands.add("feature-dependencies", "Look up the dependencies of a feature level.")
     dependencies.add_argument(
-        "--feature", "-f", action="append", required=True, metavar="FEATURE=LEVEL", help="May be given several times."
+        "--feature", "-f", action="append", required=True, metavar="FEATURE=LEVEL", help="A feature and its level. May be repeated."
     )
-    commands.add("random-uuid", "Print a random UUID.", examples=("kafka-storage.sh random-uuid",))
+    commands.add("random-uuid", "Generate a cluster id or a directory id.", examples=("kafka-storage.sh random-uuid",))
     return parser
 
 
 def _add_format(parser: CommandParser) -> None:
     cluster_id = os.environ.get("CLUSTER_ID")
-    parser.add_argument("--cluster-id", "-t", required=not cluster_id, default=cluster_id, metavar="ID", help="The same on every node.")
-    parser.add_argument("--config", "-c", required=True, metavar="FILE", help="The Kafka configuration file to use.")
+    parser.add_argument(
+        "--cluster-id",
+        "-t",
+        required=not cluster_id,
+        default=cluster_id,
+        metavar="ID",
+        help="The cluster id, which must be the same on every node.",
+    )
+    parser.add_argument("--config", "-c", required=True, metavar="FILE", help="The node's properties file.")
     parser.add_argument("--ignore-formatted", "-g", action="store_true", help="Skip directories that are formatted instead of failing.")
     parser.add_argument("--release-version", "-r", metavar="RELEASE", help=f"The release of the initial feature levels: {LATEST_STABLE}.")
     parser.add_argument("--feature", "-f", action="append", metavar="FEATURE=LEVEL", help="Not supported: the feature levels are fixed.")
@@ -85,18 +92,21 @@ def _add_format(parser: CommandParser) -> None:
         "-S",
         action="append",
         metavar="SCRAM",
-        help="A user of the new cluster: 'SCRAM-SHA-256=[name=alice,password=secret]'.",
+        help="Create a SCRAM user in the new cluster: 'SCRAM-SHA-256=[name=alice,password=secret]'.",
     )
     voters = parser.add_mutually_exclusive_group()
-    voters.add_argument("--standalone", "-s", action="store_true", help="This controller is the only voter of a new quorum.")
+    voters.add_argument("--standalone", "-s", action="store_true", help="Make this controller the only voter of a new quorum.")
     voters.add_argument(
-        "--no-initial-controllers", "-N", action="store_true", help="This node has no vote at first: it may be added to a quorum later."
+        "--no-initial-controllers",
+        "-N",
+        action="store_true",
+        help="Format without voters. The node can be added to an existing quorum later.",
     )
     voters.add_argument(
         "--initial-controllers",
         "-I",
         metavar="VOTERS",
-        help="The voters of a new quorum, as id@host:port:directory id with commas between: the same on each of them.",
+        help="The voters of a new quorum, as comma-separated id@host:port:directory-id. Use the same list on every voter.",
     )
 
 

@@ -49,7 +49,7 @@ class CommandParser(argparse.ArgumentParser):
         self.summary = summary
         self.help_exit_code = help_exit_code
         self.bare_errors = bare_errors
-        self.add_argument("-h", "--help", action="store_true", dest="help_wanted", help="show this help message and exit")
+        self.add_argument("-h", "--help", action="store_true", dest="help_wanted", help="Print this help.")
 
     def commands(self, *, dest: str = "command") -> Commands:
         """Returns the container for subcommands. `parse_args` then requires a subcommand."""

@@ -43,7 +43,7 @@ def _translated(token: re.Match[str]) -> str:
         return _escaped(token["escaped"])
     if token["group"] is not None:
         if token["kind"] != ":":
-            raise UsageError(f"(?{token['kind']} in a pattern of topics is not supported by this tool.")
+            raise UsageError(f"(?{token['kind']} in a topic pattern is not supported by this tool.")
         return "("
     if token["quantifier"] is not None:
         return token["quantifier"]
@@ -58,7 +58,7 @@ def _escaped(letter: str) -> str:
     if letter.lower() in _CLASSES:
         return f"[^{_CLASSES[letter.lower()]}]"
     if letter.isalnum():
-        raise UsageError(f"\\{letter} in a pattern of topics is not supported by this tool.")
+        raise UsageError(f"\\{letter} in a topic pattern is not supported by this tool.")
     return _literal(letter)
 
 
@@ -66,7 +66,7 @@ def _in_brackets(letter: str) -> str:
     if letter in _CLASSES:
         return _CLASSES[letter]
     if letter.isalnum() or letter in "]^-":
-        raise UsageError(f"\\{letter} in brackets in a pattern of topics is not supported by this tool.")
+        raise UsageError(f"\\{letter} in brackets in a topic pattern is not supported by this tool.")
     return letter
 
 

@@ -24,31 +24,31 @@ _CONFIGS_TOOL = "(To alter topic configurations, the kafka-configs tool can be u
 
 PARSER = OptionParser(
     script="kafka-topics",
-    summary="Create, delete, describe, or change a topic.",
+    summary="Create, list, describe, alter and delete topics.",
     examples=(
         "kafka-topics.sh --bootstrap-server localhost:9092 --create --topic orders --partitions 3 --replication-factor 3",
         "kafka-topics.sh --bootstrap-server localhost:9092 --describe --topic orders",
     ),
     options=(
-        flag("alter", f"Alter the number of partitions and replica assignment. {_CONFIGS_TOOL}"),
-        flag("at-min-isr-partitions", "When describing, show only partitions whose ISR is exactly min.insync.replicas."),
-        value("bootstrap-server", "REQUIRED: The Kafka server to connect to.", argument="server to connect to"),
-        value("command-config", "Property file with settings of the admin client.", argument="command config property file"),
+        flag("alter", "Add partitions to a topic. To change its configs, use kafka-configs."),
+        flag("at-min-isr-partitions", "With --describe: show only partitions whose ISR size equals min.insync.replicas."),
+        value("bootstrap-server", "REQUIRED: The brokers to connect to, as host:port,host:port.", argument="server to connect to"),
+        value("command-config", "A properties file with admin client configs.", argument="command config property file"),
         value(
             "config",
-            "A topic configuration override for the topic being created; may be given several times. Valid names:\n"
+            "With --create: set a topic config. May be repeated. The valid names are:\n"
             + "\n".join(sorted(name for name, each in TOPIC_DEFS.items() if not each.internal))
-            + f"\nOnly together with --create. {_CONFIGS_TOOL}",
+            + "\nTo change the configs of an existing topic, use kafka-configs.",
             argument="name=value",
         ),
-        flag("create", "Create a new topic."),
-        flag("delete", "Delete a topic."),
+        flag("create", "Create the topic."),
+        flag("delete", "Delete the matching topics."),
         value("delete-config", "No longer supported, deprecated since 4.0.", argument="name"),
-        flag("describe", "List details for the given topics."),
-        flag("exclude-internal", "Exclude internal topics when listing or describing topics; by default they are included."),
-        flag("if-exists", "When altering, deleting or describing topics, act only if the topic exists."),
-        flag("if-not-exists", "When creating topics, do not fail if the topic exists; the request is still sent."),
-        flag("list", "List all available topics."),
+        flag("describe", "Print the configs, leaders, replicas and ISRs of topics."),
+        flag("exclude-internal", "With --list or --describe: omit internal topics."),
+        flag("if-exists", "With --alter, --delete or --describe: do not fail if the topic does not exist."),
+        flag("if-not-exists", "With --create: do not fail if the topic exists. The request is still sent."),
+        flag("list", "Print the names of the topics."),
         value(
             "partition-size-limit-per-response",
             "The maximum number of partitions in one DescribeTopicPartitions response.",
@@ -56,26 +56,26 @@ PARSER = OptionParser(
         ),
         value(
             "partitions",
-            "The number of partitions for the topic being created or altered; when creating, the cluster's default without it. "
-            "(WARNING: more partitions change where the records of a key go.)",
+            "The total number of partitions, for --create (default: num.partitions) or --alter. Adding partitions changes which "
+            "partition a key maps to.",
             argument="# of partitions",
         ),
         value(
             "replica-assignment",
-            "The brokers of each partition of the topic being created or altered: replicas separated by colons, partitions by commas.",
+            "The brokers of each partition, for --create or --alter. Colons separate replicas, and commas separate partitions.",
             argument="1:2,2:3,...",
         ),
         value(
             "replication-factor",
-            "The number of replicas of each partition; the cluster's default without it.",
+            "The number of replicas of each partition. Default: default.replication.factor.",
             argument="replication factor",
         ),
-        value("topic", "The topic to create, alter, describe or delete. A regular expression, except for --create.", argument="topic"),
+        value("topic", "The topic to act on. Except with --create, this is a regular expression.", argument="topic"),
         value("topic-id", "The topic id to describe.", argument="topic-id"),
-        flag("topics-with-overrides", "When describing, show only topics that have overridden configs."),
-        flag("unavailable-partitions", "When describing, show only partitions whose leader is not available."),
-        flag("under-min-isr-partitions", "When describing, show only partitions whose ISR is less than min.insync.replicas."),
-        flag("under-replicated-partitions", "When describing, show only under-replicated partitions."),
+        flag("topics-with-overrides", "With --describe: show only topics with non-default configs."),
+        flag("unavailable-partitions", "With --describe: show only partitions without a live leader."),
+        flag("under-min-isr-partitions", "With --describe: show only partitions whose ISR size is below min.insync.replicas."),
+        flag("under-replicated-partitions", "With --describe: show only under-replicated partitions."),
     ),
 )
 

@@ -74,12 +74,12 @@ async def test_api_that_the_broker_does_not_serve_is_a_peer_error() -> None:
         return encode_response(header, ApiVersionsResponse(api_keys=[]))
 
     async with broker(bare) as port, connect("127.0.0.1", port) as connection:
-        with pytest.raises(PeerError, match="does not serve DescribeCluster"):
+        with pytest.raises(PeerError, match="does not support DescribeCluster"):
             await connection.request(DescribeClusterRequest())
 
 
 async def test_nobody_listening_is_definite(free_ports: Callable[[int], list[int]]) -> None:
-    with pytest.raises(RequestFailed, match="nobody listens") as raised:
+    with pytest.raises(RequestFailed, match="cannot connect to") as raised:
         async with connect("127.0.0.1", free_ports(1)[0]):
             pass
     assert raised.value.definite
@@ -103,15 +103,15 @@ async def test_silent_broker_runs_into_the_deadline() -> None:
         return well_behaved(header) if header.api_key == 18 else b""
 
     async with broker(silent) as port, connect("127.0.0.1", port) as connection:
-        with pytest.raises(RequestFailed, match=r"did not answer DescribeCluster within 0\.05 s"):
+        with pytest.raises(RequestFailed, match=r"did not respond to DescribeCluster within 0\.05 s"):
             await connection.request(DescribeClusterRequest(), timeout_s=0.05)
 
 
 @pytest.mark.parametrize(
     ("answer", "says"),
     [
-        (b"HTTP/1.1 400 Bad Request\r\n\r\n", "is this a Kafka port"),
-        (struct.pack(">ii", 6, 77) + b"\0\0", "answered request 77 when"),
+        (b"HTTP/1.1 400 Bad Request\r\n\r\n", "Check that this is a Kafka port"),
+        (struct.pack(">ii", 6, 77) + b"\0\0", "correlation id 77 instead of"),
         (struct.pack(">ii", 5, 1) + b"\0", "cannot be read"),
     ],
 )

@@ -264,10 +264,10 @@ async def test_a_partition_without_a_leader_is_named_with_the_reason(
 
 async def test_it_is_told_why_no_broker_answers() -> None:
     told: list[str] = []
-    with pytest.raises(Unreachable, match=r"^No broker answers: nobody listens on 127\.0\.0\.1:1\.$"):
+    with pytest.raises(Unreachable, match=r"^No broker is reachable: cannot connect to 127\.0\.0\.1:1\.$"):
         async with open_cluster("127.0.0.1:1", timeout_s=0.35, on_unreachable=told.append):
             pass
-    assert told == ["nobody listens on 127.0.0.1:1"]
+    assert told == ["cannot connect to 127.0.0.1:1"]
 
 
 @pytest.mark.parametrize("text", ["", "localhost", "localhost:", ":9092", "localhost:0", "localhost:99999", "a:1,b"])

@@ -83,7 +83,7 @@ def test_standalone_is_refused_where_the_voters_are_fixed(tmp_path: Path, capsys
 
 def test_config_check_tells_good_from_bad(tmp_path: Path) -> None:
     good = CliRunner().invoke(commands, ["config", "check", str(properties_file(tmp_path))])
-    assert (good.exit_code, good.output.endswith("good.\n")) == (0, True)
+    assert (good.exit_code, good.output.endswith("valid.\n")) == (0, True)
     bad = CliRunner().invoke(commands, ["config", "check", str(properties_file(tmp_path, **{"num.partitons": "3"}))])
     assert bad.exit_code == 1
     assert "Did you mean num.partitions?" in bad.output

@@ -120,7 +120,7 @@ def test_a_plan_that_is_not_there_is_refused() -> None:
 def test_a_good_seed_ends_in_0_and_tells_its_digest() -> None:
     result = call("sim", "--plan", short_plan())
     assert result.exit_code == 0
-    assert "seed 3, profile default: good" in result.output
+    assert "seed 3, profile default: passed" in result.output
     assert "digest" in result.output
 
 
@@ -189,7 +189,7 @@ def test_many_good_seeds_are_counted_with_their_faults() -> None:
     result = call("sim-many", "--seed", "8", "--count", "6", "--jobs", "2")
     assert result.exit_code == 0
     assert "6/6 seeds" in result.output
-    assert "all good\nfaults: 6 kill, 6 pause\n" in result.output
+    assert "all passed\nfaults: 6 kill, 6 pause\n" in result.output
 
 
 def test_profiles_take_turns_by_seed_and_are_told_in_a_table() -> None:
@@ -230,4 +230,4 @@ def test_a_script_of_a_newer_version_is_refused_by_name(tmp_path: Path) -> None:
 def test_a_good_seed_cannot_be_shrunk(tmp_path: Path) -> None:
     result = call("sim-shrink", "--seed", "1", "--jobs", "1", "--output", str(tmp_path / "x.plan"))
     assert result.exit_code == 2
-    assert "breaks no invariant" in result.output
+    assert "violates no invariant" in result.output

@@ -97,7 +97,7 @@ def test_everything_works_from_the_wheel_in_any_folder(site: Path, tmp_path: Pat
         assert history.exists()
     finally:
         run("cluster", "clean")
-    assert "good" in run("sim", "--seed", "7", "--profile", "quorum", "--history", "a history.jsonl")
+    assert "passed" in run("sim", "--seed", "7", "--profile", "quorum", "--history", "a history.jsonl")
     run("check", "a history.jsonl")
     run("check", "a history.jsonl", module="jepsen_like")
     assert "raftkafka sim --plan" in run("rules", "acks-all-waits-for-the-high-watermark")

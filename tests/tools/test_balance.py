@@ -62,17 +62,17 @@ BROKER  STATE          LEADERS  REPLICAS        IN    OUT  REQ/S       LOAD  OF 
      2  active               0         8     0 B/s  0 B/s      0  20.0 MB/s     67 %  ########....|...........  30.0 MB/s
      3  shutting down        0         8     0 B/s  0 B/s      0      0 B/s      0 %  ............|...........      0 B/s
 
-The next round would make 1 move (--execute makes them now); then: no broker's load is more than 5 % above the mean
-PARTITION  MOVE           WHY
+The next round would make 1 move (run with --execute to apply now); result: no broker's load is more than 5 % above the mean
+PARTITION  MOVE           REASON
 orders-0   leader 1 to 2  broker 1 cools from 40 to 30 MB/s
 
 2 partitions with traffic
-PARTITION  LEADER  REPLICAS  ISR        IN      OUT  REQ/S    SIZE  RESTS
-orders-0        1  1,2       1,2  4.0 MB/s    0 B/s      0  123 MB      -
-orders-7        1  2,1       1       0 B/s  999 B/s      3     0 B    8 s
+PARTITION  LEADER  REPLICAS  ISR        IN      OUT  REQ/S    SIZE  COOLDOWN
+orders-0        1  1,2       1,2  4.0 MB/s    0 B/s      0  123 MB         -
+orders-7        1  2,1       1       0 B/s  999 B/s      3     0 B       8 s
 
-Moved by itself lately
-AGO  PARTITION  MOVE           WHY
+Recent automatic moves
+AGO  PARTITION  MOVE           REASON
 2 s  orders-7   leader 2 to 1  broker 2 was hot"""
 
 
@@ -81,10 +81,10 @@ def test_page_shows_brokers_moves_with_their_reasons_partitions_and_recent_moves
 
 
 def test_page_reports_executed_moves_and_why_no_move_is_needed() -> None:
-    assert "1 move made; then: no broker" in plain_text(balance_page(ONE_MOVE, executed=True, partitions_shown=0))
+    assert "1 move made; result: no broker" in plain_text(balance_page(ONE_MOVE, executed=True, partitions_shown=0))
     at_rest = BalanceClusterResponse(strategy="load", verdict="the load is too small to matter", brokers=[broker(1, 0, 0, rack="a")])
     shown = plain_text(balance_page(at_rest, executed=False, partitions_shown=10))
-    assert "strategy load; not all of them have reported yet" in shown
+    assert "strategy load; some have not reported their load yet" in shown
     assert "RACK" in shown
     assert "Nothing to move. The load is too small to matter." in shown
     assert "traffic" not in shown
@@ -95,7 +95,7 @@ def test_replica_move_shows_the_new_assignment() -> None:
         topic="t", partition=1, kind="replica", source=1, target=3, replicas_after=[3, 2], reason="no leader can move"
     )
     response = BalanceClusterResponse(strategy="load", settled=True, brokers=[broker(1, 1, 1)], moves=[move])
-    assert "t-1        replica 1 to 3, then on 3,2  no leader can move" in plain_text(
+    assert "t-1        replica 1 to 3, new replicas 3,2  no leader can move" in plain_text(
         balance_page(response, executed=False, partitions_shown=0)
     )
 
@@ -146,9 +146,9 @@ async def test_repeated_disconnects_mean_the_api_is_unsupported() -> None:
     with pytest.raises(BalanceUnsupported):
         await request_balance(cluster, execute=False, timeout_ms=1_000)
     shown = plain_text(metadata_page(await count_leaders(cluster)))
-    assert shown.startswith("These brokers do not know BalanceCluster")
+    assert shown.startswith("The brokers do not support BalanceCluster")
     assert "     1        3          2         3\n     2        0          1         3" in shown
-    assert "1 leadership is not with its preferred replica:" in shown
+    assert "1 partition is not led by its preferred replica." in shown
 
 
 async def test_execute_is_sent_once_and_only_if_supported() -> None:
@@ -175,10 +175,10 @@ async def test_controller_error_message_is_reported() -> None:
 @pytest.mark.parametrize("other", [["--dry-run"], ["--watch"], ["--watch", "1"]])
 def test_execute_conflicts_with_dry_run_and_watch(other: list[str]) -> None:
     result = CliRunner().invoke(commands, ["balance", "--execute", *other])
-    assert (result.exit_code, "--execute goes neither with" in result.output) == (2, True)
+    assert (result.exit_code, "--execute cannot be combined with" in result.output) == (2, True)
 
 
 def test_unreachable_broker_gives_a_short_error() -> None:
     result = CliRunner().invoke(commands, ["balance", "--bootstrap-server", "127.0.0.1:1", "--timeout", "0.3"])
     assert result.exit_code == 1
-    assert "nobody listens on 127.0.0.1:1" in result.output
+    assert "cannot connect to 127.0.0.1:1" in result.output

@@ -87,8 +87,8 @@ def test_balance_shows_load_and_plans_no_moves_when_balanced(our_cluster: RealCl
 def test_apache_kafka_gets_the_metadata_only_report(apache_cluster: systems.System) -> None:
     shown = balance(apache_cluster.bootstrap)
     assert shown.returncode == 0, shown
-    assert shown.stdout.startswith("These brokers do not know BalanceCluster, which is raftkafka's own: nothing is known of their load.")
+    assert shown.stdout.startswith("The brokers do not support BalanceCluster, which only raftkafka has, so their load is unknown.")
     assert "BROKER  LEADERS  PREFERRED  REPLICAS" in shown.stdout
     executed = balance(apache_cluster.bootstrap, "--execute", "--timeout", "5")
     assert (executed.returncode, executed.stdout) == (1, "")
-    assert executed.stderr == "These brokers do not know BalanceCluster, which is raftkafka's own: nothing was moved.\n"
+    assert executed.stderr == "The brokers do not support BalanceCluster, which only raftkafka has. Nothing was moved.\n"

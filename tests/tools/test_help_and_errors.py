@@ -86,7 +86,7 @@ def test_unreachable_broker_gives_a_short_error(subcommand: str, tmp_path: Path,
     (port,) = unused_ports(1)
     code = run_tool(subcommand, _simple_command(subcommand, f"127.0.0.1:{port}", tmp_path))
     output = capsys.readouterr()
-    assert f"No broker answers: nobody listens on 127.0.0.1:{port}." in output.out + output.err
+    assert f"No broker is reachable: cannot connect to 127.0.0.1:{port}." in output.out + output.err
     assert code == _exit_code_of_failure(subcommand)
 
 
@@ -146,7 +146,7 @@ def test_unexpected_exception_gives_a_short_error(monkeypatch: pytest.MonkeyPatc
 
     monkeypatch.setattr("raftkafka.tools.topics.main", broken)
     assert run_program("topics", []) == 1
-    assert capsys.readouterr().err == "This is a bug of kafka-topics: KeyError: 'x'. With RAFTKAFKA_TRACEBACK=1 it shows where.\n"
+    assert capsys.readouterr().err == "Bug in kafka-topics: KeyError: 'x'. Set RAFTKAFKA_TRACEBACK=1 for a traceback.\n"
     with pytest.raises(KeyError):
         run_tool("topics", [])
 

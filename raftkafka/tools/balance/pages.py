@@ -22,7 +22,7 @@ BAR_WIDTH = 24
 WARM, HOT = 1.1, 1.3
 """A broker is shown as warm or hot above these multiples of the mean load."""
 LEADER = "leader"
-HOW_TO_MOVE = " (--execute makes them now)"
+HOW_TO_MOVE = " (run with --execute to apply now)"
 """The hint that follows moves that are only planned."""
 
 
@@ -63,14 +63,14 @@ def metadata_page(counts: Sequence[LeaderCounts]) -> list[Section]:
     away = sum(max(0, each.preferred - each.leaders) for each in counts)
     rows = tuple((str(each.broker_id), str(each.leaders), str(each.preferred), str(each.replicas)) for each in counts)
     if away:
-        are = "is not with its preferred replica" if away == 1 else "are not with their preferred replicas"
-        advice = f"{_count(away, 'leadership')} {are}: `kafka-leader-election --election-type preferred --all-topic-partitions` moves back."
+        are = "is not led by its preferred replica" if away == 1 else "are not led by their preferred replicas"
+        advice = f"{_count(away, 'partition')} {are}. Run `kafka-leader-election --election-type preferred --all-topic-partitions`."
     else:
-        advice = "Every broker leads as many partitions as it is the preferred leader of."
+        advice = "No broker leads fewer partitions than it is the preferred leader for."
     headings = ("BROKER", "LEADERS", "PREFERRED", "REPLICAS")
     return [
         Section(
-            sentence="These brokers do not know BalanceCluster, which is raftkafka's own: nothing is known of their load. Metadata says:",
+            sentence="The brokers do not support BalanceCluster, which only raftkafka has, so their load is unknown. From metadata:",
             headings=headings,
             right=frozenset(headings),
             rows=rows,
@@ -102,7 +102,7 @@ def _brokers(response: BalanceClusterResponse) -> Section:
     if not any(broker.rack for broker in response.brokers):
         del headings[1]
         rows = [row[:1] + row[2:] for row in rows]
-    known = "" if response.settled else "; not all of them have reported yet"
+    known = "" if response.settled else "; some have not reported their load yet"
     return Section(
         sentence=f"{_count(len(active), 'broker')} active, mean load {rate(mean)}, strategy {response.strategy}{known}",
         headings=tuple(headings),
@@ -138,8 +138,8 @@ def _moves(response: BalanceClusterResponse, *, executed: bool) -> Section:
     count = _count(len(response.moves), "move")
     head = f"{count} made" if executed else f"The next round would make {count}{HOW_TO_MOVE}"
     return Section(
-        sentence=f"{head}; then: {response.verdict}",
-        headings=("PARTITION", "MOVE", "WHY"),
+        sentence=f"{head}; result: {response.verdict}",
+        headings=("PARTITION", "MOVE", "REASON"),
         rows=tuple((f"{move.topic}-{move.partition}", _arrow(move), move.reason) for move in response.moves),
     )
 
@@ -147,7 +147,7 @@ def _moves(response: BalanceClusterResponse, *, executed: bool) -> Section:
 def _arrow(move: BalanceClusterMove) -> str:
     if move.kind == LEADER:
         return f"leader {move.source} to {move.target}"
-    return f"replica {move.source} to {move.target}, then on {_ids(move.replicas_after)}"
+    return f"replica {move.source} to {move.target}, new replicas {_ids(move.replicas_after)}"
 
 
 def _partitions(partitions: Sequence[BalanceClusterPartition], *, of: int) -> Section:
@@ -168,16 +168,16 @@ def _partitions(partitions: Sequence[BalanceClusterPartition], *, of: int) -> Se
     shown = f"The busiest {len(rows)} of {of} partitions with traffic" if len(rows) < of else f"{_count(of, 'partition')} with traffic"
     return Section(
         sentence=shown,
-        headings=("PARTITION", "LEADER", "REPLICAS", "ISR", "IN", "OUT", "REQ/S", "SIZE", "RESTS"),
-        right=frozenset({"LEADER", "IN", "OUT", "REQ/S", "SIZE", "RESTS"}),
+        headings=("PARTITION", "LEADER", "REPLICAS", "ISR", "IN", "OUT", "REQ/S", "SIZE", "COOLDOWN"),
+        right=frozenset({"LEADER", "IN", "OUT", "REQ/S", "SIZE", "COOLDOWN"}),
         rows=rows,
     )
 
 
 def _recent(moves: Sequence[BalanceClusterRecentMove]) -> Section:
     return Section(
-        sentence="Moved by itself lately",
-        headings=("AGO", "PARTITION", "MOVE", "WHY"),
+        sentence="Recent automatic moves",
+        headings=("AGO", "PARTITION", "MOVE", "REASON"),
         right=frozenset({"AGO"}),
         rows=tuple(
             (f"{move.age_ms / 1000:.0f} s", f"{move.topic}-{move.partition}", f"{move.kind} {move.source} to {move.target}", move.reason)

@@ -33,8 +33,8 @@ class LeaderCounts:
 async def request_balance(cluster: ClusterClient, *, execute: bool, timeout_ms: int) -> BalanceClusterResponse:
     """Returns the load report and the plan of the active controller. With `execute`, the controller also makes the moves.
 
-    Raises `BalanceUnsupported` if the brokers do not support the request, which a read-only request detects first. Raises `ToolError` if the
-    controller rejects it.
+    Raises `BalanceUnsupported` if the brokers do not support the request, which a read-only request detects first.
+    Raises `ToolError` if the controller rejects it.
     """
     if execute:
         await request_balance(cluster, execute=False, timeout_ms=timeout_ms)

@@ -48,7 +48,7 @@ def main(arguments: Sequence[str]) -> int:
     try:
         formatter = make_formatter(command.formatter, command.formatter_properties)
     except KeyError:
-        raise UsageError(f"{command.formatter}: this tool knows Kafka's own formatters only.") from None
+        raise UsageError(f"{command.formatter}: this tool supports only Kafka's built-in formatters.") from None
     check_bootstrap(command.settings["bootstrap.servers"])
     refused = startup_error(command.settings, command.topic)
     if refused is not None:

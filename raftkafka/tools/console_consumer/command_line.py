@@ -12,48 +12,46 @@ from raftkafka.tools.errors import ToolError, UsageError
 from raftkafka.tools.options import OptionParser, Options, flag, value
 from raftkafka.tools.properties_file import parse_settings, read_properties, read_untrimmed_properties, resolved
 
-FORMATTER_PROPERTIES = """A property of the formatter, key=value. There are:
+FORMATTER_PROPERTIES = """A formatter property, as key=value. The properties are:
  print.timestamp, print.key, print.offset, print.epoch, print.partition, print.headers, print.value: true or false
  key.separator, line.separator, headers.separator, null.literal: text
- key.deserializer, value.deserializer, headers.deserializer: one of Kafka's classes"""
+ key.deserializer, value.deserializer, headers.deserializer: a built-in Kafka class"""
 
 PARSER = OptionParser(
     script="kafka-console-consumer",
-    summary="This tool helps to read data from Kafka topics and outputs it to standard output.",
+    summary="Consume records from topics and print them to standard output.",
     examples=(
         "kafka-console-consumer.sh --bootstrap-server localhost:9092 --topic hello.kafka --from-beginning",
         "kafka-console-consumer.sh --bootstrap-server localhost:9092 --topic hello.kafka --from-beginning --group hello-group"
         " --formatter-property print.key=true --formatter-property key.separator=:",
     ),
     options=(
-        value("bootstrap-server", "REQUIRED: The server(s) to connect to.", argument="server to connect to"),
-        value("command-config", "Consumer config properties file. --command-property takes precedence.", argument="config file"),
-        value("command-property", "Consumer config properties in the form key=value.", argument="consumer_prop"),
+        value("bootstrap-server", "REQUIRED: The brokers to connect to, as host:port,host:port.", argument="server to connect to"),
+        value("command-config", "A properties file with consumer configs. --command-property overrides it.", argument="config file"),
+        value("command-property", "A consumer config, as key=value. May be repeated.", argument="consumer_prop"),
         value("consumer-property", "(DEPRECATED) Use --command-property.", argument="consumer_prop"),
         value("consumer.config", "(DEPRECATED) Use --command-config.", argument="config file"),
-        flag("enable-systest-events", "Log lifecycle events of the consumer in addition to logging consumed messages."),
+        flag("enable-systest-events", "Also print shutdown_complete on exit, for system tests."),
         value("formatter", "The class that formats records for display.", argument="class", default=DEFAULT_FORMATTER),
-        value(
-            "formatter-config", "Config properties file for the formatter. --formatter-property takes precedence.", argument="config file"
-        ),
+        value("formatter-config", "A file with formatter properties. --formatter-property overrides it.", argument="config file"),
         value("formatter-property", FORMATTER_PROPERTIES, argument="prop"),
-        flag("from-beginning", "If the group has no committed offset, start with the earliest record rather than the latest."),
-        value("group", "The consumer group id of the consumer.", argument="consumer group id"),
-        value("include", "Regular expression specifying list of topics to include for consumption.", argument="regex"),
+        flag("from-beginning", "Start at the earliest offset if the group has no committed offset."),
+        value("group", "The consumer group to join.", argument="consumer group id"),
+        value("include", "Consume all topics that match this regular expression.", argument="regex"),
         value("isolation-level", "read_committed or read_uncommitted.", argument="level", default="read_uncommitted"),
         value("key-deserializer", "The class that deserializes keys.", argument="deserializer for keys"),
-        value("max-messages", "The maximum number of messages to consume before exiting.", argument="num_messages"),
+        value("max-messages", "Exit after this many records.", argument="num_messages"),
         value(
             "offset",
-            "The offset to consume from (a non-negative number), or 'earliest', or 'latest'.",
+            "With --partition, the offset to start at: a number, 'earliest' or 'latest'.",
             argument="consume offset",
             default="latest",
         ),
-        value("partition", "The partition to consume from, from its end unless --offset is given.", argument="partition"),
+        value("partition", "Consume only this partition, by default from its latest offset.", argument="partition"),
         value("property", "(DEPRECATED) Use --formatter-property.", argument="prop"),
-        flag("skip-message-on-error", "If there is an error when processing a message, skip it instead of halt."),
-        value("timeout-ms", "Exit if no message is available for consumption for the specified interval.", argument="timeout_ms"),
-        value("topic", "The topic to consume from.", argument="topic"),
+        flag("skip-message-on-error", "Skip a record that cannot be formatted instead of exiting."),
+        value("timeout-ms", "Exit after this many milliseconds without a record.", argument="timeout_ms"),
+        value("topic", "The topic to consume.", argument="topic"),
         value("value-deserializer", "The class that deserializes values.", argument="deserializer for values"),
     ),
 )

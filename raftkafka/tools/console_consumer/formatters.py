@@ -123,7 +123,10 @@ def _wanted(properties: Mapping[str, str], name: str) -> Deserializer | None:
         return None
     found = deserializer(class_name)
     if found is None:
-        print(f"Unable to instantiate a deserializer from {class_name}: this tool knows Kafka's own only.", file=sys.stderr)
+        print(
+            f"Unable to instantiate a deserializer from {class_name}: this tool supports only Kafka's built-in deserializers.",
+            file=sys.stderr,
+        )
     return found
 
 

@@ -30,7 +30,7 @@ def main(arguments: Sequence[str]) -> int:
     """Produces until the input ends."""
     command = read_command_line(PARSER.parse(arguments))
     if command.line_reader_class != LINE_READER:
-        raise ToolError(f"There is no reader {command.line_reader_class}: this tool has {LINE_READER} only.")
+        raise ToolError(f"Unknown reader {command.line_reader_class}: this tool supports only {LINE_READER}.")
     check_bootstrap(command.bootstrap)
     try:
         reader = line_reader(command.reader_properties)

@@ -10,7 +10,7 @@ from raftkafka.tools.properties_file import parse_settings, read_properties, rea
 
 LINE_READER = "org.apache.kafka.tools.LineMessageReader"
 
-_READER_PROPERTIES = """A property of the reader, key=value. There are, with their defaults:
+_READER_PROPERTIES = """A reader property, as key=value. The properties and their defaults are:
  parse.key=false, parse.headers=false, ignore.error=false,
  key.separator=\\t, headers.delimiter=\\t, headers.separator=,, headers.key.separator=:
  null.marker= (fields equal to it are null)
@@ -18,51 +18,63 @@ With parse.headers=true and parse.key=true a line is "h1:v1,h2:v2<tab>key<tab>va
 
 PARSER = OptionParser(
     script="kafka-console-producer",
-    summary="This tool helps to read data from standard input and publish it to Kafka.",
+    summary="Produce one record for each line of standard input.",
     examples=(
         "kafka-console-producer.sh --bootstrap-server localhost:9092 --topic hello.kafka",
         "kafka-console-producer.sh --bootstrap-server localhost:9092 --topic hello.kafka"
         " --reader-property parse.key=true --reader-property key.separator=:",
     ),
     options=(
-        value("batch-size", "Bytes of records for a partition that are sent together (batch.size).", argument="size", default=16384),
-        value("bootstrap-server", "REQUIRED: The server(s) to connect to: HOST1:PORT1,HOST2:PORT2.", argument="server to connect to"),
-        value("command-config", "Producer config properties file. --command-property takes precedence.", argument="config file"),
-        value("command-property", "Producer config properties in the form key=value.", argument="producer_prop"),
+        value("batch-size", "The maximum size of a batch in bytes (batch.size).", argument="size", default=16384),
+        value("bootstrap-server", "REQUIRED: The brokers to connect to, as host:port,host:port.", argument="server to connect to"),
+        value("command-config", "A properties file with producer configs. --command-property overrides it.", argument="config file"),
+        value("command-property", "A producer config, as key=value. May be repeated.", argument="producer_prop"),
         value(
             "compression-codec",
-            "The compression codec: either 'none', 'gzip', 'snappy', 'lz4', or 'zstd'. Without value: 'gzip'.",
+            "Compress batches with none, gzip, snappy, lz4 or zstd. Without a value, gzip is used.",
             argument="compression-codec",
             optional_argument=True,
         ),
-        value("line-reader", "The class that reads lines from standard in.", argument="reader_class", default=LINE_READER),
-        value("max-block-ms", "How long a send may wait for the topic's partitions.", argument="max block on send", default=60_000),
+        value(
+            "line-reader", "The class that parses the input. Only the default is supported.", argument="reader_class", default=LINE_READER
+        ),
+        value("max-block-ms", "How long a send may wait for topic metadata (max.block.ms).", argument="max block on send", default=60_000),
         value(
             "max-memory-bytes",
-            "Memory for records that wait to be sent (buffer.memory).",
+            "The memory for unsent records in bytes (buffer.memory).",
             argument="total memory in bytes",
             default=32 << 20,
         ),
         value("max-partition-memory-bytes", "(Deprecated) Use --batch-size.", argument="memory in bytes per partition", default=16384),
-        value("message-send-max-retries", "How often a record is sent again (retries).", argument="count", default=3),
+        value("message-send-max-retries", "The maximum number of retries (retries).", argument="count", default=3),
         value(
             "metadata-expiry-ms",
-            "How long metadata are believed (metadata.max.age.ms).",
+            "The interval between metadata refreshes (metadata.max.age.ms).",
             argument="metadata expiration interval",
             default=300_000,
         ),
         value("producer-property", "(DEPRECATED) Use --command-property.", argument="producer_prop"),
         value("producer.config", "(DEPRECATED) Use --command-config.", argument="config file"),
         value("property", "(DEPRECATED) Use --reader-property.", argument="prop"),
-        value("reader-config", "Config properties file for the reader. --reader-property takes precedence.", argument="config file"),
+        value("reader-config", "A file with reader properties. --reader-property overrides it.", argument="config file"),
         value("reader-property", _READER_PROPERTIES, argument="prop"),
-        value("request-required-acks", "The required `acks` of the producer requests.", argument="request required acks", default="-1"),
-        value("request-timeout-ms", "The ack timeout of the producer requests.", argument="request timeout ms", default=1500),
-        value("retry-backoff-ms", "The time before a record is sent again (retry.backoff.ms).", argument="ms", default=100),
+        value(
+            "request-required-acks",
+            "The acknowledgements to wait for: 0, 1, or -1 for all in-sync replicas (acks).",
+            argument="request required acks",
+            default="-1",
+        ),
+        value(
+            "request-timeout-ms",
+            "How long to wait for a produce response (request.timeout.ms).",
+            argument="request timeout ms",
+            default=1500,
+        ),
+        value("retry-backoff-ms", "The delay before a retry (retry.backoff.ms).", argument="ms", default=100),
         value("socket-buffer-size", "The size of the socket's send buffer (send.buffer.bytes).", argument="size", default=102_400),
-        flag("sync", "Send the records one at a time, each when the one before is acknowledged."),
-        value("timeout", "How long a record may wait for others to be sent with (linger.ms).", argument="timeout_ms", default=1000),
-        value("topic", "REQUIRED: The topic name to produce messages to.", argument="topic"),
+        flag("sync", "Wait for each record's acknowledgement before sending the next."),
+        value("timeout", "How long to wait for a batch to fill (linger.ms).", argument="timeout_ms", default=1000),
+        value("topic", "REQUIRED: The topic to produce to.", argument="topic"),
     ),
 )
 

@@ -127,7 +127,7 @@ def _check_different(reader: LineReader) -> None:
     try:
         re.compile(reader.headers_separator)
     except re.error as error:
-        raise ReaderError(f"headers.separator is no regular expression: {error}") from None
+        raise ReaderError(f"headers.separator is not a valid regular expression: {error}") from None
 
 
 def _is_true(properties: Mapping[str, str], name: str) -> bool:

@@ -59,7 +59,7 @@ def plan_from_csv(text: str, *, group_id: str | None) -> dict[str, Plan]:
             cells.insert(0, group_id)
         if len(cells) != 4 or "" in cells or not cells[2].isdecimal() or not cells[3].lstrip("-").isdecimal():
             expected = "group,topic,partition,offset" if group_id is None else "topic,partition,offset"
-            raise CommandFailed(f"the line {line!r} of the file is not {expected}")
+            raise CommandFailed(f"the line {line!r} of the file does not have the format {expected}")
         plans.setdefault(cells[0], {})[TopicPartition(cells[1], int(cells[2]))] = int(cells[3])
     return plans
 

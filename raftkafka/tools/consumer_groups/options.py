@@ -14,10 +14,7 @@ SCENARIOS = ("shift-by", "to-offset", "to-earliest", "to-current", "to-latest", 
 
 PARSER = OptionParser(
     script="kafka-consumer-groups",
-    summary=(
-        "This tool helps to list all consumer groups, describe a consumer group, delete consumer group info, "
-        "or reset consumer group offsets."
-    ),
+    summary=("List, describe and delete consumer groups, and reset or delete their offsets."),
     examples=(
         "kafka-consumer-groups.sh --bootstrap-server localhost:9092 --list",
         "kafka-consumer-groups.sh --bootstrap-server localhost:9092 --describe --group my-group",
@@ -27,57 +24,57 @@ PARSER = OptionParser(
     options=(
         value(
             "bootstrap-server",
-            "The server(s) to connect to. Required for all options except --validate-regex.",
+            "The brokers to connect to. Required except with --validate-regex.",
             argument="server to connect to",
         ),
-        value("group", "The consumer group to act on. May be given several times.", argument="consumer group"),
-        flag("all-groups", "Apply to all consumer groups."),
+        value("group", "The consumer group to act on. May be repeated.", argument="consumer group"),
+        flag("all-groups", "Act on every consumer group."),
         value(
             "topic",
-            "The topic whose offsets are reset or deleted, also as `topic:0,1,2` for some partitions only. May be given several times.",
+            "The topic whose offsets to reset or delete. `topic:0,1,2` selects partitions. May be repeated.",
             argument="topic",
         ),
-        flag("all-topics", "Consider all topics of which the group has offsets (--reset-offsets)."),
-        flag("list", "List all consumer groups."),
-        flag("describe", "Describe consumer groups: their offsets and lag (number of messages not yet processed)."),
-        flag("offsets", "With --describe: all partitions of the group with their offset and lag. This is what it does by default."),
-        flag("members", "With --describe: the members of the group."),
+        flag("all-topics", "With --reset-offsets: select all topics for which the group has committed offsets."),
+        flag("list", "List the consumer groups."),
+        flag("describe", "Print the committed offsets and the lag of consumer groups."),
+        flag("offsets", "With --describe: print the offset and lag of each partition (the default)."),
+        flag("members", "With --describe: print the members of the group."),
         value(
             "state",
-            "With --describe: the state of the group. With --list: the states of all groups, or the groups in these states only "
-            "(--list --state stable,empty).",
+            "With --describe: print the group's state. With --list: add a state column, and optionally filter by state (--list "
+            "--state stable,empty).",
             argument="states",
             optional_argument=True,
         ),
         value(
             "type",
-            "With --list: the types of all groups, or the groups of these types only (--list --type classic,consumer).",
+            "With --list: add a type column, and optionally filter by type (--list --type classic,consumer).",
             argument="types",
             optional_argument=True,
         ),
-        flag("verbose", "With --describe: more information, if there is any."),
-        flag("delete", "Delete consumer groups, with all they have committed (--group g1 --group g2)."),
-        flag("delete-offsets", "Delete the offsets of a consumer group for topics."),
+        flag("verbose", "With --describe: print additional columns, such as epochs."),
+        flag("delete", "Delete consumer groups and their committed offsets (--group g1 --group g2)."),
+        flag("delete-offsets", "Delete a group's committed offsets for the given topics."),
         flag(
             "reset-offsets",
-            "Reset the offsets of consumer groups without members. It shows the plan (--dry-run, the default) or carries it out "
-            "(--execute); --export prints the plan as CSV. Choose how: --to-datetime, --by-duration, --to-earliest, --to-latest, "
-            "--shift-by, --from-file, --to-current, --to-offset; and of what: --all-topics or --topic, but not with --from-file.",
+            "Reset the offsets of groups that have no members. --dry-run (the default) prints the plan, --execute applies it, and "
+            "--export prints it as CSV. Choose one of --to-datetime, --by-duration, --to-earliest, --to-latest, --shift-by, "
+            "--from-file, --to-current and --to-offset. Except with --from-file, also give --all-topics or --topic.",
         ),
-        flag("dry-run", "Only show the plan of --reset-offsets."),
-        flag("execute", "Carry out the plan of --reset-offsets."),
-        flag("export", "Print the plan of --reset-offsets as CSV."),
-        value("to-offset", "Reset offsets to a specific offset.", argument="offset"),
-        value("from-file", "Reset offsets to the values of a CSV file.", argument="path to CSV file"),
-        value("to-datetime", "Reset offsets to the first record at or after a time, 'YYYY-MM-DDThh:mm:ss.sss'.", argument="datetime"),
-        value("by-duration", "Reset offsets to the first record that is younger than 'PnDTnHnMnS'.", argument="duration"),
-        flag("to-earliest", "Reset offsets to the first record."),
-        flag("to-latest", "Reset offsets to the end."),
-        flag("to-current", "Reset offsets to what is committed now."),
+        flag("dry-run", "With --reset-offsets: print the new offsets without applying them."),
+        flag("execute", "With --reset-offsets: apply the new offsets."),
+        flag("export", "With --reset-offsets: print the new offsets as CSV."),
+        value("to-offset", "Reset to this offset.", argument="offset"),
+        value("from-file", "Reset to the offsets in a CSV file.", argument="path to CSV file"),
+        value("to-datetime", "Reset to the first record at or after this time, 'YYYY-MM-DDThh:mm:ss.sss'.", argument="datetime"),
+        value("by-duration", "Reset to the first record that is newer than this duration, 'PnDTnHnMnS'.", argument="duration"),
+        flag("to-earliest", "Reset to the earliest offset."),
+        flag("to-latest", "Reset to the latest offset."),
+        flag("to-current", "Reset to the current committed offset."),
         value("shift-by", "Shift the committed offsets by 'n', which may be negative.", argument="number-of-offsets"),
-        value("timeout", "How long to try, in milliseconds.", argument="timeout (ms)", default=5000),
-        value("command-config", "Properties file with settings of the client.", argument="command config property file"),
-        value("validate-regex", "Say whether a regular expression is valid in the syntax of RE2.", argument="regex"),
+        value("timeout", "The timeout in milliseconds, including retries.", argument="timeout (ms)", default=5000),
+        value("command-config", "A properties file with admin client configs.", argument="command config property file"),
+        value("validate-regex", "Check whether a regular expression is valid in RE2 syntax.", argument="regex"),
     ),
 )
 

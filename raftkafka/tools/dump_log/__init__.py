@@ -23,52 +23,55 @@ from raftkafka.tools.options import OptionParser, Options, flag, value
 
 PARSER = OptionParser(
     script="kafka-dump-log",
-    summary=(
-        "This tool helps to parse a log file and dump its contents to the console, useful for debugging a seemingly corrupt log segment."
-    ),
+    summary=("Print and verify the contents of log segments, indexes and snapshots."),
     examples=(
         "kafka-dump-log.sh --print-data-log --files data/hello.kafka-0/00000000000000000000.log",
         "kafka-dump-log.sh --offsets-decoder --files data/__consumer_offsets-10/00000000000000000000.log",
         "kafka-dump-log.sh --cluster-metadata-decoder --files data/__cluster_metadata-0/snapshot",
     ),
     options=(
-        flag("cluster-metadata-decoder", "If set, log data will be parsed as cluster metadata records."),
+        flag("cluster-metadata-decoder", "Decode the records of the cluster metadata log."),
         flag(
             "deep-iteration",
-            "If set, uses deep instead of shallow iteration. Automatically set if print-data-log is enabled.",
+            "Print every record, not only the batches. --print-data-log implies this.",
         ),
         value(
             "files",
-            "REQUIRED: The comma separated list of data and index log files to be dumped.",
+            "REQUIRED: The files to dump, separated by commas.",
             argument="file1, file2, ...",
         ),
-        flag("index-sanity-check", "If set, just checks the index sanity without printing its content."),
+        flag("index-sanity-check", "Run only a quick sanity check of each index."),
         value(
             "key-decoder-class",
-            "How to show keys: one of Kafka's StringDecoder, IntegerDecoder, LongDecoder, DefaultDecoder.",
+            "The decoder for keys: Kafka's StringDecoder, IntegerDecoder, LongDecoder or DefaultDecoder.",
             argument="class",
             default=decoders.DEFAULT_DECODER,
             optional_argument=True,
         ),
-        value("max-bytes", "Limit the amount of total batches read in bytes.", argument="size", default=NO_LIMIT),
-        value("max-message-size", "Size of largest message.", argument="size", default=DEFAULT_MAX_MESSAGE_BYTES),
-        flag("offsets-decoder", "If set, log data will be parsed as offset data from the __consumer_offsets topic."),
+        value("max-bytes", "Read at most this many bytes of each segment.", argument="size", default=NO_LIMIT),
+        value(
+            "max-message-size",
+            "The largest batch size to expect when verifying an offset index.",
+            argument="size",
+            default=DEFAULT_MAX_MESSAGE_BYTES,
+        ),
+        flag("offsets-decoder", "Decode the records of __consumer_offsets."),
         flag(
             "print-data-log",
-            "If set, printing the messages content when dumping data logs. Automatically set if any decoder option is specified.",
+            "Print keys and values. Every decoder option implies this.",
         ),
-        flag("remote-log-metadata-decoder", "Not supported: there is no remote log here."),
-        flag("share-group-state-decoder", "If set, log data will be parsed as share group state from the __share_group_state topic."),
-        flag("skip-record-metadata", "Skip metadata when printing records. This flag also skips control records."),
-        flag("transaction-log-decoder", "If set, log data will be parsed as transaction metadata from the __transaction_state topic."),
+        flag("remote-log-metadata-decoder", "Not supported: raftkafka has no tiered storage."),
+        flag("share-group-state-decoder", "Decode the records of __share_group_state."),
+        flag("skip-record-metadata", "Omit the offset, timestamp and sizes of each record, and omit control records."),
+        flag("transaction-log-decoder", "Decode the records of __transaction_state."),
         value(
             "value-decoder-class",
-            "How to show values; see --key-decoder-class.",
+            "The decoder for values; see --key-decoder-class.",
             argument="class",
             default=decoders.DEFAULT_DECODER,
             optional_argument=True,
         ),
-        flag("verify-index-only", "If set, just verify the index log without printing its content."),
+        flag("verify-index-only", "Verify each index against its segment without printing the entries."),
     ),
 )
 
@@ -125,4 +128,4 @@ def _field_decoder(options: Options, name: str) -> decoders.FieldDecoder:
     try:
         return decoders.field_decoder(class_name)
     except KeyError:
-        raise ToolError(f"Failed to load decoder class {class_name}: this tool knows {', '.join(decoders.DECODER_NAMES)}.") from None
+        raise ToolError(f"Failed to load decoder class {class_name}: this tool supports {', '.join(decoders.DECODER_NAMES)}.") from None

@@ -29,11 +29,11 @@ def control_text(record: Record) -> str:
     """Formats a control record. Raises `CorruptRecord` if it is truncated or invalid."""
     key, value = record.key or b"", record.value or b""
     if len(key) < _VERSION_BYTES + _TYPE.size:
-        raise CorruptRecord(f"The control record at offset {record.offset} does not say its type.")
+        raise CorruptRecord(f"The control record at offset {record.offset} is too short to contain its type.")
     number: int = _TYPE.unpack_from(key, _VERSION_BYTES)[0]
     if number in (ControlType.ABORT, ControlType.COMMIT):
         if len(value) < _VERSION_BYTES + _COORDINATOR_EPOCH.size:
-            raise CorruptRecord(f"The end-of-transaction marker at offset {record.offset} does not say its coordinator epoch.")
+            raise CorruptRecord(f"The end-of-transaction marker at offset {record.offset} is too short to contain a coordinator epoch.")
         return f"endTxnMarker: {ControlType(number).name} coordinatorEpoch: {_COORDINATOR_EPOCH.unpack_from(value, _VERSION_BYTES)[0]}"
     named = _KRAFT.get(number)
     if named is None:

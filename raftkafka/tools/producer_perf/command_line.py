@@ -45,8 +45,8 @@ def make_parser() -> CommandParser:
     parser = CommandParser(
         script=SCRIPT,
         summary=(
-            "This tool is used to verify the producer performance. To enable transactions, give a transactional id\n"
-            "(--transactional-id, or transactional.id as a property or in the file) or a --transaction-duration-ms."
+            "Measure producer throughput and latency. To use transactions, set --transactional-id,\n"
+            "the transactional.id config, or --transaction-duration-ms."
         ),
         examples=(
             f"{SCRIPT}.sh --bootstrap-server localhost:9092 --topic perf --num-records 100000 --record-size 100 --throughput -1",
@@ -56,24 +56,26 @@ def make_parser() -> CommandParser:
         help_exit_code=1,
     )
     pairs = "PROP-NAME=PROP-VALUE"
-    parser.add_argument("--bootstrap-server", help="The server(s) to connect to; takes precedence over bootstrap.servers.")
-    parser.add_argument("--topic", required=True, help="Produce records to this topic.")
-    parser.add_argument("--num-records", required=True, type=_number, help="Number of records to produce.")
-    parser.add_argument("--payload-delimiter", default="\\n", help="What divides the payloads in --payload-file (default: a new line).")
-    parser.add_argument("--throughput", required=True, type=float, help="Approximate limit in records a second; -1: none.")
+    parser.add_argument("--bootstrap-server", help="The brokers to connect to. Overrides bootstrap.servers.")
+    parser.add_argument("--topic", required=True, help="The topic to produce to.")
+    parser.add_argument("--num-records", required=True, type=_number, help="How many records to produce.")
+    parser.add_argument("--payload-delimiter", default="\\n", help="The separator of the payloads in --payload-file (default: a newline).")
+    parser.add_argument("--throughput", required=True, type=float, help="The approximate limit in records per second, or -1 for no limit.")
     parser.add_argument("--producer-props", nargs="+", metavar=pairs, help="(DEPRECATED) Use --command-property.")
-    parser.add_argument("--command-property", nargs="+", metavar=pairs, help="Producer properties, for example linger.ms=10.")
+    parser.add_argument("--command-property", nargs="+", metavar=pairs, help="Producer configs, such as linger.ms=10.")
     parser.add_argument("--producer.config", dest="producer_config", metavar="CONFIG-FILE", help="(DEPRECATED) Use --command-config.")
-    parser.add_argument("--command-config", metavar="CONFIG-FILE", help="Producer config properties file.")
-    parser.add_argument("--print-metrics", action="store_true", help="Print out metrics at the end of the test.")
-    parser.add_argument("--transactional-id", help="The transactional id to use.")
-    parser.add_argument("--transaction-duration-ms", type=_number, help="How long a transaction lasts at most (default: 3000).")
-    parser.add_argument("--warmup-records", type=_number, default=0, help="These first records are left out of a second summary.")
+    parser.add_argument("--command-config", metavar="CONFIG-FILE", help="A properties file with producer configs.")
+    parser.add_argument("--print-metrics", action="store_true", help="Print the client's metrics at the end.")
+    parser.add_argument("--transactional-id", help="Produce in transactions with this transactional id.")
+    parser.add_argument(
+        "--transaction-duration-ms", type=_number, help="Commit each transaction after this many milliseconds (default: 3000)."
+    )
+    parser.add_argument("--warmup-records", type=_number, default=0, help="Also print a summary that excludes this many initial records.")
     parser.add_argument("--reporting-interval", type=_number, default=5000, help="Time between two reports in ms (default: 5000).")
     payload = parser.add_mutually_exclusive_group(required=True)
-    payload.add_argument("--record-size", type=_number, help="Record size in bytes.")
-    payload.add_argument("--payload-file", help="UTF-8 text file from which payloads are chosen at random.")
-    payload.add_argument("--payload-monotonic", action="store_true", help="Payload is a monotonically increasing integer.")
+    payload.add_argument("--record-size", type=_number, help="Produce random values of this size in bytes.")
+    payload.add_argument("--payload-file", help="Choose values at random from this UTF-8 text file.")
+    payload.add_argument("--payload-monotonic", action="store_true", help="Produce the numbers 0, 1, 2 ... as values.")
     return parser
 
 

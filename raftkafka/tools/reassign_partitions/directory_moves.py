@@ -21,10 +21,10 @@ _RETRY_S = 0.1
 class Progress(enum.Enum):
     """The state of a move between log directories."""
 
-    NOT_FOUND = "the replica lies in no directory that works"
-    ACTIVE = "a copy is being made"
-    NOT_MOVING = "the replica lies elsewhere, and nothing moves it"
-    COMPLETED = "the replica lies where it should"
+    NOT_FOUND = "the replica is not in any online log directory"
+    ACTIVE = "the replica is being copied"
+    NOT_MOVING = "the replica is in another directory and is not moving"
+    COMPLETED = "the replica is in the target directory"
 
 
 @attrs.frozen(kw_only=True)

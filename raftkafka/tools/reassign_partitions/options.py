@@ -10,7 +10,7 @@ ACTIONS = ("generate", "execute", "verify", "cancel", "list")
 
 PARSER = OptionParser(
     script="kafka-reassign-partitions",
-    summary="This tool helps to move topic partitions between replicas.",
+    summary="Move replicas between brokers and between log directories.",
     examples=(
         "kafka-reassign-partitions.sh --bootstrap-server localhost:9092 --topics-to-move-json-file topics.json"
         " --broker-list 0,1,2 --generate",
@@ -18,24 +18,25 @@ PARSER = OptionParser(
         "kafka-reassign-partitions.sh --bootstrap-server localhost:9092 --reassignment-json-file plan.json --verify",
     ),
     options=(
-        flag("verify", "Say whether the moves of --reassignment-json-file are done, and remove the throttles when they are."),
+        flag("verify", "Check the progress of --reassignment-json-file, and remove the throttles once it is complete."),
         flag("generate", "Propose new replicas for the topics of --topics-to-move-json-file. Nothing is moved."),
-        flag("execute", "Start the moves of --reassignment-json-file."),
-        flag("cancel", "Cancel the moves of --reassignment-json-file."),
-        flag("list", "List all moves of replicas between brokers that are under way."),
-        value("bootstrap-server", "The server(s) to connect to.", argument="Server(s) to use for bootstrapping", optional_argument=True),
+        flag("execute", "Start the reassignments in --reassignment-json-file."),
+        flag("cancel", "Cancel the reassignments in --reassignment-json-file."),
+        flag("list", "List the reassignments between brokers that are in progress."),
+        value("bootstrap-server", "The brokers to connect to.", argument="Server(s) to use for bootstrapping", optional_argument=True),
         value(
             "bootstrap-controller",
             "The controller to connect to, for --cancel and --list.",
             argument="bootstrap controller to connect to",
             optional_argument=True,
         ),
-        value("command-config", "Properties file with settings of the client.", argument="Admin client property file"),
+        value("command-config", "A properties file with admin client configs.", argument="Admin client property file"),
         value(
             "reassignment-json-file",
-            "The replicas that partitions shall have:\n"
-            '{"version": 1, "partitions": [{"topic": "foo", "partition": 1, "replicas": [1,2,3], "log_dirs": ["any","any","/data"]}]}\n'
-            '"log_dirs" may be left out; "any" leaves the choice of the log directory to the broker.',
+            "A JSON file with the target replicas:\n"
+            '{"version": 1, "partitions": [{"topic": "foo", "partition": 1, "replicas": [1,2,3], "log_dirs": '
+            '["any","any","/data"]}]}\n'
+            '"log_dirs" is optional, and "any" lets the broker choose the log directory.',
             argument="manual assignment json file path",
         ),
         value(
@@ -44,23 +45,24 @@ PARSER = OptionParser(
             argument="topics to reassign json file path",
         ),
         value("broker-list", 'The brokers that --generate may use, in the form "0,1,2".', argument="brokerlist"),
-        flag("disable-rack-aware", "Propose replicas without regard to racks."),
+        flag("disable-rack-aware", "Ignore racks in --generate."),
         value(
             "throttle",
-            "At most so many bytes a second are moved between brokers. May be changed with --additional. At least 1 KB/s makes sense.",
+            "The limit for replication between brokers, in bytes per second. Use at least 1 KB/s. To change it later, repeat the "
+            "command with --additional.",
             argument="throttle",
             default=-1,
         ),
         value(
             "replica-alter-log-dirs-throttle",
-            "At most so many bytes a second are moved between log directories of a broker. At least 1 KB/s makes sense.",
+            "The limit for moves between the log directories of a broker, in bytes per second. Use at least 1 KB/s.",
             argument="replicaAlterLogDirsThrottle",
             default=-1,
         ),
         value("timeout", "How long to wait until moves between log directories have started, in ms.", argument="timeout", default=10000),
-        flag("additional", "Start these moves although others are under way; also changes the throttle of moves under way."),
-        flag("preserve-throttles", "Leave the throttles as they are."),
-        flag("disallow-replication-factor-change", "Refuse to start when a move would change a replication factor."),
+        flag("additional", "Start even if other reassignments are in progress. This also updates their throttle."),
+        flag("preserve-throttles", "Do not remove the throttles."),
+        flag("disallow-replication-factor-change", "Reject a reassignment that would change a replication factor."),
     ),
 )
 

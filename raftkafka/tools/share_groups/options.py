@@ -10,48 +10,48 @@ SCENARIOS = ("to-datetime", "to-earliest", "to-latest")
 
 PARSER = OptionParser(
     script="kafka-share-groups",
-    summary="This tool helps to list, describe, reset and delete share groups.",
+    summary="List, describe and delete share groups, and reset or delete their offsets.",
     examples=(
         "kafka-share-groups.sh --bootstrap-server localhost:9092 --list",
         "kafka-share-groups.sh --bootstrap-server localhost:9092 --describe --group workers",
         "kafka-share-groups.sh --bootstrap-server localhost:9092 --group workers --topic jobs --reset-offsets --to-earliest --execute",
     ),
     options=(
-        value("bootstrap-server", "REQUIRED: The server(s) to connect to.", argument="server to connect to"),
-        value("group", "The share group to act on. May be given several times.", argument="share group"),
-        flag("all-groups", "Apply to all share groups."),
+        value("bootstrap-server", "REQUIRED: The brokers to connect to, as host:port,host:port.", argument="server to connect to"),
+        value("group", "The share group to act on. May be repeated.", argument="share group"),
+        flag("all-groups", "Act on every share group."),
         value(
             "topic",
-            "The topic whose offsets are reset or deleted; with --reset-offsets also as `topic:0,1,2` for some partitions only.",
+            "The topic whose offsets to reset or delete. With --reset-offsets, `topic:0,1,2` selects partitions.",
             argument="topic",
         ),
-        flag("all-topics", "Consider all topics that the group has read (--reset-offsets)."),
-        flag("list", "List all share groups."),
-        flag("describe", "Describe share groups: where they are, and how much is left."),
-        flag("offsets", "With --describe: all partitions of the group. This is what it does by default."),
-        flag("members", "With --describe: the members of the group."),
+        flag("all-topics", "With --reset-offsets: select all topics for which the group has offsets."),
+        flag("list", "List the share groups."),
+        flag("describe", "Print the start offsets and the lag of share groups."),
+        flag("offsets", "With --describe: print the start offset and lag of each partition (the default)."),
+        flag("members", "With --describe: print the members of the group."),
         value(
             "state",
-            "With --describe: the state of the group. With --list: the states of all groups, or the groups in these states only: Empty, "
-            "Stable, Dead.",
+            "With --describe: print the group's state. With --list: add a state column, and optionally filter by state (Empty, "
+            "Stable, Dead).",
             argument="states",
             optional_argument=True,
         ),
-        flag("verbose", "With --describe: more information, if there is any."),
+        flag("verbose", "With --describe: print additional columns, such as epochs."),
         flag("delete", "Delete share groups."),
-        flag("delete-offsets", "Delete the offsets of a share group for topics."),
+        flag("delete-offsets", "Delete a share group's offsets for the given topics."),
         flag(
             "reset-offsets",
-            "Reset the offsets of a share group without members. --dry-run shows the plan, --execute carries it out. Choose how: "
-            "--to-datetime, --to-earliest, --to-latest; and of what: --all-topics or --topic.",
+            "Reset the offsets of a share group that has no members. --dry-run prints the plan, and --execute applies it. Choose "
+            "one of --to-datetime, --to-earliest and --to-latest, and give --all-topics or --topic.",
         ),
-        flag("dry-run", "Only show the plan of --reset-offsets."),
-        flag("execute", "Carry out the plan of --reset-offsets."),
-        value("to-datetime", "Reset offsets to the first record at or after a time, 'YYYY-MM-DDThh:mm:ss.sss'.", argument="datetime"),
-        flag("to-earliest", "Reset offsets to the first record."),
-        flag("to-latest", "Reset offsets to the end."),
-        value("timeout", "How long to try, in milliseconds.", argument="timeout (ms)", default=30_000),
-        value("command-config", "Properties file with settings of the client.", argument="command config property file"),
+        flag("dry-run", "With --reset-offsets: print the new offsets without applying them."),
+        flag("execute", "With --reset-offsets: apply the new offsets."),
+        value("to-datetime", "Reset to the first record at or after this time, 'YYYY-MM-DDThh:mm:ss.sss'.", argument="datetime"),
+        flag("to-earliest", "Reset to the earliest offset."),
+        flag("to-latest", "Reset to the latest offset."),
+        value("timeout", "The timeout in milliseconds, including retries.", argument="timeout (ms)", default=30_000),
+        value("command-config", "A properties file with admin client configs.", argument="command config property file"),
     ),
 )
 

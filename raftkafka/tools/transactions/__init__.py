@@ -70,50 +70,54 @@ def _search(given: argparse.Namespace) -> HangingSearch:
 def _parser() -> CommandParser:
     parser = CommandParser(
         script=f"{SCRIPT}.sh",
-        summary="This tool is used to analyze the transactional state of producers in the cluster, and to end transactions that hang.",
+        summary="Inspect transactions and producers, and abort hanging transactions.",
         examples=(f"{_CALL} list", f"{_CALL} find-hanging --broker-id 1"),
         help_exit_code=1,
     )
-    parser.add_argument("-v", "--version", action="store_true", help="Print the version of Apache Kafka whose tool this one is like.")
-    parser.add_argument("--command-config", metavar="FILE", help="Property file with settings of the admin client.")
+    parser.add_argument("-v", "--version", action="store_true", help="Print the Apache Kafka version that this tool mirrors.")
+    parser.add_argument("--command-config", metavar="FILE", help="A properties file with admin client configs.")
     parser.add_argument("--bootstrap-server", metavar="HOST:PORT,...", required=True, help="Brokers to connect to.")
     commands = parser.commands()
 
     listing = commands.add("list", "List transactions.", examples=(f"{_CALL} list --duration-filter 60000",))
-    listing.add_argument("--duration-filter", type=_long, default=-1, metavar="MS", help="Only those that have run longer than this.")
-    listing.add_argument("--transactional-id-pattern", metavar="REGEX", help="Only those whose whole id matches.")
+    listing.add_argument(
+        "--duration-filter", type=_long, default=-1, metavar="MS", help="List only transactions that have run longer than this."
+    )
+    listing.add_argument("--transactional-id-pattern", metavar="REGEX", help="List only transactional ids that fully match this pattern.")
 
-    describing = commands.add("describe", "Describe the state of a transactional id.", examples=(f"{_CALL} describe --transactional-id x",))
+    describing = commands.add(
+        "describe", "Print the transaction state of a transactional id.", examples=(f"{_CALL} describe --transactional-id x",)
+    )
     describing.add_argument("--transactional-id", required=True, help="The transactional id.")
 
     producers = commands.add(
         "describe-producers",
-        "Describe the states of the active producers of a partition.",
+        "Print the active producers of a partition.",
         examples=(f"{_CALL} describe-producers --topic orders --partition 0",),
     )
-    producers.add_argument("--broker-id", type=_integer, help="Ask the replica on this broker rather than the leader.")
+    producers.add_argument("--broker-id", type=_integer, help="Query the replica on this broker instead of the leader.")
     _add_partition(producers)
 
     aborting = commands.add(
         "abort",
-        "Abort a transaction that hangs, by a marker in its partition.",
+        "Abort a hanging transaction by writing a marker to its partition.",
         examples=(f"{_CALL} abort --topic orders --partition 0 --start-offset 42",),
     )
     _add_partition(aborting)
-    aborting.add_argument("--start-offset", type=_long, help="The start offset of the transaction, as find-hanging tells it.")
+    aborting.add_argument("--start-offset", type=_long, help="The start offset of the transaction, from the output of find-hanging.")
     old = aborting.add_argument_group("instead of --start-offset, for brokers older than 3.0")
     old.add_argument("--producer-id", type=_long, help="The producer's id.")
     old.add_argument("--producer-epoch", type=_short, help="The producer's epoch.")
     old.add_argument("--coordinator-epoch", type=_integer, help="The coordinator's epoch.")
 
-    hanging = commands.add("find-hanging", "Find transactions that hang.", examples=(f"{_CALL} find-hanging --broker-id 1",))
+    hanging = commands.add("find-hanging", "Find hanging transactions.", examples=(f"{_CALL} find-hanging --broker-id 1",))
     hanging.add_argument("--broker-id", type=_integer, help="Search the replicas on this broker.")
     hanging.add_argument(
         "--max-transaction-timeout",
         type=_integer,
         default=DEFAULT_TIMEOUT_MIN,
         metavar="MINUTES",
-        help=f"No younger transaction is looked at (default: {DEFAULT_TIMEOUT_MIN}).",
+        help=f"Ignore transactions that are newer than this (default: {DEFAULT_TIMEOUT_MIN}).",
     )
     hanging.add_argument("--topic", help="Search this topic; required with --partition.")
     hanging.add_argument("--partition", type=_integer, help="Search this partition only.")

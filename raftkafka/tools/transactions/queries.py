@@ -46,7 +46,7 @@ async def list_by_coordinator(
     for broker_id in in_hash_map_order([broker.node_id for broker in await cluster.brokers()], integer_hash):
         if cluster.versions().get(_LIST_TRANSACTIONS, (0, needed))[1] < needed:
             raise response_error(
-                ErrorCode.UNSUPPORTED_VERSION, f"The brokers know this filter from ListTransactions version {needed} on only"
+                ErrorCode.UNSUPPORTED_VERSION, f"This filter needs ListTransactions version {needed}, which the brokers do not support"
             )
         while True:
             response = await cluster.send(request, broker_id)
@@ -56,7 +56,7 @@ async def list_by_coordinator(
         if response.error_code != ErrorCode.NONE:
             reason = "failed with an unexpected exception"
             if response.error_code == ErrorCode.INVALID_REGULAR_EXPRESSION:
-                reason = f"failed: {transactional_id_pattern} is no regular expression"
+                reason = f"failed: {transactional_id_pattern} is not a valid regular expression"
             raise response_error(response.error_code, f"ListTransactions request sent to broker {broker_id} {reason}")
         found[broker_id] = response.transaction_states
     return found

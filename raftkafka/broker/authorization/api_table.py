@@ -1,4 +1,4 @@
-"""The judge of each API, and how a request passes it."""
+"""The authorization check of each API, and the code that applies it to a request."""
 
 from __future__ import annotations
 
@@ -35,7 +35,7 @@ CLUSTER_ACTION = Operation.CLUSTER_ACTION
 
 
 def _subscribed(question: Question) -> Verdict:
-    """One topic that a member of a group may not know of refuses the heartbeat."""
+    """Rejects a group heartbeat if the member lacks DESCRIBE on any topic that it subscribes to."""
     names = question.request.subscribed_topic_names or ()
     if not all(question.client.may(DESCRIBE, TOPIC, name) for name in names):
         raise refusal(TOPIC)
@@ -43,7 +43,7 @@ def _subscribed(question: Question) -> Verdict:
 
 
 def _readable(question: Question) -> Verdict:
-    """One topic that the client may not read refuses a change of a share group's offsets."""
+    """Rejects a change to a share group's offsets if the client lacks READ on any of the topics."""
     names = [question.topic_name(topic) for topic in question.request.topics]
     if not all(name is None or question.client.may(READ, TOPIC, name) for name in names):
         raise refusal(TOPIC)
@@ -124,16 +124,16 @@ JUDGES: Mapping[int, Judge] = {
     10_001: any_of(of_cluster(ALTER), _balance_without_execution),
     10_002: of_cluster(DESCRIBE),
 }
-"""The rights to records are asked for by Produce, Fetch, ShareFetch and ShareAcknowledge themselves (`rights.records`)."""
+"""The check of each API. The Produce, Fetch, ShareFetch and ShareAcknowledge handlers check topic ACLs themselves (`records.py`)."""
 
 
 def judge(client: Client, api_key: int, request: Any, version: int, image: MetadataImage, *, creates_topics: bool = False) -> Verdict:
-    """What a client may have of a request; raises `ApiError` when that is nothing, and the API says so once."""
+    """Runs the API's check on a request. Raises `ApiError` if the whole request is denied with a single error."""
     return JUDGES.get(api_key, of_cluster(CLUSTER_ACTION))(Question(client, request, version, image, creates_topics))
 
 
 def pass_judge(chosen: Any, services: Any, request: Any, context: Any, respond: Any) -> None:
-    """Has the handler work on what the client has a right to, and joins the refusals to its answer."""
+    """Passes the authorized part of a request to the handler, and adds errors for the denied parts to the response."""
     client = client_of(services, context)
     assert client is not None
     verdict = judge(
@@ -172,7 +172,7 @@ def _restore_order(api_key: int, request: Any, response: Any) -> None:
 
 
 def check_forwarded(client: Client, api_key: int, request: Any, version: int, image: MetadataImage) -> None:
-    """The controller's own look at what a broker forwards: rights may have been taken away since that broker looked."""
+    """Authorizes a forwarded request again on the controller, because ACLs may have been removed since the broker checked it."""
     verdict = judge(client, api_key, request, version, image)
     if verdict.refused:
         raise ApiError(verdict.refused[0][1].code or ErrorCode.CLUSTER_AUTHORIZATION_FAILED, verdict.refused[0][1].message)

@@ -1,4 +1,8 @@
-"""What a client may do, as bit sets: everything, as in Kafka without an authorizer. With one, `rights.answers` says what it really may."""
+"""The bit sets for the `authorized_operations` fields of responses.
+
+They allow everything, as in Kafka without an authorizer. With an authorizer, `response_filters.py` replaces them with the client's actual
+permissions.
+"""
 
 from __future__ import annotations
 
@@ -39,10 +43,10 @@ CLUSTER_OPERATIONS = _bits(CLUSTER_POSSIBLE)
 
 
 def topic_operations(requested: bool) -> int:
-    """The field's value for a topic."""
+    """Returns the value of `topic_authorized_operations`."""
     return TOPIC_OPERATIONS if requested else NOT_REQUESTED
 
 
 def cluster_operations(requested: bool) -> int:
-    """The field's value for the cluster."""
+    """Returns the value of `cluster_authorized_operations`."""
     return CLUSTER_OPERATIONS if requested else NOT_REQUESTED

@@ -1,4 +1,4 @@
-"""Judges, and what most of them are made of."""
+"""The types of an authorization check, and the building blocks from which most checks are composed."""
 
 from __future__ import annotations
 
@@ -32,17 +32,17 @@ _WORDS = {
 
 @attrs.frozen
 class Question:
-    """A request of one client, in its version, and the metadata that says what names mean."""
+    """The input of a check: a client, its request, and the metadata image that resolves topic ids to names."""
 
     client: Client
     request: Any
     version: int
     image: MetadataImage
     creates_topics: bool = False
-    """Whether this broker makes a topic that is asked for and not there."""
+    """Whether this broker auto-creates missing topics (`auto.create.topics.enable`)."""
 
     def topic_name(self, item: Any) -> str | None:
-        """The topic that an item of the request names, by whichever of its fields; None when there is no such id."""
+        """Returns the name of the topic that an item of the request refers to by name or by id, or None if the id is unknown."""
         if isinstance(item, str):
             return item
         for field in ("name", "topic", "topic_name"):
@@ -55,7 +55,11 @@ class Question:
 
 @attrs.define
 class Verdict:
-    """What is left of a request (None: nothing), what is refused of it and why, and what has to happen to the answer."""
+    """The result of a check.
+
+    `request` is the authorized part of the request, or None if nothing is authorized. The list holds each denied part with its error.
+    `finish` modifies the response before it is sent.
+    """
 
     request: Any | None
     refused: list[tuple[Any, ApiError]] = attrs.field(factory=list)
@@ -66,24 +70,24 @@ Judge = Callable[[Question], Verdict]
 
 
 def client_of(services: Services, context: RequestContext) -> Client | None:
-    """Who sent a request; None without an authorizer, when everybody may do everything."""
+    """Returns the client that sent a request, or None if there is no authorizer and every operation is allowed."""
     if services.authorizer is None:
         return None
     return Client(services.authorizer, context.connection.principal, context.client_host)
 
 
 def refusal(resource_type: AclResource) -> ApiError:
-    """What a client is told that has no right to something of this type."""
+    """Returns the authorization error for a resource type."""
     return ApiError(CODES[resource_type], f"{_WORDS[resource_type]} authorization failed.")
 
 
 def free(question: Question) -> Verdict:
-    """Everybody may."""
+    """Allows the request for every client."""
     return Verdict(question.request)
 
 
 def of_cluster(*operations: Operation) -> Judge:
-    """One of these rights to the cluster, for the whole request."""
+    """Returns a check that requires at least one of these operations on the cluster."""
 
     def judge(question: Question) -> Verdict:
         if not any(question.client.may_of_cluster(operation) for operation in operations):
@@ -94,7 +98,7 @@ def of_cluster(*operations: Operation) -> Judge:
 
 
 def whole(resource_type: AclResource, operation: Operation, field: str) -> Judge:
-    """A right to what one field of the request names."""
+    """Returns a check that denies the whole request unless the operation is allowed on the resource named in `field`."""
 
     def judge(question: Question) -> Verdict:
         if not question.client.may(operation, resource_type, getattr(question.request, field) or ""):
@@ -105,7 +109,9 @@ def whole(resource_type: AclResource, operation: Operation, field: str) -> Judge
 
 
 def each(resource_type: AclResource, operation: Operation, field: str) -> Judge:
-    """A right to each thing in a list of the request: what is refused is taken out. A topic id that nobody knows names nothing."""
+    """Returns a check that removes the unauthorized items from the list in `field`. An unknown topic id is left for the
+    handler to reject.
+    """
 
     def judge(question: Question) -> Verdict:
         def may(item: Any) -> bool:
@@ -118,7 +124,7 @@ def each(resource_type: AclResource, operation: Operation, field: str) -> Judge:
 
 
 def split(request: Any, field: str, may: Callable[[Any], bool], error: ApiError) -> Verdict:
-    """The request without those items of a list that a client may not have, which are refused."""
+    """Splits the list in `field` into the items that `may` allows and the items that are denied with `error`."""
     items: Sequence[Any] = getattr(request, field) or ()
     refused = [item for item in items if not may(item)]
     if not refused:
@@ -129,7 +135,7 @@ def split(request: Any, field: str, may: Callable[[Any], bool], error: ApiError)
 
 
 def all_of(*judges: Judge) -> Judge:
-    """One after the other; each sees what the one before has left."""
+    """Returns a check that runs the given checks in order. Each one sees only the part of the request that the earlier ones allowed."""
 
     def judge(question: Question) -> Verdict:
         verdict = Verdict(question.request)
@@ -144,7 +150,7 @@ def all_of(*judges: Judge) -> Judge:
 
 
 def any_of(first: Judge, otherwise: Judge) -> Judge:
-    """The first one's word, or, where that refuses the whole, the other's."""
+    """Returns a check that runs `first`, and falls back to `otherwise` if `first` denies the whole request."""
 
     def judge(question: Question) -> Verdict:
         try:
@@ -162,7 +168,7 @@ def sort_like(results: list[Any], result_key: Callable[[Any], Hashable], request
 
 
 def join(response: Any, part: Any) -> None:
-    """Adds the lists of one response to those of another."""
+    """Appends each list field of `part` to the same field of `response`."""
     for name in field_specs(type(response)):
         more = getattr(part, name)
         if isinstance(more, list) and more:

@@ -1,5 +1,7 @@
-"""The rights to records, which handlers ask for themselves: Produce and Fetch have codecs of their own, and a session reads
-topics that its requests do not name.
+"""Authorization for producing and consuming records.
+
+The handlers call these functions themselves, because Produce and Fetch have their own codecs, and because a fetch session reads topics that
+its requests do not list.
 """
 
 from __future__ import annotations
@@ -27,7 +29,10 @@ def _client(services: Services, context: RequestContext) -> Client:
 def take_out_unwritable(
     services: Services, context: RequestContext, request: ProduceRequestData
 ) -> list[tuple[ProducePartition, ApiError]]:
-    """Takes out of a produce request what its client may not write, and returns that. A topic id that nobody knows names nothing."""
+    """Removes the unauthorized partitions from a Produce request and returns them with their errors.
+
+    An unknown topic id is left for the handler to reject.
+    """
     client, by_id = _client(services, context), services.image.topics.by_id
     transactional_id = request.transactional_id
     if transactional_id is not None and not client.may(Operation.WRITE, AclResource.TRANSACTIONAL_ID, transactional_id):
@@ -47,7 +52,10 @@ def take_out_unwritable(
 
 
 def refused_follower(services: Services, context: RequestContext, request: FetchRequestData) -> list[FetchPartitionResult] | None:
-    """The answer to who fetches as another broker and is none; nothing that it says of its log may count (CVE-2018-1288)."""
+    """Returns error results if a client without CLUSTER_ACTION fetches as a follower, and None otherwise.
+
+    The leader must not trust the log position in such a request (CVE-2018-1288).
+    """
     if _client(services, context).may_of_cluster(Operation.CLUSTER_ACTION):
         return None
     return [
@@ -57,7 +65,10 @@ def refused_follower(services: Services, context: RequestContext, request: Fetch
 
 
 def readable(services: Services, context: RequestContext, request: FetchRequestData) -> Callable[[str], bool] | None:
-    """Whether a client may read a topic, for each topic of its fetch session at each fetch; None: it may read all."""
+    """Returns a predicate that tests READ on a topic, or None if the client may read all topics.
+
+    The predicate is applied to every topic of the fetch session on every fetch.
+    """
     client = _client(services, context)
     if client.authorizer.is_super_user(client.principal):
         return None
@@ -67,7 +78,7 @@ def readable(services: Services, context: RequestContext, request: FetchRequestD
 
 
 def right_to_share(services: Services, context: RequestContext) -> Callable[[TopicId], None]:
-    """What refuses a topic that a member of a share group may not read, each time that its session would."""
+    """Returns a function that raises `ApiError` if a share consumer lacks READ on a topic. The share session calls it on every access."""
     client = client_of(services, context)
 
     def require(topic_id: TopicId) -> None:
@@ -82,7 +93,7 @@ def right_to_share(services: Services, context: RequestContext) -> Callable[[Top
 
 
 def sends_reader_away(services: Services, context: RequestContext) -> bool:
-    """Disconnects who asks for records while this broker cannot be sure of his rights; whether it did."""
+    """Disconnects a consumer if this broker's ACLs may be stale. Returns whether it closed the connection."""
     if services.authorizer is None or services.has_current_acls(context.now_ms):
         return False
     services.close_connection(context.connection, "this broker may not know yet which rights were taken away: others do")

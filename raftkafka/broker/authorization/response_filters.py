@@ -1,4 +1,4 @@
-"""What is taken out of answers, and the rights that answers tell: a client learns of nothing that it may not DESCRIBE."""
+"""Filters that remove from a response everything that the client may not DESCRIBE, and fill in the client's authorized operations."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ Finish = Callable[[Client, Any], None]
 
 
 def finishing(finish: Finish) -> Judge:
-    """Lets the request pass, and looks at its answer."""
+    """Returns a check that allows the request and applies `finish` to its response."""
 
     def judge(question: Question) -> Verdict:
         client = question.client
@@ -30,7 +30,7 @@ def finishing(finish: Finish) -> Judge:
 
 
 def only_described(field: str, resource_type: AclResource, name: str) -> Finish:
-    """Leaves out of a list what the client may not know of."""
+    """Returns a filter that removes from the list in `field` every item that the client may not DESCRIBE."""
 
     def finish(client: Client, response: Any) -> None:
         items = getattr(response, field) or []
@@ -40,19 +40,19 @@ def only_described(field: str, resource_type: AclResource, name: str) -> Finish:
 
 
 def groups_for_who_sees_all(client: Client, response: Any) -> None:
-    """ListGroups: DESCRIBE on the cluster shows all groups."""
+    """Filters a ListGroups response. A client with DESCRIBE on the cluster sees all groups."""
     if not client.may_of_cluster(Operation.DESCRIBE):
         only_described("groups", AclResource.GROUP, "group_id")(client, response)
 
 
 def topics_of_transactions(client: Client, response: Any) -> None:
-    """DescribeTransactions."""
+    """Removes from a DescribeTransactions response the topics that the client may not DESCRIBE."""
     for state in response.transaction_states:
         only_described("topics", AclResource.TOPIC, "topic")(client, state)
 
 
 def described_groups(client: Client, response: Any) -> None:
-    """ConsumerGroupDescribe, ShareGroupDescribe: a group is shown to who may know all of its topics."""
+    """Hides a group in a ConsumerGroupDescribe or ShareGroupDescribe response unless the client may DESCRIBE all of its topics."""
     for group in response.groups:
         topics = {
             part.topic_name
@@ -68,7 +68,7 @@ def described_groups(client: Client, response: Any) -> None:
 
 
 def own_operations(client: Client, response: Any) -> None:
-    """What the client itself may do, where it has asked for that."""
+    """Fills the `authorized_operations` fields that the client requested with its actual permissions."""
     if getattr(response, "cluster_authorized_operations", NOT_REQUESTED) != NOT_REQUESTED:
         knows = client.may_of_cluster(Operation.DESCRIBE)
         response.cluster_authorized_operations = client.operations(CLUSTER_POSSIBLE, AclResource.CLUSTER, CLUSTER_NAME) if knows else 0
@@ -81,7 +81,7 @@ def own_operations(client: Client, response: Any) -> None:
 
 
 def configs_of_created(client: Client, response: Any) -> None:
-    """CreateTopics tells what a topic was made with; to see that is a right of its own."""
+    """Removes a new topic's configs from a CreateTopics response unless the client has DESCRIBE_CONFIGS on the topic."""
     for topic in response.topics:
         if topic.error_code == ErrorCode.NONE and not client.may(Operation.DESCRIBE_CONFIGS, AclResource.TOPIC, topic.name):
             topic.topic_config_error_code = ErrorCode.TOPIC_AUTHORIZATION_FAILED

@@ -1,4 +1,4 @@
-"""Judges of the APIs whose requests are like no others."""
+"""The authorization checks of the APIs that cannot be composed from the building blocks in `checks.py`."""
 
 from __future__ import annotations
 
@@ -18,7 +18,11 @@ _TRANSACTIONAL_KEY, _SHARE_KEY = 1, 2
 
 
 def metadata(question: Question) -> Verdict:
-    """Named topics are refused, also one that the client would create and may not; of "all" it gets those that it may know."""
+    """Authorizes a Metadata request.
+
+    A listed topic is denied if the client may not DESCRIBE it, or if the request would auto-create it and the client may not CREATE it. A
+    request for all topics returns only those that the client may DESCRIBE.
+    """
     client, request = question.client, normalize_topics(question.request, question.version)
     if request.topics is None or (question.version == 0 and not request.topics):
 
@@ -31,7 +35,7 @@ def metadata(question: Question) -> Verdict:
     def may(topic: Any) -> bool:
         name = question.topic_name(topic)
         if name is None:
-            return True  # an id that nobody knows
+            return True  # the handler rejects an unknown topic id
         if not client.may(Operation.DESCRIBE, AclResource.TOPIC, name):
             return False
         exists = name in question.image.topics.by_name
@@ -82,7 +86,7 @@ def delete_topics(question: Question) -> Verdict:
 
 
 def init_producer_id(question: Question) -> Verdict:
-    """Without a transactional id whoever may write anything may do so idempotently (KIP-679)."""
+    """Authorizes InitProducerId. Without a transactional id, WRITE on any topic also allows idempotent writes (KIP-679)."""
     client, transactional_id = question.client, question.request.transactional_id
     if transactional_id is not None:
         if not client.may(Operation.WRITE, AclResource.TRANSACTIONAL_ID, transactional_id):
@@ -93,7 +97,7 @@ def init_producer_id(question: Question) -> Verdict:
 
 
 def add_partitions_to_txn(question: Question) -> Verdict:
-    """From version 4 on brokers ask. Before that one topic without a right stops the others."""
+    """Authorizes AddPartitionsToTxn. Only brokers send version 4 and later. In older versions, one denied topic fails the whole request."""
     client, request = question.client, question.request
     if question.version >= 4:
         if not client.may_of_cluster(Operation.CLUSTER_ACTION):
@@ -114,7 +118,7 @@ def add_partitions_to_txn(question: Question) -> Verdict:
 
 
 def configs(operation: Operation) -> Any:
-    """The right to the configs of what each resource of the request names; those of brokers and the like belong to the cluster."""
+    """Returns a check that requires `operation` on each config resource. Resources other than topics and groups count as the cluster."""
 
     def kind(resource: Any) -> AclResource:
         if resource.resource_type == ResourceType.TOPIC:
@@ -141,7 +145,7 @@ def configs(operation: Operation) -> Any:
 
 
 def offset_delete_topics(question: Question) -> Verdict:
-    """READ on each topic; the API's own refusal has no place for a topic."""
+    """Requires READ on each topic. The errors are built here because the handler's error response has no per-topic entries."""
     client = question.client
     verdict = split(
         question.request, "topics", lambda topic: client.may(Operation.READ, AclResource.TOPIC, topic.name), refusal(AclResource.TOPIC)
@@ -166,7 +170,7 @@ def offset_delete_topics(question: Question) -> Verdict:
 
 
 def offset_fetch_groups(question: Question) -> Verdict:
-    """DESCRIBE on each group, and on each topic that is named; of "all" topics the client gets those that it may know."""
+    """Requires DESCRIBE on each group and each listed topic. A request for all topics returns only those that the client may DESCRIBE."""
     client, request = question.client, question.request
 
     def may_describe_group(group_id: str) -> bool:
@@ -199,7 +203,7 @@ def offset_fetch_groups(question: Question) -> Verdict:
 
 
 def share_group_offsets(question: Question) -> Verdict:
-    """As for offsets of other groups."""
+    """Authorizes DescribeShareGroupOffsets in the same way as OffsetFetch."""
     client = question.client
     verdict = split(
         question.request,
@@ -231,7 +235,7 @@ def _denied_share_offsets(topic: Any) -> Any:
 
 
 def _allowed(question: Question, topics: list[Any] | None) -> tuple[list[Any] | None, list[Any]]:
-    """The topics that the client may know, and the others."""
+    """Splits topics into those that the client may DESCRIBE and the rest."""
     if topics is None:
         return None, []
     return [topic for topic in topics if _may_know(question, topic)], [topic for topic in topics if not _may_know(question, topic)]
@@ -243,7 +247,7 @@ def _may_know(question: Question, topic: Any) -> bool:
 
 
 def _finish_offsets(question: Question, response: Any, denied: list[Any], response_types: tuple[Any, Any]) -> None:
-    """Leaves out topics that were not named, and adds the refusal of those that were."""
+    """Removes the topics that the client may not DESCRIBE from the response, and adds errors for those that the request listed."""
     topic_type, partition_type = response_types
     response.topics = [topic for topic in response.topics if _may_know(question, topic)]
     for topic in denied:

@@ -1,9 +1,8 @@
-"""Formatting: giving a node's log directories their identity before the first start, and reading it back.
+"""Formats a node's log directories: writes their identity before the first start, and reads it back at each start.
 
 Invariants
-- A directory that is formatted is never formatted over; all directories of a node are of one node id and one cluster id.
-- `meta.properties` is on stable storage, with its directory entry, before formatting says that it is done; the voters that the node is to
-  begin with are before it.
+- A formatted directory is never formatted again. All directories of a node have the same node id and cluster id.
+- `meta.properties` and its directory entry are durable before formatting reports success. The initial voters are written before that file.
 
 Sources: `kafka-storage format` of Apache Kafka 4.3; KIP-631, KIP-858 (directory ids).
 """
@@ -35,28 +34,28 @@ from raftkafka.storage.meta_properties import (
 
 
 class FormatError(Exception):
-    """The directories cannot be formatted, or are not what the configuration says; the text says what to do."""
+    """The directories cannot be formatted, or do not match the configuration. The message says what to do."""
 
 
 class UnreadableDirectory(FormatError):
-    """A directory that the system does not let us read: its device may have failed."""
+    """The operating system cannot read a directory. Its disk may have failed."""
 
 
 @attrs.frozen(kw_only=True)
 class FormattedDirectory:
-    """A log directory and its identity; None when it is not formatted."""
+    """A log directory and its identity. `meta` is None if the directory is not formatted."""
 
     path: str
     meta: MetaProperties | None
 
 
 def directories_of(config: BrokerConfig) -> tuple[str, ...]:
-    """Every directory a node keeps data in, the metadata log's included."""
+    """Returns all data directories of a node, including the directory of the metadata log."""
     return tuple(dict.fromkeys((*config.log_dirs, config.metadata_log_dir)))
 
 
 def inspect_directories(config: BrokerConfig) -> tuple[FormattedDirectory, ...]:
-    """What each directory of a node says of itself; `FormatError` when one cannot be read."""
+    """Reads the identity of each directory of a node. Raises `FormatError` if one cannot be read."""
     return tuple(FormattedDirectory(path=path, meta=_read(Path(path))) for path in directories_of(config))
 
 
@@ -68,8 +67,10 @@ def format_directories(
     initial: InitialVoters | None = None,
     users: Sequence[ScramRecord] = (),
 ) -> tuple[str, ...]:
-    """Formats the directories that are not formatted yet and returns them. `initial` goes into the metadata directory if it is among them;
-    without it the properties name the voters. `users` can log in from the beginning of a new cluster.
+    """Formats the directories that are not formatted yet and returns their paths.
+
+    If the metadata directory is one of them, it also gets the `initial` voters and the first SCRAM `users`. Without `initial`, the voters
+    come from `controller.quorum.voters`.
     """
     found = inspect_directories(config)
     for each in found:
@@ -88,7 +89,7 @@ def format_directories(
 
 
 def _format_directory(config: BrokerConfig, cluster_id: str, directory: Path, initial: InitialVoters | None) -> None:
-    """Writes the identity of one directory, with a directory id of its own unless it has to be a certain one."""
+    """Writes the identity of one directory. The directory id is random unless `initial` specifies it."""
     named = initial.directory_id if initial is not None else None
     directory_id = named if named is not None else DirectoryId(random_id(random.SystemRandom()))
     meta = MetaProperties(node_id=config.node_id, directory_id=directory_id, cluster_id=cluster_id)
@@ -103,7 +104,7 @@ def _format_directory(config: BrokerConfig, cluster_id: str, directory: Path, in
 
 
 def check_identity(path: str, meta: MetaProperties, *, node_id: NodeId, cluster_id: str | None = None) -> None:
-    """Refuses a directory that belongs to another node or cluster."""
+    """Raises `FormatError` if a directory belongs to another node or cluster."""
     if meta.node_id != node_id:
         raise FormatError(f"{path} belongs to node {meta.node_id}, but node.id is {node_id}. Correct node.id, or log.dirs.")
     if cluster_id is not None and meta.cluster_id != cluster_id:
@@ -111,9 +112,10 @@ def check_identity(path: str, meta: MetaProperties, *, node_id: NodeId, cluster_
 
 
 def required_identity(config: BrokerConfig) -> tuple[MetaProperties, Mapping[str, str]]:
-    """The identity of the metadata directory of a node that is about to start, and the log directories that have failed, with the reasons.
+    """Checks the directories at startup. Returns the identity of the metadata directory, and the error of each failed log directory.
 
-    All others must be formatted and agree. The metadata directory must work, and one log directory.
+    The metadata directory and at least one log directory must be readable. All readable directories must be formatted with the same node id
+    and cluster id.
     """
     metas: dict[str, MetaProperties | None] = {}
     failed: dict[str, UnreadableDirectory] = {}

@@ -1,6 +1,7 @@
-"""The users that a new cluster begins with (`kafka-storage format --add-scram`, KIP-900): somebody must be able to log in to add others.
+"""The first SCRAM users of a new cluster (`kafka-storage format --add-scram`, KIP-900). Adding further users requires an authenticated one.
 
-They lie in a file beside the identity of the metadata directory, as records; the first active controller writes them into the metadata log.
+Formatting stores them as metadata records in a file next to `meta.properties`. The first active controller appends them to the metadata
+log.
 """
 
 from __future__ import annotations
@@ -24,11 +25,11 @@ _SALT_BYTES = 32
 
 
 class BadUser(ValueError):
-    """The text names no user; the sentence says why."""
+    """An `--add-scram` value is invalid. The message says why."""
 
 
 def read_initial_users(disk: Disk, config: BrokerConfig) -> list[ScramRecord]:
-    """Those that formatting has written; none in most clusters."""
+    """Returns the users that formatting stored. Most clusters have none."""
     path = f"{config.metadata_log_dir}/{INITIAL_USERS_FILE}"
     if not disk.exists(path):
         return []

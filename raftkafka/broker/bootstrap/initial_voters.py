@@ -1,6 +1,6 @@
-"""With which voters a node of a dynamic quorum begins: `--standalone`, `--initial-controllers`, `--no-initial-controllers` (KIP-853).
+"""The initial voters of a dynamic quorum: `--standalone`, `--initial-controllers` and `--no-initial-controllers` (KIP-853).
 
-Sources: kafka-storage of Apache Kafka 4.3.1, whose sentences about a bad `--initial-controllers` are kept.
+Source: kafka-storage of Apache Kafka 4.3.1. The error messages for `--initial-controllers` are copied from it.
 """
 
 from __future__ import annotations
@@ -16,19 +16,19 @@ from raftkafka.raft.voters import Endpoint, Voter, VoterSet
 
 
 class BadVoters(Exception):
-    """The text names no set of voters; the sentence says why."""
+    """An `--initial-controllers` value is invalid. The message says why."""
 
 
 @attrs.frozen(kw_only=True)
 class InitialVoters:
-    """What is written into the metadata directory, and the id that the directory has to have, if it is among them."""
+    """The voters to store in the metadata directory. If this node is one of them, `directory_id` is the id that its directory must get."""
 
     voters: VoterSet
     directory_id: DirectoryId | None
 
 
 def standalone(config: BrokerConfig, directory_id: DirectoryId) -> InitialVoters:
-    """This controller alone."""
+    """Returns a voter set that contains only this controller."""
     endpoint = config.controller_endpoint
     assert endpoint is not None, "only a controller stands alone"
     voter = Voter(directory_id=directory_id, endpoints=((endpoint.name, endpoint.host, endpoint.port),))
@@ -36,12 +36,12 @@ def standalone(config: BrokerConfig, directory_id: DirectoryId) -> InitialVoters
 
 
 def without_voters() -> InitialVoters:
-    """Nobody that this node knows: it observes, and is told by others who votes."""
+    """Returns an empty voter set. The node starts as an observer and learns the voters from the quorum."""
     return InitialVoters(voters={}, directory_id=None)
 
 
 def parse_initial_controllers(text: str, *, node_id: NodeId, listener: str) -> InitialVoters:
-    """`id@host:port:directory id` with commas between; the same text on every controller. Raises `BadVoters`."""
+    """Parses a comma-separated list of `id@host:port:directory id`, which must be the same on every controller. Raises `BadVoters`."""
     voters: dict[NodeId, Voter] = {}
     for part in filter(None, (each.strip() for each in text.split(","))):
         voter_id, voter = _voter(part, listener)
@@ -76,7 +76,7 @@ def _voter(text: str, listener: str) -> tuple[NodeId, Voter]:
 
 
 def _host(text: str) -> tuple[str, str]:
-    """The host and what follows its colon; an IPv6 address is in brackets."""
+    """Returns the host and the text after its colon. An IPv6 address is in brackets."""
     if not text.startswith("["):
         host, colon, rest = text.partition(":")
         if not colon:

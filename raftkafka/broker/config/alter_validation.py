@@ -1,9 +1,9 @@
-"""Changes of settings as the broker that was asked sees them, before the controller does: checks that need this broker, and its log levels.
+"""Validates config changes on the broker that receives them, before it forwards them to the active controller.
 
-A change of a broker's own settings is checked by that broker, which knows what it runs with; Kafka's clients send it there. Log levels are
-changed here and nowhere else. What is left is for the active controller.
+Only a broker knows its own static config, so Kafka clients send a change of a broker's config to that broker. Log levels are changed here
+and are never forwarded.
 
-Sources: KIP-226, KIP-412; Apache Kafka's ConfigAdminManager. Codes and wording are those of a running Apache Kafka 4.3.1.
+Sources: KIP-226, KIP-412; Apache Kafka's ConfigAdminManager. The error codes and messages are those of a running Apache Kafka 4.3.1.
 """
 
 from __future__ import annotations
@@ -31,7 +31,7 @@ _TYPES = frozenset(int(each) for each in ResourceType if each is not ResourceTyp
 
 
 def broker_layers(services: Services) -> BrokerLayers:
-    """The settings of this broker by layer. Its id counts as set under both names, as in Kafka."""
+    """Returns this broker's dynamic, cluster-wide and static configs. As in Kafka, both `node.id` and `broker.id` count as set."""
     configs = services.image.configs
     own_id = str(services.node_id)
     return BrokerLayers(
@@ -42,7 +42,7 @@ def broker_layers(services: Services) -> BrokerLayers:
 
 
 class Resource(Protocol):
-    """What a request would change."""
+    """A config resource in an AlterConfigs or IncrementalAlterConfigs request."""
 
     resource_type: int
     resource_name: str
@@ -53,9 +53,10 @@ def divide(
     decide: Callable[[AnyResource], AnyAnswer | None],
     refused: Callable[[AnyResource, ApiError], AnyAnswer],
 ) -> tuple[list[AnyAnswer | None], list[AnyResource]]:
-    """What this broker answers for each resource by itself, with None where the controller decides; and the resources left for it.
+    """Splits the resources of a request into those that this broker handles and those that it forwards to the controller.
 
-    `decide` answers, gives None, or refuses. A resource that is named more than once is refused each time.
+    Returns one result per resource, with None for each forwarded one, and the list of forwarded resources. `decide` returns a result,
+    returns None to forward the resource, or raises `ApiError`. Every occurrence of a duplicated resource is rejected.
     """
     names = [(resource.resource_type, resource.resource_name) for resource in resources]
     named_twice = frozenset(repeated(names))
@@ -74,13 +75,13 @@ def divide(
 
 
 def merge(answers: Sequence[AnyAnswer | None], decided: Sequence[AnyAnswer]) -> list[AnyAnswer]:
-    """The answers in the order of the request, with those of the controller where there is None."""
+    """Returns the results in request order, with each None replaced by the controller's next result."""
     rest = iter(decided)
     return [next(rest) if each is None else each for each in answers]
 
 
 def check_change(services: Services, resource_type: int, resource_name: str, changes: Sequence[ConfigChange]) -> None:
-    """Refuses a change that this broker knows to be wrong; the controller decides about the rest."""
+    """Raises `ApiError` if this broker can tell that a change is invalid. The controller runs the remaining checks."""
     if resource_type not in _TYPES:
         raise ApiError(ErrorCode.INVALID_REQUEST, f"Unknown resource type {resource_type}")
     if len({change.name for change in changes}) < len(changes):
@@ -121,7 +122,7 @@ def _check_broker(services: Services, resource_name: str, changes: Sequence[Conf
 
 
 def _check_listeners(after: Mapping[str, str], layers: BrokerLayers) -> None:
-    """Sockets are opened at the start only: what would not act is not taken."""
+    """Rejects listener changes. Sockets are opened only at startup, so the change would have no effect."""
     for name in LISTENER_KEYS:
         if name in after and after[name] != layers.static.get(name):
             reason = f"{name} cannot be changed while this broker runs. Change its file, and start it again."
@@ -143,7 +144,7 @@ def _check_security(services: Services, altered: Mapping[str, str]) -> None:
 
 
 def _check_tls(services: Services, after: Mapping[str, str], changed: Sequence[str]) -> None:
-    """A key store that cannot be read is refused, and not found out when the next client comes."""
+    """Loads changed TLS configs now, so that an unreadable key store fails this request instead of the next client connection."""
     if services.check_tls is not None and any(name.startswith(("ssl.", LISTENER_PREFIX)) for name in changed):
         try:
             services.check_tls(after, changed)
@@ -159,7 +160,7 @@ def _check_cordoned(services: Services, text: str) -> None:
 
 
 def change_log_levels(levels: LogLevels, node_id: int, resource_name: str, changes: Sequence[ConfigChange], *, validate_only: bool) -> None:
-    """Gives loggers other levels, or (DELETE) the root's again; all of them or, when one is refused, none."""
+    """Sets the levels of loggers. DELETE resets a logger to the root level. If one change is invalid, none is applied."""
     if not _is_number(resource_name):
         raise ApiError(ErrorCode.INVALID_REQUEST, f"Node id must be an integer, but it is: {resource_name}")
     if int(resource_name) != node_id:
@@ -190,7 +191,7 @@ def _check_log_level(change: ConfigChange) -> None:
 
 
 def describe_log_levels(levels: LogLevels) -> Mapping[str, str]:
-    """Every logger with its level in effect."""
+    """Returns the effective level of every logger."""
     return {logger: levels.level_of(logger) for logger in sorted(LOGGERS)}
 
 

@@ -1,8 +1,9 @@
-"""The settings of one node as typed attributes, one for each key that acts. `config_loader` makes it from `server.properties`.
+"""The config of one node as typed attributes, one for each key that has an effect. `loader.py` builds it from `server.properties`.
 
 Invariants
-- A key that acts is an attribute here (its name with `_` for `.`) or a fallback of a topic key; `ACTING_KEYS` follows from that.
-- A `BrokerConfig` has been checked: nothing that reads it checks again.
+- A key that has an effect is either an attribute here (with `_` for `.`) or the default of a topic config. `ACTING_KEYS` is derived from
+  that.
+- A `BrokerConfig` is already validated, so its readers do not validate it again.
 """
 
 from __future__ import annotations
@@ -24,7 +25,7 @@ from raftkafka.security.tls import TLS_KEYS
 
 @attrs.frozen(kw_only=True)
 class BrokerConfig:
-    """A checked configuration. `static` holds what was set, as text (DescribeConfigs shows it); `notices` are to be logged at start."""
+    """A validated config. `static` holds the values as they were written, for DescribeConfigs. The node logs `notices` at startup."""
 
     # Derived from several keys.
     node_id: NodeId
@@ -36,27 +37,27 @@ class BrokerConfig:
     advertised_listeners: tuple[ListenerEndpoint, ...]
     inter_broker_listener_name: str
     controller_endpoint: ListenerEndpoint | None
-    """Where other controllers reach this one."""
+    """The address at which other controllers reach this one."""
     quorum_voters: Mapping[NodeId, HostPort]
-    """Who votes until formatting or the metadata log says otherwise."""
+    """The static voters. Voters from formatting or from the metadata log replace them."""
     quorum_contacts: tuple[HostPort, ...]
-    """Where to ask for the quorum when no voter is known by its id (`controller.quorum.bootstrap.servers`)."""
+    """The addresses used to discover the quorum when no voter is known (`controller.quorum.bootstrap.servers`)."""
     protocols: Mapping[str, str]
     """The security protocol of each listener that this node has or connects to."""
     security_keys: Mapping[str, str] = attrs.field(repr=False)
-    """The keys that protect listeners, as they were set (`security.listener_keys` says which count for which)."""
+    """The security configs as they were written. `security.listener_keys` selects those that apply to a listener."""
     http_listener: HostPort | None
-    """Where the node shows itself over HTTP; None for nowhere."""
+    """The address of the node's HTTP server, or None if it is disabled."""
     log_dirs: tuple[str, ...]
     metadata_log_dir: str
     static: Mapping[str, str]
     notices: tuple[str, ...] = ()
     disabled_rules: Rules = NO_RULES
-    """Rules that this node breaks on purpose; see `base.rules`."""
+    """The safety rules that this node deliberately breaks. See `base.rules`."""
 
-    # From here on each attribute is the key of that name.
+    # Each of the following attributes holds the config key of the same name.
     controller_listener_tls_optional: bool
-    """While a cluster is being closed: whether other nodes may still come, and be asked, without TLS."""
+    """Whether connections between nodes may still be plaintext. It is set while TLS is being enabled on a running cluster."""
     http_listener_password: str | None = attrs.field(repr=False)
     broker_rack: str | None
 
@@ -203,7 +204,7 @@ class BrokerConfig:
         return "controller" in self.process_roles
 
     def dynamic(self, values: Mapping[str, str]) -> BrokerConfig:
-        """This configuration with dynamic values laid over it; keys that act nowhere, or only at start, are passed over."""
+        """Returns this config with dynamic overrides applied. Keys that have no attribute of their own are skipped."""
         changes: dict[str, Any] = {}
         for key, value in values.items():
             if key in ATTRIBUTE_OF_KEY:
@@ -239,6 +240,6 @@ _TOPIC_FALLBACK_KEYS = frozenset(
     synonym for definition in TOPIC_DEFS.values() if definition.name not in _IDLE_TOPIC_KEYS for synonym in definition.broker_synonyms
 )
 SECURITY_KEYS = frozenset((*TLS_KEYS, *SASL_KEYS, AUTHORIZER_KEY))
-"""Those of `BrokerConfig.security_keys` that Kafka has for all listeners together."""
+"""The keys of `BrokerConfig.security_keys` that have no listener prefix and apply to all listeners."""
 ACTING_KEYS: frozenset[str] = frozenset((*DERIVED_KEYS, *SECURITY_KEYS, *ATTRIBUTE_OF_KEY, *_TOPIC_FALLBACK_KEYS, BROKEN_RULES_KEY))
-"""The broker keys that change what the node does."""
+"""The broker keys that have an effect in this implementation."""

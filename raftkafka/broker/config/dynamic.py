@@ -1,10 +1,10 @@
-"""Settings of a broker that act as soon as they are changed while it runs.
+"""Applies dynamic broker configs and quotas while the broker runs.
 
-What topics fall back to (log.*, message.max.bytes, min.insync.replicas, ...) is resolved for each topic from the image
-(`metadata.topic_config`), and the throttles of replication from there too; here is the rest: the cleaner's settings and the limits of
-connections. `Services.config` is always the configuration in effect.
+This module reconfigures the log cleaner, log directory placement and moves, transaction verification, quotas and connection limits. Topic
+defaults (log.*, message.max.bytes, min.insync.replicas, ...) and replication throttles are resolved per topic from the metadata image
+instead (`metadata.topic_config`). `Services.config` is always the effective config.
 
-Sources: KIP-226.
+Source: KIP-226.
 """
 
 from __future__ import annotations
@@ -19,7 +19,7 @@ MOVE_RATE = "replica.alter.log.dirs.io.max.bytes.per.second"
 
 
 class DynamicSettings:
-    """Brings the settings of the image into effect, over those that the process was started with."""
+    """Applies the dynamic configs of the metadata image on top of the static config."""
 
     def __init__(self, components: Components) -> None:
         self._components = components
@@ -27,7 +27,7 @@ class DynamicSettings:
         self._verify_transactions()
 
     def apply(self, image: MetadataImage, delta: MetadataDelta) -> None:
-        """Takes over what changed."""
+        """Applies the config and quota changes in `delta`."""
         services = self._components.services
         if any(resource_type == ResourceType.BROKER for resource_type, _ in delta.changed_configs):
             own = image.configs.get(ResourceType.BROKER, str(services.node_id))

@@ -79,7 +79,7 @@ class Variables:
 
 
 def read_variables(environ: Mapping[str, str], *, others: Sequence[PropertyEntry]) -> Variables:
-    """The settings of an environment. `others` are the entries of the file and the overrides, which may name the listeners."""
+    """Returns the broker settings in an environment. `others` are the entries of the file and the overrides, which may define listeners."""
     found = Variables(problems=_mistyped_prefixes(environ))
     entries = environment_entries(environ)
     listeners = _listener_names([*others, *entries])
@@ -102,7 +102,7 @@ def read_variables(environ: Mapping[str, str], *, others: Sequence[PropertyEntry
 
 
 def variable_of(key: str) -> str:
-    """The name of the variable that sets a key."""
+    """Returns the name of the variable that sets a key."""
     return "KAFKA_" + key.upper().replace("_", "__").replace("-", "___").replace(".", "_")
 
 
@@ -137,7 +137,7 @@ def _is_meant_for_the_broker(key: str) -> bool:
 
 
 def _mistyped_prefixes(environ: Mapping[str, str]) -> list[str]:
-    """Errors for variables such as KAKFA_SSL_CLIENT_AUTH."""
+    """Returns errors for variables with a mistyped prefix, such as KAKFA_SSL_CLIENT_AUTH."""
     problems = []
     for variable in sorted(environ):
         prefix, _, rest = variable.upper().partition("_")
@@ -149,15 +149,15 @@ def _mistyped_prefixes(environ: Mapping[str, str]) -> list[str]:
 
 
 def _listener_names(entries: Sequence[PropertyEntry]) -> list[str]:
-    """The listener names that a configuration mentions. Those of `listeners` come first, so that they win when two look alike."""
+    """Returns the listener names that a configuration mentions. Those of `listeners` come first, so that they win when two look alike."""
     keys = ("listeners", "advertised.listeners", "controller.listener.names", "listener.security.protocol.map")
     return [name for key in keys for entry in entries if entry.key == key for name in _LISTENER_NAME.findall(entry.value)]
 
 
 def _with_separators_restored(key: str, listeners: Collection[str]) -> str:
-    """The per-listener key that a variable stands for, even if it has one underscore where the image's rules need two or three.
+    """Returns the per-listener key of a variable, even if the variable has one underscore where the Docker image requires two or three.
 
-    People write KAFKA_LISTENER_NAME_SASL_SSL_SCRAM_SHA_256_SASL_JAAS_CONFIG, and the known names leave only one way to read it.
+    Users write KAFKA_LISTENER_NAME_SASL_SSL_SCRAM_SHA_256_SASL_JAAS_CONFIG, and the known names leave only one way to read it.
     """
     if not key.startswith(LISTENER_PREFIX):
         return key

@@ -1,8 +1,9 @@
-"""Kafka's broker keys that have no effect here, each with the reason: what one reads at start, once, about keys that were set.
+"""The Apache Kafka broker configs that have no effect here, each with a reason. The node logs the reason at startup if the key is set.
 
-Invariant: every key of Apache Kafka 4.3.1 either acts (`broker.config.ACTING_KEYS`) or has a reason here, never both (a test holds it).
+Invariant: every key of Apache Kafka 4.3.1 either has an effect (`ACTING_KEYS` in `broker_config.py`) or has a reason here, never both. A
+test checks this.
 
-Sources: Apache Kafka 4.3.1's keys (`metadata.config_table`); ARCHITECTURE.md for what is different here.
+Sources: the keys of Apache Kafka 4.3.1 (`metadata.config_table`); ARCHITECTURE.md for the differences from Apache Kafka.
 """
 
 from __future__ import annotations
@@ -139,7 +140,7 @@ _REASONS: tuple[tuple[str, tuple[str, ...]], ...] = (
 
 
 def reason_without_effect(key: str) -> str | None:
-    """Why a key of Kafka's changes nothing here; None when nothing is known of it."""
+    """Returns the reason why a Kafka config has no effect here, or None if no reason is listed."""
     for reason, patterns in _REASONS:
         if any(_matches(pattern, key) for pattern in patterns):
             return reason
@@ -147,7 +148,7 @@ def reason_without_effect(key: str) -> str | None:
 
 
 def no_effect_notices(keys: Iterable[str], *, acting: Collection[str]) -> list[str]:
-    """One sentence for each reason, naming the keys which were set and change nothing here."""
+    """Returns one notice per reason. Each lists the keys that are set but ignored for that reason."""
     grouped: dict[str, list[str]] = {}
     for key in sorted(keys):
         if key not in acting:

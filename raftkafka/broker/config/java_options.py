@@ -32,7 +32,7 @@ class JavaOptionError(ValueError):
 
 
 def entries_of_java_options(options: str, node: NodeSecurity) -> list[PropertyEntry]:
-    """The per-listener JAAS keys that these JVM options add to a node's configuration. Raises `JavaOptionError`."""
+    """Returns the per-listener JAAS keys that these JVM options add to a node's configuration. Raises `JavaOptionError`."""
     values = {name: value for name, _, value in (word.replace('"', "").replace("'", "").partition("=") for word in options.split())}
     for name in values:
         if name.startswith(_TLS_OPTIONS) and any(protocol.endswith("SSL") for protocol in node.protocols.values()):
@@ -59,7 +59,7 @@ def _key(listener: str, mechanism: str) -> str:
 
 
 def _line_of(mechanism: str, lines: list[str], *, where: str) -> str | None:
-    """The one login module entry of a section that configures this mechanism."""
+    """Returns the login module entry of a section that configures this mechanism, or None."""
     modules = [line.split()[0] for line in lines]
     if any(module not in MECHANISMS_OF_MODULE for module in modules):
         raise JavaOptionError(f"{where}: only these login modules are supported: {', '.join(MECHANISMS_OF_MODULE)}.")
@@ -70,7 +70,7 @@ def _line_of(mechanism: str, lines: list[str], *, where: str) -> str | None:
 
 
 def _read_sections(path: Path) -> dict[str, list[str]]:
-    """The entries of each section of a JAAS file, in the form that `sasl.jaas.config` takes."""
+    """Returns the entries of each section of a JAAS file, in the form that `sasl.jaas.config` takes."""
     advice = "Correct the file, or set KAFKA_LISTENER_NAME_<LISTENER>_<MECHANISM>_SASL_JAAS_CONFIG instead."
     try:
         text = read_text_file(path)

@@ -1,7 +1,6 @@
-"""Listeners, advertised addresses and quorum voters: the text of their keys to endpoints, with what they refuse.
+"""Parses and validates listeners, advertised listeners and quorum voters.
 
-Invariants
-- An address that is advertised can be reached: never 0.0.0.0, never empty, and never what is no host at all, such as a placeholder.
+Invariant: an advertised address is never 0.0.0.0, empty, or an invalid host such as an unresolved placeholder.
 
 Sources: KIP-103 (listeners), KIP-595 (controller.quorum.voters); Apache Kafka 4.3's checks of combined and separate roles.
 """
@@ -22,18 +21,18 @@ from raftkafka.metadata.control_messages import ListenerEndpoint
 _LISTENER = re.compile(r"(?P<name>[A-Za-z][A-Za-z0-9_.-]*)://(?P<host>\[[0-9a-fA-F:.%]+\]|[^:/\[\]]*):(?P<port>-?[0-9]+)")
 _VOTER = re.compile(r"(?P<id>[0-9]+)@(?P<host>\[[0-9a-fA-F:.%]+\]|[^:/@\[\]]+):(?P<port>[0-9]+)")
 _LABEL = re.compile(r"(?!-)[\w-]{1,63}(?<!-)")
-"""A part of a host name; also with `_`, as containers have, and letters of any script."""
+"""One label of a host name. Non-ASCII letters are allowed, and so is `_`, which container names use."""
 _MAX_HOST_LENGTH = 253
 _KNOWN_PROTOCOLS = ("PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL")
 _ANY_HOSTS = ("", "0.0.0.0", "::")
 
 
 class ListenerError(ValueError):
-    """A listener or voter key is wrong; the text says what to write instead."""
+    """A listener or voter config is invalid. The message says what to write instead."""
 
 
 class HostPort(NamedTuple):
-    """Where a node listens."""
+    """The address on which a node listens."""
 
     host: str
     port: int
@@ -43,7 +42,7 @@ class HostPort(NamedTuple):
 
 
 def parse_protocol_map(text: str, *, controller_names: Sequence[str]) -> dict[str, str]:
-    """Listener name to security protocol. A controller listener that the map does not name is PLAINTEXT, as in Kafka."""
+    """Returns the security protocol of each listener. As in Kafka, a controller listener that is not in the map uses PLAINTEXT."""
     protocols = {name.upper(): "PLAINTEXT" for name in controller_names}
     for item in filter(None, (part.strip() for part in text.split(","))):
         name, colon, protocol = item.partition(":")
@@ -54,7 +53,7 @@ def parse_protocol_map(text: str, *, controller_names: Sequence[str]) -> dict[st
 
 
 def parse_listeners(text: str, *, protocols: Mapping[str, str]) -> tuple[ListenerEndpoint, ...]:
-    """The endpoints of `listeners` or `advertised.listeners`, each name and each port once."""
+    """Parses `listeners` or `advertised.listeners`. Rejects a duplicated name or address."""
     endpoints: list[ListenerEndpoint] = []
     for item in filter(None, (part.strip() for part in text.split(","))):
         endpoint = _parse_listener(item, protocols)
@@ -70,7 +69,7 @@ def parse_listeners(text: str, *, protocols: Mapping[str, str]) -> tuple[Listene
 
 
 def advertised_from(listeners: Sequence[ListenerEndpoint]) -> tuple[ListenerEndpoint, ...]:
-    """What to advertise when `advertised.listeners` is not set; an empty host becomes this machine's name."""
+    """Returns the default of `advertised.listeners`: the listeners, with this host's name in place of an empty host."""
     return tuple(
         ListenerEndpoint(name=each.name, host=each.host or socket.gethostname(), port=each.port, security_protocol=each.security_protocol)
         for each in listeners
@@ -78,12 +77,12 @@ def advertised_from(listeners: Sequence[ListenerEndpoint]) -> tuple[ListenerEndp
 
 
 def reachable(endpoints: Sequence[ListenerEndpoint]) -> tuple[ListenerEndpoint, ...]:
-    """Where other nodes can connect to: instead of "every interface" the name of this machine."""
+    """Returns endpoints that other nodes can connect to. A wildcard address is replaced by this host's name."""
     return advertised_from([attrs.evolve(each, host="") if each.host in _ANY_HOSTS else each for each in endpoints])
 
 
 def check_advertised(advertised: Sequence[ListenerEndpoint]) -> None:
-    """Refuses an advertised address that no client could connect to."""
+    """Rejects an advertised address that no client could connect to."""
     for endpoint in advertised:
         if endpoint.host in _ANY_HOSTS:
             shown = endpoint.host or "an empty host"
@@ -94,7 +93,7 @@ def check_advertised(advertised: Sequence[ListenerEndpoint]) -> None:
 
 
 def parse_voters(text: str) -> dict[NodeId, HostPort]:
-    """`controller.quorum.voters`: node id to the address of its controller listener, in order of the ids."""
+    """Parses `controller.quorum.voters` into the controller listener address of each voter, sorted by node id."""
     voters: dict[NodeId, HostPort] = {}
     for item in filter(None, (part.strip() for part in text.split(","))):
         match = _VOTER.fullmatch(item)
@@ -108,7 +107,7 @@ def parse_voters(text: str) -> dict[NodeId, HostPort]:
 
 
 def parse_host_port(text: str) -> HostPort:
-    """`host:port` with an optional bracketed IPv6 host."""
+    """Parses `host:port`. An IPv6 host may be in brackets."""
     host, colon, port = text.strip().rpartition(":")
     if not colon or not host or not port.isdigit():
         raise ListenerError(f"{text!r} is not <host>:<port>, for example 127.0.0.1:9093.")
@@ -116,7 +115,7 @@ def parse_host_port(text: str) -> HostPort:
 
 
 def is_exposed(host: str) -> bool:
-    """Whether others than this machine can reach what listens on this host."""
+    """Returns whether other hosts can reach a listener on this address, which means that it is not a loopback address."""
     return not (host == "localhost" or host.startswith("127.") or host == "::1")
 
 
@@ -133,7 +132,7 @@ def _parse_listener(item: str, protocols: Mapping[str, str]) -> ListenerEndpoint
 
 
 def _host(text: str, item: str) -> str:
-    """The host without brackets; refuses what can be none."""
+    """Returns the host without brackets. Raises `ListenerError` if it is not a valid name or address."""
     host = text.strip("[]")
     if not _is_host(host):
         raise ListenerError(f"{item!r}: {host!r} can be no host. Write one name or address, such as 127.0.0.1.")

@@ -1,8 +1,8 @@
-"""From `server.properties`, environment and overrides to a checked `BrokerConfig`.
+"""Builds a validated `BrokerConfig` from `server.properties`, the environment and the overrides.
 
 Invariants
-- All problems of a configuration are reported at once, each with where it was set and what to do.
-- A key nobody knows, and one that would promise protection which is not there, is refused; a known one without effect is named in a notice.
+- All problems of a configuration are reported together. Each says where the key was set and what to do.
+- An unknown key is rejected, and so is a security key that cannot be enforced. A known key without an effect gets a notice.
 
 Sources: Apache Kafka 4.3.1's keys and checks (`metadata.config_defs`); KIP-631 and KIP-595 for roles and voters.
 """
@@ -55,7 +55,7 @@ _SUGGESTED_KEY = re.compile(r"(?:Did you mean|Set|Use|Write) ([a-z]+(?:\.[a-z0-9
 
 
 class ConfigError(Exception):
-    """The configuration cannot be used; every problem is a sentence that says what to do."""
+    """The configuration is invalid. Each entry of `problems` says what to do."""
 
     def __init__(self, problems: Sequence[str]) -> None:
         super().__init__("\n".join(problems))
@@ -63,7 +63,7 @@ class ConfigError(Exception):
 
 
 def load_config(path: Path | str, *, overrides: Sequence[str] = (), environ: Mapping[str, str] | None = None) -> BrokerConfig:
-    """Reads a properties file; `KAFKA_...` variables of `environ` win over it, and `overrides` ("key=value") over both."""
+    """Loads a properties file. `KAFKA_...` variables in `environ` override the file, and `overrides` ("key=value") override both."""
     path = Path(path)
     try:
         text = read_properties_text(path)
@@ -95,14 +95,14 @@ def load_config(path: Path | str, *, overrides: Sequence[str] = (), environ: Map
 
 
 def config_from_properties(properties: Mapping[str, str]) -> BrokerConfig:
-    """The configuration of these keys and values alone."""
+    """Builds a configuration from these properties alone."""
     return config_from_entries([PropertyEntry(key, value, "given") for key, value in properties.items()])
 
 
 def config_from_entries(entries: Sequence[PropertyEntry], *, notices: Sequence[str] = (), java_options: str = "") -> BrokerConfig:
-    """Builds the configuration from entries, of which later ones win. Raises `ConfigError` with every problem.
+    """Builds a configuration from entries. A later entry overrides an earlier one. Raises `ConfigError` with all problems.
 
-    `notices` are logged before the configuration's own. `java_options` is the value of `KAFKA_OPTS`.
+    `notices` are logged before the configuration's own notices. `java_options` is the value of `KAFKA_OPTS`.
     """
     notices = list(notices)
     winning: dict[str, PropertyEntry] = {}
@@ -222,7 +222,9 @@ class _Reader:
         self.problems.append(f"{self._origin(key)}: {text}")
 
     def _typed(self, key: str) -> Any:
-        """The value of a key, or its default; None when it has neither, or is wrong (then a problem is noted)."""
+        """Returns the parsed value of a key, or its default. Returns None if it has neither, or after recording that the
+        value is invalid.
+        """
         entry = self._entries.get(key)
         text = entry.value if entry is not None else BROKER_DEFS[key].default
         if text is None or (text == "" and BROKER_DEFS[key].default is None):
@@ -234,7 +236,7 @@ class _Reader:
             return None
 
     def _typed_rest(self) -> None:
-        """Checks the values of the keys that are no attribute here; nobody should find a typing error by its effect."""
+        """Validates the keys that are not attributes of `BrokerConfig`, so that a typo is reported at startup."""
         for key in self._entries:
             if key in BROKER_DEFS and key not in ATTRIBUTE_OF_KEY and BROKER_DEFS[key].default is not None:
                 self._typed(key)
@@ -278,7 +280,7 @@ class _Reader:
             return otherwise
 
     def _listeners(self, controller_names: Sequence[str]) -> tuple[tuple[ListenerEndpoint, ...], tuple[ListenerEndpoint, ...]]:
-        """What to listen on and what to tell others."""
+        """Returns the listeners and the advertised listeners."""
         map_key = "listener.security.protocol.map"
         no_protocols: dict[str, str] = {}
         no_listeners: tuple[ListenerEndpoint, ...] = ()
@@ -299,8 +301,9 @@ class _Reader:
     def _quorum(
         self, node_id: NodeId, roles: Sequence[str], listeners: Sequence[ListenerEndpoint], controller_names: Sequence[str]
     ) -> tuple[dict[NodeId, HostPort], tuple[HostPort, ...]]:
-        """The voters, from `controller.quorum.voters`; or where to ask who they are, from `controller.quorum.bootstrap.servers`. A
-        controller that names only itself there is the only voter.
+        """Returns the voters from `controller.quorum.voters`, or else the addresses from `controller.quorum.bootstrap.servers`.
+
+        A controller that lists only itself as a bootstrap server is the only voter.
         """
         no_voters: dict[NodeId, HostPort] = {}
         voters_key, servers_key = "controller.quorum.voters", "controller.quorum.bootstrap.servers"
@@ -423,7 +426,7 @@ class _Reader:
 
     @staticmethod
     def _authenticates(listener: ListenerEndpoint, security_keys: Mapping[str, str]) -> bool:
-        """Whether nobody gets in unknown."""
+        """Returns whether a listener authenticates every client."""
         if listener.security_protocol.startswith("SASL"):
             return True
         return listener.security_protocol == "SSL" and keys_of_listener(listener.name, security_keys).get("ssl.client.auth") == "required"
@@ -451,7 +454,7 @@ class _Reader:
         return tuple(dict.fromkeys(split_paths(self._text("log.dirs") or self._text("log.dir"))))
 
     def _check_times(self, values: Mapping[str, Any]) -> None:
-        """Pairs of durations that make no sense together; the first must be below the second."""
+        """Checks the pairs of durations in which the first must be shorter than the second."""
         for low, high in (
             ("broker.heartbeat.interval.ms", "broker.session.timeout.ms"),
             ("replica.fetch.wait.max.ms", "replica.lag.time.max.ms"),

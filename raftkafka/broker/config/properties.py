@@ -25,7 +25,7 @@ class PropertyEntry:
 
 
 def parse_properties(text: str, *, source: str) -> list[PropertyEntry]:
-    """The entries of a properties file in order, duplicates included; `source` is its name for messages."""
+    """Returns the entries of a properties file in order, including duplicates. `source` names the file in error messages."""
     entries = []
     for number, key, value in numbered_properties(text, source=source):
         origin = f"{source}:{number}"
@@ -41,7 +41,7 @@ def parse_properties(text: str, *, source: str) -> list[PropertyEntry]:
 
 
 def parse_override(text: str) -> PropertyEntry:
-    """The entry of a `--override key=value`."""
+    """Parses the value of `--override key=value`."""
     key, equals, value = text.partition("=")
     if not equals or not key.strip():
         raise PropertiesError(f"--override {text}: write it as --override key=value.")
@@ -49,14 +49,14 @@ def parse_override(text: str) -> PropertyEntry:
 
 
 def environment_key(variable: str) -> str:
-    """The property key that a `KAFKA_...` variable stands for (KAFKA_LOG_DIRS is log.dirs)."""
+    """Returns the property key of a `KAFKA_...` variable. For example, KAFKA_LOG_DIRS becomes log.dirs."""
     name = variable.removeprefix("KAFKA_").lower()
     marks = {"___": "-", "__": "_", "_": "."}
     return re.sub("_{1,3}", lambda match: marks[match[0]], name)
 
 
 def environment_entries(environ: Mapping[str, str]) -> list[PropertyEntry]:
-    """The entries of every `KAFKA_...` variable, sorted; the caller knows which of them are settings."""
+    """Returns an entry for every `KAFKA_...` variable, sorted by name. The caller decides which of them are broker configs."""
     return [
         PropertyEntry(environment_key(variable), value.strip(), f"${variable}")
         for variable, value in sorted(environ.items())
@@ -65,8 +65,11 @@ def environment_entries(environ: Mapping[str, str]) -> list[PropertyEntry]:
 
 
 def split_paths(text: str) -> tuple[str, ...]:
-    """The paths of `log.dirs`. A comma that belongs to a name has a backslash before it, which Apache Kafka does not know; a backslash that
-    ends a name is doubled, and any other is itself."""
+    """Splits `log.dirs` into paths.
+
+    Unlike Apache Kafka, this allows a comma in a path if a backslash precedes it. A backslash at the end of a path must be doubled. Any
+    other backslash is literal.
+    """
     paths = [""]
     for part, backslashes, end in re.findall(r"([^\\,]*)(\\*)(,|$|)", text):
         before_comma = end == ","
@@ -79,7 +82,7 @@ def split_paths(text: str) -> tuple[str, ...]:
 
 
 def path_value(path: str) -> str:
-    """A path as the value of `log.dirs` in a properties file, whatever is in its name."""
+    """Escapes a path for use as the value of `log.dirs` in a properties file."""
     listed = re.sub(r"(?<!\\)(\\*+),", lambda match: match[1] * 2 + "\\,", path)
     for character, escape in (("\\", "\\\\"), ("\n", "\\n"), ("\r", "\\r"), ("\t", "\\t"), ("\f", "\\f")):
         listed = listed.replace(character, escape)

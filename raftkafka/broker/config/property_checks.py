@@ -1,6 +1,6 @@
-"""Keys of a properties file that are refused, with the sentence for each.
+"""Rejects unknown, removed and unenforceable keys in a properties file, each with its own error message.
 
-Sources: the removals of Apache Kafka 4.0 (KIP-896, KIP-724, KIP-866); DESIGN section 4 "Settings".
+Source: the removals of Apache Kafka 4.0 (KIP-896, KIP-724, KIP-866).
 """
 
 from __future__ import annotations
@@ -38,13 +38,13 @@ _PROTECTING_KEYS: Mapping[str, str] = {
     "client.quota.callback.class": "quota callbacks are Java classes",
     "create.topic.policy.class.name": "policies are Java classes",
 }
-"""Keys whose owner relies on them to forbid something: accepted without effect, they would be a hole."""
+"""Keys that an operator sets to forbid something. Ignoring them would leave a security hole, so they are rejected."""
 
 _PLUGIN_PREFIXES = ("rsm.config.", "rlmm.config.", "metrics.", "confluent.")
 
 
 def refusal_of_key(entry: PropertyEntry) -> str | None:
-    """The sentence that refuses a key; None when the key may be set."""
+    """Returns the error message for a key, or None if the key is allowed."""
     key, where = entry.key, f"{entry.origin}: {entry.key}"
     if key in _PROTECTING_KEYS and entry.value:
         return f"{where}: {_PROTECTING_KEYS[key]}, so it would protect nothing here. Remove it to go on without."

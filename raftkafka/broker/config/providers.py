@@ -56,7 +56,7 @@ def resolve_settings(settings: Mapping[str, str], environ: Mapping[str, str] | N
 
 
 def resolve_entries(entries: Sequence[PropertyEntry], environ: Mapping[str, str] | None = None) -> list[PropertyEntry]:
-    """Does the same for a broker's entries, of which the last one for a key counts. `config.providers` itself is kept."""
+    """Replaces the placeholders in a broker's entries. The last entry for a key counts. `config.providers` itself is kept."""
     winning = {entry.key: entry for entry in entries}
     values = resolve_settings({key: entry.value for key, entry in winning.items()}, environ)
     return [

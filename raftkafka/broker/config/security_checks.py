@@ -68,7 +68,7 @@ _RESERVED_KEY = f"{prefix_of('advertised')}plain.{JAAS_CONFIG}"
 
 @attrs.frozen(kw_only=True)
 class NodeSecurity:
-    """What a node's security settings can apply to."""
+    """The listeners of a node and the security configs that apply to them."""
 
     protocols: Mapping[str, str]
     """The security protocol of each listener that the node opens or connects to."""
@@ -82,7 +82,7 @@ class NodeSecurity:
     """Whether the cluster is between the two rolling restarts that secure it. The authorizer is enabled in the second."""
 
     def mechanisms(self, listener: str) -> tuple[str, ...]:
-        """The SASL mechanisms that are enabled on a listener."""
+        """Returns the SASL mechanisms that are enabled on a listener."""
         return enabled_mechanisms(keys_of_listener(listener, self.keys)) if self.protocols[listener].startswith("SASL") else ()
 
 
@@ -92,7 +92,7 @@ def is_security_setting(key: str) -> bool:
 
 
 def setting_error(key: str, value: str) -> str | None:
-    """Why no node can enforce this security setting; None if a node with suitable listeners can."""
+    """Returns the reason why no node can enforce this security setting, or None if a node with suitable listeners can."""
     if is_security_key(key) and (unknown := refusal_of_security_key(key)):
         return unknown
     scoped = split_key(key)
@@ -115,7 +115,7 @@ def setting_error(key: str, value: str) -> str | None:
 
 
 def scope_error(key: str, node: NodeSecurity) -> str | None:
-    """Why this node would not enforce a setting that `setting_error` accepts; None if it would."""
+    """Returns the reason why this node would not enforce a setting that `setting_error` accepts, or None if it would."""
     scoped, value = split_key(key), node.keys[key]
     if scoped.listener:
         return None if key == _RESERVED_KEY else _listener_error(scoped, node)
@@ -133,7 +133,7 @@ def scope_error(key: str, node: NodeSecurity) -> str | None:
 
 
 def unused_notices(node: NodeSecurity) -> list[str]:
-    """Notices that name the accepted settings of disabled features."""
+    """Returns notices that list the accepted settings of disabled features."""
     grouped: dict[str, list[str]] = {}
     for key in sorted(node.keys):
         if reason := _unused_reason(key, node):
@@ -142,7 +142,7 @@ def unused_notices(node: NodeSecurity) -> list[str]:
 
 
 def dynamic_change_error(key: str, value: str, node: NodeSecurity) -> str | None:
-    """Why a running broker would not enforce this security setting; None if it would. Only TLS settings are reloaded."""
+    """Returns the reason why a running broker would not enforce this security setting, or None. Only TLS settings are reloaded."""
     if error := setting_error(key, value):
         return error
     name = split_key(key).name

@@ -1,4 +1,4 @@
-"""The partitions of a coordinator's topic that this broker leads, as the log that the coordinator writes and replays."""
+"""Lets a coordinator append to and replay the partitions of its internal topic that this broker leads."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from raftkafka.replication.replica_manager import ReplicaManager
 
 
 class GroupLog:
-    """A `CoordinatorLog` on the replica manager; `topic_id` and `wall_offset_ms` are kept up to date by the node."""
+    """Implements `CoordinatorLog` on top of the replica manager. The node keeps `topic_id` and `wall_offset_ms` up to date."""
 
     def __init__(self, replicas: ReplicaManager) -> None:
         self._replicas = replicas
@@ -17,13 +17,13 @@ class GroupLog:
         self.wall_offset_ms = 0
 
     def key(self, partition: int) -> PartitionKey:
-        """The partition's identity; NOT_COORDINATOR while there is no such topic."""
+        """Returns the key of a partition. Raises NOT_COORDINATOR while the topic does not exist."""
         if self.topic_id is None:
             raise ApiError(ErrorCode.NOT_COORDINATOR, "the coordinator's topic does not exist")
         return PartitionKey(self.topic_id, partition)
 
     def append(self, partition: int, batch: bytes, now_ms: int, *, has_own_epoch: bool = False) -> int:
-        """Appends with the guarantees of acks=all; the new end offset."""
+        """Appends a batch with the guarantees of acks=all, and returns the new log end offset."""
         result = self._replicas.append_local(
             self.key(partition), batch, wall_ms=now_ms + self.wall_offset_ms, now_ms=now_ms, has_own_epoch=has_own_epoch
         )

@@ -1,4 +1,4 @@
-"""Where partitions end, as their leaders say it, here and on other brokers."""
+"""Looks up the end offsets of partitions on their leaders, which may be this broker or others."""
 
 from __future__ import annotations
 
@@ -33,7 +33,9 @@ def ask_end_offsets(
     *,
     deadline_ms: int,
 ) -> None:
-    """`done` gets the ends that are known by then; a partition whose leader cannot say it is left out."""
+    """Calls `done` with the end offsets that are known by the deadline. A partition is omitted if its leader fails to
+    provide the offset.
+    """
     found: dict[PartitionKey, int] = {}
     by_leader: dict[NodeId, list[PartitionKey]] = {}
     for key in keys:

@@ -1,4 +1,4 @@
-"""The settings of groups as they are now: those of the broker, dynamic ones included, with what was set for a group (KIP-848, KIP-932)."""
+"""The effective config of each group: the broker's static and dynamic defaults, with the group's overrides (KIP-848, KIP-932)."""
 
 from __future__ import annotations
 
@@ -43,11 +43,11 @@ BOUNDS: Mapping[str, Callable[[BrokerConfig], tuple[int, int]]] = {
         config.group_share_max_partition_max_record_locks,
     ),
 }
-"""Settings that a group may have for itself, and between which values: `group.KIND.min...` and `group.KIND.max...`."""
+"""The configs that a group may override, each with its allowed range (`group.KIND.min...` to `group.KIND.max...`)."""
 
 
 def consumer_group_settings(config: BrokerConfig) -> ConsumerGroupSettings:
-    """What holds for a consumer group that has nothing of its own."""
+    """Returns the defaults for a consumer group."""
     return ConsumerGroupSettings(
         session_timeout_ms=config.group_consumer_session_timeout_ms,
         heartbeat_interval_ms=config.group_consumer_heartbeat_interval_ms,
@@ -59,7 +59,7 @@ def consumer_group_settings(config: BrokerConfig) -> ConsumerGroupSettings:
 
 
 def share_group_settings(config: BrokerConfig) -> ShareGroupSettings:
-    """What holds for the members of a share group that has nothing of its own."""
+    """Returns the membership defaults for a share group."""
     return ShareGroupSettings(
         session_timeout_ms=config.group_share_session_timeout_ms,
         heartbeat_interval_ms=config.group_share_heartbeat_interval_ms,
@@ -69,7 +69,7 @@ def share_group_settings(config: BrokerConfig) -> ShareGroupSettings:
 
 
 def share_settings(config: BrokerConfig) -> ShareSettings:
-    """How such a group reads."""
+    """Returns the record delivery defaults for a share group."""
     return ShareSettings(
         record_lock_duration_ms=config.group_share_record_lock_duration_ms,
         delivery_count_limit=config.group_share_delivery_count_limit,
@@ -78,7 +78,7 @@ def share_settings(config: BrokerConfig) -> ShareSettings:
 
 
 def faults_of_group_settings(values: Mapping[str, Any]) -> Iterator[tuple[str, str]]:
-    """What is wrong with the settings of groups, each with its key: they must be what a group may have for itself."""
+    """Yields the key and an error message for each invalid group default. A default must be in the range that is allowed for overrides."""
     for name in BOUNDS:
         kind, _, rest = name.partition(".")
         key, least, most = f"group.{name}", f"group.{kind}.min.{rest}", f"group.{kind}.max.{rest}"
@@ -92,7 +92,7 @@ def faults_of_group_settings(values: Mapping[str, Any]) -> Iterator[tuple[str, s
 
 
 class OfGroups(Protocol):
-    """Settings that a group can have for itself."""
+    """A set of group defaults that can apply a group's overrides."""
 
     def for_group(self: S, configs: Mapping[str, str]) -> S: ...
 
@@ -101,7 +101,10 @@ S = TypeVar("S", bound=OfGroups)
 
 
 class SettingsInEffect(Generic[S]):
-    """The settings of each group, by its id; `config` and `image` say what they are now, `of_broker` what a group has by default."""
+    """Returns the effective settings of a group when called with its id, and caches them.
+
+    `config` and `image` return the current broker config and metadata image. `of_broker` derives the defaults from the broker config.
+    """
 
     def __init__(
         self, of_broker: Callable[[BrokerConfig], S], config: Callable[[], BrokerConfig], image: Callable[[], MetadataImage]
@@ -111,7 +114,7 @@ class SettingsInEffect(Generic[S]):
         self._image = image
         self._of_all: tuple[BrokerConfig, S] | None = None
         self._of_groups: dict[str, tuple[Mapping[str, str], S]] = {}
-        """Those of groups with settings of their own, and what these were made from."""
+        """For each group with overrides: the overrides, and the settings that were computed from them."""
 
     def __call__(self, group_id: str) -> S:
         config = self._config()
@@ -130,7 +133,7 @@ class SettingsInEffect(Generic[S]):
 
 
 def _within_bounds(configs: Mapping[str, str], config: BrokerConfig) -> dict[str, str]:
-    """What was set for a group was checked by the broker that was asked, which may have had other bounds."""
+    """Clamps a group's overrides to this broker's ranges. The broker that validated them may have had different ranges."""
     bounded = dict(configs)
     for name in configs.keys() & BOUNDS.keys():
         least, most = BOUNDS[name](config)

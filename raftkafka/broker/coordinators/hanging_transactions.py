@@ -78,7 +78,7 @@ class _Position(NamedTuple):
 
 @attrs.define(eq=False)
 class _Check:
-    """One round of requests to all coordinators. `failure` says why it proves nothing."""
+    """One round of requests to all coordinators. `failure` says why the round proves nothing."""
 
     positions: dict[_Open, _Position]
     unanswered: int = 0
@@ -124,7 +124,9 @@ class HangingTransactions:
             self._defer(partial(self._start_check, late))
 
     def _start_check(self, late: list[_Open], instant: Instant) -> None:
-        """A partition knows a producer id but not its transactional id, so any coordinator may be the owner."""
+        """Sends the late producer ids to all coordinators. A partition does not know the transactional id, so any of them
+        may be the owner.
+        """
         positions = {each: position for each in late if (position := self._position(each)) is not None}
         if self._check is not None or not positions:
             return
@@ -140,7 +142,7 @@ class HangingTransactions:
             self._send(check, node_id, request, instant)
 
     def _coordinators(self) -> dict[NodeId, list[int]]:
-        """The partitions of `__transaction_state` by their leaders."""
+        """Returns the partitions of `__transaction_state`, grouped by leader."""
         topic = self._components.services.image.topics.by_name.get(TRANSACTIONS_TOPIC)
         coordinators: dict[NodeId, list[int]] = {}
         for index, partition in topic.partitions.items() if topic is not None else ():
@@ -182,7 +184,7 @@ class HangingTransactions:
                 self._abort(each, tracked.place, position, instant)
 
     def _position(self, each: _Open) -> _Position | None:
-        """None if the transaction has ended or this node no longer leads the partition."""
+        """Returns the transaction's position, or None if it has ended or this node no longer leads the partition."""
         partition = self._components.replicas.partition(each.key)
         if partition is None or partition.leader is None:
             return None
@@ -215,4 +217,4 @@ class HangingTransactions:
 
 
 def _ignore(response: WriteTxnMarkersResponse) -> None:
-    """If the marker was rejected or is lost, the next scan finds the transaction again."""
+    """Ignores the response. If the marker was rejected or lost, the next scan finds the transaction again."""

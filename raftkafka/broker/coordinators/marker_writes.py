@@ -1,4 +1,4 @@
-"""Writing the markers of a WriteTxnMarkers request: in the partitions that this broker leads, through the coordinator of groups in its own.
+"""Writes the transaction markers of a WriteTxnMarkers request to the partitions that this broker leads.
 
 A marker in `__consumer_offsets` changes the committed offsets of groups, so the group coordinator appends and applies it in one step.
 """
@@ -25,13 +25,13 @@ from raftkafka.replication.markers import MarkerEntry
 from raftkafka.transaction.values import EPOCH_FOR_EACH
 
 TIMEOUT_MS = 3_000
-"""So long a marker waits for its replicas until the coordinator is told to send it again."""
+"""How long a marker waits for replication before the coordinator gets an error and sends it again."""
 
 
 def write_markers(
     services: Services, request: WriteTxnMarkersRequest, done: Callable[[WriteTxnMarkersResponse], None], *, instant: Instant
 ) -> None:
-    """Writes all markers; `done` is called once, when each is replicated or refused."""
+    """Writes all markers, and calls `done` once when each of them is replicated or rejected."""
     response = WriteTxnMarkersResponse()
     entries: list[MarkerEntry] = []
     results: list[WritableTxnMarkerPartitionResult] = []

@@ -1,6 +1,6 @@
-"""Producer ids for idempotent producers, taken from blocks that the controller gives to one broker only.
+"""Allocates producer ids from blocks. The controller assigns each block to exactly one broker.
 
-Invariant: no two producers of the cluster ever get the same id, whatever broker they ask and whichever broker restarts.
+Invariant: no two producers in the cluster get the same id, even from different brokers or after a restart.
 Sources: KIP-98 (producer ids), KIP-631 (ProducerIdsRecord, AllocateProducerIds).
 """
 
@@ -21,8 +21,10 @@ Done = Callable[[int | ApiError], None]
 
 
 class ProducerIds:
-    """`allocate` answers with an id at once while the block lasts, else when the controller has given the next one. A broker that is cut
-    off from the controller refuses at once."""
+    """Hands out ids from the current block, and requests the next block when it runs out.
+
+    Callers wait for the next block. If the broker is isolated from the controller, they get an error at once instead.
+    """
 
     def __init__(self, channel: ControllerChannel, *, node_id: NodeId, broker_epoch: Callable[[], int]) -> None:
         self._channel = channel
@@ -34,7 +36,7 @@ class ProducerIds:
         self._now_ms = 0
 
     def allocate(self, done: Done, now_ms: int) -> None:
-        """Calls `done` with a new producer id, or with the refusal."""
+        """Calls `done` with a new producer id or with an error."""
         self._now_ms = now_ms
         self._waiting.append(done)
         if self._next_id < self._end_id:
@@ -51,7 +53,7 @@ class ProducerIds:
             self._next_id = reply.first_producer_id
             self._end_id = reply.first_producer_id + reply.count
             self._serve()
-            if self._waiting:  # more than a block holds
+            if self._waiting:  # more producers are waiting than one block can serve
                 self._ask()
             return
         refusal = ApiError(ErrorCode.COORDINATOR_LOAD_IN_PROGRESS, "the controller gave no producer ids yet")

@@ -1,10 +1,10 @@
-"""Share groups on this node, and between nodes: who asks for the state of a share-partition finds its coordinator here.
+"""Hosts the share-partition leader and the share coordinator of this node, and routes share state requests to the right coordinator.
 
-    coordinator of a group ──initialize, delete, summarize──▶ share coordinators
-    leader of a partition  ──read, write───────────────────▶
+    group coordinator ──initialize, delete, summarize──▶ share coordinators
+    partition leader  ──read, write────────────────────▶
 
-What concerns this node itself takes no detour over a socket, and waits for the next `process_pending` all the same: no part is entered at its work.
-All of it is made when somebody first needs it.
+A request to this node does not use a socket. It still waits for the next `process_pending`, so that no component is re-entered. The leader
+and the coordinator are created on first use.
 """
 
 from __future__ import annotations
@@ -35,7 +35,7 @@ if TYPE_CHECKING:
     from raftkafka.share.leader import ShareLeader
 
 TIMEOUT_MS = 5_000
-"""So long a broker waits for the answer of another. One that has died is noticed much sooner."""
+"""The timeout of a request to another broker. A crashed broker is detected much sooner."""
 
 
 class ShareServices(TopicCreationServices, EndOffsetServices, Protocol):
@@ -45,7 +45,7 @@ class ShareServices(TopicCreationServices, EndOffsetServices, Protocol):
 
 
 class ShareGroups:
-    """The two machines of share groups, and the questions under way between them."""
+    """The two state machines of share groups, and the pending requests between them."""
 
     def __init__(
         self,
@@ -64,14 +64,14 @@ class ShareGroups:
         self._session_expired = session_expired
         self._emit = emit
         self.log = GroupLog(services.replicas)
-        """`__share_group_state`, as far as this broker leads it."""
+        """The partitions of `__share_group_state` that this broker leads."""
         self._leader: ShareLeader | None = None
         self._coordinator: ShareCoordinator | None = None
         self._local: deque[Callable[[Instant], None]] = deque()
 
     @property
     def leader(self) -> ShareLeader:
-        """Serves members."""
+        """The component that serves the fetches and acknowledgements of share consumers."""
         if self._leader is None:
             from raftkafka.broker.coordinators.share_log_reader import ReplicasAsSharedLog
             from raftkafka.share.leader import ShareLeader
@@ -92,7 +92,7 @@ class ShareGroups:
 
     @property
     def coordinator(self) -> ShareCoordinator:
-        """Keeps the states of share-partitions."""
+        """The share coordinator, which stores the state of share-partitions."""
         if self._coordinator is None:
             from raftkafka.share.coordinator import ShareCoordinator
 
@@ -111,22 +111,22 @@ class ShareGroups:
 
     @property
     def in_use(self) -> tuple[ShareLeader | None, ShareCoordinator | None]:
-        """Those that somebody has needed until now, for who only looks."""
+        """The leader and the coordinator, each None if it has not been created yet. Reading this property does not create them."""
         return self._leader, self._coordinator
 
     def _partition_count(self) -> int:
         topic = self._services.image.topics.by_name.get(SHARE_STATE_TOPIC)
         return 0 if topic is None else len(topic.partitions)
 
-    # --- the node's side
+    # --- called by the node
 
     @property
     def has_work(self) -> bool:
-        """Whether something waits for `process_pending`."""
+        """Whether `process_pending` has work to do."""
         return bool(self._local) or (self._leader is not None and self._leader.has_work)
 
     def process_pending(self, instant: Instant) -> bool:
-        """Does what concerns this node; whether anything has moved."""
+        """Runs the queued local requests and callbacks. Returns whether there was any work."""
         moved = self.has_work
         while self._local:
             self._services.failures.call(self._local.popleft(), instant, part="share-groups")
@@ -138,45 +138,45 @@ class ShareGroups:
         return moved
 
     def tick(self, now_ms: int, wall_ms: int) -> None:
-        """Runs what is due."""
+        """Runs the timers that are due."""
         if self._leader is not None:
             self._leader.tick(Instant(now_ms, wall_ms))
         if self._coordinator is not None:
             self._coordinator.tick(now_ms, wall_ms)
 
     def next_deadline_ms(self) -> int:
-        """When `tick` has something to do."""
+        """Returns the time at which `tick` must be called next."""
         return min(
             FAR_FUTURE_MS if self._leader is None else self._leader.next_deadline_ms(),
             FAR_FUTURE_MS if self._coordinator is None else self._coordinator.next_deadline_ms(),
         )
 
     def connection_closed(self, connection: Connection, now_ms: int) -> None:
-        """Members who spoke on it are gone."""
+        """Ends the share sessions that used this connection."""
         if self._leader is not None:
             self._leader.connection_closed(connection, Instant(now_ms, now_ms + self.log.wall_offset_ms))
 
     def high_watermark_advanced(self, key: PartitionKey) -> None:
-        """There may be new records for members."""
+        """Notifies the share leader that a partition may have new records."""
         if self._leader is not None:
             self._leader.high_watermark_advanced(key)
 
     def leadership_lost(self, key: PartitionKey, now_ms: int, wall_ms: int) -> None:
-        """This broker does not lead a partition any more that members may read."""
+        """Notifies the share leader that this broker no longer leads a partition."""
         if self._leader is not None:
             self._leader.leadership_lost(key, Instant(now_ms, wall_ms))
 
     def topics_deleted(self, topics: Collection[TopicId]) -> None:
-        """The states of their partitions go too, and so do their counters."""
+        """Deletes the share state and the metric counters of deleted topics."""
         if self._leader is not None:
             self._leader.counts.topics_deleted(topics)
         if self._coordinator is not None:
             self._coordinator.topics_deleted(topics)
 
-    # --- asking for states
+    # --- share state requests
 
     def ask(self, api: StateApi, group_id: str, questions: Questions, answered: Answered) -> None:
-        """See `coordinator.share_states.AskStates`."""
+        """Sends a share state request to the coordinators of the given partitions. See `coordinator.share_states`."""
         self._local.append(lambda instant: self._ask_now(api, group_id, questions, answered, instant))
 
     def _ask_now(self, api: StateApi, group_id: str, questions: Questions, answered: Answered, instant: Instant) -> None:
@@ -199,7 +199,7 @@ class ShareGroups:
             self._ask_node(leader, api, group_id, {key: questions[key] for key in keys}, collect, instant)
 
     def _create_topic(self, api: StateApi, group_id: str, questions: Questions, answered: Answered, instant: Instant) -> None:
-        """The first share group of a cluster brings the topic along."""
+        """Creates `__share_group_state` when the first share group of the cluster needs it, then retries the request."""
 
         def created(refusals: dict[str, ApiError]) -> None:
             if self._partition_count():
@@ -237,10 +237,10 @@ class ShareGroups:
 
             self._peers.ask(leader, api, request_of(api, group_id, questions), answered, deadline_ms=instant.now_ms + TIMEOUT_MS)
 
-    # --- asking where logs end
+    # --- end offset requests
 
     def ask_end_offsets(self, keys: Sequence[PartitionKey], done: Callable[[Mapping[PartitionKey, int]], None]) -> None:
-        """See `group.group_table.AskEndOffsets`."""
+        """Looks up the end offsets of partitions for the group coordinator. See `group.group_table`."""
         self._local.append(
             lambda instant: ask_end_offsets(self._services, self._peers, keys, done, deadline_ms=instant.now_ms + TIMEOUT_MS)
         )

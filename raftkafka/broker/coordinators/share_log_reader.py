@@ -1,4 +1,4 @@
-"""The partitions that this broker leads, as share groups read them."""
+"""Lets share groups read the partitions that this broker leads."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ class ReplicasAsSharedLog:
         self._replicas = replicas
 
     def _led(self, key: PartitionKey) -> Partition:
-        """A partition that nobody else may lead."""
+        """Returns a partition that this broker leads. Raises `ApiError` if another broker may have taken over."""
         partition = self._replicas.led_partition(key)
         if self._replicas.may_be_replaced(key):
             raise ApiError(ErrorCode.NOT_LEADER_OR_FOLLOWER, "this broker is cut off from the controller, and another one may lead")
@@ -62,7 +62,10 @@ class ReplicasAsSharedLog:
             self._replicas.unwatch_high_watermark(key)
 
     def _is_of_coordinator(self, key: PartitionKey) -> bool:
-        """Whether a coordinator watches the partition by itself. Who reads there looks again when his time is up."""
+        """Returns whether the partition belongs to an internal topic, whose high watermark a coordinator already watches.
+
+        A share fetch on such a partition is not woken by new records. It reads again when it times out.
+        """
         partition = self._replicas.partition(key)
         return partition is not None and is_internal(partition.topic)
 

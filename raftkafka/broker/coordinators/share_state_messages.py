@@ -1,6 +1,6 @@
-"""Questions to the share coordinator, and its answers, as Kafka's messages (API keys 83 to 87).
+"""Converts share state requests and responses to and from Kafka's messages (API keys 83 to 87).
 
-The five differ in the fields that they have of each partition, which are named as in `StateQuestion` and `StateAnswer`.
+The five APIs differ only in their per-partition fields, which have the same names as in `StateQuestion` and `StateAnswer`.
 """
 
 from __future__ import annotations
@@ -38,35 +38,35 @@ _TOPICS: Mapping[StateApi, tuple[Any, type[Any], type[Any]]] = {
         read_share_group_state_summary.ReadStateSummaryResult,
     ),
 }
-"""The module of an API, and its classes for a topic in requests and in responses."""
+"""The module of each API, and its topic classes for requests and for responses."""
 
 Answers = Mapping[PartitionKey, StateAnswer]
 
 
 def request_of(api: StateApi, group_id: str, questions: Questions) -> Any:
-    """The message that asks."""
+    """Builds the request message of an API."""
     module, topic_class, _ = _TOPICS[api]
     return APIS[api].request(group_id=group_id, topics=_grouped(questions, topic_class, _writer(module.PartitionData, module)))
 
 
 def response_of(api: StateApi, answers: Answers) -> Any:
-    """The message that answers."""
+    """Builds the response message of an API."""
     module, _, topic_class = _TOPICS[api]
     return APIS[api].response(results=_grouped(answers, topic_class, _writer(module.PartitionResult, module)))
 
 
 def questions_in(request: Any) -> dict[PartitionKey, StateQuestion]:
-    """What a request asks."""
+    """Extracts the per-partition requests from a request message."""
     return {key: StateQuestion(**_fields(partition, StateQuestion)) for key, partition in _partitions(request.topics)}
 
 
 def asked_for(request: Any) -> list[PartitionKey]:
-    """The share-partitions of a request, whatever it says of them."""
+    """Returns the partitions of a request message without decoding their other fields."""
     return [key for key, _ in _partitions(request.topics)]
 
 
 def answers_in(response: Any) -> dict[PartitionKey, StateAnswer]:
-    """What a response says."""
+    """Extracts the per-partition results from a response message."""
     answers = {}
     for key, partition in _partitions(response.results):
         fields = _fields(partition, StateAnswer)
@@ -75,7 +75,7 @@ def answers_in(response: Any) -> dict[PartitionKey, StateAnswer]:
 
 
 def _writer(cls: type[Any], module: Any) -> Callable[[int, Any], Any]:
-    """Makes the message of one partition."""
+    """Returns a function that builds the message of one partition."""
     names = field_specs(cls).keys() - {"partition", "state_batches"}
 
     def write(number: int, value: Any) -> Any:
@@ -106,7 +106,7 @@ def _partitions(topics: Iterable[Any]) -> Iterable[tuple[PartitionKey, Any]]:
 
 
 def _fields(partition: Any, cls: type[Any]) -> dict[str, Any]:
-    """The fields that a message and a value have in common."""
+    """Returns the fields of a partition's message that also exist in `cls`."""
     names = field_specs(type(partition)).keys() & {each.name for each in attrs.fields(cls)}
     fields = {name: getattr(partition, name) for name in sorted(names)}
     if "state_batches" in fields:

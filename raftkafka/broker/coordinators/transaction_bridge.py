@@ -1,9 +1,9 @@
-"""Between the transaction coordinator and the partitions, wherever each of them is: markers one way, questions the other.
+"""Carries requests between the transaction coordinator and the partition leaders, on this node or on others.
 
-    coordinator ──WriteTxnMarkers──▶ leaders of partitions, coordinators of groups
+    coordinator ──WriteTxnMarkers──▶ partition leaders, group coordinators
                 ◀──AddPartitionsToTxn──
 
-What concerns this node itself takes no detour over a socket, and waits for the next `process_pending` all the same: no part is entered at its work.
+A request to this node does not use a socket. It still waits for the next `process_pending`, so that no component is re-entered.
 """
 
 from __future__ import annotations
@@ -34,11 +34,11 @@ from raftkafka.transaction.values import EPOCH_FOR_EACH, Producer
 
 ADD_PARTITIONS_KEY, WRITE_MARKERS_KEY = 24, 27
 TIMEOUT_MS = 5_000
-"""So long a broker waits for the answer of another. One that has died is noticed much sooner."""
+"""The timeout of a request to another broker. A crashed broker is detected much sooner."""
 
 
 class TransactionFlow:
-    """Carries out what the transaction coordinator and those who ask it want."""
+    """Delivers the coordinator's markers to partition leaders, and their verification requests to the coordinator."""
 
     def __init__(self, components: Components) -> None:
         self._components = components
@@ -49,11 +49,11 @@ class TransactionFlow:
 
     @property
     def has_questions(self) -> bool:
-        """Whether something waits for `process_pending` that this node itself has asked for."""
+        """Whether local requests are waiting for `process_pending`."""
         return bool(self._local)
 
     def process_pending(self, instant: Instant) -> bool:
-        """Sends what is to be sent, and does what concerns this node; whether anything has moved."""
+        """Sends pending markers and runs the queued local requests. Returns whether there was any work."""
         self._instant = instant
         components = self._components
         moved = components.peers.process_pending()
@@ -66,7 +66,7 @@ class TransactionFlow:
         return moved
 
     def metadata_changed(self, delta: MetadataDelta) -> None:
-        """Partitions have other leaders, brokers may have gone."""
+        """Drops the links to fenced brokers, and notifies the coordinator when partition leaders have changed."""
         components = self._components
         for node_id in delta.changed_brokers:
             broker = components.services.image.brokers.get(node_id)
@@ -83,16 +83,17 @@ class TransactionFlow:
         if batch.node_id == self._components.services.node_id:
 
             def written(response: WriteTxnMarkersResponse) -> None:
-                self._local.append(lambda _: answered(response))  # a follower's fetch brings this about, which wakes no coordinator
+                # deferred, because this runs during a follower's fetch, which does not wake the coordinator
+                self._local.append(lambda _: answered(response))
 
             self._local.append(lambda now: write_markers(self._components.services, request, written, instant=now))
         else:
             self._components.peers.ask(batch.node_id, WRITE_MARKERS_KEY, request, answered, deadline_ms=instant.now_ms + TIMEOUT_MS)
 
-    # Questions
+    # Verification requests
 
     def _ask(self, question: TransactionQuestion, answered: Answered) -> None:
-        """Asks the coordinator of a transaction; see `coordinator.verification`."""
+        """Sends a request to the coordinator of a transaction. See `coordinator.verification`."""
         self._local.append(lambda instant: self._ask_now(question, answered, instant))
 
     def _ask_now(self, question: TransactionQuestion, answered: Answered, instant: Instant) -> None:
@@ -114,7 +115,7 @@ class TransactionFlow:
             self._components.peers.ask(leader, ADD_PARTITIONS_KEY, request, done, deadline_ms=instant.now_ms + TIMEOUT_MS)
 
     def _ask_here(self, question: TransactionQuestion, answered: Answered, instant: Instant) -> None:
-        """This node is the coordinator."""
+        """Passes a request to the transaction coordinator on this node."""
         transactions = self._components.transactions
         producer = Producer(question.producer_id, question.producer_epoch)
 
@@ -151,7 +152,7 @@ def _transaction(question: TransactionQuestion) -> AddPartitionsToTxnTransaction
 
 
 def _codes(question: TransactionQuestion, response: AddPartitionsToTxnResponse | None) -> dict[TopicPartition, ErrorCode]:
-    """The code of each partition that was asked for."""
+    """Returns the error code of each requested partition."""
     codes = dict.fromkeys(question.partitions, ErrorCode.NETWORK_EXCEPTION)
     if response is None:
         return codes

@@ -1,4 +1,4 @@
-"""How much metadata the quorum commits, and how long that takes of what this node writes as its leader."""
+"""Counts committed metadata entries, and measures the commit latency while this node leads the quorum."""
 
 from __future__ import annotations
 
@@ -6,23 +6,23 @@ from collections import Counter, deque
 
 
 class CommitTimes:
-    """Counts what was committed, by ms since it was written."""
+    """The commit statistics of one node. `counts` maps a latency in ms to the number of commits with that latency."""
 
     def __init__(self) -> None:
         self.counts: Counter[int] = Counter()
         self.led_count = self.followed_count = 0
-        """Entries that were committed while this node led, and while it followed."""
+        """The number of entries that were committed while this node was the leader, and while it was a follower."""
         self.seen_end_offset = 0
-        """Up to where it is counted; what was in the log when the node started is not new."""
+        """The offset up to which entries have been counted. Entries that were in the log at startup are not counted."""
         self._open: deque[tuple[int, int]] = deque()
-        """The last offsets of what is not committed yet, each with the time when it was written."""
+        """The last offset and the append time of each uncommitted write."""
 
     def written(self, last_offset: int, now_ms: int) -> None:
-        """The leader has appended everything up to this offset."""
+        """Records that the leader has appended entries up to this offset."""
         self._open.append((last_offset, now_ms))
 
     def committed(self, last_offset: int, now_ms: int, *, leads: bool) -> None:
-        """Everything up to this offset is committed."""
+        """Records that the entries up to this offset are committed."""
         count = last_offset + 1 - self.seen_end_offset
         if count > 0:
             self.seen_end_offset = last_offset + 1
@@ -32,5 +32,5 @@ class CommitTimes:
             self.counts[now_ms - self._open.popleft()[1]] += 1
 
     def deposed(self) -> None:
-        """Another node leads now, and may commit other entries at these offsets."""
+        """Forgets the uncommitted writes, because the new leader may commit different entries at their offsets."""
         self._open.clear()

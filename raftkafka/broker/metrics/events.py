@@ -1,6 +1,6 @@
-"""What a node counts of the things that it tells people (`Observed`): its log and its page of metrics come from one stream.
+"""Derives metrics from the events that a node logs, so that the log and the metrics always agree.
 
-Nothing is counted where it happens, so nothing that decides knows of it. The shell passes on what it is told.
+The runtime passes each event to this module. The components that emit the events do not know about metrics.
 """
 
 from __future__ import annotations
@@ -13,36 +13,36 @@ from raftkafka.base.ids import NO_NODE
 from raftkafka.base.observed import Observed
 
 COUNTED = frozenset({"isr-refused", "group-assigned", "group-stable", "share-group-assigned", "snapshot-installed"})
-"""What is counted by its name alone."""
+"""The event kinds that are counted without looking at their fields."""
 ELECTION_BEGINS = frozenset({"prospective", "candidate"})
 PARTS_OF_CONTROLLER = frozenset({"controller", "balancer"})
 SESSION_OVER = "its session timed out"
 
 
 class NodeEvents:
-    """The counts of one node since it started. `clock` is the node's time, in ms."""
+    """The event counts of one node since it started. `clock` returns the node's time in ms."""
 
     def __init__(self, clock: Callable[[], int]) -> None:
         self.counts: Counter[str] = Counter()
-        """By the kind of event, of those that are `COUNTED`."""
+        """The number of events of each kind in `COUNTED`."""
         self.new_controllers = 0
-        """How often this node has learnt of another active controller."""
+        """How often this node has learned of a new active controller."""
         self.timed_out_brokers = 0
-        """How often this controller has fenced a broker that was silent."""
+        """How often this controller has fenced a broker because its session timed out."""
         self.controller_failures = 0
-        """How often the controller has failed at something for a reason that nobody foresaw."""
+        """The number of unexpected errors in the controller."""
         self.expired_offsets = 0
         self.elections: Counter[int] = Counter()
-        """Elections of the quorum that this node took part in, by how long it was without a leader, in ms."""
+        """The quorum elections that this node took part in, counted by how many ms it had no leader."""
         self.snapshot_ms: int | None = None
-        """When this node last wrote a snapshot of the metadata."""
+        """The time at which this node last wrote a metadata snapshot."""
         self.without_leader_since_ms: int | None = None
         self.last_cleaning: Observed | None = None
         self._clock = clock
         self._election_since_ms: int | None = None
 
     def note(self, event: Observed) -> None:
-        """Something has happened; most of it is for the log alone."""
+        """Updates the counts for an event. Most kinds of event are only logged, and are ignored here."""
         kind, fields = event.kind, event.fields
         if kind in COUNTED:
             self.counts[kind] += 1

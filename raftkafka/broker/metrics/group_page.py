@@ -1,4 +1,4 @@
-"""Coordinators on the page of metrics: the consumer groups of this broker, and its transactions."""
+"""The metrics of the group coordinator and the transaction coordinator."""
 
 from __future__ import annotations
 
@@ -18,14 +18,14 @@ GROUP_STATES = (
     ("numgroupsdead", ClassicGroupState.DEAD),
 )
 AS_CLASSIC = {"Assigning": ClassicGroupState.PREPARING_REBALANCE.value, "Reconciling": ClassicGroupState.COMPLETING_REBALANCE.value}
-"""Where a consumer group of the new protocol counts among all groups that is on its way: dashboards have no place for these."""
+"""Maps the transient states of KIP-848 consumer groups to classic states, because dashboards know only the classic ones."""
 OF_CONSUMERS = ("Empty", "Assigning", "Reconciling", "Stable", "Dead")
 OF_SHARES = ("Empty", "Stable", "Dead")
-"""The states of groups of the newer kinds. None stays Dead here."""
+"""The states of KIP-848 consumer groups and of share groups. No group stays in the Dead state here."""
 
 
 def group_page(components: Components, now_ms: int) -> Bits:
-    """Groups by state, their offsets, and how much happens to them."""
+    """Yields the metrics for groups by state, committed offsets and rebalances."""
     total, offsets, states = 0, 0, Counter[str]()
     consumers, shares = Counter[str](), Counter[str]()
     topic_id = components.group_log.topic_id
@@ -41,7 +41,8 @@ def group_page(components: Components, now_ms: int) -> Bits:
             yield ""
     for name, count in consumers.items():
         states[AS_CLASSIC.get(name, name)] += count
-    states[ClassicGroupState.EMPTY.value] += total - states.total()  # a group that nobody has asked for has no machine, and no members
+    # a group without a state machine has not been used since it was loaded, and has no members
+    states[ClassicGroupState.EMPTY.value] += total - states.total()
     prefix = "coordinator_group_groupmetadatamanager"
     yield from gauge(f"{prefix}_numgroups", "Consumer groups that this broker coordinates.", total)
     for name, state in GROUP_STATES:
@@ -81,7 +82,7 @@ def _by(label: str, counts: Mapping[str, int]) -> Iterator[Sample]:
 
 
 def load_times(prefix: str, times_ms: Mapping[int, int]) -> Bits:
-    """Since the start: partitions are loaded rarely. Not a number before the first."""
+    """Yields a coordinator's partition load times. Loads are rare, so they cover the time since startup. They are NaN before the first."""
     average = sum(ms * count for ms, count in times_ms.items()) / sum(times_ms.values()) if times_ms else float("nan")
     text = "Time in ms to load a partition of the coordinator's topic"
     yield from gauge(f"{prefix}_partition_load_time_avg", f"{text}: on average.", average)

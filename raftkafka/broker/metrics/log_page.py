@@ -1,4 +1,4 @@
-"""Disks on the page of metrics: log directories, flushes, and the cleaner of compacted logs."""
+"""The metrics of log directories, log flushes and the log cleaner."""
 
 from __future__ import annotations
 
@@ -7,7 +7,6 @@ from raftkafka.broker.metrics.text import Bits, gauge, histogram
 
 
 def log_page(components: Components, now_ms: int) -> Bits:
-    """What the logs have to do with their disks."""
     failed = sum(directory.offline_reason is not None for directory in components.logs.placement.directories)
     yield from gauge("log_logmanager_offlinelogdirectorycount", "Log directories that have failed.", failed)
     counts = components.counts
@@ -18,7 +17,7 @@ def log_page(components: Components, now_ms: int) -> Bits:
 
 
 def _cleaner(components: Components) -> Bits:
-    """What the last round has done; 0 before the first one, as in Apache Kafka."""
+    """Yields the statistics of the last log cleaning. As in Apache Kafka, they are 0 before the first one."""
     last = components.counts.events.last_cleaning
     done = last.fields if last is not None else {"bytes_before": 1, "bytes_after": 0, "took_ms": 0, "memory_percent": 0}
     prefix = "log_logcleaner"

@@ -1,4 +1,4 @@
-"""What a node counts for monitoring beside its requests and its replicas."""
+"""The metric counters of a node that belong neither to requests nor to replicas."""
 
 from __future__ import annotations
 
@@ -14,21 +14,21 @@ from raftkafka.broker.metrics.recently import Recently
 
 @attrs.define(eq=False, kw_only=True)
 class NodeCounts:
-    """The counts of one node, and what they were before (`recently`). `clock` is the node's time, in ms."""
+    """The counters of one node, and their earlier values (`recently`). `clock` returns the node's time in ms."""
 
     clock: Callable[[], int]
     started_ms: int = 0
     started_from_snapshot: bool = False
-    """Whether the node had a snapshot of the metadata when it started."""
+    """Whether the node had a metadata snapshot when it started."""
     commits: CommitTimes = attrs.field(factory=CommitTimes)
     flushes: Counter[int] = attrs.field(factory=Counter)
-    """How often files of logs were made stable, by how long that took, in ms."""
+    """The fsyncs of log files, counted by duration in ms."""
     waits_for_controller: Counter[int] = attrs.field(factory=Counter)
-    """Requests to this controller, by how many ms of their turn had passed before it began with them."""
+    """The requests to this controller, counted by how many ms of the event loop turn passed before it started processing them."""
     decisions: Counter[int] = attrs.field(factory=Counter)
-    """The same, by how many ms it worked at them."""
+    """The requests to this controller, counted by processing time in ms."""
     open_connections: Counter[str] = attrs.field(factory=Counter)
-    """By listener."""
+    """The number of open connections on each listener."""
     opened_connections: Counter[str] = attrs.field(factory=Counter)
     recently: Recently = attrs.field(factory=Recently)
     events: NodeEvents = attrs.field(init=False)

@@ -1,7 +1,8 @@
-"""What a node knows of itself as a page in Prometheus' text format, under the names that the usual rules of the JMX exporter give to the
-metrics of Apache Kafka's brokers: dashboards and alerts that people have go on working.
+"""Builds a node's metrics page in the Prometheus text format.
 
-Sources: the example rules of the JMX exporter for Kafka, and Strimzi's; Apache Kafka's documentation of its metrics.
+The metrics have the names that the usual JMX exporter rules give to Apache Kafka's metrics, so existing dashboards and alerts keep working.
+
+Sources: the JMX exporter's example rules for Kafka, and Strimzi's; Apache Kafka's documentation of its metrics.
 """
 
 from __future__ import annotations
@@ -27,15 +28,17 @@ BROKER_STATES = {
     BrokerState.PENDING_CONTROLLED_SHUTDOWN: 6,
     BrokerState.STOPPED: 7,
 }
-"""Kafka's numbers."""
+"""The number that Kafka uses for each broker state."""
 
 
 TIMES = f"kafka_{REQUEST_METRICS}_"
 
 
 def metrics_page(components: Components, wanted: Collection[str] = ()) -> Bits:
-    """The page in bits; some are empty, where the node has only looked at something. Who wants nothing but times of requests, as a console
-    does every other second, costs the node no more than these."""
+    """Yields the page in chunks. An empty chunk only lets the node do other work.
+
+    If `wanted` lists only request metrics, nothing else is computed. The console requests those every two seconds.
+    """
     now_ms = components.services.clock()
     if wanted and all(name.startswith(TIMES) for name in wanted):
         if components.lifecycle is not None:
@@ -57,7 +60,7 @@ def metrics_page(components: Components, wanted: Collection[str] = ()) -> Bits:
 
 
 def _never_here() -> Bits:
-    """Dashboards add these to others, and in Prometheus a sum with a missing series is empty."""
+    """Yields metrics that are always 0 here. Dashboards add them to others, and in Prometheus a sum with a missing series is empty."""
     yield from gauge("network_requestchannel_responsequeuesize", "Always 0: answers pass no queue.", 0)
     yield from gauge("server_group_coordinator_metrics_event_queue_size", "Always 0: the coordinator has no queue of its own.", 0)
     for api in ("produce", "fetch"):

@@ -1,8 +1,8 @@
-"""The quorum and its controller on the page of metrics: who leads, how far the metadata is, how long votes and commits take.
+"""The metrics of the metadata quorum and the controller: leadership, offsets, and election and commit latencies.
 
-Apache Kafka's metadata log has a record at least every half second, by whose age a node tells how old its knowledge is (`lag`). Here an
-idle log stays as it is. The age is the time since the active controller was last heard: never more than a heartbeat in a cluster that
-works.
+Apache Kafka appends a metadata record at least every half second, and a node reports the age of the last record as its lag. Here an idle
+log does not grow, so the lag is the time since the node last heard from the active controller. In a healthy cluster that is at most one
+heartbeat interval.
 """
 
 from __future__ import annotations
@@ -17,14 +17,14 @@ from raftkafka.raft.roles import Follower, Leader
 from raftkafka.raft.status import role_name
 
 REGISTRATIONS_PER_BIT = 500
-"""So many take about a millisecond."""
+"""Processing this many partitions takes about a millisecond."""
 
 RAFT_PREFIXES = ("server_raft_metrics", "server_raftmetrics")
-"""The name that the JMX exporter's examples give, and the one of Strimzi's dashboard."""
+"""The prefix in the JMX exporter's examples, and the prefix in Strimzi's dashboard."""
 
 
 def quorum_page(components: Components, now_ms: int) -> Bits:
-    """What each node knows of the quorum."""
+    """Yields the quorum metrics, which every node has."""
     for prefix in RAFT_PREFIXES:
         yield from _raft(components, now_ms, prefix)
     state, events = components.raft.state, components.counts.events
@@ -85,7 +85,7 @@ def _id(node_id: int | None) -> int:
 
 
 def age_of_metadata_ms(components: Components, now_ms: int) -> int:
-    """How long ago this node last heard the active controller; 0 on that one."""
+    """Returns the time since this node last heard from the active controller, or 0 on the active controller."""
     role, counts = components.raft.state.role, components.counts
     if isinstance(role, Leader):
         return 0
@@ -96,7 +96,7 @@ def age_of_metadata_ms(components: Components, now_ms: int) -> int:
 
 
 def controller_page(components: Components, now_ms: int) -> Bits:
-    """What a controller knows of the cluster, and what it has done itself."""
+    """Yields the controller's metrics: the state of the cluster, and the controller's own activity."""
     assert components.controller is not None
     image, prefix, events = components.services.image, "controller_kafkacontroller", components.counts.events
     offline = away = total = 0

@@ -1,9 +1,9 @@
-"""What counts have grown by lately, for those who ask how it is now rather than since the start.
+"""Computes how much counters have grown recently, for metrics that show the current rate instead of a total.
 
-It is found out when somebody asks, from what the counts were when somebody asked before: so nobody pays for it while nobody does.
+The growth is computed at a scrape, from the values that were saved at earlier scrapes. A node that is never scraped pays nothing.
 
-Invariant: an answer speaks of the last minute or a little more, and of longer only where nobody has asked for longer. The first one
-speaks of all the time since the node started.
+Invariant: the window is the last minute or slightly more. It is longer only if the last scrape is older than that. The first scrape covers
+the time since the node started.
 """
 
 from __future__ import annotations
@@ -14,30 +14,30 @@ from typing import Any, Generic, NamedTuple, TypeVar
 
 SPAN_MS = 60_000
 KEPT_EVERY_MS = 10_000
-"""So often counts are remembered, however often somebody asks."""
+"""The minimum time between two saved samples, however frequent the scrapes are."""
 
 Key = TypeVar("Key", bound=Hashable)
 
 
 class Grown(NamedTuple, Generic[Key]):
-    """What has grown, by how much, and within how many milliseconds."""
+    """The increase of each counter that has changed, and the length of the window in ms."""
 
     counts: dict[Key, int]
     span_ms: int
 
     def per_second(self, key: Key) -> float:
-        """The rate of one of them."""
+        """Returns the rate of one counter."""
         return 1000 * self.counts.get(key, 0) / self.span_ms if self.span_ms else 0.0
 
 
 class Recently:
-    """Remembers what counts were, by a name for each set of them."""
+    """Stores earlier samples of named sets of counters."""
 
     def __init__(self) -> None:
         self._kept: dict[str, deque[tuple[int, Mapping[Any, int]]]] = {}
 
     def growth(self, name: str, counts: Mapping[Key, int], *, started_ms: int, now_ms: int) -> Grown[Key]:
-        """By what these counts, which were empty at `started_ms`, have grown."""
+        """Returns the recent increase of these counters, which were all zero at `started_ms`."""
         kept = self._kept.setdefault(name, deque([(started_ms, {})]))
         while len(kept) > 1 and kept[1][0] <= now_ms - SPAN_MS:
             kept.popleft()

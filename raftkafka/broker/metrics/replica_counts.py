@@ -1,14 +1,14 @@
-"""What the leaders of this broker have taken and given since it started, by topic, and how often their ISRs changed.
+"""Counts the traffic of the partitions that this broker leads, by topic, and their ISR changes.
 
-It adds up what `replication.traffic` counts anyway between two heartbeats, so it costs nothing for a request: each partition with traffic
-is looked at when a heartbeat takes its counts, before its leader changes, and when somebody asks.
+The totals are accumulated from the counts that `replication.traffic` keeps between two heartbeats, so they add no cost to a request. Each
+busy partition is read when a heartbeat resets those counts, before its leader changes, and at a scrape.
 
 Invariants
-- A count never goes back while its topic exists; those of all topics never do.
-- Records are the way that the log's end has gone while this broker led, so what a producer sends twice counts once.
+- A topic's counts never decrease while the topic exists. The totals over all topics never decrease.
+- The record count is the growth of the log end offset while this broker was the leader, so a deduplicated retry counts once.
 
-Which refusals count as failures is as in Apache Kafka's `ReplicaManager`: not those with which a cluster that works tells a client to look
-for another leader, or to send less.
+As in Apache Kafka's `ReplicaManager`, the errors with which a healthy cluster tells a client to find another leader, or to send less, do
+not count as failures.
 """
 
 from __future__ import annotations
@@ -37,14 +37,14 @@ EXPECTED_OF_FETCH = EXPECTED_OF_ALL | {
 
 @attrs.define(kw_only=True)
 class TrafficCounts:
-    """Records and bytes from producers, bytes to consumers, and requests: each partition that one names counts."""
+    """Records and bytes from producers, bytes to consumers, and requests. A request counts once for each of its partitions."""
 
     records_in: int = 0
     bytes_in: int = 0
     bytes_out: int = 0
     produce_requests: int = 0
     fetch_requests: int = 0
-    """Those that gave a consumer records, or an error."""
+    """Only fetches that returned records or an error to a consumer are counted."""
     failed_produce_requests: int = 0
     failed_fetch_requests: int = 0
 
@@ -60,7 +60,10 @@ class TrafficCounts:
 
 @attrs.define
 class _Seen:
-    """Up to where a partition is counted that is led since `led_since_ms`: the end of its log, and what waits for a heartbeat."""
+    """The part of a partition's traffic that is already counted, for the leadership that began at `led_since_ms`.
+
+    It holds the log end offset, and the values of the counters that the next heartbeat resets.
+    """
 
     led_since_ms: int
     end_offset: int
@@ -71,7 +74,7 @@ class _Seen:
 
 
 class ReplicaCounts:
-    """The counts of one broker. Stands between the heartbeats and the traffic that they take."""
+    """The traffic totals of one broker. It wraps the traffic meter, so that it sees the counts before a heartbeat resets them."""
 
     def __init__(self, node_id: NodeId, replicas: ReplicaManager) -> None:
         self.isr_shrinks = 0
@@ -83,7 +86,7 @@ class ReplicaCounts:
         self._seen: dict[PartitionKey, _Seen] = {}
 
     def take(self, now_ms: int) -> CountedTraffic:
-        """What the next heartbeat says; see `TrafficMeter.take`."""
+        """Returns the traffic for the next heartbeat. See `TrafficMeter.take`."""
         busy = list(self._replicas.traffic.busy)
         self._count(busy)
         counted = self._replicas.traffic.take(now_ms)
@@ -94,11 +97,11 @@ class ReplicaCounts:
         return counted
 
     def acknowledged(self) -> None:
-        """The heartbeat is answered."""
+        """Tells the traffic meter that the controller has responded to the heartbeat."""
         self._replicas.traffic.acknowledged()
 
     def metadata_changes(self, before: MetadataImage, after: MetadataImage, delta: MetadataDelta) -> None:
-        """Called before the replicas hear of it: what is counted for a leader is gone when it leads no more."""
+        """Updates the totals before the replica manager applies a delta, because a partition's counts are lost with its leadership."""
         for key in delta.changed_partitions:
             old, new = before.partition(key), after.partition(key)
             if old is None or new is None or old.leader != self._node_id:
@@ -114,12 +117,14 @@ class ReplicaCounts:
             self._topics.pop(topic.name, None)
 
     def traffic(self) -> tuple[TrafficCounts, Mapping[str, TrafficCounts]]:
-        """The counts of all topics together, those that are deleted included, and of each one that this broker has led a partition of."""
+        """Returns the totals over all topics, including deleted ones, and the totals of each topic in which this broker has led a
+        partition.
+        """
         self._count(self._replicas.traffic.busy)
         return self._all_topics, self._topics
 
     def refused(self, api_key: int, topic: str | None, error_code: int) -> None:
-        """A partition of a Produce or Fetch request got an error; `topic` is None when there is no such topic."""
+        """Counts an error for one partition of a Produce or Fetch request. `topic` is None if the topic does not exist."""
         if api_key == PRODUCE_KEY:
             news = TrafficCounts(produce_requests=1, failed_produce_requests=int(error_code not in EXPECTED_OF_PRODUCE))
         else:

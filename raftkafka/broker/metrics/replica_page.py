@@ -1,4 +1,4 @@
-"""The replicas of a broker on the page of metrics: their logs, ISRs and traffic, and how far those behind are that it follows."""
+"""The metrics of a broker's replicas: logs, ISRs, traffic and follower lag."""
 
 from __future__ import annotations
 
@@ -12,15 +12,15 @@ from raftkafka.broker.metrics.text import Bits, Sample, counter, gauge, gauges
 from raftkafka.replication.partition import Partition
 
 PARTITIONS_PER_BIT = 25
-"""So many take about a millisecond."""
+"""Processing this many partitions takes about a millisecond."""
 
 LATE_AFTER_MS = 300_000
-"""A transaction is late when it is open for so much longer than `transaction.max.timeout.ms`, as in Apache Kafka."""
+"""As in Apache Kafka, a transaction is late when it has been open this much longer than `transaction.max.timeout.ms`."""
 MAX_TRANSACTION_MS = 900_000
 
 
 class ReplicaRow(NamedTuple):
-    """One hosted replica at the moment when it was looked at. What only a leader knows is 0 elsewhere, as in Kafka."""
+    """A snapshot of one local replica. As in Kafka, the values that only a leader knows are 0 on a follower."""
 
     labels: str
     leads: bool
@@ -39,7 +39,7 @@ class ReplicaRow(NamedTuple):
     producers: int
     has_late_transaction: bool
     lag: int
-    """What the leader has committed, and this follower has not yet."""
+    """The number of records by which this follower's log end offset is below the leader's high watermark."""
     leader_id: int
 
 
@@ -77,7 +77,7 @@ FLAWS = (
 
 
 def replica_page(components: Components, now_ms: int) -> Bits:
-    """All replicas, each looked at once."""
+    """Yields the replica metrics. Each replica is read once."""
     rows: list[ReplicaRow] = []
     hosted = iter(list(components.replicas.hosted.values()))
     late_before_ms = now_ms + components.group_log.wall_offset_ms - _max_transaction_ms(components) - LATE_AFTER_MS
@@ -132,7 +132,9 @@ def _row(components: Components, partition: Partition, late_before_ms: int) -> R
 
 
 def _fetchers(components: Components, rows: list[ReplicaRow], now_ms: int) -> Bits:
-    """The labels are those of Apache Kafka's fetcher threads; here is one fetcher for each leader, in the node's one thread."""
+    """Yields the follower metrics, labeled like Apache Kafka's fetcher threads. Here each leader has one fetcher, without
+    its own thread.
+    """
     fetchers, prefix, label = components.replicas.fetchers(), "server_replicafetchermanager", '{clientId="Replica"}'
     followed = [row for row in rows if not row.leads and row.leader_id >= 0]
     sent = {str(fetcher.leader_id): fetcher.request_count for fetcher in fetchers}

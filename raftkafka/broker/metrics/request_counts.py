@@ -1,13 +1,13 @@
-"""What a node counts of the requests that it answers: how many there were, how large, how long they took, and what was refused.
+"""Counts a node's requests by size, latency and error code.
 
-A request that goes well costs two additions, one when it comes and one when its answer leaves. Whatever a page says is made of these counts
-when somebody asks.
+A successful request costs two increments: one when it arrives and one when its response is sent. The metrics are computed from these counts
+at a scrape.
 
 Invariants
 - Counts only grow.
-- A request took the time from its arrival until the turn is over in which its answer leaves. What it waited for others (data, replicas, the
-  controller, earlier answers) is the time until that turn began; the rest is work.
-- Times in ms, and sizes, keep their seven highest bits: what is counted is never more than 1.6 % below what was.
+- A request's total time runs from its arrival to the end of the event loop turn that sends its response. The time before that turn counts
+  as waiting (for data, replicas, the controller or earlier responses). The rest counts as processing.
+- Times in ms and sizes are rounded down to their seven highest bits, so a counted value is at most 1.6 % too low.
 """
 
 from __future__ import annotations
@@ -22,26 +22,26 @@ from raftkafka.protocol.primitives import Kept
 from raftkafka.protocol.schema import Array, field_specs
 
 FOLLOWERS_FETCH = -1
-"""Stands for the API key of Fetch where a replica has asked."""
+"""A pseudo API key for the Fetch requests of followers."""
 
 KEPT_BITS = 7
 ROUNDED = tuple(-1 if bits <= KEPT_BITS else -1 << (bits - KEPT_BITS) for bits in range(64))
-"""By the length of a number in bits: what of it is kept."""
+"""The mask that rounds a number down, indexed by the number's bit length."""
 
 
 Counted = tuple[int, ...]
-"""What is counted together: an API key and a few other numbers."""
+"""The key of a counter: an API key followed by a few other numbers."""
 
 
 class HasErrorCode(Protocol):
-    """An answer, or a part of one."""
+    """A response, or a part of a response, that has an error code."""
 
     @property
     def error_code(self) -> int: ...
 
 
 class PartitionResult(HasErrorCode, Protocol):
-    """A result of a partition in a Produce or Fetch response: versions differ in how they name the topic."""
+    """The result of one partition in a Produce or Fetch response. It has a topic name or a topic id, depending on the version."""
 
     @property
     def topic(self) -> str | None: ...
@@ -51,27 +51,29 @@ class PartitionResult(HasErrorCode, Protocol):
 
 
 class RequestCounts:
-    """The counts of one node. `clock_ms` tells the time at the end of a turn; None where nothing takes any (in virtual time)."""
+    """The request counters of one node. `clock_ms` returns the time at the end of a turn. It is None in the simulator, where turns take no
+    time.
+    """
 
     def __init__(self, clock_ms: Callable[[], int] | None = None) -> None:
         self.received: Counter[Counted] = Counter()
-        """By API key, version, and size in bytes."""
+        """The received requests, by API key, version and size in bytes."""
         self.received_of_followers: Counter[Counted] = Counter()
-        """How many of them were fetches of replicas."""
+        """The subset of `received` that are follower fetches."""
         self.answered: Counter[Counted] = Counter()
-        """By API key (or `FOLLOWERS_FETCH`), and how many ms the request waited and was worked at."""
+        """The completed requests, by API key (or `FOLLOWERS_FETCH`), waiting time and processing time in ms."""
         self.queued: Counter[Counted] = Counter()
-        """Requests that began only when those before them on their connection were done, by API key and ms."""
+        """The requests that were queued before they started, by API key and queue time in ms."""
         self.throttled: Counter[Counted] = Counter()
-        """Answers that told a client to wait for a quota, by API key and ms."""
+        """The responses with a throttle time, by API key and throttle time in ms."""
         self.errors: Counter[Counted] = Counter()
-        """Error codes in answers, by API key and code."""
+        """The error codes in responses, by API key and code."""
         self.answers_with_errors: Counter[int] = Counter()
-        """Answers with at least one of them, by API key."""
+        """The responses with at least one error code, by API key."""
         self._clock_ms = clock_ms
 
     def leave(self, connections: Iterable[Connection], now_ms: int) -> None:
-        """What these connections have been answered leaves now, at the end of a turn that began at `now_ms`."""
+        """Counts the responses that these connections send at the end of the turn that began at `now_ms`."""
         worked_ms = 0 if self._clock_ms is None else self._clock_ms() - now_ms
         if worked_ms >> KEPT_BITS:
             worked_ms = rounded(worked_ms)
@@ -85,13 +87,13 @@ class RequestCounts:
             connection.answered.clear()
 
     def refused(self, api_key: int, results: Iterable[HasErrorCode]) -> None:
-        """An answer has results with these errors."""
+        """Counts a Produce or Fetch response with these failed results."""
         self.answers_with_errors[api_key] += 1
         for result in results:
             self.errors[api_key, result.error_code] += 1
 
     def look_for_errors(self, api_key: int, response: object) -> None:
-        """Counts what an answer of any other API holds of errors."""
+        """Counts the error codes in a response of any other API."""
         codes = list(error_codes(response))
         if codes:
             self.answers_with_errors[api_key] += 1
@@ -100,20 +102,20 @@ class RequestCounts:
 
 
 def rounded(number: int) -> int:
-    """The number without what is not counted."""
+    """Rounds a number down to its `KEPT_BITS` highest bits."""
     return max(0, number) & ROUNDED[max(0, number).bit_length()]
 
 
 @cache
 def _places(kind: Any) -> tuple[Sequence[str], Sequence[str]]:
-    """Where a message of this class holds error codes, and where lists of what may hold some."""
+    """Returns the error code fields of a message class, and its list fields whose elements may contain error codes."""
     specs = field_specs(kind)
     lists = [name for name, spec in specs.items() if isinstance(spec.wire_type, Array) and isinstance(spec.wire_type.element, type)]
     return [name for name in specs if name.endswith("error_code")], lists
 
 
 def error_codes(message: Any) -> Iterable[int]:
-    """All error codes in a message that are not 0."""
+    """Yields all nonzero error codes in a message."""
     codes, lists = _places(message.__class__)
     for name in codes:
         code = getattr(message, name)

@@ -1,6 +1,6 @@
-"""Requests on the page of metrics: how many, how long they took and for what, what was refused, what waits.
+"""The request metrics: counts, latencies, errors and waiting requests.
 
-Fetches are there three times, as in Apache Kafka: those of consumers, those of followers, and all.
+As in Apache Kafka, fetches appear three times: as FetchConsumer, as FetchFollower, and together as Fetch.
 """
 
 from __future__ import annotations
@@ -18,17 +18,17 @@ FETCH_KEY = 1
 PREFIX = "network_requestmetrics"
 
 Values = dict[int, Counter[int]]
-"""How often each value was there, by API key."""
+"""The number of occurrences of each value, by API key."""
 
 
 def request_page(components: Components) -> Bits:
-    """What waits, and who is connected."""
+    """Yields the metrics for waiting requests and for connections."""
     yield from _waiting(components)
     yield from _connections(components)
 
 
 def names_of(api_key: int) -> tuple[str, ...]:
-    """Under which names requests are counted."""
+    """Returns the values of the `request` label under which an API is counted."""
     if api_key == FOLLOWERS_FETCH:
         return ("Fetch", "FetchFollower")
     return ("Fetch", "FetchConsumer") if api_key == FETCH_KEY else (APIS[api_key].name,)
@@ -48,7 +48,7 @@ def _received(components: Components) -> Iterator[Sample]:
 
 
 def _split(components: Components) -> Counter[Counted]:
-    """All requests that have come, those of followers under a key of their own."""
+    """Returns the counts of received requests, with follower fetches under their own key."""
     requests = components.services.requests
     counts = Counter(requests.received)
     for (api_key, version, size_bytes), count in requests.received_of_followers.items():
@@ -73,7 +73,7 @@ def _errors(components: Components) -> Iterator[Sample]:
 
 
 def request_times_page(components: Components, now_ms: int, wanted: Collection[str] = ()) -> Bits:
-    """What clients and followers ask this broker, and how long it takes. Of `wanted` metrics, only what they need is worked out."""
+    """Yields the counts, errors, latencies and sizes of requests. If `wanted` is not empty, only those metrics are computed."""
 
     def is_wanted(name: str) -> bool:
         return not wanted or any(f"kafka_{PREFIX}_{name}{ending}" in wanted for ending in ("", "_total", "_count"))
@@ -119,7 +119,7 @@ def _by_api(counts: Mapping[Counted, int], value: Callable[[int, int], int]) -> 
 
 
 def _totals(counts: Mapping[Counted, int]) -> Mapping[int, int]:
-    """How many there were ever, by API key."""
+    """Returns the total count for each API key."""
     totals: Counter[int] = Counter()
     for (api_key, _, _), count in counts.items():
         totals[api_key] += count
@@ -127,7 +127,7 @@ def _totals(counts: Mapping[Counted, int]) -> Mapping[int, int]:
 
 
 def _with_zeros(counts: Mapping[Counted, int], answered: Mapping[Counted, int]) -> Values:
-    """Only requests that had to wait are counted; of all others the time is 0."""
+    """Returns the wait times of all requests. Only actual waits are recorded, so the remaining requests are added with a time of 0."""
     values: Values = defaultdict(Counter, {api_key: Counter({0: count}) for api_key, count in _totals(answered).items()})
     for (api_key, time_ms), count in counts.items():
         of_api = values[api_key]

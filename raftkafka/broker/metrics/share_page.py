@@ -1,4 +1,4 @@
-"""Share groups on the page of metrics: what members read and said here, who has what now, and what became durable of it."""
+"""The metrics of share groups: fetches, acknowledgements, in-flight records and share state writes."""
 
 from __future__ import annotations
 
@@ -15,11 +15,11 @@ from raftkafka.share.counts import ShareCounts
 from raftkafka.share.led_partition import LedPartition
 
 SAID = ((1, "Accept"), (2, "Release"), (3, "Reject"), (4, "Renew"))
-"""What members say of a record, as Kafka's metrics name it."""
+"""The acknowledgement types, with their names in Kafka's metrics."""
 
 
 def share_page(components: Components, now_ms: int) -> Bits:
-    """As far as this broker has members, or coordinates states; zeros where nobody has needed that yet."""
+    """Yields the share group metrics. They are zero on a broker that has not served a share group yet."""
     leader, coordinator = components.services.share.in_use
     counts = ShareCounts() if leader is None else leader.counts
     topics = components.services.image.topics.by_id
@@ -61,7 +61,7 @@ LED_GAUGES: tuple[tuple[str, str, Callable[[LedPartition], int]], ...] = (
 
 
 def _by_topic(counts: Mapping[tuple[TopicId, int], int], topics: Mapping[TopicId, TopicImage]) -> list[Sample]:
-    """All together, and by topic as long as there is such a topic."""
+    """Returns one sample for the total, and one for each topic that still exists."""
     by_name: Counter[str] = Counter()
     for (topic_id, _), count in counts.items():
         if topic_id in topics:
@@ -78,7 +78,7 @@ def _labels(led: Iterable[LedPartition], components: Components) -> Iterator[str
 
 
 def _coordinator(components: Components, times_ms: Mapping[int, int], now_ms: int) -> Bits:
-    """What was written of share-partitions that this broker coordinates."""
+    """Yields the rate and the latency of the share coordinator's writes."""
     prefix = "server_share_coordinator_metrics"
     recently = components.counts.recently.growth("share states", times_ms, started_ms=components.counts.started_ms, now_ms=now_ms)
     count = sum(recently.counts.values())

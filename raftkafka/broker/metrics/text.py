@@ -1,12 +1,11 @@
-"""Prometheus' text format, made in bits: between two bits the node serves others, however long a page is.
+"""Writes the Prometheus text format in chunks, so that the node can serve requests between two chunks of a long page.
 
 Invariants
-- All samples of a family stand together, as the format wants it.
-- Label values are names of topics, APIs and states, and numbers, which have no character that would have to be escaped; any other is
-  `escaped`.
+- All samples of a metric family are adjacent, as the format requires.
+- Numbers and the names of topics, APIs and states need no escaping as label values. Any other value must pass through `escaped`.
 
-What JMX calls a histogram is here as the JMX exporter writes it: a gauge for each of `QUANTILES`, and the number of all values under the
-name with `_count`.
+A JMX histogram is written as the JMX exporter writes it: a gauge for each of `QUANTILES`, and the number of values under the name with
+`_count`.
 
 Source: Prometheus' exposition formats (text format 0.0.4).
 """
@@ -17,17 +16,17 @@ from collections.abc import Collection, Generator, Iterable, Iterator, Mapping
 from itertools import islice
 
 LINES_PER_BIT = 200
-"""So many take about a millisecond."""
+"""Formatting this many lines takes about a millisecond."""
 
 QUANTILES = ("0.50", "0.75", "0.95", "0.98", "0.99", "0.999")
 
 Bits = Generator[str, None, None]
 Sample = tuple[str, float]
-"""Labels as they stand in the page (`{topic="orders"}`, or nothing), and the value."""
+"""The formatted labels (`{topic="orders"}`, or an empty string) and the value."""
 
 
 def family(name: str, kind: str, text: str, samples: Iterable[Sample]) -> Bits:
-    """One metric with all its samples."""
+    """Yields a metric family: its header and all its samples."""
     yield f"# HELP {name} {text}\n# TYPE {name} {kind}\n"
     rest = iter(samples)
     while lines := "".join(f"{name}{labels} {_shown(value)}\n" for labels, value in islice(rest, LINES_PER_BIT)):
@@ -35,22 +34,24 @@ def family(name: str, kind: str, text: str, samples: Iterable[Sample]) -> Bits:
 
 
 def gauge(name: str, text: str, value: float, labels: str = "") -> Bits:
-    """A metric that goes up and down, with one sample."""
+    """Yields a gauge with one sample."""
     return gauges(name, text, [(labels, value)])
 
 
 def gauges(name: str, text: str, samples: Iterable[Sample]) -> Bits:
-    """A metric that goes up and down."""
+    """Yields a gauge with several samples."""
     return family(f"kafka_{name}", "gauge", text, samples)
 
 
 def counter(name: str, text: str, samples: Iterable[Sample]) -> Bits:
-    """A metric that only grows while the process lives."""
+    """Yields a counter, which only grows while the process runs."""
     return family(f"kafka_{name}_total", "counter", text, samples)
 
 
 def histogram(name: str, text: str, recent: Mapping[str, Mapping[int, int]], totals: Mapping[str, int]) -> Bits:
-    """How values are spread, by label (`request="Fetch"`, or nothing): how often each was there lately, and how many there were ever."""
+    """Yields quantiles of the `recent` values and the `totals` since startup. Both are keyed by a label such as `request="Fetch"`, or by
+    "".
+    """
     yield from gauges(name, text, _quantiles(recent))
     yield from family(
         f"kafka_{name}_count", "counter", f"{text} How many.", ((f"{{{label}}}" if label else "", count) for label, count in totals.items())
@@ -64,7 +65,7 @@ def _quantiles(recent: Mapping[str, Mapping[int, int]]) -> Iterator[Sample]:
 
 
 def chosen(bits: Iterable[str], names: Collection[str]) -> Bits:
-    """Only the families with these names."""
+    """Filters a page down to the metric families with these names."""
     is_wanted = False
     for bit in bits:
         if bit.startswith("# HELP "):
@@ -73,7 +74,7 @@ def chosen(bits: Iterable[str], names: Collection[str]) -> Bits:
 
 
 def value_at(counts: Mapping[int, int], quantile: float) -> float:
-    """The smallest value that this share of all values does not exceed; not a number when there are none."""
+    """Returns a quantile of the counted values, or NaN if there are none."""
     wanted = quantile * sum(counts.values())
     for value in sorted(counts):
         wanted -= counts[value]
@@ -83,7 +84,7 @@ def value_at(counts: Mapping[int, int], quantile: float) -> float:
 
 
 def escaped(label: str) -> str:
-    """A label value that clients choose, such as the id of a group."""
+    """Escapes a label value that comes from a client, such as a group id."""
     return label.replace("\\", "\\\\").replace('"', '\\"').replace("\n", "\\n")
 
 

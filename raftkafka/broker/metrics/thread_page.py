@@ -1,4 +1,4 @@
-"""How busy the node's one thread is, under all the names that Apache Kafka has for its many threads."""
+"""Reports the idle ratio of the node's single thread under each name that Apache Kafka uses for its thread pools."""
 
 from __future__ import annotations
 
@@ -14,11 +14,11 @@ OF_BROKERS = (
     "network_socketserver_networkprocessoravgidle_percent",
     "server_kafkarequesthandlerpool_requesthandleravgidle_percent",
 )
-"""The rules of the JMX exporter's examples and of Strimzi differ in how they write the first one."""
+"""The first metric appears twice, because the JMX exporter's examples and Strimzi spell it differently."""
 
 
 def thread_page(components: Components, now_ms: int) -> Bits:
-    """Nothing where no time is measured (in virtual time)."""
+    """Yields the idle ratio metrics. Yields nothing in the simulator, which does not measure processing time."""
     timer = components.services.request_timer
     if timer is None:
         return

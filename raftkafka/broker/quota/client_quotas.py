@@ -1,16 +1,18 @@
-"""The quotas of clients on one broker: what they have used, and how long who used too much is held back.
+"""Tracks each client's usage of its quotas on one broker, and computes throttle times.
 
-An answer says how long (`throttle_time_ms`), and leaves at once; the connection is then muted for that time (KIP-219). Quotas are of one
-broker: each counts for itself.
+The broker sends the response at once with `throttle_time_ms`, and then mutes the connection for that time (KIP-219). Each broker enforces
+quotas independently.
 
-- `producer_byte_rate` counts Produce requests, `consumer_byte_rate` the records of Fetch answers. Followers are not held back. Unlike
-  Kafka, the answer to a fetch that goes beyond the quota carries its records: they were read already, and the time is the same.
-- `request_percentage` counts the time that requests took of the one thread here; 100 is all of it. What a request took is known when it is
-  done, so it holds the next one back, for at most one window.
+- `producer_byte_rate` counts the bytes of Produce requests, and `consumer_byte_rate` the record bytes of Fetch responses. Followers are not
+  throttled. Unlike in Kafka, the response to a fetch that exceeds the quota still contains its records: they have been read already, and
+  the throttle time is the same.
+- `request_percentage` counts the time that requests use of the node's single thread, where 100 is all of it. That time is known only after
+  a request, so the next request is throttled, for at most one window.
 
 Invariants
-- Without a quota of a kind nothing of that kind is counted: `limits_...` are false, and nobody looks further.
-- At most `MAX_COUNTED` clients are remembered; who was not seen for an hour, or longest, is forgotten first.
+- If no quota of a kind is set, its `limits_...` flag is false and that kind of usage is not measured.
+- At most `MAX_COUNTED` clients are tracked. The least recently seen client is evicted first, and a client that is idle for an hour is
+  evicted too.
 
 Sources: KIP-13, KIP-124, KIP-219; Apache Kafka's ClientQuotaManager.
 """
@@ -27,11 +29,11 @@ MAX_COUNTED = 10_000
 FORGET_AFTER_MS = 3_600_000
 NO_LIMIT = 2**31 - 1
 MICROSECONDS_PER_PERCENT = 10_000
-"""Of a second."""
+"""One percent of a second."""
 
 
 class ClientQuotas:
-    """What clients have used of the quotas that are set."""
+    """The measured usage of the clients that have a quota."""
 
     def __init__(self, *, window_count: int, window_ms: int) -> None:
         self.limits_produce = False
@@ -44,7 +46,7 @@ class ClientQuotas:
         self._known: dict[tuple[str, str], SharedQuota | None] = {}
 
     def configure(self, quotas: ClientQuotasImage) -> None:
-        """Other quotas from now on; what was used stays used."""
+        """Applies new quotas. The measured usage is kept."""
         self._quotas = quotas
         self._known.clear()
         self.limits_produce = is_limited(quotas, PRODUCER_BYTE_RATE)
@@ -57,28 +59,28 @@ class ClientQuotas:
         return None if quota is None else quota.limit
 
     def produced(self, client_id: str | None, size_bytes: int, now_ms: int) -> int:
-        """A producer sent so many bytes; returns how long it is held back, in ms."""
+        """Records the bytes of a Produce request, and returns the throttle time in ms."""
         return self._used(PRODUCER_BYTE_RATE, client_id, size_bytes, now_ms)
 
     def fetched(self, client_id: str | None, size_bytes: int, now_ms: int) -> int:
-        """A consumer gets so many bytes; returns how long it is held back, in ms."""
+        """Records the bytes of a Fetch response, and returns the throttle time in ms."""
         return self._used(CONSUMER_BYTE_RATE, client_id, size_bytes, now_ms)
 
     def fetch_bytes(self, client_id: str | None) -> int:
-        """The most that one fetch may return: what the quota allows in all windows but one, at least 1."""
+        """Returns the maximum size of one fetch: the bytes that the quota allows in all windows but one, and at least 1."""
         quota = self._quota(CONSUMER_BYTE_RATE, client_id)
         if quota is None:
             return NO_LIMIT
         return max(1, int(quota.limit * (self._window_count - 1) * self._window_ms / 1_000))
 
     def took(self, client_id: str | None, duration_us: int, now_ms: int) -> None:
-        """A request took so much time."""
+        """Records the processing time of a request."""
         quota = self._quota(REQUEST_PERCENTAGE, client_id)
         if quota is not None:
             self._rate(REQUEST_PERCENTAGE, quota).record(duration_us / MICROSECONDS_PER_PERCENT, now_ms)
 
     def request_wait_ms(self, client_id: str | None, now_ms: int) -> int:
-        """How long a client is held back for the time that its requests took so far, at most one window."""
+        """Returns the throttle time for the processing time that a client has used. It is at most one window."""
         quota = self._quota(REQUEST_PERCENTAGE, client_id)
         if quota is None:
             return 0

@@ -1,15 +1,16 @@
-"""Whether one more connection is let in: how many there may be, and how many may be opened in a second.
+"""Limits the number of client connections and the rate at which they are created.
 
-- `max.connections`, `max.connections.per.ip` and its overrides: beyond them no client is let in. Other nodes are: the replicas of the
-  cluster do not stand still because of its clients. As both come to one listener, a connection beyond a limit is let in on trial
-  (`only_nodes`), and its first request tells (`peer_identity`). (In Kafka the listener between brokers is exempt if it is a separate one.)
-- `max.connection.creation.rate`: beyond it the shell accepts nobody for a while.
-- `connection_creation_rate` of an address (KIP-612): beyond it a connection is closed, but only when the address may come again: who is
-  refused at once comes back at once. Such a connection does not count. Other nodes are exempt here too: they may share the address.
+- Above `max.connections`, `max.connections.per.ip` or its overrides, clients are rejected. Other nodes are exempt, so that clients cannot
+  block replication. Both use the same listener, so a connection above a limit is accepted provisionally (`only_nodes`) until its first
+  request identifies it (`peer_identity.py`). Kafka instead exempts the inter-broker listener if it is a separate one.
+- Above `max.connection.creation.rate`, the runtime pauses accepting connections.
+- Above the `connection_creation_rate` quota of an address (KIP-612), the connection is closed after the throttle time, because a client
+  that is rejected at once reconnects at once. Such a connection does not count towards the rate. Other nodes are exempt here too, because
+  they may share the address.
 
 As in Kafka, neither wait is longer than one quota window, so a wait computed from an old rate ends soon after that rate is changed.
 
-All of them may be changed while the broker runs. None holds for the listener of controllers, on which the cluster itself rests.
+All limits can be changed while the broker runs. None of them applies to the controller listener, on which the cluster depends.
 
 Sources: KIP-402, KIP-612; Apache Kafka's ConnectionQuotas.
 """
@@ -27,14 +28,17 @@ from raftkafka.metadata.client_quotas import CONNECTION_CREATION_RATE, ClientQuo
 from raftkafka.metadata.config_checks import parse_connection_overrides
 
 MAX_ADDRESSES = 10_000
-"""So many addresses are remembered; who was not seen for longest is forgotten first."""
+"""The maximum number of tracked addresses. The least recently seen address is evicted first."""
 NO_RATE = 2**31 - 1
 
 
 @attrs.frozen
 class Admission:
-    """`refusal` is why a connection is not let in, or empty. It is to be closed after `close_after_ms`; no other is to be accepted before
-    `pause_ms` have passed. `only_nodes`: the refusal does not hold for another node."""
+    """The decision about a new connection.
+
+    `refusal` is the reason for rejecting it, or empty if it is accepted. `only_nodes` means that it is still accepted if it turns out to be
+    another node's. The runtime closes a rejected connection after `close_after_ms`, and accepts no further connection for `pause_ms`.
+    """
 
     refusal: str = ""
     only_nodes: bool = False
@@ -46,7 +50,7 @@ ADMITTED = Admission()
 
 
 class ConnectionLimits:
-    """The limits in force, and what was opened lately."""
+    """The current connection limits and the measured connection rates."""
 
     def __init__(self, config: BrokerConfig) -> None:
         self._controller_listener = config.controller_listener_name
@@ -57,7 +61,7 @@ class ConnectionLimits:
         self.configure(config, ClientQuotasImage())
 
     def configure(self, config: BrokerConfig, quotas: ClientQuotasImage) -> None:
-        """Other limits from now on."""
+        """Applies new limits."""
         self._most = config.max_connections
         self._most_per_ip = config.max_connections_per_ip
         self._overrides = parse_connection_overrides(config.max_connections_per_ip_overrides)
@@ -66,7 +70,7 @@ class ConnectionLimits:
         self._limits_addresses = is_limited(quotas, CONNECTION_CREATION_RATE)
 
     def admit(self, address: str, *, listener: str, open_count: int, open_from_address: int, now_ms: int) -> Admission:
-        """One more connection from this address, where so many are open already."""
+        """Decides whether to accept a new connection from this address, given the numbers of open connections."""
         if listener == self._controller_listener:
             return ADMITTED
         if open_count >= self._most:

@@ -1,8 +1,8 @@
-"""Which quota holds for a client: the most particular one that is set for its user and client id, with who shares it.
+"""Finds the quota that applies to a client: the most specific one that matches its user and client id.
 
-In order: (user, client id), (user, any client id), user, (any user, client id), (any user, any client id), any user, client id, any
-client id. A quota for a user is shared by all his clients; one for a pair, or a client id, belongs to that alone; a default gives each of
-those whom it is for a quota of his own.
+The order of precedence is: (user, client id), (user, default client id), user, (default user, client id), (default user, default client
+id), default user, client id, default client id. All clients of a user share that user's quota. A quota for a pair or for a client id
+applies only to that pair or id. A default gives each matching user or client id a separate quota.
 
 Sources: KIP-13, KIP-55 (the order), KIP-612 (addresses); Apache Kafka's DefaultQuotaCallback.
 """
@@ -18,14 +18,14 @@ ANONYMOUS = "ANONYMOUS"
 
 
 class SharedQuota(NamedTuple):
-    """A quota, and the (user, client id) who share it; an empty string stands for all."""
+    """A quota, and the (user, client id) pair whose connections share it. An empty string matches any user or client id."""
 
     limit: float
     sharers: tuple[str, str]
 
 
 def quota_of(quotas: ClientQuotasImage, key: str, *, user: str, client_id: str) -> SharedQuota | None:
-    """The quota `key` that holds for a client; None when there is none."""
+    """Returns the quota of type `key` that applies to a client, or None."""
     get = quotas.get
     for name in (user, None):
         for other in (client_id, None):
@@ -43,7 +43,7 @@ def quota_of(quotas: ClientQuotasImage, key: str, *, user: str, client_id: str) 
 
 
 def connection_rate_of(quotas: ClientQuotasImage, address: str) -> float | None:
-    """How many connections an address may open in a second; None for any number."""
+    """Returns the number of connections per second that an address may open, or None if there is no limit."""
     for name in (address, None):
         limit = quotas.get(((IP, name),)).get(CONNECTION_CREATION_RATE)
         if limit is not None:
@@ -52,5 +52,5 @@ def connection_rate_of(quotas: ClientQuotasImage, address: str) -> float | None:
 
 
 def is_limited(quotas: ClientQuotasImage, key: str) -> bool:
-    """Whether anybody has this quota."""
+    """Returns whether a quota of type `key` is set for any entity."""
     return any(key in values for values in quotas.by_entity.values())

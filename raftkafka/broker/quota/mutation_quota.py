@@ -1,11 +1,15 @@
-"""controller_mutation_rate: how many partitions a client may create and delete in a second, held by the active controller (KIP-599).
+"""Enforces `controller_mutation_rate`, the number of partitions per second that a client may create or delete (KIP-599).
 
-A bucket of tokens for each client: what changes a topic is begun while the bucket is not overdrawn, and takes as many tokens as it has
-partitions. Newer clients are refused what is too much (THROTTLING_QUOTA_EXCEEDED), with the time after which to try again, and are never
-held back for what was accepted; older ones get what they want, and their connection is muted until the bucket is no more overdrawn. Nothing
-that is refused for another reason, or only validated, costs anything, as far as it can be told before it is decided.
+The active controller keeps a token bucket for each client. A topic change is accepted while the bucket is not overdrawn, and costs one
+token per partition.
 
-Invariant: a client without such a quota costs one look-up in the image.
+- In newer request versions, the changes above the quota are rejected with THROTTLING_QUOTA_EXCEEDED and a time after which to retry.
+  Accepted changes cause no throttling.
+- In older versions, all changes are accepted, and the connection is muted until the bucket is no longer overdrawn.
+
+A `validate_only` request costs nothing. Neither does a change that is known in advance to fail, such as creating a topic that exists.
+
+Invariant: a client without this quota costs one lookup in the metadata image.
 Sources: KIP-599; Apache Kafka's ControllerMutationQuotaManager, ControllerApis.
 """
 
@@ -33,12 +37,12 @@ MAX_CLIENTS = 10_000
 
 Item = TypeVar("Item")
 Split = tuple[Any | None, Sequence[Any]]
-"""What is left of a request, and the results of the rest."""
+"""The accepted part of a request, and the error results for the rest."""
 
 
 @attrs.frozen
 class Admitted:
-    """What may be decided of a request (None: nothing of it), the results of the rest, and how long the client is held back."""
+    """The accepted part of a request (None if nothing is accepted), the error results for the rest, and the client's throttle time."""
 
     request: Any | None
     refused: Sequence[Any] = ()
@@ -46,7 +50,7 @@ class Admitted:
 
 
 class MutationQuota:
-    """The buckets of the clients that have such a quota."""
+    """The token buckets of the clients that have a mutation quota."""
 
     def __init__(self, *, window_count: int, window_ms: int, default_partitions: int) -> None:
         self._window_count = window_count
@@ -55,7 +59,7 @@ class MutationQuota:
         self._buckets: OrderedDict[tuple[str, str], TokenBucket] = OrderedDict()
 
     def admit(self, request: Any, image: MetadataImage, *, client_id: str | None, version: int, now_ms: int) -> Admitted:
-        """What of a request may be decided now; whatever is no change of topics may."""
+        """Applies the quota to a request. Requests that do not create or delete partitions are always accepted."""
         if type(request) not in FIRST_STRICT_VERSION or not image.quotas.by_entity or getattr(request, "validate_only", False):
             return Admitted(request)
         quota = quota_of(image.quotas, CONTROLLER_MUTATION_RATE, user=ANONYMOUS, client_id=client_id or "")

@@ -1,10 +1,11 @@
-"""Connections that are not listened to for a while, since their clients went beyond a quota (KIP-219).
+"""Mutes the connections of clients that have exceeded a quota (KIP-219).
 
-A shell reads no more from a connection with `muted` set. What it has read already is kept here, and served when the time is over.
+The runtime stops reading from a connection while its `muted` flag is set. Frames that it has already read are kept here and served when the
+throttle time ends.
 
 Invariants
-- The requests of a connection are served in their order, muted or not.
-- A connection that is muted again while it waits waits until the later of the two times.
+- The requests of a connection are served in order, whether it is muted or not.
+- If a muted connection is muted again, it waits until the later of the two times.
 - A wait never outlasts its quota: it ends when the quota is removed, and shrinks in proportion when the quota is raised.
 """
 
@@ -18,7 +19,7 @@ from raftkafka.broker.network.connection import Connection
 from raftkafka.replication.deadlines import Deadlines
 
 MAX_HELD_BYTES = 64 << 20
-"""Of all connections together. A shell that stops reading holds at most what one turn brought."""
+"""The limit for all connections together. The runtime stops reading, so only the frames of one event loop turn can accumulate."""
 
 Serve = Callable[[Connection, memoryview, int], None]
 QuotaLimit = Callable[[str, str], float | None]
@@ -35,10 +36,10 @@ class QuotaWait(NamedTuple):
 
 
 class MutedConnections:
-    """Who is muted until when, and the frames that wait.
+    """The muted connections, their deadlines and their waiting frames.
 
-    `serve` takes a frame at a time; `unmuted` lets the shell read on; `refused` closes a connection whose bytes are nonsense;
-    `another_deadline` is called when there is one.
+    The callbacks: `serve` processes one frame, `unmuted` tells the runtime to resume reading, `refused` closes a connection that sent an
+    invalid frame, and `another_deadline` reports that the next deadline has changed.
     """
 
     def __init__(
@@ -61,7 +62,7 @@ class MutedConnections:
         """Waits that no quota change shortens, such as the delay after a failed authentication."""
 
     def mute(self, connection: Connection, until_ms: int) -> None:
-        """Listens to it again at `until_ms`, not before."""
+        """Mutes a connection until at least `until_ms`."""
         if not connection.closed:
             self._fixed_until_ms[connection] = max(until_ms, self._fixed_until_ms.get(connection, 0))
             self._schedule(connection)
@@ -99,7 +100,7 @@ class MutedConnections:
         self._fixed_until_ms.pop(connection, None)
 
     def hold(self, connection: Connection, frame: memoryview) -> None:
-        """Keeps a copy of a frame for later; raises `PeerError`, which closes the connection, when too much is waiting."""
+        """Keeps a copy of a frame. Raises `PeerError`, which closes the connection, if too many bytes are waiting."""
         if self._held_bytes + len(frame) > MAX_HELD_BYTES:
             raise PeerError("it is muted by a quota, and too much waits already")
         self._held.setdefault(connection, []).append(bytearray(frame))
@@ -113,11 +114,13 @@ class MutedConnections:
             self._take(connection)
 
     def next_deadline_ms(self) -> int:
-        """When the first is to be listened to again."""
+        """Returns the time at which the next connection is unmuted."""
         return self._deadlines.earliest_ms
 
     def tick(self, now_ms: int) -> None:
-        """Listens again to those whose time is over, and serves what waits of them; who is muted by that gets the rest back by `hold`."""
+        """Unmutes the connections that are due and serves their waiting frames. If a frame mutes one again, the rest return
+        through `hold`.
+        """
         for connection in self._deadlines.expire(now_ms):
             self._unmute(connection)
             self._unmuted(connection)

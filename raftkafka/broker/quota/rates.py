@@ -1,12 +1,13 @@
-"""How Kafka measures a rate against a quota: over the last few windows of time, and by a bucket of tokens.
+"""Kafka's two ways to measure usage against a quota: a rate over sliding windows, and a token bucket.
 
-`SampledRate` counts in windows of `window_ms`, of which it keeps `window_count`; the rate is their sum over the time that they cover, taken
-to be at least all but one of them. So somebody who was idle may take `window_count - 1` windows' worth at once, and is then held back until
-the rate is down to the quota. `TokenBucket` saves up at the rate of the quota, to as much as all windows' worth, and may be overdrawn once.
+`SampledRate` keeps `window_count` windows of `window_ms` each. The rate is their sum divided by the time that they cover, which counts as
+at least `window_count - 1` windows. An idle client may therefore use that many windows of quota in one burst, and is then throttled until
+its rate falls to the quota. `TokenBucket` fills at the rate of the quota, holds up to `window_count` windows of it, and may be overdrawn
+once.
 
 Invariants
-- Over any time t, who waits as he is told to takes at most quota x (t + window_count x window_ms) and one last piece.
-- Time and amounts are arguments; nothing happens between the calls.
+- Over any time t, a client that obeys its throttle times uses at most quota x (t + window_count x window_ms), plus one last request.
+- Time and amounts are arguments. Nothing changes between calls.
 
 Sources: KIP-13, KIP-219, KIP-599; Apache Kafka's Rate, SampledStat, QuotaUtils, TokenBucket.
 """
@@ -19,7 +20,7 @@ MS_PER_SECOND = 1_000
 
 
 class SampledRate:
-    """An amount per second."""
+    """A rate per second, measured over sliding windows."""
 
     __slots__ = ("_samples", "_total", "_window_count", "_window_ms", "used_ms")
 
@@ -29,10 +30,10 @@ class SampledRate:
         self._samples: deque[list[float]] = deque()  # [start_ms, amount], oldest first
         self._total = 0.0
         self.used_ms = 0
-        """When something was last recorded."""
+        """The time of the last call to `record`."""
 
     def record(self, amount: float, now_ms: int) -> None:
-        """So much has happened now; a negative amount takes back what was recorded."""
+        """Adds an amount to the current window. A negative amount undoes an earlier one."""
         self.used_ms = now_ms
         self._forget_old(now_ms)
         samples = self._samples
@@ -44,12 +45,12 @@ class SampledRate:
         self._total += amount
 
     def per_second(self, now_ms: int) -> float:
-        """The rate over the windows that are kept."""
+        """Returns the rate over the retained windows."""
         self._forget_old(now_ms)
         return self._total * MS_PER_SECOND / self._covered_ms(now_ms)
 
     def wait_ms(self, quota: float, now_ms: int) -> int:
-        """How long nothing may happen until the rate is down to `quota` per second; 0 when it is not above it."""
+        """Returns how long the client must be idle for the rate to fall to `quota` per second, or 0 if it is within the quota."""
         rate = self.per_second(now_ms)
         if rate <= quota:
             return 0
@@ -69,7 +70,7 @@ class SampledRate:
 
 
 class TokenBucket:
-    """Tokens that come at the rate of a quota."""
+    """A token bucket that refills at the rate of a quota."""
 
     __slots__ = ("_filled_ms", "_tokens", "_window_s", "used_ms")
 
@@ -79,12 +80,12 @@ class TokenBucket:
         self._filled_ms = self.used_ms = now_ms
 
     def wait_ms(self, quota: float, now_ms: int) -> int:
-        """How long until the bucket is not overdrawn; 0 when it is not."""
+        """Returns the time until the bucket is no longer overdrawn, or 0 if it is not overdrawn."""
         self._fill(quota, now_ms)
         return 0 if self._tokens >= 0 else round(-self._tokens / quota * MS_PER_SECOND)
 
     def take(self, count: float, quota: float, now_ms: int) -> None:
-        """Takes so many tokens, whether they are there or not."""
+        """Removes `count` tokens, even if that overdraws the bucket."""
         self._fill(quota, now_ms)
         self.used_ms = now_ms
         self._tokens -= count

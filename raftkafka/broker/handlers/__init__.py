@@ -1,7 +1,12 @@
-"""One file per API key. Each has `API_KEY`, `handle` and `refuse`; its docstring says versions, behaviour and what is not implemented.
-Those that brokers ask the share coordinator have one together.
+"""The request handlers, one module per API key. The five share state APIs share one module.
 
-A handler's module is loaded at the first request for it: a broker starts faster, and uses less memory, without those nobody asks for.
+Each module has a function that handles a request and a function that builds an error response. Its docstring lists the supported versions,
+the behaviour, and anything that is not implemented.
+
+Read `responder.py` first, then `produce.py`, `fetch.py` and `metadata.py`. Most other handlers only pass the request to a coordinator or to
+the active controller. `support_table.py` generates the table of supported APIs.
+
+A module is imported at the first request for its API, so that a broker starts faster and uses less memory.
 """
 
 from __future__ import annotations
@@ -87,10 +92,10 @@ SERVED: Mapping[int, str] = {
     91: "alter_share_group_offsets",
     92: "delete_share_group_offsets",
 }
-"""The APIs that are served and advertised: key to module."""
+"""The module of each API that is supported and advertised."""
 
 OWN: Mapping[int, str] = {10_001: "balance_cluster", 10_002: "describe_failures", 10_003: "find_transaction_owners"}
-"""APIs of this project: served, and known only to who asks for them."""
+"""The module of each API that is specific to raftkafka. These are supported but not advertised."""
 
 Handle = Callable[[Services, Any, RequestContext, Respond], None]
 
@@ -107,7 +112,7 @@ _loaded: dict[int, Handler] = {}
 
 
 def handler(api_key: int) -> Handler:
-    """The handler of an API that is served, advertised or not."""
+    """Returns the handler of a supported API, and imports its module if necessary."""
     found = _loaded.get(api_key)
     if found is None:
         module = importlib.import_module(f"{__name__}.{SERVED.get(api_key) or OWN[api_key]}")

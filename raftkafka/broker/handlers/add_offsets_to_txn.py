@@ -1,8 +1,8 @@
-"""AddOffsetsToTxn (25), versions 0 to 4: a transaction will commit offsets of this group (KIP-98).
+"""AddOffsetsToTxn (25), versions 0 to 4: adds a consumer group's offsets to a transaction (KIP-98).
 
-- What is added is the partition of `__consumer_offsets` that the group belongs to. Producers with an epoch for each transaction do not ask:
-  the group's coordinator adds it (KIP-890).
-- PRODUCER_FENCED is said as INVALID_PRODUCER_EPOCH before version 2.
+- The coordinator adds the group's partition of `__consumer_offsets`. Producers that use transaction version 2 do not send this request,
+  because the group coordinator adds the partition for them (KIP-890).
+- Before version 2, PRODUCER_FENCED is returned as INVALID_PRODUCER_EPOCH.
 """
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ FIRST_VERSION_WITH_FENCED = 2
 
 
 def handle(services: Services, request: AddOffsetsToTxnRequest, context: RequestContext, respond: Respond) -> None:
-    """The transaction's coordinator decides; NOT_COORDINATOR when that is another broker."""
+    """Passes the request to the transaction coordinator. The error is NOT_COORDINATOR if another broker has that role."""
     offsets = services.image.topics.by_name.get(OFFSETS_TOPIC)
     if offsets is None:
 
@@ -50,5 +50,5 @@ def handle(services: Services, request: AddOffsetsToTxnRequest, context: Request
 
 
 def refuse(request: AddOffsetsToTxnRequest, error: ApiError, version: int) -> AddOffsetsToTxnResponse:
-    """The error instead of an answer."""
+    """Builds an error response."""
     return AddOffsetsToTxnResponse(error_code=error.code)

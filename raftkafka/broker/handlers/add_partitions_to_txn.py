@@ -1,9 +1,10 @@
-"""AddPartitionsToTxn (24), versions 0 to 5: a transaction gets data in these partitions (KIP-98).
+"""AddPartitionsToTxn (24), versions 0 to 5: adds partitions to a transaction (KIP-98).
 
-- Versions 0 to 3 are those of producers, which add their partitions before they write to them. A partition that does not exist, or is of an
-  internal topic, refuses the request; the others then get OPERATION_NOT_ATTEMPTED.
-- Versions 4 and 5 are those of brokers (KIP-890): several transactions at once, each to be added to or, with `verify_only`, looked at.
-- PRODUCER_FENCED is said as INVALID_PRODUCER_EPOCH before version 2, and TRANSACTION_ABORTABLE as INVALID_TXN_STATE before version 5.
+- Producers send versions 0 to 3 before they write to a partition. If a partition does not exist or belongs to an internal topic, it gets an
+  error and all others get OPERATION_NOT_ATTEMPTED.
+- Brokers send versions 4 and 5 (KIP-890). A request holds several transactions. With `verify_only`, the coordinator only checks that the
+  partitions are already in the transaction.
+- PRODUCER_FENCED is returned as INVALID_PRODUCER_EPOCH before version 2, and TRANSACTION_ABORTABLE as INVALID_TXN_STATE before version 5.
 """
 
 from __future__ import annotations
@@ -36,7 +37,7 @@ FIRST_VERSION_WITH_ABORTABLE = 5
 
 
 def handle(services: Services, request: AddPartitionsToTxnRequest, context: RequestContext, respond: Respond) -> None:
-    """The transaction's coordinator decides; NOT_COORDINATOR when that is another broker."""
+    """Passes the request to the transaction coordinator. The error is NOT_COORDINATOR if another broker has that role."""
     if context.api_version >= FIRST_VERSION_OF_BROKERS:
         _handle_many(services, request.transactions, context, respond)
         return
@@ -105,7 +106,7 @@ def _handle_one(
 
 
 def refuse(request: AddPartitionsToTxnRequest, error: ApiError, version: int) -> AddPartitionsToTxnResponse:
-    """The error for every partition."""
+    """Builds a response with this error for every partition."""
     if version >= FIRST_VERSION_OF_BROKERS:
         return AddPartitionsToTxnResponse(error_code=error.code)
     codes = dict.fromkeys(_partitions(request.v3_and_below_topics), error.code)
@@ -114,7 +115,7 @@ def refuse(request: AddPartitionsToTxnRequest, error: ApiError, version: int) ->
 
 def _refusal(services: Services, place: TopicPartition) -> ErrorCode | None:
     if is_internal(place.topic):
-        return ErrorCode.TOPIC_AUTHORIZATION_FAILED  # a marker there would be written behind its coordinator's back
+        return ErrorCode.TOPIC_AUTHORIZATION_FAILED  # a marker would be written there without the knowledge of the topic's coordinator
     topic = services.image.topics.by_name.get(place.topic)
     return ErrorCode.UNKNOWN_TOPIC_OR_PARTITION if topic is None or place.partition not in topic.partitions else None
 

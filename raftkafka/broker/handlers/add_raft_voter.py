@@ -1,9 +1,9 @@
-"""AddRaftVoter (80), versions 0 and 1: a controller that observes the metadata quorum gets a vote (KIP-853).
+"""AddRaftVoter (80), versions 0 and 1: promotes an observer of the metadata quorum to a voter (KIP-853).
 
-- The active controller waits, up to the request's time-out, until the node has caught up, and answers when the new set of voters is
-  committed; with `ack_when_committed` false, when it is in the leader's log.
-- DUPLICATE_VOTER when a voter has that id already, whatever its directory: that one must be removed first.
-- A directory id of zeros takes the node with whatever directory it has.
+- The active controller waits up to the request's timeout for the node to catch up. It responds when the new voter set is committed, or, if
+  `ack_when_committed` is false, when the voter set is in the leader's log.
+- DUPLICATE_VOTER is returned if a voter with that node id exists, even with another directory id. Remove that voter first.
+- A directory id of zeros matches any directory of the node.
 """
 
 from __future__ import annotations
@@ -19,10 +19,10 @@ API_KEY = 80
 
 
 def handle(services: Services, request: AddRaftVoterRequest, context: RequestContext, respond: Respond) -> None:
-    """The leader of the quorum decides."""
+    """Forwards the request to the quorum leader."""
     forward(services, request, AddRaftVoterResponse, refuse, context, respond)
 
 
 def refuse(request: AddRaftVoterRequest, error: ApiError, version: int) -> AddRaftVoterResponse:
-    """The error instead of an answer."""
+    """Builds an error response."""
     return AddRaftVoterResponse(error_code=error.code, error_message=error.message or None)

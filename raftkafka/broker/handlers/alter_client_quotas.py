@@ -1,6 +1,6 @@
-"""AlterClientQuotas (49), versions 0 to 1: quotas of users, client ids and IP addresses are set and removed (KIP-546).
+"""AlterClientQuotas (49), versions 0 to 1: sets and removes the quotas of users, client ids and IP addresses (KIP-546).
 
-Not implemented: host names as IP entities (an address is wanted; a name would be resolved differently on different nodes).
+Not implemented: host names as IP entities (use an address, because nodes may resolve a name differently).
 """
 
 from __future__ import annotations
@@ -16,12 +16,12 @@ API_KEY = 49
 
 
 def handle(services: Services, request: AlterClientQuotasRequest, context: RequestContext, respond: Respond) -> None:
-    """The active controller decides."""
+    """Forwards the request to the active controller."""
     forward(services, request, AlterClientQuotasResponse, refuse, context, respond)
 
 
 def refuse(request: AlterClientQuotasRequest, error: ApiError, version: int) -> AlterClientQuotasResponse:
-    """The error for every entity."""
+    """Builds a response with this error for every entity."""
     return AlterClientQuotasResponse(
         entries=[
             AlteredEntryData(error_code=error.code, error_message=error.message or None, entity=entry.entity) for entry in request.entries

@@ -1,6 +1,6 @@
-"""AlterConfigs (33), versions 0 to 2: all settings of a resource are replaced (the older form of IncrementalAlterConfigs).
+"""AlterConfigs (33), versions 0 to 2: replaces all configs of a resource. IncrementalAlterConfigs supersedes it.
 
-- Loggers are not among the resources (KIP-412).
+- This API does not accept BROKER_LOGGER resources (KIP-412).
 """
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ API_KEY = 33
 
 
 def handle(services: Services, request: AlterConfigsRequest, context: RequestContext, respond: Respond) -> None:
-    """What passes this broker's checks is decided by the active controller; the answer names the resources in their order."""
+    """Validates the resources and forwards the valid ones to the active controller. The response lists them in request order."""
 
     def decide(resource: AlterConfigsResource) -> None:
         if resource.resource_type == ResourceType.BROKER_LOGGER:
@@ -45,7 +45,7 @@ def handle(services: Services, request: AlterConfigsRequest, context: RequestCon
 
 
 def refuse(request: AlterConfigsRequest, error: ApiError, version: int) -> AlterConfigsResponse:
-    """The error instead of an answer."""
+    """Builds an error response."""
     return AlterConfigsResponse(responses=[_response(resource, error) for resource in request.resources])
 
 

@@ -1,7 +1,7 @@
-"""AlterPartitionReassignments (45), versions 0 to 1: the active controller moves replicas, or takes a move back.
+"""AlterPartitionReassignments (45), versions 0 to 1: starts or cancels partition reassignments on the active controller.
 
-- The answer leaves when all live brokers know what was begun, not when it is done: ListPartitionReassignments tells what is under way.
-- Null replicas cancel; version 1 may ask that the replication factor stays (KIP-860).
+- The response is sent when all live brokers know that the reassignment has started. ListPartitionReassignments shows its progress.
+- A null replica list cancels a reassignment. Version 1 can forbid a change of the replication factor (KIP-860).
 """
 
 from __future__ import annotations
@@ -20,10 +20,10 @@ API_KEY = 45
 
 
 def handle(services: Services, request: AlterPartitionReassignmentsRequest, context: RequestContext, respond: Respond) -> None:
-    """The active controller decides."""
+    """Forwards the request to the active controller."""
     forward(services, request, AlterPartitionReassignmentsResponse, refuse, context, respond)
 
 
 def refuse(request: AlterPartitionReassignmentsRequest, error: ApiError, version: int) -> AlterPartitionReassignmentsResponse:
-    """The error of the whole request."""
+    """Builds an error response."""
     return AlterPartitionReassignmentsResponse(error_code=error.code, error_message=error.message or None, responses=[])

@@ -1,8 +1,8 @@
-"""AlterReplicaLogDirs (34), versions 1 to 2: moves replicas of this broker to other log directories (KIP-113).
+"""AlterReplicaLogDirs (34), versions 1 to 2: moves replicas between the log directories of this broker (KIP-113).
 
-The answer says that a move has begun; DescribeLogDirs shows how far it is. LOG_DIR_NOT_FOUND when this broker has no such directory,
-KAFKA_STORAGE_ERROR when it, or the log, is offline. A partition that this broker has no replica of is answered with
-REPLICA_NOT_AVAILABLE, and its directory is remembered: a replica that comes later (a reassignment does that) is created there.
+The response only confirms that a move has started. DescribeLogDirs shows its progress. The error is LOG_DIR_NOT_FOUND for an unknown
+directory, and KAFKA_STORAGE_ERROR if the directory or the log is offline. If this broker has no replica of the partition, it returns
+REPLICA_NOT_AVAILABLE but remembers the directory. A replica that a later reassignment adds is created there.
 """
 
 from __future__ import annotations
@@ -25,17 +25,17 @@ API_KEY = 34
 
 
 def handle(services: Services, request: AlterReplicaLogDirsRequest, context: RequestContext, respond: Respond) -> None:
-    """Begins the moves; each partition is answered for itself."""
+    """Starts the moves, and responds with a result for each partition."""
     respond(_response(request, lambda place, path: _moved(services, place, path)))
 
 
 def refuse(request: AlterReplicaLogDirsRequest, error: ApiError, version: int) -> AlterReplicaLogDirsResponse:
-    """The error for every partition."""
+    """Builds a response with this error for every partition."""
     return _response(request, lambda place, path: error.code)
 
 
 def _response(request: AlterReplicaLogDirsRequest, answer: Callable[[TopicPartition, str], ErrorCode]) -> AlterReplicaLogDirsResponse:
-    """Grouped by topic, in the order of the request."""
+    """Builds the response, grouped by topic and in request order."""
     topics: dict[str, list[AlterReplicaLogDirPartitionResult]] = {}
     for directory in request.dirs:
         for topic in directory.topics:

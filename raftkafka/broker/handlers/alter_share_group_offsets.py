@@ -1,4 +1,4 @@
-"""AlterShareGroupOffsets (91), version 0: a share group without members begins somewhere else (KIP-932)."""
+"""AlterShareGroupOffsets (91), version 0: sets the start offsets of an empty share group (KIP-932)."""
 
 from __future__ import annotations
 
@@ -18,13 +18,13 @@ API_KEY = 91
 
 
 def handle(services: Services, request: AlterShareGroupOffsetsRequest, context: RequestContext, respond: Respond) -> None:
-    """The group's coordinator decides; NOT_COORDINATOR when that is another broker."""
+    """Passes the request to the group coordinator. The error is NOT_COORDINATOR if another broker has that role."""
     require_share_groups(services)
     services.groups.alter_share_group_offsets(request, context, respond, now_ms=context.now_ms, wall_ms=context.wall_ms)
 
 
 def refuse(request: AlterShareGroupOffsetsRequest, error: ApiError, version: int) -> AlterShareGroupOffsetsResponse:
-    """The error instead of an answer; that of a missing right to a topic is said of each, since the others go on."""
+    """Builds an error response. TOPIC_AUTHORIZATION_FAILED is reported per partition, and any other error for the whole request."""
     if error.code == ErrorCode.TOPIC_AUTHORIZATION_FAILED:
         topics = [
             AlterShareGroupOffsetsResponseTopic(

@@ -1,4 +1,4 @@
-"""AlterUserScramCredentials (51), version 0: users who log in with SCRAM are added and removed by the active controller (KIP-554)."""
+"""AlterUserScramCredentials (51), version 0: adds and removes SCRAM credentials on the active controller (KIP-554)."""
 
 from __future__ import annotations
 
@@ -18,12 +18,12 @@ API_KEY = 51
 
 
 def handle(services: Services, request: AlterUserScramCredentialsRequest, context: RequestContext, respond: Respond) -> None:
-    """The active controller decides."""
+    """Forwards the request to the active controller."""
     forward(services, request, AlterUserScramCredentialsResponse, refuse, context, respond)
 
 
 def refuse(request: AlterUserScramCredentialsRequest, error: ApiError, version: int) -> AlterUserScramCredentialsResponse:
-    """The error for every user."""
+    """Builds a response with this error for every user."""
     names = dict.fromkeys(change.name for change in changes_of(request))
     message = error.message or None
     results = [AlterUserScramCredentialsResult(user=name, error_code=error.code, error_message=message) for name in names]

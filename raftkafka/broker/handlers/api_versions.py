@@ -1,12 +1,12 @@
-"""ApiVersions (18), versions 0 to 5: what this broker serves, and the finalized features of the cluster.
+"""ApiVersions (18), versions 0 to 5: returns the API versions that this broker supports, and the cluster's finalized features.
 
-- The response header is always version 0, whatever the body (the client does not know yet what the broker can do).
-- An unknown version is answered in version 0 with UNSUPPORTED_VERSION and this API's own range, so that the client can try again.
-- Produce is advertised from version 0 although 0 to 2 are refused: older librdkafka would not compress otherwise (KAFKA-18659).
-- From version 3 the client's software name and version are checked (KIP-511); from 5 the cluster and node that the client means to talk to
-  are, so that a client with outdated addresses looks for its cluster again (KIP-1242).
-- `kraft.version` is 1 where the metadata log names the voters, and not the properties (KIP-853).
-- `finalized_features_epoch` is the metadata offset of this broker: it never goes back, and is the same scale on every node.
+- The response header is always version 0, because the client does not know the broker's versions yet.
+- An unsupported version gets a version 0 response with UNSUPPORTED_VERSION and this API's version range, so that the client can retry.
+- Produce is advertised from version 0 although versions 0 to 2 are rejected. Otherwise older librdkafka would not compress (KAFKA-18659).
+- From version 3, the client's software name and version are validated (KIP-511). From version 5, the cluster id and node id that the client
+  expects are checked too, so that a client with outdated addresses bootstraps again (KIP-1242).
+- `kraft.version` is 1 if the voters come from the metadata log, and 0 if they come from the static config (KIP-853).
+- `finalized_features_epoch` is this broker's metadata offset, which never decreases and is comparable between nodes.
 """
 
 from __future__ import annotations
@@ -32,12 +32,12 @@ API_KEY = 18
 PRODUCE_ADVERTISED_MIN_VERSION = 0
 
 _LIBRDKAFKA = re.compile(r"confluent-kafka|.*rdkafka")
-"""The names of librdkafka and of what is built on it."""
+"""Matches the software names of librdkafka and of the clients that are built on it."""
 _SOFTWARE = re.compile(r"[a-zA-Z0-9](?:[a-zA-Z0-9\-.]*[a-zA-Z0-9])?")
 
 
 def handle(services: Services, request: ApiVersionsRequest, context: RequestContext, respond: Respond) -> None:
-    """Answers with the served ranges."""
+    """Responds with the supported version ranges."""
     version = context.api_version
     if version >= 3:
         _check_software(request)
@@ -48,19 +48,19 @@ def handle(services: Services, request: ApiVersionsRequest, context: RequestCont
 
 
 def refuse(request: ApiVersionsRequest, error: ApiError, version: int) -> ApiVersionsResponse:
-    """The whole response is the error."""
+    """Builds an error response."""
     return ApiVersionsResponse(error_code=error.code)
 
 
 def unsupported_version() -> ApiVersionsResponse:
-    """The answer, in version 0, to a version that is not known here."""
+    """Builds the version 0 response to an unsupported version of ApiVersions."""
     api = APIS[API_KEY]
     own_range = ApiVersion(api_key=API_KEY, min_version=api.min_version, max_version=api.max_version)
     return ApiVersionsResponse(error_code=ErrorCode.UNSUPPORTED_VERSION, api_keys=[own_range])
 
 
 def describe(services: Services, version: int) -> ApiVersionsResponse:
-    """The served APIs and the features."""
+    """Builds the response that lists the supported APIs and the features."""
     keys = []
     for key in sorted(SERVED):
         api = APIS[key]

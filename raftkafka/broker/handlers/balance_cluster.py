@@ -1,6 +1,7 @@
-"""BalanceCluster (10001, this project's own), version 0: how the load is spread, what would be moved, and a round of balance on request.
+"""BalanceCluster (10001, specific to raftkafka), version 0: describes the load and the planned moves, and optionally runs a balancing
+round.
 
-It is not advertised, since Kafka's clients know nothing of it; `raftkafka balance` is its client.
+The API is not advertised, because Kafka clients do not know it. `raftkafka balance` uses it.
 """
 
 from __future__ import annotations
@@ -16,10 +17,10 @@ API_KEY = 10_001
 
 
 def handle(services: Services, request: BalanceClusterRequest, context: RequestContext, respond: Respond) -> None:
-    """The active controller answers."""
+    """Forwards the request to the active controller."""
     forward(services, request, BalanceClusterResponse, refuse, context, respond)
 
 
 def refuse(request: BalanceClusterRequest, error: ApiError, version: int) -> BalanceClusterResponse:
-    """The error instead of an answer."""
+    """Builds an error response."""
     return BalanceClusterResponse(error_code=error.code, error_message=error.message or None)

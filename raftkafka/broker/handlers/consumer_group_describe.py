@@ -1,6 +1,6 @@
-"""ConsumerGroupDescribe (69), versions 0 and 1: consumer groups of KIP-848, with what their members have and should have.
+"""ConsumerGroupDescribe (69), versions 0 and 1: describes KIP-848 consumer groups, with the members' current and target assignments.
 
-- GROUP_ID_NOT_FOUND for a classic group: clients ask for it with DescribeGroups then. Version 1 says which protocol each member speaks.
+- A classic group gets GROUP_ID_NOT_FOUND, and clients then fall back to DescribeGroups. Version 1 adds each member's protocol.
 """
 
 from __future__ import annotations
@@ -20,13 +20,13 @@ API_KEY = 69
 
 
 def handle(services: Services, request: ConsumerGroupDescribeRequest, context: RequestContext, respond: Respond) -> None:
-    """The group's coordinator decides; NOT_COORDINATOR when that is another broker."""
+    """Passes the request to the group coordinator. The error is NOT_COORDINATOR if another broker has that role."""
     require_consumer_groups(services)
     services.groups.consumer_group_describe(request, context, respond, now_ms=context.now_ms, wall_ms=context.wall_ms)
 
 
 def refuse(request: ConsumerGroupDescribeRequest, error: ApiError, version: int) -> ConsumerGroupDescribeResponse:
-    """The error for each group."""
+    """Builds a response with this error for every group."""
     groups = [
         DescribedGroup(group_id=group_id, error_code=error.code, error_message=error.message or None) for group_id in request.group_ids
     ]

@@ -1,7 +1,8 @@
-"""ConsumerGroupHeartbeat (68), versions 0 and 1: a member of a consumer group joins, lives, confirms, and leaves (KIP-848).
+"""ConsumerGroupHeartbeat (68), versions 0 and 1: a member joins a consumer group, acknowledges its assignment, or leaves (KIP-848).
 
-- UNSUPPORTED_VERSION where `group.version` is 0, or `group.coordinator.rebalance.protocols` has no `consumer`: the client says so and ends.
-- The interval that is asked for is short while the group settles, so that consumers which start together need not wait for each other.
+- UNSUPPORTED_VERSION is returned if `group.version` is 0 or `group.coordinator.rebalance.protocols` lacks `consumer`. The client treats
+  that as fatal.
+- The heartbeat interval is shortened during a rebalance, so that consumers that start together do not wait long for each other.
 """
 
 from __future__ import annotations
@@ -19,7 +20,7 @@ PROTOCOL = "consumer"
 
 
 def handle(services: Services, request: ConsumerGroupHeartbeatRequest, context: RequestContext, respond: Respond) -> None:
-    """The group's coordinator decides; NOT_COORDINATOR when that is another broker."""
+    """Passes the request to the group coordinator. The error is NOT_COORDINATOR if another broker has that role."""
     require_consumer_groups(services)
     services.groups.consumer_group_heartbeat(
         request, context, respond, now_ms=context.now_ms, wall_ms=context.wall_ms, client=client_of(services, context)
@@ -27,11 +28,11 @@ def handle(services: Services, request: ConsumerGroupHeartbeatRequest, context: 
 
 
 def refuse(request: ConsumerGroupHeartbeatRequest, error: ApiError, version: int) -> ConsumerGroupHeartbeatResponse:
-    """The error instead of an answer."""
+    """Builds an error response."""
     return ConsumerGroupHeartbeatResponse(error_code=error.code, error_message=error.message or None)
 
 
 def require_consumer_groups(services: Services) -> None:
-    """UNSUPPORTED_VERSION where this cluster, or this broker, does not serve consumer groups of the new protocol."""
+    """Raises UNSUPPORTED_VERSION if the consumer rebalance protocol is disabled on this cluster or this broker."""
     if services.image.features.get(GROUP_VERSION, 0) < 1 or PROTOCOL not in services.config.group_coordinator_rebalance_protocols:
         raise ApiError(ErrorCode.UNSUPPORTED_VERSION, "the consumer rebalance protocol is off on this cluster")

@@ -1,4 +1,4 @@
-"""CreateAcls (30), versions 1 to 3: rules are added by the active controller, and hold on every live broker when that is answered."""
+"""CreateAcls (30), versions 1 to 3: adds ACLs on the active controller. Every live broker enforces them before the response is sent."""
 
 from __future__ import annotations
 
@@ -14,13 +14,13 @@ API_KEY = 30
 
 
 def handle(services: Services, request: CreateAclsRequest, context: RequestContext, respond: Respond) -> None:
-    """The active controller decides."""
+    """Forwards the request to the active controller."""
     require_authorizer(services)
     forward(services, request, CreateAclsResponse, refuse, context, respond)
 
 
 def refuse(request: CreateAclsRequest, error: ApiError, version: int) -> CreateAclsResponse:
-    """The error for every rule."""
+    """Builds a response with this error for every ACL."""
     return CreateAclsResponse(
         results=[AclCreationResult(error_code=error.code, error_message=error.message or None)] * len(request.creations)
     )

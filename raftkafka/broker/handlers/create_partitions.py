@@ -1,4 +1,4 @@
-"""CreatePartitions (37), versions 0 to 3: a topic gets more partitions by the active controller."""
+"""CreatePartitions (37), versions 0 to 3: adds partitions to topics on the active controller."""
 
 from __future__ import annotations
 
@@ -13,12 +13,12 @@ API_KEY = 37
 
 
 def handle(services: Services, request: CreatePartitionsRequest, context: RequestContext, respond: Respond) -> None:
-    """The active controller decides."""
+    """Forwards the request to the active controller."""
     forward(services, request, CreatePartitionsResponse, refuse, context, respond)
 
 
 def refuse(request: CreatePartitionsRequest, error: ApiError, version: int) -> CreatePartitionsResponse:
-    """The error instead of an answer."""
+    """Builds an error response."""
     return CreatePartitionsResponse(
         results=[
             CreatePartitionsTopicResult(name=topic.name, error_code=error.code, error_message=error.message or None)

@@ -1,7 +1,7 @@
-"""CreateTopics (19), versions 2 to 7: topics are created by the active controller.
+"""CreateTopics (19), versions 2 to 7: creates topics on the active controller.
 
-- The answer leaves when all live brokers have applied the new topics: a client may use them at once.
-- `validate_only` checks everything and creates nothing.
+- The response is sent when all live brokers have applied the new topics, so a client can use them at once.
+- `validate_only` runs all checks and creates nothing.
 """
 
 from __future__ import annotations
@@ -17,12 +17,12 @@ API_KEY = 19
 
 
 def handle(services: Services, request: CreateTopicsRequest, context: RequestContext, respond: Respond) -> None:
-    """The active controller decides."""
+    """Forwards the request to the active controller."""
     forward(services, request, CreateTopicsResponse, refuse, context, respond)
 
 
 def refuse(request: CreateTopicsRequest, error: ApiError, version: int) -> CreateTopicsResponse:
-    """The error instead of an answer."""
+    """Builds an error response."""
     return CreateTopicsResponse(
         topics=[
             CreatableTopicResult(name=topic.name, error_code=error.code, error_message=error.message or None) for topic in request.topics

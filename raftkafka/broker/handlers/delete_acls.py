@@ -1,4 +1,4 @@
-"""DeleteAcls (31), versions 1 to 3: rules are removed by the active controller, and hold on no live broker when that is answered."""
+"""DeleteAcls (31), versions 1 to 3: removes ACLs on the active controller. Every live broker drops them before the response is sent."""
 
 from __future__ import annotations
 
@@ -14,12 +14,12 @@ API_KEY = 31
 
 
 def handle(services: Services, request: DeleteAclsRequest, context: RequestContext, respond: Respond) -> None:
-    """The active controller decides."""
+    """Forwards the request to the active controller."""
     require_authorizer(services)
     forward(services, request, DeleteAclsResponse, refuse, context, respond)
 
 
 def refuse(request: DeleteAclsRequest, error: ApiError, version: int) -> DeleteAclsResponse:
-    """The error for every filter."""
+    """Builds a response with this error for every filter."""
     refused = DeleteAclsFilterResult(error_code=error.code, error_message=error.message or None)
     return DeleteAclsResponse(filter_results=[refused] * len(request.filters))

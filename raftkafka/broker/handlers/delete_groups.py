@@ -1,4 +1,4 @@
-"""DeleteGroups (42), versions 0 to 3: empty groups are removed with their offsets."""
+"""DeleteGroups (42), versions 0 to 3: deletes empty groups and their offsets."""
 
 from __future__ import annotations
 
@@ -12,10 +12,10 @@ API_KEY = 42
 
 
 def handle(services: Services, request: DeleteGroupsRequest, context: RequestContext, respond: Respond) -> None:
-    """The group's coordinator decides; NOT_COORDINATOR when that is another broker."""
+    """Passes the request to the group coordinator. The error is NOT_COORDINATOR if another broker has that role."""
     services.groups.delete_groups(request, context, respond, now_ms=context.now_ms, wall_ms=context.wall_ms)
 
 
 def refuse(request: DeleteGroupsRequest, error: ApiError, version: int) -> DeleteGroupsResponse:
-    """The error instead of an answer."""
+    """Builds an error response."""
     return DeleteGroupsResponse(results=[DeletableGroupResult(group_id=name, error_code=error.code) for name in request.groups_names])

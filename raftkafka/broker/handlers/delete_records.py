@@ -1,9 +1,10 @@
-"""DeleteRecords (21), versions 0 to 2: the records before an offset are deleted, in the partitions that this broker leads.
+"""DeleteRecords (21), versions 0 to 2: deletes the records before an offset, in partitions that this broker leads.
 
-- An offset of -1 means the high watermark; one above it is OFFSET_OUT_OF_RANGE.
-- Answered when every live replica has moved the start of its log, with the lowest of them, or with REQUEST_TIMED_OUT after `timeout_ms`.
-- Topics of coordinators are refused with INVALID_TOPIC_EXCEPTION, topics that are only compacted with POLICY_VIOLATION.
-- The bytes go with the segment that holds them, when retention is next looked at; consumers do not see them from the answer on.
+- An offset of -1 means the high watermark. An offset above the high watermark gets OFFSET_OUT_OF_RANGE.
+- The response is sent when every live replica has advanced its log start offset, and contains the lowest of them. After `timeout_ms` the
+  error is REQUEST_TIMED_OUT.
+- Internal topics are rejected with INVALID_TOPIC_EXCEPTION, and topics that are only compacted with POLICY_VIOLATION.
+- Consumers cannot read the records after the response. Their segments are deleted at a later retention check.
 """
 
 from __future__ import annotations
@@ -26,7 +27,7 @@ API_KEY = 21
 
 
 def handle(services: Services, request: DeleteRecordsRequest, context: RequestContext, respond: Respond) -> None:
-    """Answers now, or when the followers have followed."""
+    """Advances the log start offsets, and responds when the followers have done the same."""
     topics: list[DeleteRecordsTopicResult] = []
     entries: list[tuple[PartitionKey, int]] = []
     waiting: list[DeleteRecordsPartitionResult] = []
@@ -55,7 +56,7 @@ def handle(services: Services, request: DeleteRecordsRequest, context: RequestCo
 
 
 def refuse(request: DeleteRecordsRequest, error: ApiError, version: int) -> DeleteRecordsResponse:
-    """The error for every partition."""
+    """Builds a response with this error for every partition."""
     return DeleteRecordsResponse(
         topics=[
             DeleteRecordsTopicResult(name=topic.name, partitions=[_result(each.partition_index, error.code) for each in topic.partitions])

@@ -1,4 +1,4 @@
-"""DeleteShareGroupOffsets (92), version 0: a share group without members forgets where it is in topics (KIP-932)."""
+"""DeleteShareGroupOffsets (92), version 0: deletes an empty share group's offsets for some topics (KIP-932)."""
 
 from __future__ import annotations
 
@@ -17,13 +17,13 @@ API_KEY = 92
 
 
 def handle(services: Services, request: DeleteShareGroupOffsetsRequest, context: RequestContext, respond: Respond) -> None:
-    """The group's coordinator decides; NOT_COORDINATOR when that is another broker."""
+    """Passes the request to the group coordinator. The error is NOT_COORDINATOR if another broker has that role."""
     require_share_groups(services)
     services.groups.delete_share_group_offsets(request, context, respond, now_ms=context.now_ms, wall_ms=context.wall_ms)
 
 
 def refuse(request: DeleteShareGroupOffsetsRequest, error: ApiError, version: int) -> DeleteShareGroupOffsetsResponse:
-    """The error instead of an answer; that of a missing right to a topic is said of each, since the others go on."""
+    """Builds an error response. TOPIC_AUTHORIZATION_FAILED is reported per topic, and any other error for the whole request."""
     if error.code == ErrorCode.TOPIC_AUTHORIZATION_FAILED:
         topics = [
             DeleteShareGroupOffsetsResponseTopic(topic_name=topic.topic_name, error_code=error.code, error_message=error.message)

@@ -1,4 +1,4 @@
-"""DeleteTopics (20), versions 1 to 6: topics are deleted by the active controller, by name or (version 6) by id."""
+"""DeleteTopics (20), versions 1 to 6: deletes topics on the active controller, by name or (in version 6) by id."""
 
 from __future__ import annotations
 
@@ -13,12 +13,12 @@ API_KEY = 20
 
 
 def handle(services: Services, request: DeleteTopicsRequest, context: RequestContext, respond: Respond) -> None:
-    """The active controller decides."""
+    """Forwards the request to the active controller."""
     forward(services, request, DeleteTopicsResponse, refuse, context, respond)
 
 
 def refuse(request: DeleteTopicsRequest, error: ApiError, version: int) -> DeleteTopicsResponse:
-    """The error instead of an answer."""
+    """Builds an error response."""
     results = [DeletableTopicResult(name=name, error_code=error.code) for name in request.topic_names]
     if version >= 6:
         results = [DeletableTopicResult(name=topic.name, topic_id=topic.topic_id, error_code=error.code) for topic in request.topics]

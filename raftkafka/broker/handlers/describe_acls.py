@@ -1,4 +1,4 @@
-"""DescribeAcls (29), versions 1 to 3: the rules about who may do what that a filter is about, by resource."""
+"""DescribeAcls (29), versions 1 to 3: returns the ACLs that match a filter, grouped by resource."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ API_KEY = 29
 
 
 def handle(services: Services, request: DescribeAclsRequest, context: RequestContext, respond: Respond) -> None:
-    """Answers from this broker's metadata."""
+    """Responds from this broker's metadata image."""
     require_authorizer(services)
     check_filter(request)
     resources: dict[tuple[int, str, int], DescribeAclsResource] = {}
@@ -29,11 +29,11 @@ def handle(services: Services, request: DescribeAclsRequest, context: RequestCon
 
 
 def refuse(request: DescribeAclsRequest, error: ApiError, version: int) -> DescribeAclsResponse:
-    """The error instead of an answer."""
+    """Builds an error response."""
     return DescribeAclsResponse(error_code=error.code, error_message=error.message or None)
 
 
 def require_authorizer(services: Services) -> None:
-    """SECURITY_DISABLED where rules would protect nothing."""
+    """Raises SECURITY_DISABLED if there is no authorizer to enforce ACLs."""
     if services.authorizer is None:
         raise ApiError(ErrorCode.SECURITY_DISABLED, "No Authorizer is configured.")

@@ -1,7 +1,7 @@
-"""DescribeClientQuotas (48), versions 0 to 1: the quotas that are set, by a filter on their entities (KIP-546).
+"""DescribeClientQuotas (48), versions 0 to 1: returns the quotas whose entities match a filter (KIP-546).
 
-- A component of the filter wants a type of entity with this name (0), the default of all (1), or either (2). An entity with further types
-  matches too, unless the filter is strict.
+- A filter component matches an entity type by exact name (0), by the default entity (1), or by any of them (2). An entity with additional
+  types matches too, unless the filter is strict.
 """
 
 from __future__ import annotations
@@ -24,13 +24,13 @@ from raftkafka.protocol.messages.describe_client_quotas import (
 
 API_KEY = 48
 EXACT, DEFAULT, SPECIFIED = 0, 1, 2
-"""How a component matches."""
+"""The match types of a filter component."""
 
 Wanted = Callable[[str | None], bool]
 
 
 def handle(services: Services, request: DescribeClientQuotasRequest, context: RequestContext, respond: Respond) -> None:
-    """Answers from the image, sorted by entity."""
+    """Responds from the metadata image, sorted by entity."""
     wanted = _filter(request.components)
     entries = []
     for entity, quotas in services.image.quotas.by_entity.items():
@@ -49,7 +49,7 @@ def handle(services: Services, request: DescribeClientQuotasRequest, context: Re
 
 
 def refuse(request: DescribeClientQuotasRequest, error: ApiError, version: int) -> DescribeClientQuotasResponse:
-    """The error instead of an answer."""
+    """Builds an error response."""
     return DescribeClientQuotasResponse(error_code=error.code, error_message=error.message or None, entries=None)
 
 

@@ -1,6 +1,6 @@
-"""DescribeCluster (60), versions 0 to 2: the cluster's id, its controller and its brokers (KIP-700); fenced ones from version 2 on demand.
+"""DescribeCluster (60), versions 0 to 2: returns the cluster id, the controller and the brokers (KIP-700).
 
-Endpoint type 2 (controllers) is refused on a broker listener with MISMATCHED_ENDPOINT_TYPE, as Kafka does.
+Version 2 can include fenced brokers. As in Kafka, a broker listener rejects endpoint type 2 (controllers) with MISMATCHED_ENDPOINT_TYPE.
 """
 
 from __future__ import annotations
@@ -19,7 +19,7 @@ CONTROLLER_ENDPOINTS = 2
 
 
 def handle(services: Services, request: DescribeClusterRequest, context: RequestContext, respond: Respond) -> None:
-    """Answers from the metadata that this broker has applied."""
+    """Responds from this broker's metadata image."""
     if request.endpoint_type != BROKER_ENDPOINTS:
         if request.endpoint_type == CONTROLLER_ENDPOINTS:
             sentence = "The request was sent to an endpoint of type BROKER, but we wanted an endpoint of type CONTROLLER"
@@ -46,5 +46,5 @@ def handle(services: Services, request: DescribeClusterRequest, context: Request
 
 
 def refuse(request: DescribeClusterRequest, error: ApiError, version: int) -> DescribeClusterResponse:
-    """The whole response is the error."""
+    """Builds an error response."""
     return DescribeClusterResponse(error_code=error.code, error_message=error.message)

@@ -1,8 +1,8 @@
-"""DescribeConfigs (32), versions 1 to 4: settings with where each value comes from (KIP-226, KIP-569).
+"""DescribeConfigs (32), versions 1 to 4: returns configs with the source of each value (KIP-226, KIP-569).
 
-- Resource types: TOPIC (2); BROKER (4): the broker itself answers for its own file, an empty name means the cluster-wide defaults;
-  BROKER_LOGGER (8): the levels of this broker's loggers; CLIENT_METRICS (16) and GROUP (32): all keys, whether anything was set or not.
-- No names of keys, or an empty list, mean all. Values of sensitive keys, and of keys that nobody knows, are null.
+- TOPIC (2), CLIENT_METRICS (16) and GROUP (32) return all keys, whether they are set or not. BROKER (4) must be sent to the broker itself,
+  and an empty name means the cluster-wide defaults. BROKER_LOGGER (8) returns this broker's log levels.
+- A null or empty key list means all keys. The values of sensitive keys and of unknown keys are null.
 - From version 3 on, a client can request documentation. It is null for configs that have no effect here.
 """
 
@@ -40,7 +40,7 @@ API_KEY = 32
 
 
 def handle(services: Services, request: DescribeConfigsRequest, context: RequestContext, respond: Respond) -> None:
-    """Answers each resource for itself."""
+    """Responds with a result for each resource."""
     results = []
     for resource in request.resources:
         try:
@@ -55,7 +55,7 @@ def handle(services: Services, request: DescribeConfigsRequest, context: Request
 
 
 def refuse(request: DescribeConfigsRequest, error: ApiError, version: int) -> DescribeConfigsResponse:
-    """The error for every resource."""
+    """Builds a response with this error for every resource."""
     return DescribeConfigsResponse(results=[_result(resource, error=error) for resource in request.resources])
 
 

@@ -1,6 +1,6 @@
-"""DescribeFailures (10002, this project's own), version 0: what failed in this broker for a reason that nobody foresaw.
+"""DescribeFailures (10002, specific to raftkafka), version 0: returns the unexpected errors that have occurred in this broker.
 
-It is not advertised, since Kafka's clients know nothing of it; `raftkafka cluster status` asks every node.
+The API is not advertised, because Kafka clients do not know it. `raftkafka cluster status` sends it to every node.
 """
 
 from __future__ import annotations
@@ -15,12 +15,12 @@ API_KEY = 10_002
 
 
 def handle(services: Services, request: DescribeFailuresRequest, context: RequestContext, respond: Respond) -> None:
-    """Answers at once, the most frequent first."""
+    """Responds with the errors, the most frequent first."""
     failures = services.failures
     places = [FailurePlace(place=each.place, count=each.count, last_error=each.last_error) for each in failures.by_frequency()]
     respond(DescribeFailuresResponse(count=failures.count, places=places))
 
 
 def refuse(request: DescribeFailuresRequest, error: ApiError, version: int) -> DescribeFailuresResponse:
-    """The error instead of an answer."""
+    """Builds an error response."""
     return DescribeFailuresResponse(error_code=error.code)

@@ -1,6 +1,6 @@
-"""DescribeGroups (15), versions 0 to 6: state, members and assignments of groups.
+"""DescribeGroups (15), versions 0 to 6: returns the state, members and assignments of groups.
 
-- Version 6 answers GROUP_ID_NOT_FOUND where older ones showed a dead group (KIP-1043).
+- For an unknown group, version 6 returns GROUP_ID_NOT_FOUND, and older versions return the state Dead (KIP-1043).
 """
 
 from __future__ import annotations
@@ -15,10 +15,10 @@ API_KEY = 15
 
 
 def handle(services: Services, request: DescribeGroupsRequest, context: RequestContext, respond: Respond) -> None:
-    """The group's coordinator decides; NOT_COORDINATOR when that is another broker."""
+    """Passes the request to the group coordinator. The error is NOT_COORDINATOR if another broker has that role."""
     services.groups.describe_groups(request, context, respond, now_ms=context.now_ms, wall_ms=context.wall_ms)
 
 
 def refuse(request: DescribeGroupsRequest, error: ApiError, version: int) -> DescribeGroupsResponse:
-    """The error instead of an answer."""
+    """Builds an error response."""
     return DescribeGroupsResponse(groups=[DescribedGroup(group_id=group_id, error_code=error.code) for group_id in request.groups])

@@ -1,8 +1,7 @@
-"""DescribeLogDirs (35), versions 1 to 5: what lies in the log directories of this broker, and how much space they have (KIP-113, KIP-827).
+"""DescribeLogDirs (35), versions 1 to 5: returns the replicas and the free space of this broker's log directories (KIP-113, KIP-827).
 
-All directories are named, also empty ones; one that has failed is answered with KAFKA_STORAGE_ERROR. A log that is being moved appears
-twice: where it is, and as a future replica where it is going, with the offsets that the copy still lacks. The metadata log is left out, as
-Kafka does.
+The response lists all directories, including empty ones. A failed directory has KAFKA_STORAGE_ERROR. A log that is being moved appears
+twice: in its current directory, and in the destination as a future replica with its offset lag. As in Kafka, the metadata log is omitted.
 """
 
 from __future__ import annotations
@@ -29,7 +28,7 @@ UNKNOWN_BYTES = -1
 
 
 def handle(services: Services, request: DescribeLogDirsRequest, context: RequestContext, respond: Respond) -> None:
-    """Answers for the partitions asked for, or for all of them."""
+    """Responds for the requested partitions, or for all partitions if the topic list is null."""
     asked = None
     if request.topics is not None:
         asked = {TopicPartition(topic.topic, index) for topic in request.topics for index in topic.partitions}
@@ -39,7 +38,7 @@ def handle(services: Services, request: DescribeLogDirsRequest, context: Request
 
 
 def refuse(request: DescribeLogDirsRequest, error: ApiError, version: int) -> DescribeLogDirsResponse:
-    """The error for the whole request."""
+    """Builds an error response."""
     return DescribeLogDirsResponse(error_code=error.code, results=[])
 
 

@@ -1,4 +1,4 @@
-"""DescribeProducers (61), version 0: the producers that a partition's leader remembers (KIP-664)."""
+"""DescribeProducers (61), version 0: returns the producer state of partitions that this broker leads (KIP-664)."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ API_KEY = 61
 
 
 def handle(services: Services, request: DescribeProducersRequest, context: RequestContext, respond: Respond) -> None:
-    """Answers each partition for itself."""
+    """Responds with a result for each partition."""
     topics = []
     for topic in request.topics:
         partitions = []
@@ -34,7 +34,7 @@ def handle(services: Services, request: DescribeProducersRequest, context: Reque
 
 
 def refuse(request: DescribeProducersRequest, error: ApiError, version: int) -> DescribeProducersResponse:
-    """The error for every partition."""
+    """Builds a response with this error for every partition."""
     return DescribeProducersResponse(
         topics=[
             TopicResponse(name=topic.name, partitions=[_refused(index, error) for index in topic.partition_indexes])

@@ -1,6 +1,6 @@
-"""DescribeQuorum (55), versions 0 to 2: the metadata quorum: leader, epoch, high watermark, and how far each replica is (KIP-595, KIP-836).
+"""DescribeQuorum (55), versions 0 to 2: returns the leader, epoch, high watermark and replicas of the metadata quorum (KIP-595, KIP-836).
 
-- Only the leader of the quorum knows all of it: the request is forwarded there.
+- Only the quorum leader knows the progress of each replica, so the request is forwarded to it.
 """
 
 from __future__ import annotations
@@ -16,10 +16,10 @@ API_KEY = 55
 
 
 def handle(services: Services, request: DescribeQuorumRequest, context: RequestContext, respond: Respond) -> None:
-    """The active controller decides."""
+    """Forwards the request to the active controller."""
     forward(services, request, DescribeQuorumResponse, refuse, context, respond)
 
 
 def refuse(request: DescribeQuorumRequest, error: ApiError, version: int) -> DescribeQuorumResponse:
-    """The error instead of an answer."""
+    """Builds an error response."""
     return DescribeQuorumResponse(error_code=error.code, error_message=error.message or None)

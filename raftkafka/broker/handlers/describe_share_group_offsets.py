@@ -1,4 +1,4 @@
-"""DescribeShareGroupOffsets (90), versions 0 and 1: where a share group begins to read, and how much is left (KIP-932)."""
+"""DescribeShareGroupOffsets (90), versions 0 and 1: returns the start offsets and the lag of share groups (KIP-932)."""
 
 from __future__ import annotations
 
@@ -17,13 +17,13 @@ API_KEY = 90
 
 
 def handle(services: Services, request: DescribeShareGroupOffsetsRequest, context: RequestContext, respond: Respond) -> None:
-    """The group's coordinator decides; NOT_COORDINATOR when that is another broker."""
+    """Passes the request to the group coordinator. The error is NOT_COORDINATOR if another broker has that role."""
     require_share_groups(services)
     services.groups.describe_share_group_offsets(request, context, respond, now_ms=context.now_ms, wall_ms=context.wall_ms)
 
 
 def refuse(request: DescribeShareGroupOffsetsRequest, error: ApiError, version: int) -> DescribeShareGroupOffsetsResponse:
-    """The error for each group."""
+    """Builds a response with this error for every group."""
     return DescribeShareGroupOffsetsResponse(
         groups=[
             DescribeShareGroupOffsetsResponseGroup(group_id=group.group_id, error_code=error.code, error_message=error.message or None)

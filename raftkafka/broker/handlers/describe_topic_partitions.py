@@ -1,7 +1,8 @@
-"""DescribeTopicPartitions (75), version 0: topics with ISR, ELR and last known leaders, page by page (KIP-966).
+"""DescribeTopicPartitions (75), version 0: returns a page of partitions with their ISR, ELR and last known ELR (KIP-966).
 
-- Topics come in the order of their names; `response_partition_limit` (at most `max.request.partition.size.limit`) bounds a page, and the
-  cursor says where the next begins: in a topic that was asked for. An empty list asks for all topics. kafka-topics --describe uses this.
+- Topics are sorted by name. An empty topic list means all topics. `kafka-topics --describe` uses this API.
+- A page holds up to `response_partition_limit` partitions, and at most `max.request.partition.size.limit`. The cursor marks the start of
+  the next page, and must point into a requested topic.
 """
 
 from __future__ import annotations
@@ -28,7 +29,7 @@ API_KEY = 75
 
 
 def handle(services: Services, request: DescribeTopicPartitionsRequest, context: RequestContext, respond: Respond) -> None:
-    """Answers one page."""
+    """Responds with one page."""
     cursor = request.cursor
     names = sorted({topic.name for topic in request.topics} or _known_to_client(services, context))
     if cursor is not None:
@@ -57,14 +58,14 @@ def handle(services: Services, request: DescribeTopicPartitionsRequest, context:
 
 
 def refuse(request: DescribeTopicPartitionsRequest, error: ApiError, version: int) -> DescribeTopicPartitionsResponse:
-    """The error for every topic."""
+    """Builds a response with this error for every topic."""
     return DescribeTopicPartitionsResponse(
         topics=[DescribeTopicPartitionsResponseTopic(error_code=error.code, name=topic.name) for topic in request.topics]
     )
 
 
 def _known_to_client(services: Services, context: RequestContext) -> list[str]:
-    """Other topics are left out before a page is made: its cursor would name one."""
+    """Returns the topics that the client may DESCRIBE. They are filtered before paging, because the cursor could reveal another topic."""
     client = client_of(services, context)
     return [name for name in services.image.topics.by_name if client is None or client.may(Operation.DESCRIBE, AclResource.TOPIC, name)]
 

@@ -1,4 +1,4 @@
-"""DescribeTransactions (65), version 0: the state of transactional ids, as their coordinator knows it (KIP-664)."""
+"""DescribeTransactions (65), version 0: returns the coordinator's state for transactional ids (KIP-664)."""
 
 from __future__ import annotations
 
@@ -16,11 +16,11 @@ API_KEY = 65
 
 
 def handle(services: Services, request: DescribeTransactionsRequest, context: RequestContext, respond: Respond) -> None:
-    """Answers for each id: NOT_COORDINATOR for one that another broker coordinates."""
+    """Responds with a result for each id. An id that another broker coordinates gets NOT_COORDINATOR."""
     services.transactions.describe(request, respond, now_ms=context.now_ms, wall_ms=context.wall_ms)
 
 
 def refuse(request: DescribeTransactionsRequest, error: ApiError, version: int) -> DescribeTransactionsResponse:
-    """The error for every id."""
+    """Builds a response with this error for every transactional id."""
     states = [TransactionState(transactional_id=each, error_code=error.code) for each in request.transactional_ids]
     return DescribeTransactionsResponse(transaction_states=states)

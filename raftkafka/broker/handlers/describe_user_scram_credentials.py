@@ -1,4 +1,4 @@
-"""DescribeUserScramCredentials (50), version 0: who can log in with SCRAM, without the secrets (KIP-554)."""
+"""DescribeUserScramCredentials (50), version 0: lists the users that have SCRAM credentials, without their secrets (KIP-554)."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ API_KEY = 50
 
 
 def handle(services: Services, request: DescribeUserScramCredentialsRequest, context: RequestContext, respond: Respond) -> None:
-    """Answers for each user that was named, or for all."""
+    """Responds for each requested user, or for all users if the request lists none."""
     known: dict[str, list[CredentialInfo]] = {}
     for user, secrets in sorted(services.image.scram.users.items()):
         known.setdefault(user.name, []).append(CredentialInfo(mechanism=user.mechanism, iterations=secrets.iterations))
@@ -36,7 +36,7 @@ def handle(services: Services, request: DescribeUserScramCredentialsRequest, con
 
 
 def refuse(request: DescribeUserScramCredentialsRequest, error: ApiError, version: int) -> DescribeUserScramCredentialsResponse:
-    """The error instead of an answer."""
+    """Builds an error response."""
     return DescribeUserScramCredentialsResponse(error_code=error.code, error_message=error.message or None)
 
 

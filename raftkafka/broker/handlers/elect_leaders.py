@@ -1,7 +1,7 @@
-"""ElectLeaders (43), versions 0 to 2: the active controller elects preferred leaders, or (from version 1) unclean ones.
+"""ElectLeaders (43), versions 0 to 2: runs preferred or (from version 1) unclean leader elections on the active controller.
 
-- The answer leaves when all live brokers know the new leaders.
-- Null topics ask for all partitions; then those that need no election are left out of the answer.
+- The response is sent when all live brokers know the new leaders.
+- A null topic list means all partitions. The response then omits the partitions that need no election.
 """
 
 from __future__ import annotations
@@ -17,12 +17,12 @@ API_KEY = 43
 
 
 def handle(services: Services, request: ElectLeadersRequest, context: RequestContext, respond: Respond) -> None:
-    """The active controller decides."""
+    """Forwards the request to the active controller."""
     forward(services, request, ElectLeadersResponse, refuse, context, respond)
 
 
 def refuse(request: ElectLeadersRequest, error: ApiError, version: int) -> ElectLeadersResponse:
-    """The error of the whole request, and for each partition that was named: version 0 has no other place for it."""
+    """Builds an error response. The error is repeated for each partition, because version 0 has no top-level error code."""
     results = [
         ReplicaElectionResult(
             topic=topic.topic,

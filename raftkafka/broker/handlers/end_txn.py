@@ -1,9 +1,9 @@
-"""EndTxn (26), versions 0 to 5: a producer commits or aborts its transaction (KIP-98).
+"""EndTxn (26), versions 0 to 5: commits or aborts a producer's transaction (KIP-98).
 
-- The answer leaves when the decision is replicated; the partitions hear of it after that.
-- Who asks again is told the same outcome. From version 5 on each transaction has an epoch of its own, and the answer has the next one: a
-  request that comes late ends nothing (KIP-890). Before, it ends whatever transaction is open then.
-- PRODUCER_FENCED is said as INVALID_PRODUCER_EPOCH before version 2.
+- The response is sent when the decision is replicated. The markers are written to the partitions afterwards.
+- A retry gets the same outcome. From version 5, each transaction has its own producer epoch and the response contains the next one, so a
+  delayed request cannot end a later transaction (KIP-890). In older versions it ends the transaction that is open when it arrives.
+- Before version 2, PRODUCER_FENCED is returned as INVALID_PRODUCER_EPOCH.
 """
 
 from __future__ import annotations
@@ -22,7 +22,7 @@ FIRST_VERSION_WITH_OWN_EPOCH = 5
 
 
 def handle(services: Services, request: EndTxnRequest, context: RequestContext, respond: Respond) -> None:
-    """The transaction's coordinator decides; NOT_COORDINATOR when that is another broker."""
+    """Passes the request to the transaction coordinator. The error is NOT_COORDINATOR if another broker has that role."""
 
     def answer(code: ErrorCode, producer: Producer) -> None:
         shown = hide_fencing(code, knows_fenced=context.api_version >= FIRST_VERSION_WITH_FENCED)
@@ -40,5 +40,5 @@ def handle(services: Services, request: EndTxnRequest, context: RequestContext, 
 
 
 def refuse(request: EndTxnRequest, error: ApiError, version: int) -> EndTxnResponse:
-    """The error instead of an answer."""
+    """Builds an error response."""
     return EndTxnResponse(error_code=error.code)

@@ -1,14 +1,13 @@
-"""Fetch (1), versions 4 to 18: records for consumers and followers, with long polls and incremental sessions.
+"""Fetch (1), versions 4 to 18: returns records to consumers and followers, with long polling and incremental fetch sessions.
 
-- Read and answered by the hand-made codec: this is the hot path. Version 13 names topics by id (KIP-516).
-- At least one whole batch is returned even when it is larger than what was asked for; the batch that holds the offset may begin before it.
-- Sessions (KIP-227), fetching from followers (KIP-392), diverging epochs (KIP-595), leader hints with addresses (KIP-951, version 16), the
-  follower's high watermark (KIP-1166, version 18).
+- This is the hot path, so it uses a specialized codec. From version 13, topics are identified by id (KIP-516).
+- At least one whole batch is returned, even if it exceeds the size limit. The first batch may start before the fetch offset.
+- Supported: fetch sessions (KIP-227), fetching from followers (KIP-392), diverging epochs (KIP-595), leader hints with endpoints (KIP-951,
+  version 16), and the follower's high watermark (KIP-1166, version 18).
+- A client that does not read its responses gets smaller and finally empty ones, so its records stay on disk instead of filling memory.
+- A consumer that exceeds `consumer_byte_rate` gets its records together with a throttle time (KIP-219). Followers have no such quota.
 
-- A client that does not take what it has asked for gets less at a time, and at last nothing: its records stay in their files.
-- Who goes beyond `consumer_byte_rate` gets the records and is told for how long it is not listened to (KIP-219); followers have no quota.
-
-Not implemented: the metadata log is not served by Fetch (the quorum is push Raft).
+Not implemented: fetching the metadata log (the quorum leader pushes entries instead).
 """
 
 from __future__ import annotations
@@ -30,7 +29,9 @@ from raftkafka.replication.values import FetchReply
 
 API_KEY = 1
 MAX_FETCH_BYTES = 1 << 20
-"""Of a client's request: some 30,000 partitions. A follower may name all that a broker leads."""
+"""The size limit of a consumer's request, about 30,000 partitions. Followers are exempt, because they may list every
+partition of a broker.
+"""
 FIRST_VERSION_WITH_STORAGE_ERROR = 6
 FIRST_VERSION_WITH_ENDPOINTS = 16
 
@@ -38,7 +39,7 @@ Touch = Callable[[Connection], None]
 
 
 def handle_frame(services: Services, context: RequestContext, frame: memoryview, offset: int, touch: Touch) -> None:
-    """Answers at once, or when there is enough to say."""
+    """Handles a Fetch request. The response is sent when enough data is available or the wait times out."""
     version = context.api_version
     request = decode_fetch_request(frame, offset, version)
     connection = context.connection
@@ -112,7 +113,7 @@ def handle_frame(services: Services, context: RequestContext, frame: memoryview,
 
 
 def consumed(services: Services, context: RequestContext, size_bytes: int) -> int:
-    """Counts what a consumer gets; how long its connection is muted for it."""
+    """Records fetched bytes against the consumer's quota, mutes its connection if necessary, and returns the throttle time."""
     now_ms = services.clock()
     throttle_ms = services.quotas.fetched(context.client_id, size_bytes, now_ms)
     if throttle_ms:

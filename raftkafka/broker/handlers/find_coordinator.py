@@ -1,9 +1,9 @@
-"""FindCoordinator (10), versions 0 to 6: the broker that coordinates a group, a transactional id, or a share-partition.
+"""FindCoordinator (10), versions 0 to 6: returns the coordinator of a group, a transactional id or a share-partition.
 
-- From version 4 several ids are asked for at once. The coordinator of each leads the partition of `__consumer_offsets`,
-  `__transaction_state` or `__share_group_state` that its id hashes to; that of a share-partition is `group:topic id:partition`.
-- That topic is created at the first request; the answer waits until it is usable.
-- A broker that may have been replaced does not name itself: it disconnects the client, and another one knows who took over.
+- The coordinator is the leader of the partition of `__consumer_offsets`, `__transaction_state` or `__share_group_state` that the key hashes
+  to. The key of a share-partition is `group:topic id:partition`. From version 4, a request holds several keys.
+- The first request creates that internal topic, and the response waits until the topic is usable.
+- A broker whose session has expired does not name itself as the coordinator. It disconnects the client, which then tries another broker.
 """
 
 from __future__ import annotations
@@ -25,7 +25,7 @@ TOPIC_OF_KEY_TYPE = {0: OFFSETS_TOPIC, 1: TRANSACTIONS_TOPIC, 2: SHARE_STATE_TOP
 
 
 def handle(services: Services, request: FindCoordinatorRequest, context: RequestContext, respond: Respond) -> None:
-    """Answers at once, or when the coordinators' topic exists."""
+    """Responds at once, or after the internal topic has been created."""
     topic = TOPIC_OF_KEY_TYPE.get(request.key_type)
     if topic is None:
         raise ApiError(
@@ -48,12 +48,12 @@ def handle(services: Services, request: FindCoordinatorRequest, context: Request
 
 
 def refuse(request: FindCoordinatorRequest, error: ApiError, version: int) -> FindCoordinatorResponse:
-    """The error for every key."""
+    """Builds a response with this error for every key."""
     return _response([_refused(key, error) for key in _keys(request, version)], version)
 
 
 def _coordinator(services: Services, topic_name: str, key: str, listener: str, refusal: ApiError | None) -> Coordinator:
-    """Where an id is coordinated, or why that is not known; `refusal`: why the coordinators' topic could not be created."""
+    """Returns the coordinator of a key, or an error entry. `refusal` is the error from creating the internal topic, if any."""
     try:
         if refusal is not None:
             raise refusal

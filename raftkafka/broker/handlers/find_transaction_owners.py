@@ -1,4 +1,4 @@
-"""FindTransactionOwners (10003, this project's own), version 0: the partitions in unfinished transactions of some producers.
+"""FindTransactionOwners (10003, specific to raftkafka), version 0: returns the partitions in the unfinished transactions of some producers.
 
 Only brokers send it, so it needs CLUSTER_ACTION. Unlike ListTransactions it is never filtered by ACLs, and it fails as a whole unless this
 broker can confirm the state of every requested partition of `__transaction_state` (`transaction.ownership`).
@@ -22,5 +22,5 @@ def handle(services: Services, request: FindTransactionOwnersRequest, context: R
 
 
 def refuse(request: FindTransactionOwnersRequest, error: ApiError, version: int) -> FindTransactionOwnersResponse:
-    """The error instead of a list."""
+    """Builds an error response."""
     return FindTransactionOwnersResponse(error_code=error.code)

@@ -1,4 +1,4 @@
-"""Heartbeat (12), versions 0 to 4: a member says that it lives; the answer says whether a rebalance is under way."""
+"""Heartbeat (12), versions 0 to 4: keeps a member of a classic group alive. The response says whether a rebalance is in progress."""
 
 from __future__ import annotations
 
@@ -12,10 +12,10 @@ API_KEY = 12
 
 
 def handle(services: Services, request: HeartbeatRequest, context: RequestContext, respond: Respond) -> None:
-    """The group's coordinator decides; NOT_COORDINATOR when that is another broker."""
+    """Passes the request to the group coordinator. The error is NOT_COORDINATOR if another broker has that role."""
     services.groups.heartbeat(request, context, respond, now_ms=context.now_ms, wall_ms=context.wall_ms)
 
 
 def refuse(request: HeartbeatRequest, error: ApiError, version: int) -> HeartbeatResponse:
-    """The error instead of an answer."""
+    """Builds an error response."""
     return HeartbeatResponse(error_code=error.code)

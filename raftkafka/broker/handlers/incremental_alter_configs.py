@@ -1,10 +1,10 @@
-"""IncrementalAlterConfigs (44), versions 0 to 1: settings of topics, brokers, groups and client metrics are changed one by one (KIP-339).
+"""IncrementalAlterConfigs (44), versions 0 to 1: changes individual configs of topics, brokers, groups and client metrics (KIP-339).
 
-- A broker's own settings are changed by asking that broker; those of all brokers (no name) by asking any.
-- BROKER_LOGGER changes the levels of this broker's loggers until it stops (KIP-412): `root`, `raftkafka.node`, `raftkafka.peers`,
-  `raftkafka.server`.
+- A change to one broker's config must be sent to that broker. A change to the cluster-wide defaults (empty name) may go to any broker.
+- BROKER_LOGGER changes the levels of this broker's loggers until it restarts (KIP-412). The loggers are `root`, `raftkafka.node`,
+  `raftkafka.peers` and `raftkafka.server`.
 
-Not implemented: other `listeners` while a broker runs (refused).
+Not implemented: changing `listeners` on a running broker (the change is rejected).
 """
 
 from __future__ import annotations
@@ -28,7 +28,7 @@ API_KEY = 44
 
 
 def handle(services: Services, request: IncrementalAlterConfigsRequest, context: RequestContext, respond: Respond) -> None:
-    """What passes this broker's checks is decided by the active controller; the answer names the resources in their order."""
+    """Validates the resources and forwards the valid ones to the active controller. The response lists them in request order."""
 
     def decide(resource: AlterConfigsResource) -> AlterConfigsResourceResponse | None:
         return _response(resource) if _done_here(services, resource, validate_only=request.validate_only) else None
@@ -47,12 +47,12 @@ def handle(services: Services, request: IncrementalAlterConfigsRequest, context:
 
 
 def refuse(request: IncrementalAlterConfigsRequest, error: ApiError, version: int) -> IncrementalAlterConfigsResponse:
-    """The error instead of an answer."""
+    """Builds an error response."""
     return IncrementalAlterConfigsResponse(responses=[_response(resource, error) for resource in request.resources])
 
 
 def _done_here(services: Services, resource: AlterConfigsResource, *, validate_only: bool) -> bool:
-    """Checks a resource; whether it is one of this broker alone, and then changed."""
+    """Validates a resource and applies it if it is a log level change. Returns whether it was handled here and needs no forwarding."""
     changes = [ConfigChange(name=each.name, operation=each.config_operation, value=each.value) for each in resource.configs]
     check_change(services, resource.resource_type, resource.resource_name, changes)
     if resource.resource_type != ResourceType.BROKER_LOGGER:

@@ -1,11 +1,11 @@
-"""InitProducerId (22), versions 0 to 5: an id for an idempotent producer, or the next epoch of a transactional id (KIP-98).
+"""InitProducerId (22), versions 0 to 5: allocates a producer id, or bumps the epoch of a transactional id (KIP-98).
 
-- Without a transactional id every request gets a new producer id with epoch 0; a client that bumps its own epoch (KIP-360) sends its old
-  id and epoch, and gets a new id too, as Kafka does for idempotent producers.
-- A broker that has no id left and is cut off from the controller disconnects the client, so that it asks another one.
-- With one its coordinator decides: whoever had it before is fenced, and the transaction that it has left open is aborted first.
-- PRODUCER_FENCED is said as INVALID_PRODUCER_EPOCH before version 4.
-- Version 6 (two-phase commit, KIP-939) is unstable in Kafka and not served.
+- Without a transactional id, every request gets a new producer id with epoch 0. As in Kafka, this includes an idempotent producer that
+  sends its old id and epoch (KIP-360).
+- A broker that has no ids left and is isolated from the controller disconnects the client, so that the client tries another broker.
+- With a transactional id, the transaction coordinator fences the previous producer and first aborts its open transaction.
+- Before version 4, PRODUCER_FENCED is returned as INVALID_PRODUCER_EPOCH.
+- Version 6 (two-phase commit, KIP-939) is unstable in Kafka and is not supported.
 """
 
 from __future__ import annotations
@@ -22,7 +22,7 @@ FIRST_VERSION_WITH_FENCED = 4
 
 
 def handle(services: Services, request: InitProducerIdRequest, context: RequestContext, respond: Respond) -> None:
-    """Answers with an id from this broker's block, or with what the coordinator of the transactional id says."""
+    """Responds with an id from this broker's block, or passes a transactional request to the transaction coordinator."""
     if (request.producer_id < 0) != (request.producer_epoch < 0):
         raise ApiError(ErrorCode.INVALID_REQUEST, "a producer id goes with its epoch")
     if request.transactional_id is not None:
@@ -45,5 +45,5 @@ def handle(services: Services, request: InitProducerIdRequest, context: RequestC
 
 
 def refuse(request: InitProducerIdRequest, error: ApiError, version: int) -> InitProducerIdResponse:
-    """No id, and why."""
+    """Builds an error response."""
     return InitProducerIdResponse(error_code=error.code, producer_id=-1, producer_epoch=-1)

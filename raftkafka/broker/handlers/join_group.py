@@ -1,8 +1,8 @@
-"""JoinGroup (11), versions 0 to 9: a member enters a group or a rebalance (classic protocol).
+"""JoinGroup (11), versions 0 to 9: a member joins a classic group, or rejoins it in a rebalance.
 
-- From version 4 a member without an id is given one first (MEMBER_ID_REQUIRED, KIP-394); from 5 static members (KIP-345); 8 carries a
-  reason; 9 can skip the assignment.
-- The answer waits until all members have joined or the rebalance time-out has passed; other requests of the connection wait behind it.
+- From version 4, a new member first gets a member id (MEMBER_ID_REQUIRED, KIP-394). Version 5 adds static members (KIP-345), version 8 a
+  reason, and version 9 lets the group leader skip the assignment.
+- The response waits until all members have joined or the rebalance timeout has passed. Later requests on the connection wait behind it.
 """
 
 from __future__ import annotations
@@ -17,10 +17,10 @@ API_KEY = 11
 
 
 def handle(services: Services, request: JoinGroupRequest, context: RequestContext, respond: Respond) -> None:
-    """The group's coordinator decides; NOT_COORDINATOR when that is another broker."""
+    """Passes the request to the group coordinator. The error is NOT_COORDINATOR if another broker has that role."""
     services.groups.join_group(request, context, respond, now_ms=context.now_ms, wall_ms=context.wall_ms)
 
 
 def refuse(request: JoinGroupRequest, error: ApiError, version: int) -> JoinGroupResponse:
-    """The error instead of an answer."""
+    """Builds an error response."""
     return JoinGroupResponse(error_code=error.code, member_id=request.member_id, protocol_name="" if version < 7 else None)

@@ -1,6 +1,6 @@
-"""LeaveGroup (13), versions 0 to 5: members leave at once instead of by time-out.
+"""LeaveGroup (13), versions 0 to 5: removes members from a group without waiting for their sessions to time out.
 
-- From version 3 several members are named, also static ones by their instance id (KIP-345).
+- From version 3, a request lists several members, and may identify static members by instance id (KIP-345).
 - An administrator can also remove members of the consumer protocol (KIP-848), by member id or by instance id.
 """
 
@@ -16,10 +16,10 @@ API_KEY = 13
 
 
 def handle(services: Services, request: LeaveGroupRequest, context: RequestContext, respond: Respond) -> None:
-    """The group's coordinator decides; NOT_COORDINATOR when that is another broker."""
+    """Passes the request to the group coordinator. The error is NOT_COORDINATOR if another broker has that role."""
     services.groups.leave_group(request, context, respond, now_ms=context.now_ms, wall_ms=context.wall_ms)
 
 
 def refuse(request: LeaveGroupRequest, error: ApiError, version: int) -> LeaveGroupResponse:
-    """The error instead of an answer."""
+    """Builds an error response."""
     return LeaveGroupResponse(error_code=error.code)

@@ -1,7 +1,7 @@
-"""ListConfigResources (74), versions 0 to 1: the names of the resources that have settings (KIP-1000, KIP-1142).
+"""ListConfigResources (74), versions 0 to 1: lists the names of config resources (KIP-1000, KIP-1142).
 
-- Version 0 knows client metrics only. From 1 on the request names the types, or none for all: groups and client metrics that have
-  settings, every registered broker (itself and its loggers), every topic.
+- Version 0 lists only client metrics. From version 1, the request selects the resource types, and an empty list means all types.
+- The response has every topic, every registered broker (as BROKER and BROKER_LOGGER), and the groups and client metrics that have configs.
 """
 
 from __future__ import annotations
@@ -15,11 +15,11 @@ from raftkafka.protocol.messages.list_config_resources import ConfigResource, Li
 
 API_KEY = 74
 LISTED_TYPES = (ResourceType.GROUP, ResourceType.CLIENT_METRICS, ResourceType.BROKER_LOGGER, ResourceType.BROKER, ResourceType.TOPIC)
-"""In the order of the answer."""
+"""The resource types, in the order of the response."""
 
 
 def handle(services: Services, request: ListConfigResourcesRequest, context: RequestContext, respond: Respond) -> None:
-    """Answers from the image."""
+    """Responds from the metadata image."""
     if context.api_version == 0:
         wanted = [int(ResourceType.CLIENT_METRICS)]
     else:
@@ -37,7 +37,7 @@ def handle(services: Services, request: ListConfigResourcesRequest, context: Req
 
 
 def refuse(request: ListConfigResourcesRequest, error: ApiError, version: int) -> ListConfigResourcesResponse:
-    """The error instead of an answer."""
+    """Builds an error response."""
     return ListConfigResourcesResponse(error_code=error.code)
 
 

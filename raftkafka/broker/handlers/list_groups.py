@@ -1,6 +1,6 @@
-"""ListGroups (16), versions 0 to 5: the groups that this broker coordinates.
+"""ListGroups (16), versions 0 to 5: lists the groups that this broker coordinates.
 
-- Filters by state (version 4, KIP-518) and by type (version 5, KIP-848): classic or consumer.
+- Version 4 can filter by group state (KIP-518), and version 5 by group type (KIP-848).
 """
 
 from __future__ import annotations
@@ -15,10 +15,10 @@ API_KEY = 16
 
 
 def handle(services: Services, request: ListGroupsRequest, context: RequestContext, respond: Respond) -> None:
-    """The group's coordinator decides; NOT_COORDINATOR when that is another broker."""
+    """Passes the request to this broker's group coordinator."""
     services.groups.list_groups(request, context, respond, now_ms=context.now_ms, wall_ms=context.wall_ms)
 
 
 def refuse(request: ListGroupsRequest, error: ApiError, version: int) -> ListGroupsResponse:
-    """The error instead of an answer."""
+    """Builds an error response."""
     return ListGroupsResponse(error_code=error.code)

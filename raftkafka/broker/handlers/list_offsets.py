@@ -1,12 +1,15 @@
-"""ListOffsets (2), versions 1 to 11: the offset of a time stamp, of the log's start or end, or of its largest time stamp.
+"""ListOffsets (2), versions 1 to 11: returns the offset for a timestamp, or the start or end offset of a log.
 
-Timestamps: -1 latest (the high watermark, or the last stable offset for read_committed), -2 earliest, -3 (from version 7) the record with
-the largest time stamp, -4 earliest local (from 8; nothing is tiered, so the log start), -5 latest tiered (from 9; none: offset -1).
+The special timestamps are:
+- -1: latest. This is the high watermark, or the last stable offset for read_committed.
+- -2: earliest.
+- -3: the record with the largest timestamp (from version 7).
+- -4: earliest local (from version 8). Nothing is tiered, so this is the log start offset.
+- -5: latest tiered (from version 9). The result is always offset -1.
 
-A new leader that does not know yet what is committed answers OFFSET_NOT_AVAILABLE, which clients before version 5 do not know: they get
-LEADER_NOT_AVAILABLE (KIP-207).
+A new leader that does not know the high watermark yet returns OFFSET_NOT_AVAILABLE, or LEADER_NOT_AVAILABLE before version 5 (KIP-207).
 
-Not implemented: tiered storage (-5 and -6 answer that there is nothing).
+Not implemented: tiered storage (timestamps -5 and -6 return no offset).
 """
 
 from __future__ import annotations
@@ -28,11 +31,11 @@ from raftkafka.replication.offset_queries import EARLIEST_LOCAL, EARLIEST_PENDIN
 API_KEY = 2
 FIRST_WITH_OFFSET_NOT_AVAILABLE = 5
 _FIRST_VERSION_OF = {MAX_TIMESTAMP: 7, EARLIEST_LOCAL: 8, LATEST_TIERED: 9, EARLIEST_PENDING_UPLOAD: 11}
-"""Timestamps that older clients do not know."""
+"""The first version that allows each special timestamp."""
 
 
 def handle(services: Services, request: ListOffsetsRequest, context: RequestContext, respond: Respond) -> None:
-    """Answers each partition for itself."""
+    """Responds with a result for each partition."""
     topics = []
     for topic in request.topics:
         seen: dict[int, int] = {}
@@ -52,7 +55,7 @@ def handle(services: Services, request: ListOffsetsRequest, context: RequestCont
 
 
 def refuse(request: ListOffsetsRequest, error: ApiError, version: int) -> ListOffsetsResponse:
-    """The error for every partition."""
+    """Builds a response with this error for every partition."""
     return ListOffsetsResponse(
         topics=[
             ListOffsetsTopicResponse(

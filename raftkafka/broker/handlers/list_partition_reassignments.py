@@ -1,4 +1,4 @@
-"""ListPartitionReassignments (46), version 0: what is being reassigned, as the active controller knows it."""
+"""ListPartitionReassignments (46), version 0: lists the reassignments in progress, according to the active controller."""
 
 from __future__ import annotations
 
@@ -13,10 +13,10 @@ API_KEY = 46
 
 
 def handle(services: Services, request: ListPartitionReassignmentsRequest, context: RequestContext, respond: Respond) -> None:
-    """The active controller answers."""
+    """Forwards the request to the active controller."""
     forward(services, request, ListPartitionReassignmentsResponse, refuse, context, respond)
 
 
 def refuse(request: ListPartitionReassignmentsRequest, error: ApiError, version: int) -> ListPartitionReassignmentsResponse:
-    """The error of the whole request."""
+    """Builds an error response."""
     return ListPartitionReassignmentsResponse(error_code=error.code, error_message=error.message or None, topics=[])

@@ -1,8 +1,10 @@
-"""ListTransactions (66), versions 0 to 2: the transactional ids that this broker coordinates (KIP-664).
+"""ListTransactions (66), versions 0 to 2: lists the transactional ids that this broker coordinates (KIP-664).
 
-- Filters, which must all hold: states by their exact names (unknown ones are named in the answer, and match nothing) and producer ids; from
-  version 1 how long ago the transaction has begun (one that never had any has begun before all times); from version 2 a regular expression
-  that the whole id must match.
+An id must match all filters:
+- States, by exact name. An unknown state matches nothing and is listed in the response.
+- Producer ids.
+- From version 1, a minimum transaction duration. An id that never had a transaction always matches.
+- From version 2, a regular expression that the whole id must match.
 """
 
 from __future__ import annotations
@@ -17,10 +19,10 @@ API_KEY = 66
 
 
 def handle(services: Services, request: ListTransactionsRequest, context: RequestContext, respond: Respond) -> None:
-    """COORDINATOR_LOAD_IN_PROGRESS while any of them is being loaded."""
+    """Passes the request to the transaction coordinator, which returns COORDINATOR_LOAD_IN_PROGRESS while any partition is loading."""
     services.transactions.list_transactions(request, respond, now_ms=context.now_ms, wall_ms=context.wall_ms)
 
 
 def refuse(request: ListTransactionsRequest, error: ApiError, version: int) -> ListTransactionsResponse:
-    """The error instead of a list."""
+    """Builds an error response."""
     return ListTransactionsResponse(error_code=error.code)

@@ -1,17 +1,18 @@
-"""Metadata (3), versions 0 to 13: brokers, topics and who leads what.
+"""Metadata (3), versions 0 to 13: returns the brokers, the topics and their partition leaders.
 
-- Version 0: an empty list asks for all topics; from version 1 null asks for all and an empty list for none.
-- Topics can be asked for by id only from version 12; versions 10 and 11 carry an id that must be null (KAFKA-10774).
-  The names in a request that contains an id are ignored.
-- An unknown topic is created when `auto.create.topics.enable` and the client allow it; the answer waits until the topic is usable.
-- An answer that would name a leader whose connection to this broker has just ended waits a moment for the election (`broker.suspects`).
-- A partition without a leader carries LEADER_NOT_AVAILABLE, one whose leader lacks this listener LISTENER_NOT_FOUND (before version 6 the
-  former, too).
-- A broker whose session has expired does not name itself as a leader where another one probably leads by now: LEADER_NOT_AVAILABLE
-  makes the client ask again. Who asks for topics by name, or for one that has to be created, is disconnected, and tries the others.
-- librdkafka is told of fenced brokers too. It forgets a broker that is not listed, and what waits for a coordinator there waits for ever:
-  a transaction, also when the broker has returned and others coordinate it.
-- A topic that is asked for twice is answered once.
+- In version 0, an empty list means all topics. From version 1, null means all topics and an empty list means none.
+- Topics can be requested by id only from version 12. In versions 10 and 11 the id must be null (KAFKA-10774). The names in a request that
+  contains an id are ignored.
+- An unknown topic is created if both `auto.create.topics.enable` and the request allow it. The response waits until the topic is usable.
+- If a leader's connection to this broker has just closed, the response waits briefly for the election (`membership/suspects.py`).
+- A partition without a leader has LEADER_NOT_AVAILABLE. If the leader lacks the client's listener, the error is LISTENER_NOT_FOUND, or
+  LEADER_NOT_AVAILABLE before version 6.
+- A broker whose session has expired does not name itself as the leader of a partition that has probably moved. It returns
+  LEADER_NOT_AVAILABLE, so that the client retries. If the client requested such a topic by name, or a topic that must be created, the
+  broker disconnects it, so that it tries other brokers.
+- Responses to librdkafka also list fenced brokers. librdkafka forgets an unlisted broker, and a transaction that waits for a coordinator on
+  that broker then hangs forever, even after the broker returns or the coordinator moves.
+- A topic that is requested twice appears once in the response.
 """
 
 from __future__ import annotations
@@ -41,7 +42,7 @@ API_KEY = 3
 
 
 def handle(services: Services, request: MetadataRequest, context: RequestContext, respond: Respond) -> None:
-    """Answers at once, or after the topics that had to be created exist."""
+    """Responds at once, or after the missing topics have been auto-created."""
     request = normalize_topics(request, context.api_version)
     has_ids = any(asked.name is None or asked.topic_id != NO_TOPIC_ID for asked in request.topics or [])
     if has_ids and context.api_version < FIRST_VERSION_WITH_TOPIC_IDS:
@@ -67,7 +68,7 @@ def handle(services: Services, request: MetadataRequest, context: RequestContext
 
 
 def refuse(request: MetadataRequest, error: ApiError, version: int) -> MetadataResponse:
-    """From version 13 the response has an error of its own; before, each topic carries it."""
+    """Builds an error response. Each topic carries the error, and from version 13 the top-level error code does too."""
     topics = [
         MetadataResponseTopic(error_code=error.code, name=topic.name if version >= 12 else topic.name or "", topic_id=topic.topic_id)
         for topic in request.topics or []
@@ -76,19 +77,19 @@ def refuse(request: MetadataRequest, error: ApiError, version: int) -> MetadataR
 
 
 def _leaders(services: Services, request: MetadataRequest) -> set[NodeId]:
-    """The leaders that the answer to a request for certain topics would name."""
+    """Returns the partition leaders of the requested topics."""
     return {partition.leader for topic in _known(services, request) for partition in topic.partitions.values()}
 
 
 def _known(services: Services, request: MetadataRequest) -> list[TopicImage]:
-    """The topics that are asked for and exist."""
+    """Returns the requested topics that exist."""
     topics = services.image.topics
     asked = [topics.by_name.get(topic.name) if topic.name else topics.by_id.get(TopicId(topic.topic_id)) for topic in request.topics or []]
     return [topic for topic in asked if topic is not None]
 
 
 def _should_ask_others(services: Services, request: MetadataRequest) -> bool:
-    """Whether this broker would have to name itself as the leader of what it may lead no more."""
+    """Returns whether the metadata names this broker as the leader of a requested partition that has probably moved to another broker."""
     if not services.replicas.has_lost_session:
         return False
     return any(
@@ -120,7 +121,7 @@ def _describe(services: Services, request: MetadataRequest, context: RequestCont
 
 
 def _addresses(brokers: Sequence[BrokerRegistration], context: RequestContext) -> list[MetadataResponseBroker]:
-    """Where this client reaches them; those that lack its listener are left out."""
+    """Returns the addresses of brokers on the client's listener. Brokers without that listener are omitted."""
     return [
         MetadataResponseBroker(node_id=broker.node_id, host=address.host, port=address.port, rack=broker.rack)
         for broker in brokers
@@ -129,7 +130,7 @@ def _addresses(brokers: Sequence[BrokerRegistration], context: RequestContext) -
 
 
 def _controller_id(services: Services, brokers: list[MetadataResponseBroker]) -> int:
-    """The active controller when it is a broker that this client can reach; else any such broker: each forwards (KIP-590)."""
+    """Returns the active controller if the client can reach it as a broker. Otherwise returns any broker, because all forward (KIP-590)."""
     ids = [broker.node_id for broker in brokers]
     controller = services.channel.controller
     if controller in ids:
@@ -178,7 +179,7 @@ def _topic(services: Services, topic: TopicImage, reachable: set[int], version: 
         for index, partition in sorted(topic.partitions.items()):
             yield _partition(services, PartitionKey(topic.topic_id, index), partition, reachable, version)
 
-    if services.replicas.has_lost_session:  # what this broker leads then changes with the time
+    if services.replicas.has_lost_session:  # not cached, because the result then depends on the time
         partitions = list(describe())
     else:
         partitions = services.described_topics.partitions(topic, services.image.brokers, reachable, is_old=version < 6, describe=describe)

@@ -1,6 +1,6 @@
-"""OffsetCommit (8), versions 2 to 10: a group commits offsets.
+"""OffsetCommit (8), versions 2 to 10: commits the offsets of a group.
 
-- The answer leaves when the offsets are replicated. Version 10 names topics by id.
+- The response is sent when the offsets are replicated. Version 10 identifies topics by id.
 """
 
 from __future__ import annotations
@@ -20,12 +20,12 @@ API_KEY = 8
 
 
 def handle(services: Services, request: OffsetCommitRequest, context: RequestContext, respond: Respond) -> None:
-    """The group's coordinator decides; NOT_COORDINATOR when that is another broker."""
+    """Passes the request to the group coordinator. The error is NOT_COORDINATOR if another broker has that role."""
     services.groups.offset_commit(request, context, respond, now_ms=context.now_ms, wall_ms=context.wall_ms)
 
 
 def refuse(request: OffsetCommitRequest, error: ApiError, version: int) -> OffsetCommitResponse:
-    """The error instead of an answer."""
+    """Builds an error response."""
     return OffsetCommitResponse(
         topics=[
             OffsetCommitResponseTopic(

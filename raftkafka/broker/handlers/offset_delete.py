@@ -1,6 +1,6 @@
-"""OffsetDelete (47), versions 0: committed offsets are removed (KIP-496).
+"""OffsetDelete (47), version 0: deletes committed offsets (KIP-496).
 
-- Never flexible. Topics that an active member subscribes to are refused.
+- The API has no flexible version. Topics that an active member subscribes to are rejected.
 """
 
 from __future__ import annotations
@@ -15,10 +15,10 @@ API_KEY = 47
 
 
 def handle(services: Services, request: OffsetDeleteRequest, context: RequestContext, respond: Respond) -> None:
-    """The group's coordinator decides; NOT_COORDINATOR when that is another broker."""
+    """Passes the request to the group coordinator. The error is NOT_COORDINATOR if another broker has that role."""
     services.groups.offset_delete(request, context, respond, now_ms=context.now_ms, wall_ms=context.wall_ms)
 
 
 def refuse(request: OffsetDeleteRequest, error: ApiError, version: int) -> OffsetDeleteResponse:
-    """The error instead of an answer."""
+    """Builds an error response."""
     return OffsetDeleteResponse(error_code=error.code)

@@ -1,8 +1,8 @@
-"""OffsetFetch (9), versions 1 to 10: the committed offsets of a group.
+"""OffsetFetch (9), versions 1 to 10: returns the committed offsets of a group.
 
-- From version 8 of several groups; version 10 names topics by id.
+- From version 8, a request holds several groups. Version 10 identifies topics by id.
 - Groups and topics are in the order of the request, except that unknown topic ids and unauthorized topics come last, as in Kafka.
-- `require_stable` changes nothing as long as there are no transactions.
+- With `require_stable`, a partition whose offset an open transaction may change gets UNSTABLE_OFFSET_COMMIT (KIP-447).
 """
 
 from __future__ import annotations
@@ -17,12 +17,12 @@ API_KEY = 9
 
 
 def handle(services: Services, request: OffsetFetchRequest, context: RequestContext, respond: Respond) -> None:
-    """The group's coordinator decides; NOT_COORDINATOR when that is another broker."""
+    """Passes the request to the group coordinator. The error is NOT_COORDINATOR if another broker has that role."""
     services.groups.offset_fetch(request, context, respond, now_ms=context.now_ms, wall_ms=context.wall_ms)
 
 
 def refuse(request: OffsetFetchRequest, error: ApiError, version: int) -> OffsetFetchResponse:
-    """The error instead of an answer."""
+    """Builds an error response."""
     if version >= 8:
         groups = [OffsetFetchResponseGroup(group_id=group.group_id, error_code=error.code) for group in request.groups]
         return OffsetFetchResponse(groups=groups)

@@ -1,6 +1,6 @@
-"""OffsetForLeaderEpoch (23), versions 2 to 4: where a leader epoch ends in the leader's log (KIP-101, KIP-279, KIP-320).
+"""OffsetForLeaderEpoch (23), versions 2 to 4: returns the end offset of a leader epoch in the leader's log (KIP-101, KIP-279, KIP-320).
 
-Consumers use it to find out that the log was truncated below their position; followers truncate by the diverging epoch in Fetch instead.
+Consumers use it to detect that the log was truncated below their position. Followers use the diverging epoch in Fetch responses instead.
 """
 
 from __future__ import annotations
@@ -22,7 +22,7 @@ API_KEY = 23
 
 
 def handle(services: Services, request: OffsetForLeaderEpochRequest, context: RequestContext, respond: Respond) -> None:
-    """Answers each partition for itself."""
+    """Responds with a result for each partition."""
     topics = []
     for topic in request.topics:
         results = []
@@ -36,7 +36,7 @@ def handle(services: Services, request: OffsetForLeaderEpochRequest, context: Re
 
 
 def refuse(request: OffsetForLeaderEpochRequest, error: ApiError, version: int) -> OffsetForLeaderEpochResponse:
-    """The error for every partition."""
+    """Builds a response with this error for every partition."""
     return OffsetForLeaderEpochResponse(
         topics=[
             OffsetForLeaderTopicResult(

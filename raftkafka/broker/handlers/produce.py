@@ -1,14 +1,16 @@
-"""Produce (0), versions 3 to 13: record batches are appended by the leaders of their partitions.
+"""Produce (0), versions 3 to 13: appends record batches to partitions that this broker leads.
 
-- Read and answered by the hand-made codec: this is the hot path. Version 13 names topics by id (KIP-516).
-- acks 0: no response at all; a refusal closes the connection, so that the client looks for the leader again. acks 1: answered after the
-  append. acks -1: answered when every member of the ISR has it, refused when the ISR is below `min.insync.replicas`.
-- The topics of coordinators take no client's records (INVALID_TOPIC_EXCEPTION), and no topic takes transactional records without a
-  transactional id (TRANSACTIONAL_ID_AUTHORIZATION_FAILED, as in Kafka).
-- The first batch of a transaction in a partition waits until its coordinator knows of that (KIP-890). From version 12 on the leader adds
-  the partition to the transaction.
-- Who goes beyond `producer_byte_rate` is told for how long it is not listened to (KIP-219).
-- A refusal because of a moved leader names the new one and its address (from version 10, KIP-951).
+- This is the hot path, so it uses a specialized codec. From version 13, topics are identified by id (KIP-516).
+- With acks=0 there is no response. An error closes the connection, so that the client refreshes its metadata.
+- With acks=1 the response is sent after the append.
+- With acks=-1 the response is sent when the whole ISR has the batch. The batch is rejected if the ISR is smaller than
+  `min.insync.replicas`.
+- Clients cannot write to internal topics (INVALID_TOPIC_EXCEPTION). As in Kafka, transactional records without a transactional id get
+  TRANSACTIONAL_ID_AUTHORIZATION_FAILED.
+- The first batch of a transaction in a partition waits until the coordinator confirms that the partition is in the transaction (KIP-890).
+  From version 12, the leader adds the partition to the transaction.
+- A producer that exceeds `producer_byte_rate` gets a throttle time (KIP-219).
+- From version 10, an error caused by a leader change includes the new leader and its endpoint (KIP-951).
 """
 
 from __future__ import annotations
@@ -43,7 +45,7 @@ from raftkafka.storage.record_batch import COMPRESSION_MASK, CRC_START, HEADER_S
 API_KEY = 0
 ALLOWED_ACKS = (-1, 0, 1)
 ZSTD_VERSION = 7
-"""The first version whose clients know zstd (KIP-110)."""
+"""The first version that allows zstd (KIP-110)."""
 
 FIRST_VERSION_WITH_STORAGE_ERROR = 4
 FIRST_VERSION_WITH_ENDPOINTS = 10
@@ -54,7 +56,7 @@ Touch = Callable[[Connection], None]
 
 
 def handle_frame(services: Services, context: RequestContext, frame: memoryview, offset: int, touch: Touch) -> None:
-    """Appends at once; answers at once or when the replicas have it."""
+    """Handles a Produce request: appends the batches, and responds when its `acks` setting is satisfied."""
     request = decode_produce_request(frame, offset, context.api_version)
     connection = context.connection
     request.transactional_id = request.transactional_id or None  # "" is never a valid id, and needs no ACL
@@ -133,7 +135,10 @@ def _produce(
 
 
 def _note_unknown_topics(services: Services, request: ProduceRequestData, refused: list[ProducePartitionResult]) -> None:
-    """This broker may learn of a new topic before the producer's next batch arrives, and must not append that one first."""
+    """Records the batches that were rejected before they reached the replica manager.
+
+    This broker may learn of a new topic before the producer's next batch arrives, and must not append that batch ahead of the rejected one.
+    """
     codes = {(result.topic, result.topic_id, result.partition): result.error_code for result in refused}
     for partition in request.partitions:
         code = codes.get((partition.topic, partition.topic_id, partition.partition))
@@ -151,7 +156,10 @@ def _problem(request: ProduceRequestData) -> ApiError | None:
 
 
 def _is_transactional(records: Buffer | None) -> bool:
-    """Looks only at the attributes' lower byte: a transaction that nobody ends would hold back read_committed consumers for ever (T6)."""
+    """Returns whether the first batch is transactional. It reads only the low byte of the attributes.
+
+    No coordinator would end a transaction that has no transactional id, so it would block read_committed consumers forever.
+    """
     return records is not None and len(records) >= HEADER_SIZE and records[CRC_START + 1] & TRANSACTIONAL_FLAG != 0
 
 
@@ -160,7 +168,7 @@ def _is_zstd(records: Buffer) -> bool:
 
 
 def _resolve(topics: TopicsImage, request: ProduceRequestData, version: int) -> tuple[list[ProduceEntry], list[ProducePartitionResult]]:
-    """The entries for the replica manager, and the results of what it need not be asked for."""
+    """Resolves the topics of a request. Returns the entries for the replica manager, and error results for the invalid partitions."""
     entries: list[ProduceEntry] = []
     refused: list[ProducePartitionResult] = []
     by_name, by_id = topics.by_name, topics.by_id
@@ -171,7 +179,8 @@ def _resolve(topics: TopicsImage, request: ProduceRequestData, version: int) -> 
             code = ErrorCode.UNKNOWN_TOPIC_OR_PARTITION if name is not None else ErrorCode.UNKNOWN_TOPIC_ID
             refused.append(_refusal(partition, ApiError(code, "this broker knows no such topic")))
         elif is_internal(topic.name):
-            reason = f"Cannot append to internal topic {topic.name}"  # a coordinator's state is the replay of what it wrote itself
+            # only the coordinator may write the log from which it replays its state
+            reason = f"Cannot append to internal topic {topic.name}"
             refused.append(_refusal(partition, ApiError(ErrorCode.INVALID_TOPIC_EXCEPTION, reason)))
         elif partition.records is None:
             refused.append(_refusal(partition, ApiError(ErrorCode.INVALID_RECORD, "there are no records for this partition")))

@@ -1,7 +1,7 @@
-"""RemoveRaftVoter (81), version 0: a controller loses its vote in the metadata quorum and goes on as an observer (KIP-853).
+"""RemoveRaftVoter (81), version 0: removes a voter from the metadata quorum. The controller continues as an observer (KIP-853).
 
-- Answered when the new set of voters is committed. The leader may be told to remove itself: it then hands over.
-- VOTER_NOT_FOUND when there is no such voter; a directory id of zeros matches any directory. The last voter is refused (INVALID_REQUEST).
+- The response is sent when the new voter set is committed. A leader that removes itself then hands over its leadership.
+- An unknown voter gets VOTER_NOT_FOUND. A directory id of zeros matches any directory. Removing the last voter gets INVALID_REQUEST.
 """
 
 from __future__ import annotations
@@ -17,10 +17,10 @@ API_KEY = 81
 
 
 def handle(services: Services, request: RemoveRaftVoterRequest, context: RequestContext, respond: Respond) -> None:
-    """The leader of the quorum decides."""
+    """Forwards the request to the quorum leader."""
     forward(services, request, RemoveRaftVoterResponse, refuse, context, respond)
 
 
 def refuse(request: RemoveRaftVoterRequest, error: ApiError, version: int) -> RemoveRaftVoterResponse:
-    """The error instead of an answer."""
+    """Builds an error response."""
     return RemoveRaftVoterResponse(error_code=error.code, error_message=error.message or None)

@@ -1,10 +1,10 @@
-"""How a handler answers: by calling `Respond` with the response message, at once or later, once.
+"""`Respond`, the callback with which a handler sends its response, either at once or later.
 
 Invariants
-- To answer never raises: who gives an answer is often at work for somebody else. What cannot be encoded, and what a handler left to be done
-  later and failed at, costs this request its answer (UNKNOWN_SERVER_ERROR where its API can say so) or this connection.
-- The first answer counts. After a failure another part may still give the one that it owed.
-- A handler that goes on later hands over `respond.later(...)`, not the bare function.
+- Responding never raises, because the caller is often in the middle of another request. If encoding or a deferred part of the handler
+  fails, only this request is affected: it gets UNKNOWN_SERVER_ERROR, or its connection is closed if the response cannot carry that code.
+- Only the first response is sent. After a failure, a component may still deliver the original response, which is ignored.
+- A handler that continues later passes `respond.later(callback)` to other components, not the bare callback.
 """
 
 from __future__ import annotations
@@ -24,13 +24,15 @@ from raftkafka.protocol.framing import RequestHeader, encode_response
 from raftkafka.protocol.schema import field_specs
 
 Refuse = Callable[[Any, ApiError, int], Any]
-"""Makes the response that carries a refusal: of the request, the refusal, and the version."""
+"""Builds an error response from the request, the error and the API version."""
 
 P = ParamSpec("P")
 
 
 class Respond:
-    """The answer to one request. `touch` is told that its connection has output, `close` that the connection must end."""
+    """Sends the response to one request. It calls `touch` when the connection has output, and `close` when the connection
+    must be closed.
+    """
 
     __slots__ = (
         "_close",
@@ -71,7 +73,7 @@ class Respond:
         self._touch = touch
         self._close = close
         self.finish: Callable[[Any], None] | None = None
-        """What happens to the response before it leaves (`broker.rights`)."""
+        """A filter that modifies the response before it is sent (`broker.authorization`)."""
         self.slot = connection.reserve(
             api_key=header.api_key,
             now_ms=now_ms,
@@ -89,18 +91,18 @@ class Respond:
             self.failed(error)
 
     def refuse(self, error: ApiError) -> None:
-        """Answers with a refusal."""
+        """Sends an error response."""
         self(self._refuse(self._request, error, self._header.api_version))
 
     def failed(self, error: Exception) -> None:
-        """The request has failed for a reason that nobody foresaw."""
+        """Reports an unexpected error. Responds with UNKNOWN_SERVER_ERROR if possible, and closes the connection otherwise."""
         header, connection = self._header, self._connection
         refusal = self._failures.refusal(
             error, api=header.api_key, version=header.api_version, client=header.client_id, peer=connection.peer
         )
         if self.slot.buffers is not None:
-            return  # it had its answer before
-        with contextlib.suppress(Exception):  # very likely the same again
+            return  # the response was already sent
+        with contextlib.suppress(Exception):  # most likely the same error again
             response = self._refuse(self._request, refusal, header.api_version)
             if _says(response, refusal.code, header.api_version):
                 self._send(response)
@@ -108,7 +110,9 @@ class Respond:
         self._close(connection, f"a request of API {header.api_key} failed, and its answer cannot say so")
 
     def later(self, callback: Callable[P, None]) -> Callable[P, None]:
-        """What is to be called when the handler can go on; a refusal out of it is answered, and a failure costs this request only."""
+        """Wraps a handler's continuation. An `ApiError` from it becomes an error response, and any other exception fails
+        only this request.
+        """
 
         def go_on(*args: P.args, **kwargs: P.kwargs) -> None:
             try:
@@ -131,7 +135,7 @@ class Respond:
 
 
 def _says(message: Any, code: ErrorCode, version: int) -> bool:
-    """Whether a response holds this code in a field of its version: without it, it would say that there is nothing."""
+    """Returns whether a response carries this code in a field of its version. Otherwise it would look like an empty, successful result."""
     for name, spec in field_specs(type(message)).items():
         if not spec.versions.has(version):
             continue

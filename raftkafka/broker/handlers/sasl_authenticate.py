@@ -1,4 +1,7 @@
-"""SaslAuthenticate (36), versions 0 to 2, on a listener without SASL: ILLEGAL_SASL_STATE. Where there is SASL `broker.logins` answers."""
+"""SaslAuthenticate (36), versions 0 to 2: returns ILLEGAL_SASL_STATE on a listener without SASL.
+
+On SASL listeners, `network/authentication.py` handles the request instead.
+"""
 
 from __future__ import annotations
 
@@ -13,10 +16,10 @@ API_KEY = 36
 
 
 def handle(services: Services, request: SaslAuthenticateRequest, context: RequestContext, respond: Respond) -> None:
-    """Nobody logs in here."""
+    """Rejects the request, because this listener does not use SASL."""
     raise ApiError(ErrorCode.ILLEGAL_SASL_STATE, MISPLACED)
 
 
 def refuse(request: SaslAuthenticateRequest, error: ApiError, version: int) -> SaslAuthenticateResponse:
-    """The error instead of an answer."""
+    """Builds an error response."""
     return SaslAuthenticateResponse(error_code=error.code, error_message=error.message or None)

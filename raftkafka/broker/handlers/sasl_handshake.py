@@ -1,4 +1,7 @@
-"""SaslHandshake (17), versions 0 to 1, on a listener without SASL: ILLEGAL_SASL_STATE. Where there is SASL `broker.logins` answers."""
+"""SaslHandshake (17), versions 0 to 1: returns ILLEGAL_SASL_STATE on a listener without SASL.
+
+On SASL listeners, `network/authentication.py` handles the request instead.
+"""
 
 from __future__ import annotations
 
@@ -13,10 +16,10 @@ MISPLACED = "This listener has no SASL: a client needs security.protocol=PLAINTE
 
 
 def handle(services: Services, request: SaslHandshakeRequest, context: RequestContext, respond: Respond) -> None:
-    """Nobody logs in here."""
+    """Rejects the request, because this listener does not use SASL."""
     raise ApiError(ErrorCode.ILLEGAL_SASL_STATE, MISPLACED)
 
 
 def refuse(request: SaslHandshakeRequest, error: ApiError, version: int) -> SaslHandshakeResponse:
-    """The error instead of an answer."""
+    """Builds an error response."""
     return SaslHandshakeResponse(error_code=error.code)

@@ -1,6 +1,6 @@
-"""ShareAcknowledge (79), versions 1 and 2: a member of a share group says what became of its records (KIP-932).
+"""ShareAcknowledge (79), versions 1 and 2: a share consumer acknowledges the records that it has acquired (KIP-932).
 
-- The answer leaves when that is written. Version 2 can renew the locks of records instead (KIP-1222).
+- The response is sent when the acknowledgements are written. Version 2 can also renew the acquisition locks of records (KIP-1222).
 """
 
 from __future__ import annotations
@@ -19,7 +19,7 @@ API_KEY = 79
 
 
 def handle(services: Services, request: ShareAcknowledgeRequest, context: RequestContext, respond: Respond) -> None:
-    """Answers each partition for itself."""
+    """Responds with a result for each partition."""
     require_share_groups(services)
 
     def answer(response: ShareAcknowledgeResponse) -> None:
@@ -32,5 +32,5 @@ def handle(services: Services, request: ShareAcknowledgeRequest, context: Reques
 
 
 def refuse(request: ShareAcknowledgeRequest, error: ApiError, version: int) -> ShareAcknowledgeResponse:
-    """The error instead of an answer."""
+    """Builds an error response."""
     return ShareAcknowledgeResponse(error_code=error.code, error_message=error.message or None)

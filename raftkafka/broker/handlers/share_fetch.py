@@ -1,8 +1,8 @@
-"""ShareFetch (78), versions 1 and 2: a member of a share group says what became of its records, and gets others (KIP-932).
+"""ShareFetch (78), versions 1 and 2: a share consumer acknowledges records and acquires new ones (KIP-932).
 
-- Version 2 can ask for exactly so many records (KIP-1206), and renew the locks of those that the member has (KIP-1222).
+- Version 2 can set a strict limit on the number of records (KIP-1206), and renew acquisition locks (KIP-1222).
 - The first response of a session lists every partition. Later responses omit partitions without records, errors or acknowledgements.
-- Whoever does not lead names who does, with its address. `consumer_byte_rate` holds for members too.
+- A broker that does not lead a partition returns the leader and its endpoint. `consumer_byte_rate` applies to share consumers too.
 """
 
 from __future__ import annotations
@@ -26,7 +26,7 @@ _ELSEWHERE = (ErrorCode.NOT_LEADER_OR_FOLLOWER, ErrorCode.FENCED_LEADER_EPOCH)
 
 
 def handle(services: Services, request: ShareFetchRequest, context: RequestContext, respond: Respond) -> None:
-    """Answers when what was said is written, and there are records or no time is left."""
+    """Responds when the acknowledgements are written, and either records are available or the wait has timed out."""
     require_share_groups(services)
     if sends_reader_away(services, context):
         return
@@ -48,12 +48,12 @@ def handle(services: Services, request: ShareFetchRequest, context: RequestConte
 
 
 def refuse(request: ShareFetchRequest, error: ApiError, version: int) -> ShareFetchResponse:
-    """The error instead of an answer."""
+    """Builds an error response."""
     return ShareFetchResponse(error_code=error.code, error_message=error.message or None)
 
 
 def name_leaders(services: Services, response: Any, messages: Any, listener: str) -> None:
-    """Says where the partitions are that this broker does not lead; `messages` is the module of the response."""
+    """Adds leader hints for the partitions that this broker does not lead. `messages` is the module that defines the response."""
     endpoints: dict[int, Any] = {}
     for key, partition in _elsewhere(response.responses):
         registration = services.image.partition(key)

@@ -1,4 +1,4 @@
-"""ShareGroupDescribe (77), version 1: share groups with their members, and what these read (KIP-932)."""
+"""ShareGroupDescribe (77), version 1: describes share groups, their members and the members' assignments (KIP-932)."""
 
 from __future__ import annotations
 
@@ -13,13 +13,13 @@ API_KEY = 77
 
 
 def handle(services: Services, request: ShareGroupDescribeRequest, context: RequestContext, respond: Respond) -> None:
-    """The group's coordinator decides; NOT_COORDINATOR when that is another broker."""
+    """Passes the request to the group coordinator. The error is NOT_COORDINATOR if another broker has that role."""
     require_share_groups(services)
     services.groups.share_group_describe(request, context, respond, now_ms=context.now_ms, wall_ms=context.wall_ms)
 
 
 def refuse(request: ShareGroupDescribeRequest, error: ApiError, version: int) -> ShareGroupDescribeResponse:
-    """The error for each group."""
+    """Builds a response with this error for every group."""
     groups = [
         DescribedGroup(group_id=group_id, error_code=error.code, error_message=error.message or None) for group_id in request.group_ids
     ]

@@ -1,7 +1,7 @@
-"""ShareGroupHeartbeat (76), version 1: a member of a share group joins, lives, and leaves (KIP-932).
+"""ShareGroupHeartbeat (76), version 1: a member joins a share group, stays alive in it, or leaves it (KIP-932).
 
-- UNSUPPORTED_VERSION where `share.version` is 0: the client says so and ends.
-- The interval that is asked for is short while the group settles, as in consumer groups.
+- UNSUPPORTED_VERSION is returned if `share.version` is 0. The client treats that as fatal.
+- As in consumer groups, the heartbeat interval is shortened during a rebalance.
 """
 
 from __future__ import annotations
@@ -17,17 +17,17 @@ API_KEY = 76
 
 
 def handle(services: Services, request: ShareGroupHeartbeatRequest, context: RequestContext, respond: Respond) -> None:
-    """The group's coordinator decides; NOT_COORDINATOR when that is another broker."""
+    """Passes the request to the group coordinator. The error is NOT_COORDINATOR if another broker has that role."""
     require_share_groups(services)
     services.groups.share_group_heartbeat(request, context, respond, now_ms=context.now_ms, wall_ms=context.wall_ms)
 
 
 def refuse(request: ShareGroupHeartbeatRequest, error: ApiError, version: int) -> ShareGroupHeartbeatResponse:
-    """The error instead of an answer."""
+    """Builds an error response."""
     return ShareGroupHeartbeatResponse(error_code=error.code, error_message=error.message or None)
 
 
 def require_share_groups(services: Services) -> None:
-    """UNSUPPORTED_VERSION where this cluster does not serve share groups."""
+    """Raises UNSUPPORTED_VERSION if share groups are disabled on this cluster."""
     if services.image.features.get(SHARE_VERSION, 0) < 1:
         raise ApiError(ErrorCode.UNSUPPORTED_VERSION, "share groups are off on this cluster")

@@ -1,7 +1,8 @@
-"""What brokers ask the share coordinator (KIP-932): InitializeShareGroupState (83), ReadShareGroupState (84), WriteShareGroupState (85),
-DeleteShareGroupState (86) and ReadShareGroupStateSummary (87).
+"""The requests that brokers send to the share coordinator (KIP-932).
 
-- `coordinator.share_states` says what each of them does. NOT_COORDINATOR for a share-partition that another broker coordinates.
+They are InitializeShareGroupState (83), ReadShareGroupState (84), WriteShareGroupState (85), DeleteShareGroupState (86) and
+ReadShareGroupStateSummary (87). `coordinator.share_states` describes each of them. A share-partition that another broker coordinates gets
+NOT_COORDINATOR.
 """
 
 from __future__ import annotations
@@ -24,7 +25,7 @@ API_KEYS = tuple(StateApi)
 
 
 def handle(services: Services, request: Any, context: RequestContext, respond: Respond) -> None:
-    """Answers each share-partition for itself."""
+    """Responds with a result for each share-partition."""
     require_share_groups(services)
     api = StateApi(context.api_key)
     try:
@@ -39,7 +40,7 @@ def handle(services: Services, request: Any, context: RequestContext, respond: R
 
 
 def refuse(request: Any, error: ApiError, version: int) -> Any:
-    """The error for every share-partition."""
+    """Builds a response with this error for every share-partition."""
     api = next(StateApi(key) for key in API_KEYS if APIS[key].request is type(request))
     refusal = StateAnswer(error_code=error.code, error_message=error.message or None)
     return response_of(api, dict.fromkeys(asked_for(request), refusal))

@@ -1,6 +1,7 @@
-"""What is served, as a table that docs/protocol.md shows: generated from the API registry and from what the handlers say they do not do.
+"""Generates the table of supported APIs for the docs, from the API registry and the handlers' docstrings.
 
-A handler's docstring ends with a paragraph that begins with "Not implemented:" when something of its API is missing; nothing is kept twice.
+If a handler lacks a part of its API, its docstring ends with a paragraph that begins with "Not implemented:". The table copies that
+paragraph.
 """
 
 from __future__ import annotations
@@ -19,7 +20,7 @@ _NOT_IMPLEMENTED = re.compile(r"Not implemented:\s+(.*)", re.DOTALL)
 
 @attrs.frozen(kw_only=True)
 class SupportRow:
-    """One API. `missing` says in the handler's words what of it is not implemented; empty when nothing is."""
+    """One API in the table. `missing` is the handler's "Not implemented:" text, or empty."""
 
     key: int
     name: str
@@ -29,7 +30,7 @@ class SupportRow:
 
 
 def support_rows() -> list[SupportRow]:
-    """The served APIs by key."""
+    """Returns a row for each supported API, sorted by key."""
     rows = []
     for key in sorted(SERVED):
         api = APIS[key]
@@ -41,7 +42,7 @@ def support_rows() -> list[SupportRow]:
 
 
 def support_table() -> str:
-    """The rows as a Markdown table."""
+    """Returns the rows as a Markdown table."""
     lines = ["| key | API | versions | not implemented |", "| ---: | --- | --- | --- |"]
     for row in support_rows():
         versions = str(row.min_version) if row.min_version == row.max_version else f"{row.min_version} to {row.max_version}"

@@ -1,6 +1,6 @@
-"""SyncGroup (14), versions 0 to 5: a member asks for its assignment; the leader brings all of them.
+"""SyncGroup (14), versions 0 to 5: a member requests its assignment. The group leader's request contains the assignments of all members.
 
-- The answer waits for the leader.
+- The response waits for the group leader's request.
 """
 
 from __future__ import annotations
@@ -15,10 +15,10 @@ API_KEY = 14
 
 
 def handle(services: Services, request: SyncGroupRequest, context: RequestContext, respond: Respond) -> None:
-    """The group's coordinator decides; NOT_COORDINATOR when that is another broker."""
+    """Passes the request to the group coordinator. The error is NOT_COORDINATOR if another broker has that role."""
     services.groups.sync_group(request, context, respond, now_ms=context.now_ms, wall_ms=context.wall_ms)
 
 
 def refuse(request: SyncGroupRequest, error: ApiError, version: int) -> SyncGroupResponse:
-    """The error instead of an answer."""
+    """Builds an error response."""
     return SyncGroupResponse(error_code=error.code)

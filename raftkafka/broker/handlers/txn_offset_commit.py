@@ -1,9 +1,9 @@
-"""TxnOffsetCommit (28), versions 0 to 6: offsets of a group that count when their transaction is committed (KIP-98).
+"""TxnOffsetCommit (28), versions 0 to 6: commits a group's offsets as part of a transaction (KIP-98).
 
-- The group's coordinator asks that of the transaction before the first offset: whether the group was added to it, or, from version 5 on, to
-  add it (KIP-890).
-- The answer leaves when the offsets are replicated. Who asks for stable offsets waits for the end of the transaction (KIP-447).
-- Version 6 names topics by id, and returns GROUP_ID_NOT_FOUND and STALE_MEMBER_EPOCH instead of ILLEGAL_GENERATION (KIP-1319).
+- Before it writes the first offset, the group coordinator verifies with the transaction coordinator that the group is in the transaction.
+  From version 5, it adds the group to the transaction instead (KIP-890).
+- The response is sent when the offsets are replicated. A consumer that requires stable offsets waits until the transaction ends (KIP-447).
+- Version 6 identifies topics by id, and returns GROUP_ID_NOT_FOUND and STALE_MEMBER_EPOCH instead of ILLEGAL_GENERATION (KIP-1319).
 """
 
 from __future__ import annotations
@@ -23,12 +23,12 @@ API_KEY = 28
 
 
 def handle(services: Services, request: TxnOffsetCommitRequest, context: RequestContext, respond: Respond) -> None:
-    """The group's coordinator decides; NOT_COORDINATOR when that is another broker."""
+    """Passes the request to the group coordinator. The error is NOT_COORDINATOR if another broker has that role."""
     services.groups.txn_offset_commit(request, context, respond, now_ms=context.now_ms, wall_ms=context.wall_ms)
 
 
 def refuse(request: TxnOffsetCommitRequest, error: ApiError, version: int) -> TxnOffsetCommitResponse:
-    """The error for every partition."""
+    """Builds a response with this error for every partition."""
     return TxnOffsetCommitResponse(
         topics=[
             TxnOffsetCommitResponseTopic(

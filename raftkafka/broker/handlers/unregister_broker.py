@@ -1,4 +1,4 @@
-"""UnregisterBroker (64), version 0: a broker that is gone for good is forgotten."""
+"""UnregisterBroker (64), version 0: deletes the registration of a decommissioned broker."""
 
 from __future__ import annotations
 
@@ -13,10 +13,10 @@ API_KEY = 64
 
 
 def handle(services: Services, request: UnregisterBrokerRequest, context: RequestContext, respond: Respond) -> None:
-    """The active controller decides."""
+    """Forwards the request to the active controller."""
     forward(services, request, UnregisterBrokerResponse, refuse, context, respond)
 
 
 def refuse(request: UnregisterBrokerRequest, error: ApiError, version: int) -> UnregisterBrokerResponse:
-    """The error instead of an answer."""
+    """Builds an error response."""
     return UnregisterBrokerResponse(error_code=error.code, error_message=error.message or None)

@@ -1,7 +1,7 @@
-"""UpdateFeatures (57), versions 0 to 2: the active controller changes the level of features.
+"""UpdateFeatures (57), versions 0 to 2: changes feature levels on the active controller.
 
-- `kraft.version` follows from how the voters are named (KIP-853): only the level that it has can be asked for.
-- The answer leaves when all live brokers know the new levels.
+- `kraft.version` depends on whether the quorum is static or dynamic (KIP-853), so only its current level is accepted.
+- The response is sent when all live brokers know the new levels.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ API_KEY = 57
 
 
 def handle(services: Services, request: UpdateFeaturesRequest, context: RequestContext, respond: Respond) -> None:
-    """The active controller decides."""
+    """Forwards the request to the active controller."""
     level = int(services.raft.state.history.is_dynamic)
     for update in request.feature_updates:
         if update.feature == KRAFT_VERSION and update.max_version_level != level:
@@ -29,5 +29,5 @@ def handle(services: Services, request: UpdateFeaturesRequest, context: RequestC
 
 
 def refuse(request: UpdateFeaturesRequest, error: ApiError, version: int) -> UpdateFeaturesResponse:
-    """The error instead of an answer."""
+    """Builds an error response."""
     return update_features_error(request, error.code, error.message or None)

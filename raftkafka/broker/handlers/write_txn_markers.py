@@ -1,9 +1,9 @@
-"""WriteTxnMarkers (27), versions 1 and 2: transactions end in partitions that this broker leads (KIP-98).
+"""WriteTxnMarkers (27), versions 1 and 2: writes commit and abort markers to partitions that this broker leads (KIP-98).
 
-- Sent by transaction coordinators, and by `kafka-transactions abort` for a transaction that no coordinator knows (KIP-664).
-- The answer leaves when every marker is replicated, or refused.
-- Version 2 says whether each transaction has an epoch of its own (KIP-1228): its marker then has the next one, and ends nothing when it
-  comes again.
+- Transaction coordinators send it. `kafka-transactions abort` sends it for a hanging transaction (KIP-664).
+- The response is sent when every marker is replicated or rejected.
+- Version 2 carries the transaction version (KIP-1228). If each transaction has its own producer epoch, the marker has the next epoch, so a
+  duplicated marker cannot end a later transaction.
 """
 
 from __future__ import annotations
@@ -26,12 +26,12 @@ API_KEY = 27
 
 
 def handle(services: Services, request: WriteTxnMarkersRequest, context: RequestContext, respond: Respond) -> None:
-    """Answers each partition for itself."""
+    """Responds with a result for each partition."""
     write_markers(services, request, respond, instant=Instant(context.now_ms, context.wall_ms))
 
 
 def refuse(request: WriteTxnMarkersRequest, error: ApiError, version: int) -> WriteTxnMarkersResponse:
-    """The error for every partition."""
+    """Builds a response with this error for every partition."""
     return WriteTxnMarkersResponse(
         markers=[
             WritableTxnMarkerResult(

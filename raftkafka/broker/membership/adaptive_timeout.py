@@ -17,30 +17,30 @@ WINDOW_S = 20
 """A delay is forgotten after this many seconds."""
 
 RECENT_S, SUSTAINED_S = 10, 5
-"""Delays are sustained when this many of the recent seconds had one."""
+"""Delays count as sustained when at least `SUSTAINED_S` of the last `RECENT_S` seconds had one."""
 
 NEGLIGIBLE_FRACTION = 20
-"""A delay below this fraction of the minimum timeout is ignored."""
+"""A delay is ignored if it is shorter than the minimum timeout divided by this number."""
 
 STEPS_PER_MINIMUM = 4
 """The timeout moves in steps, because the controller writes each change to the metadata log."""
 
 
 class AdaptiveTimeout:
-    """Keeps the longest delay of each second. It costs nothing on a machine without delays."""
+    """Keeps the longest delay of each second. It costs nothing on a host without delays."""
 
     def __init__(self, minimum_ms: int) -> None:
         self.minimum_ms = minimum_ms
         self._longest_ms: dict[int, int] = {}
 
     def observe(self, delay_ms: int, now_ms: int) -> None:
-        """A delay has just ended."""
+        """Records a delay that has just ended."""
         if delay_ms * NEGLIGIBLE_FRACTION >= self.minimum_ms:
             second = now_ms // 1_000
             self._longest_ms[second] = max(delay_ms, self._longest_ms.get(second, 0))
 
     def timeout_ms(self, now_ms: int) -> int:
-        """The session timeout to ask the controller for."""
+        """Returns the session timeout to request from the controller."""
         if not self._longest_ms:
             return self.minimum_ms
         second = now_ms // 1_000
@@ -54,5 +54,5 @@ class AdaptiveTimeout:
         return max(self.minimum_ms, min(-(-needed_ms // step_ms) * step_ms, MAX_SESSION_TIMEOUT_MS))
 
     def extra_ms(self, now_ms: int) -> int:
-        """How much longer than its minimum the timeout is."""
+        """Returns the amount by which the timeout exceeds its minimum."""
         return self.timeout_ms(now_ms) - self.minimum_ms

@@ -1,11 +1,12 @@
-"""What the controller is to know of this broker's log directories: where its replicas are, what has failed, what is cordoned.
+"""Reports the state of this broker's log directories to the controller: replica assignments, failed directories and cordoned directories.
 
 Invariants
-- What is told is the difference between the directories as they are and the metadata as it is: it is told again until there is none.
-- A broker with one directory tells nothing, unless the metadata has another one for a replica: a directory that is not used any more.
-- Who cannot tell the controller of a failed directory for `log.dir.failure.timeout.ms` ends: others still count on the replicas there.
+- The broker reports the difference between its directories and the metadata, and repeats the report until there is no difference.
+- A broker with one directory reports nothing, unless the metadata assigns a replica to a directory that is no longer in use.
+- A broker that cannot report a failed directory within `log.dir.failure.timeout.ms` exits, because the cluster still relies on the replicas
+  in that directory.
 
-Sources: KIP-858 (assignments, failed directories, the time-out), KIP-1066 (cordoned directories).
+Sources: KIP-858 (assignments, failed directories, the timeout), KIP-1066 (cordoned directories).
 """
 
 from __future__ import annotations
@@ -28,7 +29,7 @@ REQUEST_TIMEOUT_MS = 5_000
 
 
 class DirectoryReports:
-    """Looked at in every settle; costs nothing when nothing has changed."""
+    """Sends the reports. The node polls it whenever it processes pending work, which is cheap if nothing has changed."""
 
     def __init__(
         self,
@@ -55,7 +56,7 @@ class DirectoryReports:
         self._now_ms = 0
 
     def unreported_failures(self) -> tuple[DirectoryId, ...]:
-        """The directories that have failed and that the metadata still takes for working ones."""
+        """Returns the failed directories that the metadata still lists as online."""
         broker = self._registration()
         if broker is None or not self._placement.several:
             return ()
@@ -63,7 +64,7 @@ class DirectoryReports:
         return tuple(directory for directory in failed if directory in broker.directories)
 
     def metadata_changed(self, keys: Iterable[PartitionKey]) -> None:
-        """What these partitions say of this broker's directories may have changed."""
+        """Marks partitions whose directory assignment in the metadata may have changed, so that they are compared again."""
         image, several = self._image(), self._placement.several
         for key in keys:
             partition = image.partition(key)
@@ -71,7 +72,7 @@ class DirectoryReports:
                 self._doubtful[key] = None
 
     def process_pending(self, now_ms: int) -> None:
-        """Tells what there is to tell."""
+        """Sends a report if the directories differ from the metadata."""
         self._now_ms = now_ms
         if self._placement.changed:
             self._doubtful.update(self._placement.changed)
@@ -91,7 +92,7 @@ class DirectoryReports:
         self._channel.request(request, self._answered, deadline_ms=now_ms + REQUEST_TIMEOUT_MS)
 
     def tick(self, now_ms: int) -> None:
-        """Gives up when the controller did not hear of a failure in time."""
+        """Makes the broker exit if it could not report a failed directory in time."""
         if now_ms >= self._give_up_ms:
             self._give_up_ms = FAR_FUTURE_MS
             self._logs.failure = f"the controller could not be told of a failed log directory within {self._failure_timeout_ms} ms"
@@ -101,7 +102,7 @@ class DirectoryReports:
         return min(self._give_up_ms, self._retry_ms if waits else FAR_FUTURE_MS)
 
     def _registration(self) -> BrokerRegistration | None:
-        """This process's own, once the metadata has it."""
+        """Returns the registration of this process, or None if the metadata does not contain it yet."""
         broker = self._image().brokers.get(self._node_id)
         return broker if broker is not None and broker.broker_epoch == self._lifecycle.broker_epoch else None
 
@@ -126,7 +127,7 @@ class DirectoryReports:
         return broker is not None and broker.cordoned != self._placement.cordoned()
 
     def _answered(self, reply: ControlReply | None) -> None:
-        """What was granted is seen in the metadata a moment later: until then nothing is told again."""
+        """Handles the controller's response. The next report is delayed, because an accepted change reaches the metadata a moment later."""
         sent, self._sent = self._sent or (), None
         self._retry_ms = self._now_ms + RETRY_MS
         keys = [PartitionKey(each.topic_id, each.partition) for each in sent]
@@ -134,10 +135,10 @@ class DirectoryReports:
             self._doubtful.update(dict.fromkeys(keys))
             return
         for key in keys:
-            self._placement.mark_reported(key)  # that it was made anew: where it is may be another place by now
+            self._placement.mark_reported(key)  # only the recreation counts as reported; the replica may have moved since
 
     def _watch_failures(self, now_ms: int) -> None:
-        """A failure is told with a heartbeat, at once."""
+        """Triggers an immediate heartbeat when a directory fails, and starts the timeout for reporting it."""
         failed_count = sum(each.offline_reason is not None for each in self._placement.directories)
         if failed_count != self._failed_count:
             self._failed_count = failed_count

@@ -1,10 +1,10 @@
 """The broker's side of its session with the controller: a lease during which no other broker takes over its partitions.
 
-The controller fences a broker that it has not heard for a whole session, and moves its leaderships. An isolated broker never learns that,
-so it keeps its own clock. The session is in one of three states:
+The controller fences a broker that sends no heartbeat for a whole session timeout, and moves its leaderships. An isolated broker never
+learns that, so it keeps its own clock. The session is in one of three states:
 
 - *valid*: the broker serves requests.
-- *lapsed*: the broker may have been replaced. It keeps all its state, and requests wait (`broker.held_requests`).
+- *lapsed*: the broker may have been replaced. It keeps all its state, and requests wait (`requests/held_requests.py`).
 - *expired*: the lapse has outlasted that wait. The broker still keeps its state, but rejects requests so that clients try other brokers.
 
 Invariants
@@ -12,11 +12,11 @@ Invariants
   majority had confirmed the controller (which may have been deposed, see `raft.lease`). It lasts four fifths of the granted timeout,
   because clocks may run up to a tenth fast or slow.
 - A response renews the session only after the broker has applied the metadata that last fenced or unfenced it. Until then a broker that
-  was fenced still takes itself for a leader.
+  was fenced still believes that it is a leader.
 - Only a controller's response extends a session. Refused connections do not show that there is no controller: a firewall refuses them too.
 - A controller may fence a broker early when their connections close. The broker sees them close too, and gives up its lease (`revoke`).
 
-Sources: the Raft paper, 8 (a leader makes sure that it was not deposed before it answers a read); Gray and Cheriton, Leases (SOSP 1989).
+Sources: the Raft paper, 8 (a leader checks that it was not deposed before it serves a read); Gray and Cheriton, Leases (SOSP 1989).
 """
 
 from __future__ import annotations
@@ -28,12 +28,14 @@ from raftkafka.base.rules import NO_RULES, Rule, Rules
 from raftkafka.broker.quorum.controller_channel import FAR_FUTURE_MS
 
 MAX_WAIT_MS = 5_000
-"""Requests wait through a lapse for half a session timeout: by then an isolated broker has a successor, and its clients should move. They
-never wait longer than this, because clients' own timeouts begin at about 10 s."""
+"""The upper bound on how long requests wait during a lapse, because client timeouts start at about 10 s.
+
+The normal wait is half a session timeout. By then an isolated broker has been replaced, and its clients should move.
+"""
 
 
 class SessionState(enum.Enum):
-    """See the module."""
+    """The state of the session. The module docstring describes each state."""
 
     VALID = "valid"
     LAPSED = "lapsed"
@@ -41,7 +43,7 @@ class SessionState(enum.Enum):
 
 
 class ControllerSession:
-    """`is_lost` is exact at any time. `state` is what `advance` found last."""
+    """The broker's lease. `is_lost` is exact at any time, whereas `state` is only updated by `advance`."""
 
     def __init__(
         self,
@@ -51,12 +53,13 @@ class ControllerSession:
         is_irreplaceable: Callable[[], bool] = lambda: False,
         disabled_rules: Rules = NO_RULES,
     ) -> None:
-        """`is_irreplaceable`: whether this node is the only voter. One of two voters is not: it acknowledges its own fencing before it
-        learns that the record is committed.
+        """`is_irreplaceable` returns whether this node is the only voter, which no other node can fence.
+
+        One of two voters can be fenced: it acknowledges its own fencing record before it learns that the record is committed.
         """
         self.state = SessionState.VALID
         self.timeout_ms = timeout_ms
-        """The session timeout that was granted last."""
+        """The session timeout that the controller granted most recently."""
         self._never_lapses = Rule.ANSWER_WITHIN_SESSION in disabled_rules
         self._applied_offset = applied_offset
         self._is_irreplaceable = is_irreplaceable
@@ -69,7 +72,7 @@ class ControllerSession:
 
     @property
     def deadline_ms(self) -> int:
-        """When the session lapses; never before this broker has registered, or when nothing can be decided without this node."""
+        """The time at which the session lapses. It never lapses before the broker has registered, or if this node is the only voter."""
         return FAR_FUTURE_MS if self._never_lapses or self._is_irreplaceable() else self._deadline_ms
 
     def is_lost(self, now_ms: int) -> bool:
@@ -82,7 +85,7 @@ class ControllerSession:
 
     @property
     def has_unheard_fencing(self) -> bool:
-        """Whether a controller has fenced or unfenced this broker in metadata that has not come here yet."""
+        """Whether the controller has fenced or unfenced this broker in a metadata record that the broker has not applied yet."""
         return self._unapplied is not None
 
     def advance(self, now_ms: int) -> None:
@@ -96,24 +99,25 @@ class ControllerSession:
             self.state = SessionState.EXPIRED
 
     def next_deadline_ms(self) -> int:
-        """When `advance` will find another state, unless a controller responds."""
+        """Returns the time of the next state change, unless a controller responds first."""
         if self.state is SessionState.VALID:
             return self.deadline_ms
         return self._expiry_ms if self.state is SessionState.LAPSED else FAR_FUTURE_MS
 
     def stalled(self, duration_ms: int) -> None:
-        """The process did not run for this long. That does not extend the lease, but it does not count as waiting either."""
+        """Accounts for a pause of this process. The pause does not extend the lease, but it does not count as waiting time either."""
         if self.state is SessionState.LAPSED:
             self._expiry_ms += duration_ms
 
     def registered(self, sent_ms: int) -> None:
-        """The broker has an epoch; before that it led nothing."""
+        """Starts the lease when the broker has registered. Before that, the broker led no partition and needed no lease."""
         self._deadline_ms = sent_ms + _lease_ms(self.timeout_ms)
         self._unapplied = None
 
     def answered(self, sent_ms: int, *, timeout_ms: int, fencing_offset: int) -> None:
-        """A node that certainly was the controller at `sent_ms` has granted a session of `timeout_ms`. `fencing_offset` is where the
-        metadata last fenced or unfenced this broker.
+        """Renews the lease after a heartbeat response from a node that certainly was the active controller at `sent_ms`.
+
+        `fencing_offset` is the offset of the metadata record that last fenced or unfenced this broker.
         """
         if sent_ms < self._revoked_ms:
             return
@@ -122,13 +126,13 @@ class ControllerSession:
         self.metadata_applied()
 
     def metadata_applied(self) -> None:
-        """The broker has applied more of the metadata."""
+        """Completes a renewal that was waiting for the broker to apply more metadata."""
         if self._unapplied is not None and self._applied_offset() >= self._unapplied[1]:
             self._deadline_ms = max(self._deadline_ms, self._unapplied[0])
             self._unapplied = None
 
     def revoke(self, now_ms: int) -> None:
-        """A controller may take this broker for dead. The session lapses until a heartbeat that is sent from now on gets a response."""
+        """Gives up the lease because a controller may consider this broker dead. Only a heartbeat that is sent from now on can renew it."""
         if self._deadline_ms == FAR_FUTURE_MS:
             return
         self._deadline_ms = min(self._deadline_ms, now_ms)
@@ -137,7 +141,7 @@ class ControllerSession:
             self._unapplied = (now_ms, self._unapplied[1])
 
     def stop_waiting(self) -> None:
-        """The broker sends no more heartbeats, so no request should wait for a renewal."""
+        """Makes requests stop waiting for a renewal, because the broker sends no more heartbeats."""
         self._waits = False
 
 

@@ -1,11 +1,10 @@
-"""The clean stop of a node, step by step: leave the cluster, answer the producers that wait, hand over the metadata quorum, make everything
-stable, end.
+"""The graceful shutdown of a node: give up partition leaderships, respond to waiting producers, hand over the quorum, fsync the logs, exit.
 
 Invariants
-- The clean-shutdown marker is written last: it says that every log is complete on disk, and is trusted at the next start (KIP-966).
-- What this broker appended as a leader, and has not acknowledged, it answers as a follower of the next leader, before it closes its logs
-  and connections: else producers would send it again.
-- No step waits for other nodes without a deadline: a node that is alone still stops.
+- The clean shutdown marker is written last. It states that every log is complete on disk, and the next start trusts it (KIP-966).
+- If the broker appended batches as a leader and has not acknowledged them, it resolves them as a follower of the next leader before it
+  closes its logs and connections. Otherwise producers would send them again.
+- Every wait for other nodes has a deadline, so an isolated node still shuts down.
 """
 
 from __future__ import annotations
@@ -23,7 +22,7 @@ HAND_OVER_TIMEOUT_MS = 500
 
 
 class Step(enum.Enum):
-    """How far the stop is."""
+    """The current step of the shutdown."""
 
     SERVING = "serving"
     LEAVING = "leaving"
@@ -34,7 +33,7 @@ class Step(enum.Enum):
 
 
 class Shutdown:
-    """`begin` starts it; `advance` is called in every settle and whenever `next_deadline_ms` has come."""
+    """Runs the shutdown. After `begin`, the node calls `advance` whenever it processes pending work, and at `next_deadline_ms`."""
 
     def __init__(self, components: Components, observe: Callable[[Observed], None]) -> None:
         self.step = Step.SERVING
@@ -43,7 +42,7 @@ class Shutdown:
         self._deadline_ms = FAR_FUTURE_MS
 
     def begin(self, now_ms: int) -> None:
-        """Asks the controller to take the leaderships away."""
+        """Asks the controller to move this broker's leaderships to other brokers."""
         if self.step is Step.SERVING:
             self.step = Step.LEAVING
             if self._components.lifecycle is not None:
@@ -53,7 +52,7 @@ class Shutdown:
         return self._deadline_ms
 
     def advance(self, now_ms: int) -> None:
-        """Goes on as far as possible."""
+        """Runs as many steps as possible without waiting."""
         if self.step is Step.LEAVING and self._has_left():
             self.step = Step.ANSWERING
             self._deadline_ms = now_ms + ANSWER_TIMEOUT_MS
@@ -72,7 +71,7 @@ class Shutdown:
         return self._components.raft.status(now_ms).leader_id == self._components.services.node_id
 
     def _hand_over(self, now_ms: int) -> None:
-        """An election that the leader asks for itself takes one round trip; waiting for its time-out takes a second."""
+        """Transfers the quorum leadership. That takes one round trip, whereas waiting for an election timeout takes a second."""
         self.step = Step.HANDING_OVER
         self._deadline_ms = now_ms
         if self._leads_quorum(now_ms) and self._components.raft.transfer_leadership(None, now_ms):
@@ -83,7 +82,7 @@ class Shutdown:
         self._deadline_ms = FAR_FUTURE_MS
         lifecycle, logs = self._components.lifecycle, self._components.logs
         self._components.replicas.checkpoint_high_watermarks()
-        # Who never got a broker epoch has touched no log: what its predecessor vouched for is still true.
+        # A process that never got a broker epoch has not modified any log, so the previous process's clean shutdown marker is still valid.
         broker_epoch = lifecycle.broker_epoch if lifecycle is not None else -1
         self._components.slices.add(logs.closing(broker_epoch if broker_epoch >= 0 else logs.previous_broker_epoch))
         self._observe(observed("closing-logs", left=len(logs)))

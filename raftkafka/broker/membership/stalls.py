@@ -11,7 +11,7 @@ from collections import deque
 from raftkafka.broker.quorum.controller_channel import FAR_FUTURE_MS
 
 MIN_STALL_MS = 20
-"""Timers are this late on a healthy machine too."""
+"""The shortest delay that counts as a stall. Timers can be this late on a healthy host too."""
 
 REMEMBERED_STALLS = 256
 
@@ -23,14 +23,14 @@ class Stalls:
 
     def __init__(self) -> None:
         self.watch_ms = FAR_FUTURE_MS
-        """A call that comes after this time follows a stall."""
+        """A call after this time means that the process has stalled."""
         self._due_ms = FAR_FUTURE_MS
         self._counted_until_ms = 0
         self._recent: deque[tuple[int, int]] = deque(maxlen=REMEMBERED_STALLS)
         """The end and the duration of each stall."""
 
     def expect(self, deadline_ms: int, now_ms: int) -> None:
-        """The node wants its next tick at `deadline_ms`. A tick that is already overdue stays due since its first deadline."""
+        """Records that the next tick is due at `deadline_ms`. A tick that is already overdue keeps its original deadline."""
         if deadline_ms > now_ms:
             self._due_ms = deadline_ms
             self.watch_ms = deadline_ms + MIN_STALL_MS
@@ -39,7 +39,7 @@ class Stalls:
             self.watch_ms = now_ms + MIN_STALL_MS
 
     def overdue_ms(self, now_ms: int) -> int:
-        """How late the tick is, including what `notice` has returned before."""
+        """Returns how late the tick is, including the time that `notice` has already returned."""
         return now_ms - self._due_ms
 
     def notice(self, now_ms: int) -> int:
@@ -51,11 +51,11 @@ class Stalls:
         return duration_ms
 
     def ticked(self) -> None:
-        """Nothing is due until the next `expect`."""
+        """Records that the timers have run. Nothing is due until the next `expect`."""
         self._due_ms = self.watch_ms = FAR_FUTURE_MS
 
     def total_ms(self, since_ms: int) -> int:
-        """The total duration of the stalls that ended after `since_ms`."""
+        """Returns the total duration of the stalls that ended after `since_ms`."""
         total_ms = 0
         for end_ms, duration_ms in reversed(self._recent):
             if end_ms <= since_ms:

@@ -1,14 +1,15 @@
-"""Brokers whose connection to this node has just ended: very likely gone, not yet fenced, and still named as leaders by the image.
+"""Delays Metadata responses that would name a suspect as a leader.
 
-A client that lost its leader asks for metadata within a millisecond, before the controller can have moved the leadership. An answer with
-the old leader costs it a whole back-off (half a second with librdkafka); so the answer is held until the image says what became of it.
+A suspect is a broker whose connection to this node has just closed. It has probably crashed, but is not fenced yet. A client that loses its
+leader requests metadata within a millisecond, before the controller can elect a new one. A response with the old leader would cost the
+client a whole backoff (half a second with librdkafka), so the response waits until the metadata shows the outcome.
 
 Invariants
-- An answer is held only while a leader that it would name is suspected, and for at most `HOLD_MS`: a suspicion proves nothing.
-- Every such answer waits `GRACE_MS` first: the kernel closes the sockets of a killed process one after the other, so the client's may close
-  some milliseconds before ours.
-- A suspicion ends when the connection stands again, when the image fences the broker, or with its time.
-- However many clients wait, `AT_ONCE` are answered in one step; others have their turn in between.
+- A response is held only while one of its leaders is a suspect, and for at most `HOLD_MS`, because the suspicion may be wrong.
+- Every such response first waits `GRACE_MS`. The kernel closes the sockets of a killed process one by one, so the client may notice the
+  crash a few milliseconds before this node does.
+- A suspicion ends when the broker reconnects, when it is fenced, or after `HOLD_MS`.
+- At most `AT_ONCE` held responses are sent in one step, so that other requests are served in between.
 """
 
 from __future__ import annotations
@@ -28,7 +29,7 @@ Leaders = Callable[[], Set[NodeId]]
 
 
 class Suspects:
-    """`suspect` and `cleared` come from the links; `hold` from the handler of Metadata."""
+    """The suspects and the held responses. The control links call `suspect` and `cleared`, and the Metadata handler calls `hold`."""
 
     def __init__(self) -> None:
         self._until_ms: dict[NodeId, int] = {}
@@ -36,16 +37,16 @@ class Suspects:
         self._new: deque[tuple[int, Leaders, Callable[[], None]]] = deque()
 
     def suspect(self, node_id: NodeId, now_ms: int) -> None:
-        """The connection to this broker has ended."""
+        """Marks a broker as a suspect because its connection has closed."""
         self._until_ms.setdefault(node_id, now_ms + HOLD_MS)
 
     def cleared(self, node_id: NodeId) -> None:
-        """The broker answers."""
+        """Ends the suspicion of a broker because it is reachable again."""
         if self._until_ms.pop(node_id, None) is not None:
             self._release()
 
     def image_changed(self, image: MetadataImage) -> None:
-        """A broker that is fenced leads nothing any more."""
+        """Ends the suspicion of brokers that are now fenced, because they no longer lead any partition."""
         if not self._until_ms:
             return
         for node_id in list(self._until_ms):
@@ -55,7 +56,7 @@ class Suspects:
         self._release()
 
     def hold(self, leaders: Leaders, answer: Callable[[], None], now_ms: int) -> None:
-        """Calls `answer` soon, or when none of the leaders is suspected any more."""
+        """Runs the callback after the grace period, or later when none of the leaders is a suspect any more."""
         self._new.append((now_ms + GRACE_MS, leaders, answer))
 
     def _grace_over(self, leaders: Leaders, answer: Callable[[], None]) -> None:
@@ -69,7 +70,7 @@ class Suspects:
             answer()
 
     def tick(self, now_ms: int) -> None:
-        """Gives up on suspicions that were never settled."""
+        """Processes the responses whose grace period is over, and ends the suspicions that have timed out."""
         for _ in range(AT_ONCE):
             if not self._new or self._new[0][0] > now_ms:
                 break

@@ -1,15 +1,14 @@
-"""Logins on the listeners with SASL: who is on a connection is found out before anything else is read from it.
+"""SASL authentication. On a SASL listener, a connection must authenticate before the broker processes any other request.
 
-The order is ApiVersions (may be left out), SaslHandshake, tokens, then everything else. A client that has to log in again before its
-session ends does so on the open connection (KIP-368).
+The order is ApiVersions (optional), SaslHandshake, the SASL tokens, and then all other requests. A client re-authenticates on the same
+connection before its session expires (KIP-368).
 
 Invariants
-- Before a login succeeds nothing but the requests of the login and ApiVersions is looked at, on no listener and at no time; another one
-  closes the connection by its key alone.
-- Whatever is wrong with a credential, the client hears the same, after the same time.
+- Until authentication succeeds, only ApiVersions and the SASL requests are parsed. Any other API key closes the connection.
+- Every invalid credential gets the same error after the same delay.
 - A credential that cannot be checked yet is held. If that takes too long, the connection is closed without an error code, because clients
   retry after a disconnect but not after a failed authentication.
-- A session that has ended closes its connection at the next request. No timer does.
+- A connection with an expired session is closed at its next request, not by a timer.
 
 Sources: KIP-12, KIP-43, KIP-152, KIP-368; Apache Kafka's order of checks.
 """
@@ -39,12 +38,12 @@ HANDSHAKE, API_VERSIONS, AUTHENTICATE = 17, 18, 36
 MAX_DEFERRAL_MS = 30_000
 DEFERRAL_POLL_MS = 50
 _RAW = RequestHeader(AUTHENTICATE, -1, 0, None)
-"""Of a token after version 0 of the handshake: it has no header, and its answer has none."""
+"""The placeholder header of a raw token. After SaslHandshake version 0, tokens and their responses have no header."""
 
 
 @attrs.frozen
 class _Refusal:
-    """An answer that waits, and the end of the connection behind it."""
+    """A delayed error response, after which the connection is closed."""
 
     due_ms: int
     connection: Connection
@@ -65,7 +64,7 @@ class _Deferral:
 
 
 class Logins:
-    """The logins of a node. `settings` has the listeners with SASL by their names."""
+    """Authenticates the connections of a node. `settings` holds the SASL config of each SASL listener, by name."""
 
     def __init__(
         self,
@@ -100,14 +99,14 @@ class Logins:
         self._poll_ms = FAR_FUTURE_MS
 
     def opened(self, connection: Connection) -> None:
-        """A connection that has to log in, if its listener asks for that."""
+        """Requires a new connection to authenticate if its listener uses SASL."""
         settings = self.settings.get(connection.listener)
         if settings is not None:
             token_keys = self.token_keys[connection.listener]
             connection.login = Login(settings, token_keys, of_nodes=connection.listener == self._controller_listener)
 
     def check(self, login: Login, frame: memoryview) -> None:
-        """Raises `PeerError` when a frame may not come now: before it is kept, copied or read."""
+        """Raises `PeerError` if a frame is not allowed before authentication. This runs before the frame is stored, copied or parsed."""
         if login.principal or (login.raw and login.exchange is not None):
             return
         key = int.from_bytes(frame[:2], "big")
@@ -118,7 +117,7 @@ class Logins:
             raise PeerError(f"it asks for API {key} before it has logged in; a client needs security.protocol=SASL_PLAINTEXT or SASL_SSL")
 
     def take(self, connection: Connection, login: Login, frame: memoryview, now_ms: int, wall_ms: int) -> bool:
-        """Whether a frame belonged to a login; any other one is for the rest of the node. Raises `DecodeError`, `PeerError`."""
+        """Processes a frame if it is part of the SASL exchange, and returns whether it was. Raises `DecodeError` or `PeerError`."""
         self.check(login, frame)
         if connection in self._deferrals:
             raise PeerError("the client sent a request before the response to its SaslAuthenticate request")
@@ -177,7 +176,7 @@ class Logins:
                 self._token(connection, connection.login, deferral.header, deferral.token, now_ms, wall_ms)
             except PeerError as error:
                 self._close(connection, str(error))
-            except Exception as error:  # as in a request, a bug costs only this connection
+            except Exception as error:  # as in a request handler, a bug closes only this connection
                 self._close(connection, f"its authentication failed unexpectedly: {error!r}")
         self._poll_ms = now_ms + DEFERRAL_POLL_MS if self._deferrals else FAR_FUTURE_MS
 
@@ -234,7 +233,10 @@ class Logins:
         self._touch(connection)
 
     def _refuse(self, connection: Connection, header: RequestHeader, response: object, reason: str, now_ms: int) -> None:
-        """After a while: who guesses has to wait, and how long an answer took says nothing. A raw token gets no answer."""
+        """Schedules an error response after a fixed delay, which slows down password guessing and hides timing differences.
+
+        A raw token gets no response. Its connection is only closed.
+        """
         self._emit(observed("authentication-failed", listener=connection.listener, peer=connection.peer, reason=reason))
         slot = None if header is _RAW else connection.reserve(api_key=header.api_key, now_ms=now_ms, changes=False)
         answer = b"" if slot is None else _encoded(header, response)
@@ -258,7 +260,7 @@ def _failed(mechanism: str) -> SaslAuthenticateResponse:
 
 
 def _lifetime_ms(max_reauth_ms: int, expires_ms: int | None, wall_ms: int) -> int:
-    """How long the session lasts; 0 without an end."""
+    """Returns the lifetime of the session, or 0 if it never expires."""
     ends = [max_reauth_ms] if max_reauth_ms else []
     if expires_ms is not None:
         ends.append(max(1, expires_ms - wall_ms))

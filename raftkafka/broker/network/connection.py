@@ -1,10 +1,10 @@
-"""An inbound connection as the node sees it: who it is, and the responses that are owed to it in order.
+"""The node's view of an inbound connection: the identity of the peer, and the queue of pending responses.
 
 Invariants
-- Responses leave in the order of their requests, whichever completes first: a slot is reserved when the request arrives. Another broker's
-  requests (`is_peer`) are answered as they complete.
+- Responses are sent in request order, even if they complete in another order, because each request reserves a slot when it arrives.
+  Inter-broker requests (`is_peer`) are the exception: their responses are sent as they complete.
 - A request without a response (Produce with acks=0) reserves no slot.
-- `owed_bytes` is the size of the requests that are kept until they are answered: who makes it too large is not read from for a while.
+- `owed_bytes` is the total size of the requests that are waiting for a response. The runtime pauses reading when it grows too large.
 """
 
 from __future__ import annotations
@@ -21,8 +21,11 @@ ANONYMOUS = "User:ANONYMOUS"
 
 
 class ResponseSlot:
-    """The place of one response in its connection's order; `buffers` is None until it is known. `changes`: the request may change something
-    that the next ones ask for. Its API key and arrival are there to be counted (`metrics.request_counts`)."""
+    """The position of one response in its connection's queue. `buffers` is None until the response is ready.
+
+    `changes` is true if the request may modify state that later requests read. `api_key` and `arrived_ms` are kept for
+    `metrics.request_counts`.
+    """
 
     __slots__ = ("api_key", "arrived_ms", "buffers", "changes", "connection", "request_bytes")
 
@@ -32,12 +35,12 @@ class ResponseSlot:
     request_bytes: int
 
     def __init__(self, connection: Connection) -> None:
-        """What else there is to know of the request is set by `Connection.reserve`."""
+        """`Connection.reserve` sets the remaining attributes."""
         self.connection = connection
         self.buffers: Sequence[Buffer] | None = None
 
     def complete(self, buffers: Sequence[Buffer]) -> None:
-        """Fills the slot and moves every response that is now in turn to the connection's output."""
+        """Stores the response, and moves all responses that can be sent now to the connection's output."""
         assert self.buffers is None, "a response was completed twice"
         self.buffers = buffers
         if self.connection.is_peer:
@@ -47,7 +50,7 @@ class ResponseSlot:
 
 
 class Connection:
-    """One inbound connection. The shell reads `out` on `Flush` and clears it; `handle` belongs to the shell."""
+    """One inbound connection. The runtime sends and clears `out` when it gets a `Flush` effect. `handle` is for the runtime's own use."""
 
     __slots__ = (
         "answered",
@@ -84,38 +87,40 @@ class Connection:
         self.listener = listener
         self.peer = peer
         self.client_host = f"/{peer.rpartition(':')[0]}"
-        """As Kafka's tools show it: `/127.0.0.1`."""
+        """The client's address as Kafka's tools show it, for example `/127.0.0.1`."""
         self.principal = ANONYMOUS
-        """Whose connection it is, as it has proved."""
+        """The authenticated principal."""
         self.node_id = NO_NODE
-        """The node at the other end, once the shell has identified it (`broker.peer_identity`)."""
+        """The node at the other end, once the runtime has identified it (`peer_identity.py`)."""
         self.handle = handle
         self.room = room
-        """How many bytes of records an answer may hold now, as the shell says: little to who does not take what it has asked for."""
+        """Returns how many record bytes a response may hold now. The runtime lowers this for a client that does not read its responses."""
         self.let_in = let_in
-        """Tells the shell that whoever is there has logged in: from now on it may send more at a time."""
+        """Tells the runtime that the client has authenticated and may now send larger requests."""
         self.login: Login | None = None
-        """Where somebody has to log in (`broker.logins`)."""
+        """The SASL state, or None if the listener does not use SASL (`authentication.py`)."""
         self.out: list[Buffer] = []
         self.answered: list[ResponseSlot] = []
-        """Whose responses are in `out` and not counted yet."""
+        """The slots whose responses are in `out` and have not been counted in the metrics yet."""
         self.owed_bytes = 0
         self.slots: deque[ResponseSlot] = deque()
         self.closed = False
         self.touched = False
         self.muted = False
-        """Whether the shell is to read nothing more from it, for now (`broker.muted`)."""
+        """Whether the runtime must pause reading from this connection (`quota/muted_connections.py`)."""
         self.is_held = False
-        """Whether its requests wait for the broker's session (`broker.held_requests`); the shell reads no more from it meanwhile."""
+        """Whether requests are waiting for the broker's session to be renewed (`requests/held_requests.py`). The runtime pauses reading
+        then.
+        """
         self.is_follower = False
-        """Whether another broker fetches on it: no quota holds for that."""
+        """Whether a follower fetches on this connection. Client quotas do not apply to it."""
         self.is_peer = False
-        """Whether another broker asks on it, which takes the answers in any order (`peer_requests`)."""
+        """Whether another broker sends requests on this connection. It accepts responses in any order (`inter_broker_client.py`)."""
         self.uses_librdkafka = False
-        """Whether the client has said so (KIP-511)."""
+        """Whether the client software name in ApiVersions identifies librdkafka (KIP-511)."""
 
     def reserve(self, *, api_key: int, now_ms: int, changes: bool = True, request_bytes: int = 0) -> ResponseSlot:
-        """A slot behind all that are waiting. `request_bytes`: how much is kept of the request until it is answered."""
+        """Appends a slot to the response queue. `request_bytes` is the memory that the request holds until its response is sent."""
         slot = ResponseSlot(self)
         slot.api_key = api_key
         slot.arrived_ms = now_ms
@@ -126,7 +131,7 @@ class Connection:
         return slot
 
     def move_out(self, slot: ResponseSlot) -> None:
-        """Moves a response to `out` whose turn it need not be."""
+        """Moves a response to `out` regardless of its position in the queue."""
         self.slots.remove(slot)
         self.owed_bytes -= slot.request_bytes
         if not self.closed and slot.buffers is not None:
@@ -134,7 +139,7 @@ class Connection:
             self.answered.append(slot)
 
     def move_ready(self) -> None:
-        """Moves the completed head of the waiting responses to `out`."""
+        """Moves the completed responses at the head of the queue to `out`."""
         slots = self.slots
         while slots and slots[0].buffers is not None:
             slot = slots.popleft()

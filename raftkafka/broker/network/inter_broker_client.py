@@ -1,11 +1,12 @@
-"""Requests that one broker sends to another, in Kafka's protocol: what coordinators and the leaders of partitions ask of each other.
+"""Sends Kafka requests to other brokers, on behalf of coordinators and partition leaders.
 
-One link for each broker that is asked, opened with the first question. Answers come in any order, so that a slow one holds up nobody.
+There is one link per destination broker, which the first request opens. Responses may arrive in any order, so a slow one does not block the
+others.
 
 Invariants
-- `done` is called exactly once for every request, and never before `ask` has returned: with the response, or with None when the link has
-  ended or the time is up. Nobody knows then whether the broker has acted on it.
-- Nothing that was sent on a link which has ended counts at the other side after something sent on its successor (`PeerLinks`).
+- `done` is called exactly once for every request, and never from within the call that sends it. It gets the response, or None if the link
+  closed or the request timed out. In that case the other broker may or may not have processed the request.
+- After the other broker has seen a request on a newer link, it rejects requests on the older link (`PeerLinks`).
 """
 
 from __future__ import annotations
@@ -28,7 +29,7 @@ from raftkafka.protocol.registry import APIS
 
 LINK_PREFIX = "peer/"
 CLIENT_PREFIX = "raftkafka/peer/"
-"""How the client id of such a link begins; then follow the node, its process, and how many links there were before."""
+"""The prefix of a link's client id. It is followed by the node id, the incarnation id and the link's sequence number."""
 
 Done = Callable[[Any | None], None]
 
@@ -50,7 +51,7 @@ class _Link:
 
 
 class PeerRequests:
-    """The links of this node. `endpoint_of` says where a broker is reached."""
+    """The outbound links from this node to other brokers. `endpoint_of` returns a broker's address."""
 
     def __init__(
         self,
@@ -72,11 +73,11 @@ class PeerRequests:
         self._deadline_ms = FAR_FUTURE_MS
 
     def owns(self, link_id: LinkId) -> bool:
-        """Whether a link belongs here."""
+        """Returns whether a link belongs to this component."""
         return link_id.startswith(LINK_PREFIX)
 
     def ask(self, to: NodeId, api_key: int, message: object, done: Done, *, deadline_ms: int) -> None:
-        """Sends a request in the newest version."""
+        """Sends a request in the API's latest version."""
         link = self._links.get(to) or self._open(to)
         if link is None:
             self._lost.append(done)
@@ -101,7 +102,7 @@ class PeerRequests:
         return link
 
     def link_opened(self, link_id: LinkId) -> None:
-        """The other side listens: what waited goes out."""
+        """Sends the requests that were queued while the link was connecting."""
         link = self._links[_node_of(link_id)]
         link.open = True
         if link.unsent:
@@ -109,7 +110,7 @@ class PeerRequests:
             link.unsent.clear()
 
     def link_closed(self, link_id: LinkId) -> None:
-        """The link has ended or could not be opened."""
+        """Fails the pending requests of a link that has closed or could not be opened."""
         self._lose(self._links.pop(_node_of(link_id)))
 
     def _lose(self, link: _Link) -> None:
@@ -117,26 +118,26 @@ class PeerRequests:
         link.pending.clear()
 
     def link_frame(self, link_id: LinkId, frame: memoryview) -> None:
-        """A response."""
+        """Decodes a response and passes it to its request's callback."""
         link = self._links[_node_of(link_id)]
         correlation_id = int.from_bytes(frame[:4], "big")
         pending = link.pending.pop(correlation_id, None)
         if pending is None:
-            return  # it was given up
+            return  # the request has already been failed
         _, offset = read_response_header(frame, pending.api_key, pending.version)
         response_class: type[Any] = APIS[pending.api_key].response
         response, _ = read_message(response_class, pending.version, frame, offset)
         self._failures.call(pending.done, response, part="peer-request")
 
     def broker_left(self, node_id: NodeId) -> None:
-        """The broker's process is gone, or is fenced: nobody waits for its answers, and its successor gets another link."""
+        """Closes the link to a broker that is down or fenced, and fails its pending requests. The next request opens a new link."""
         link = self._links.pop(node_id, None)
         if link is not None:
             self._emit(CloseLink(_link_id(node_id)))
             self._lose(link)
 
     def process_pending(self) -> bool:
-        """Tells those whose request is lost; whether there were any."""
+        """Calls the callbacks of failed requests with None. Returns whether there were any."""
         if not self._lost:
             return False
         lost, self._lost = self._lost, deque()
@@ -145,7 +146,7 @@ class PeerRequests:
         return True
 
     def tick(self, now_ms: int) -> None:
-        """Gives up what has waited too long, with its link: the broker may stand still."""
+        """Closes each link on which a request has timed out, because the other broker may be paused."""
         if now_ms < self._deadline_ms:
             return
         late = [node_id for node_id, link in self._links.items() if any(each.deadline_ms <= now_ms for each in link.pending.values())]
@@ -167,16 +168,17 @@ def _node_of(link_id: LinkId) -> NodeId:
 
 
 class PeerLinks:
-    """The connections on which other brokers ask this one: their answers leave in any order, and the newest of a process ends the others.
+    """Tracks the inbound links from other brokers, and accepts requests only on the newest link of each process.
 
-    What was sent on an older one and comes late was sent again, or given up: a marker among it could end a transaction of later.
+    A delayed request on an older link has already been retried or abandoned. If it is a transaction marker, it could end a later
+    transaction.
     """
 
     def __init__(self) -> None:
         self._newest: dict[str, tuple[int, Connection]] = {}
 
     def seen(self, connection: Connection, client_id: str) -> None:
-        """A request has come; raises `PeerError`, which closes the connection, when there is a newer one of the same process."""
+        """Records a request on a link. Raises `PeerError`, which closes the connection, if the same process has opened a newer link."""
         process, _, number = client_id.rpartition("/")
         if not number.isdecimal() or len(number) > 18:
             return

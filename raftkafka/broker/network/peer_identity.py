@@ -41,7 +41,7 @@ class NotAPeer(enum.Enum):
 def identify_peer(
     connection: Connection, frame: memoryview, *, controller_listener: str, authorizer: Authorizer | None
 ) -> NodeId | NotAPeer:
-    """The node that sent this request, or the reason why the request identifies none."""
+    """Returns the node that sent this request, or the reason why the request identifies none."""
     try:
         if connection.login is not None and not connection.login.principal:
             header, _ = read_request_header(frame)

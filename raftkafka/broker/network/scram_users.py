@@ -11,7 +11,7 @@ from raftkafka.security.scram_decoys import Decoys
 
 
 class ScramUsers:
-    """Follows the image that `image` returns."""
+    """Looks up credentials in the current metadata image, which `image` returns."""
 
     def __init__(self, image: Callable[[], MetadataImage]) -> None:
         self._image = image

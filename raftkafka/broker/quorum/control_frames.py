@@ -1,11 +1,11 @@
-"""Frames between nodes: Raft messages, registration, heartbeats, ISR changes and forwarded client requests, on the controller listener.
+"""Encodes the frames on the controller listener: Raft messages, registrations, heartbeats, ISR changes and forwarded client requests.
 
-A frame is `length:u32 | xxh3_64:u64 | msgpack [version, kind, correlation_id, body]`; the length counts what follows it. The first frame in
-each direction of a connection is `Hello`, which says who speaks, for which cluster, and from which process (its incarnation).
+A frame is `length:u32 | xxh3_64:u64 | msgpack [version, kind, correlation_id, body]`. The length counts the bytes after it. The first frame
+in each direction is `Hello`, which carries the sender's cluster id, node id and incarnation id.
 
 Invariants
-- A frame whose checksum, version or shape is wrong is a `PeerError`: the connection is closed, nothing of it is acted on.
-- Kinds are only ever added, and fields only appended with a default, so that nodes of two versions understand each other during a roll.
+- A frame with a wrong checksum, version or structure raises `PeerError`. The frame is discarded and the connection is closed.
+- Kinds are only ever added, and fields are only appended with a default, so that two versions interoperate during a rolling upgrade.
 """
 
 from __future__ import annotations
@@ -27,12 +27,12 @@ from raftkafka.raft.messages import RaftMessage
 
 VERSION = 1
 NODE = "Node:"
-"""The principal of a forwarded request that is the broker's own. No client has one of this type."""
+"""The principal of a forwarded request that the broker itself originated. No client principal has this type."""
 
 
 @attrs.frozen(kw_only=True)
 class Hello:
-    """Who is on the other side of this connection."""
+    """The first message on a connection, which identifies the sender."""
 
     cluster_id: str
     node_id: NodeId
@@ -48,7 +48,7 @@ class RaftFrame:
 
 @attrs.frozen(kw_only=True)
 class Forward:
-    """A client's request that the active controller must decide: its body in `api_version`."""
+    """A client request that a broker forwards to the active controller. `body` is encoded in `api_version`."""
 
     api_key: int
     api_version: int
@@ -56,12 +56,12 @@ class Forward:
     client_host: str
     body: bytes
     principal: str = ""
-    """Whose request it is; nobody's when an older node forwards it."""
+    """The principal that sent the request. It is empty if an older node forwarded the request."""
 
 
 @attrs.frozen(kw_only=True)
 class ForwardReply:
-    """The response body in the version of the request; `error` (NOT_CONTROLLER ...) means that nothing was decided."""
+    """The response body in the version of the request. An `error`, such as NOT_CONTROLLER, means that there is no response body."""
 
     error: ErrorCode = ErrorCode.NONE
     body: bytes = b""
@@ -112,7 +112,7 @@ Value = TypeVar("Value")
 
 
 def encode_control(message: ControlMessage, *, correlation_id: int = 0) -> bytes:
-    """The whole frame, length included."""
+    """Encodes a message as a frame, including the length prefix."""
     if isinstance(message, RaftFrame):
         kind, body = _RAFT_KIND, encode_raft(message.message)
     else:
@@ -123,7 +123,7 @@ def encode_control(message: ControlMessage, *, correlation_id: int = 0) -> bytes
 
 
 def decode_control(frame: memoryview) -> tuple[ControlMessage, int]:
-    """The message and its correlation id; `frame` is without its length. Raises `PeerError` for anything that no correct node sends."""
+    """Decodes a frame without its length prefix into a message and a correlation id. Raises `PeerError` if the frame is invalid."""
     if len(frame) < 9:
         raise PeerError(f"a control frame of {len(frame)} bytes is too short")
     payload = frame[8:]
@@ -168,7 +168,7 @@ def _from_list(cls: type[Value], body: Any) -> Value:
 
 @attrs.frozen(kw_only=True)
 class _Shape:
-    """The fields of a class in their order, how to take them from a value, and those that hold further values."""
+    """The field names of a class in order, a function that reads their values, and the fields that hold nested messages."""
 
     names: tuple[str, ...]
     items: Callable[[Any], tuple[Any, ...]]
@@ -176,7 +176,7 @@ class _Shape:
 
 
 _SHAPES: dict[type[Any], _Shape] = {}
-"""Made once for each class: a heartbeat may hold a thousand values of one."""
+"""The cached shape of each class. A heartbeat may hold a thousand values of one class."""
 
 
 def _shape(cls: type[Any]) -> _Shape:

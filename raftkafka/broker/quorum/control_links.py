@@ -1,15 +1,15 @@
-"""Connections between nodes on the controller listener: who dials whom, who is who, and what the end of a connection means.
+"""The connections between nodes on the controller listener: dialing, identification and failure detection.
 
-Every node dials every voter but itself, and those that become voters later. A node that knows no voter by its id, or that has known
-nobody to lead for a while, dials its *contacts* (`controller.quorum.bootstrap.servers`) until one of them has said who it is. A message
-goes out on the own link, or, to a node that is no voter, on the connection which that node opened last; a node that knows this one by two
-addresses may have opened two. Both sides begin with `Hello`.
+Every node dials every other voter, including voters that are added later. A node that knows no voter, or has known no leader for a while,
+dials its *contacts* (`controller.quorum.bootstrap.servers`) to learn their node ids. A node sends a message on its own outbound link if
+that is open. Otherwise, for example to an observer, it uses the connection that the other node opened last. (A node that knows this one by
+two addresses may have opened two.) Both sides begin with `Hello`.
 
 Invariants
-- A message is acted on only after its sender said `Hello` with this cluster's id.
-- A refused connection is a hint that the process has crashed (`unreachable`). It is ignored while the node has a connection of its own to
-  this one: then the node is alive, and only its port is blocked. When a connection closes, the node is dialed at once to find out.
-- Nobody is dialed again without a pause who has just been dialed: a peer that takes connections only to close them costs nothing.
+- A message is processed only after its sender has sent `Hello` with this cluster's id.
+- A refused connection is a hint that the process has crashed (`unreachable`). The hint is ignored while that node has an inbound connection
+  to this one, because then it is alive and only its port is blocked. When a link closes, the node is dialed again at once to find out.
+- A node that was just dialed is dialed again only after a backoff, so a peer that closes every connection cannot cause a busy loop.
 """
 
 from __future__ import annotations
@@ -28,20 +28,20 @@ from raftkafka.broker.quorum.controller_channel import FAR_FUTURE_MS
 
 REDIAL_BACKOFF_MS = 100
 CONTACT_PATIENCE_MS = 3_000
-"""So long a node that knows voters looks for a leader among them before it asks the contacts."""
+"""How long a node waits for a leader among its known voters before it dials the contacts."""
 LINK_PREFIX = "control/"
 PROBE_PREFIX = "probe/"
 CONTACT_PREFIX = "contact/"
 
 
 def leads_to_controller_listener(link_id: LinkId) -> bool:
-    """Whether a link is one of these: the others lead to the listeners of brokers."""
+    """Returns whether a link connects to a controller listener. All other links connect to broker listeners."""
     return link_id.startswith((LINK_PREFIX, PROBE_PREFIX, CONTACT_PREFIX))
 
 
 @attrs.define(eq=False)
 class _Link:
-    """The own link to one voter."""
+    """The outbound link to one voter or contact."""
 
     link_id: LinkId
     host: str
@@ -53,17 +53,17 @@ class _Link:
     refused: bool = False
     """Whether the last dial was refused."""
     wanted: bool = True
-    """Whether to dial again when it ends: not a node that has lost its vote."""
+    """Whether to dial again when the link closes. It is false for a node that is no longer a voter."""
 
     @property
     def is_idle(self) -> bool:
-        """Whether it is neither open nor about to be."""
+        """Whether the link is closed, with no dial in progress or scheduled."""
         return not self.open and not self.dialing and self.redial_at_ms == FAR_FUTURE_MS
 
 
-@attrs.define(kw_only=True)  # one for each message: a frozen one costs twice as much to make
+@attrs.define(kw_only=True)  # not frozen: one is created per message, and a frozen class is twice as slow to construct
 class Received:
-    """A message, who sent it, and its correlation id."""
+    """A received message with its sender and correlation id."""
 
     source: NodeId
     message: ControlMessage
@@ -71,7 +71,7 @@ class Received:
 
 
 class ControlLinks:
-    """The node's connections to its peers. `restarted` is told the incarnation of a process that has a successor."""
+    """The node's connections to its peers. When a peer restarts, `restarted` is called with the incarnation id of its old process."""
 
     def __init__(
         self,
@@ -88,7 +88,9 @@ class ControlLinks:
         redial_backoff_ms: int = REDIAL_BACKOFF_MS,
         admits: Callable[[Connection], bool] = lambda connection: True,
     ) -> None:
-        """`admits` says whether who is on a connection may speak for a node: the cluster's id, which clients are told, proves nothing."""
+        """`admits` returns whether a connection's principal may act as a node. The cluster id proves nothing, because
+        clients know it too.
+        """
         self._hello = hello
         self._admits = admits
         self._emit = emit
@@ -114,19 +116,19 @@ class ControlLinks:
 
     @property
     def incarnation_id(self) -> bytes:
-        """The name of this process, here and where it registers as a broker."""
+        """The id of this process. The broker registration uses the same id."""
         return self._hello.incarnation_id
 
     owns = staticmethod(leads_to_controller_listener)
 
     def node_of(self, link_id: LinkId) -> NodeId | None:
-        """The node at the other end of a link of this kind; None when only its address is known."""
+        """Returns the node at the other end of a link, or None for a contact whose id is not known yet."""
         if link_id.startswith(CONTACT_PREFIX):
             return None
         return _node_named_by(link_id)
 
     def start(self, voters: Mapping[NodeId, tuple[str, int]], now_ms: int) -> None:
-        """Dials every other voter, of the properties and of what the disk knows; without any, the contacts."""
+        """Dials all other voters, both those from the config and those stored on disk. Dials the contacts if there are none."""
         for node_id, (host, port) in sorted(voters.items()):
             self._add(node_id, host, port)
         for link in self._links.values():
@@ -138,20 +140,20 @@ class ControlLinks:
                 self._dial(contact)
 
     def leader_changed(self, leader_id: NodeId | None, now_ms: int) -> None:
-        """Somebody leads the quorum as far as is known here, or nobody: then the contacts may know more after a while."""
+        """Schedules dialing the contacts when no leader is known, and cancels it when one is."""
         for contact in self._contacts.values():
             if not contact.open and not contact.dialing:
                 contact.redial_at_ms = now_ms + CONTACT_PATIENCE_MS if leader_id is None else FAR_FUTURE_MS
                 self._redial_ms = min(self._redial_ms, contact.redial_at_ms)
 
     def voters_changed(self, peers: Mapping[NodeId, tuple[str, int]]) -> None:
-        """These vote now: whoever has no link is dialed. The link to one that has lost its vote stays until it closes."""
+        """Dials the new voters and those whose address has changed. The link to a removed voter stays until it closes."""
         for node_id, link in self._links.items():
             link.wanted = node_id in peers
         for node_id, (host, port) in sorted(peers.items()):
             known = self._links.get(node_id)
             if known is not None and (known.host, known.port) == (host, port):
-                if known.is_idle:  # its link has ended while it had no vote
+                if known.is_idle:  # its link closed while it was not a voter
                     self._dial(known)
                 continue
             if known is not None:
@@ -166,7 +168,7 @@ class ControlLinks:
             self._by_link_id[self._links[node_id].link_id] = node_id
 
     def send(self, to: NodeId, message: ControlMessage, correlation_id: int = 0) -> bool:
-        """Sends on the way that is open; False (and nothing sent) when there is none."""
+        """Sends a message on the outbound link, or else on the inbound connection. Returns False if neither is open."""
         link = self._links.get(to)
         if link is not None and link.open:
             self._emit(SendOnLink(link.link_id, (encode_control(message, correlation_id=correlation_id),)))
@@ -178,7 +180,7 @@ class ControlLinks:
         return True
 
     def link_opened(self, link_id: LinkId, now_ms: int) -> None:
-        """A dialed voter answers: introduce this node. A probe that succeeds shows that the process lives."""
+        """Sends `Hello` on a new link. A probe is closed again instead, because connecting has shown that the process is alive."""
         node_id = self.node_of(link_id)
         if node_id is not None:
             self._connected(node_id)
@@ -191,7 +193,7 @@ class ControlLinks:
         self._emit(SendOnLink(link_id, (encode_control(self._hello),)))
 
     def link_closed(self, link_id: LinkId, *, refused: bool, now_ms: int) -> NodeId | None:
-        """A link ended or could not be opened; the node whose open link it was, if it was open."""
+        """Handles a link that closed or failed to connect. Returns the node at its other end if the link had been open."""
         if link_id.startswith(PROBE_PREFIX):
             self._probing.pop(_node_named_by(link_id), None)
             if refused:
@@ -214,11 +216,11 @@ class ControlLinks:
             self._unreachable(node_id)
 
     def link_frame(self, link_id: LinkId, frame: memoryview) -> Received | None:
-        """What a voter sends on the link to it."""
+        """Handles a frame on an outbound link. Returns the message, unless it belongs to the handshake."""
         message, correlation_id = decode_control(frame)
         node_id = self._by_link_id.get(link_id)
         if node_id is None:
-            if link_id in self._contacts:  # else it has said who it is, and this came on its way before the link was closed
+            if link_id in self._contacts:  # otherwise the contact is already identified, and this frame arrived before its link closed
                 self._contact_answered(link_id, message)
             return None
         if isinstance(message, Hello):
@@ -227,7 +229,7 @@ class ControlLinks:
         return Received(source=node_id, message=message, correlation_id=correlation_id)
 
     def connection_frame(self, connection: Connection, frame: memoryview) -> Received | None:
-        """What a node sends on the connection that it opened."""
+        """Handles a frame on an inbound connection. Returns the message, unless it is `Hello`."""
         message, correlation_id = decode_control(frame)
         if isinstance(message, Hello):
             self._introduced(connection, message)
@@ -238,7 +240,7 @@ class ControlLinks:
         return Received(source=hello.node_id, message=message, correlation_id=correlation_id)
 
     def connection_closed(self, connection: Connection) -> NodeId | None:
-        """The node that had opened this connection, when it has no other."""
+        """Handles a closed inbound connection. Returns the node that had opened it, unless that node has another one."""
         hello = self._inbound.pop(connection, None)
         if hello is None or self._connection_of.get(hello.node_id) is not connection:
             return None
@@ -250,7 +252,7 @@ class ControlLinks:
             return None
         link = self._links.get(hello.node_id)
         if link is not None and link.refused and link.wanted and not link.dialing:
-            self._dial(link)  # the refusal was ignored because of this connection
+            self._dial(link)  # the refused dial was ignored because this connection was open
         return hello.node_id
 
     def is_connected(self, node_id: NodeId) -> bool:
@@ -259,19 +261,19 @@ class ControlLinks:
         return link is not None and link.open and node_id in self._connection_of
 
     def probe(self, node_id: NodeId, host: str, port: int) -> None:
-        """Finds out whether a node that is no voter still listens; `unreachable` is told when it does not. One attempt at a time."""
+        """Checks whether an observer still listens, and calls `unreachable` if it does not. Only one probe per node runs at a time."""
         if node_id in self._probing:
             return
         self._probing[node_id] = None
         self._emit(OpenLink(LinkId(f"{PROBE_PREFIX}{node_id}"), host, port))
 
     def dials(self, node_id: NodeId) -> bool:
-        """Whether this node dials that one by itself, so that no probe is needed."""
+        """Returns whether this node keeps a link to the given node, so that no probe is needed."""
         link = self._links.get(node_id)
         return link is not None and link.wanted
 
     def tick(self, now_ms: int) -> None:
-        """Dials again what is due."""
+        """Dials the links whose backoff has ended."""
         if now_ms < self._redial_ms:
             return
         links = (*self._links.values(), *self._contacts.values())
@@ -292,7 +294,7 @@ class ControlLinks:
         return self._contacts[link_id] if node_id is None else self._links[node_id]
 
     def _contact_answered(self, link_id: LinkId, message: ControlMessage) -> None:
-        """A node of which only the address was known says who it is: it gets a link of its own."""
+        """Handles a contact's `Hello`, and replaces the contact link with a link to the node that it identifies."""
         if not isinstance(message, Hello):
             raise PeerError("a contact spoke before it said who it is")
         if message.node_id != self._hello.node_id:
@@ -300,7 +302,7 @@ class ControlLinks:
         contact = self._contacts.pop(link_id)
         self._emit(CloseLink(link_id))
         if message.node_id == self._hello.node_id:
-            return  # among the addresses is this node's own
+            return  # the bootstrap servers include this node's own address
         if message.node_id not in self._links:
             self._add(message.node_id, contact.host, contact.port)
             self._dial(self._links[message.node_id])

@@ -1,11 +1,11 @@
-"""The way to the active controller: requests find it wherever it is, survive its change, and end in a reply or a deadline.
+"""Sends requests to the active controller, and retries them across controller changes until a response arrives or the deadline passes.
 
 Invariants
-- `done` is called exactly once for every request: with the reply, or with None when the deadline has passed.
-- No two processes of a node use the same correlation ids: an answer that was owed to the one before is nobody's.
-- A request is sent again when the asked node answers NOT_CONTROLLER, and, where sending it twice is harmless (`repeatable`), when the
-  controller changes or the connection breaks; otherwise such a change ends it with None.
-- Nobody waits here who could ask another broker (`for_client`) while this one is cut off from the controller.
+- `done` is called exactly once for every request, with the response or with None.
+- No two processes of a node use the same correlation ids, so a response to the previous process is ignored.
+- A request is retried after NOT_CONTROLLER. A `repeatable` request is also retried when the controller changes or the connection breaks.
+  Any other request then fails with None.
+- While this broker is isolated from the controller, a `for_client` request fails at once, because the client can try another broker.
 """
 
 from __future__ import annotations
@@ -21,7 +21,7 @@ from raftkafka.broker.quorum.control_frames import ControlReply, ControlRequest
 FAR_FUTURE_MS = 1 << 62
 RETRY_BACKOFF_MS = 20
 MAX_TIMED_REQUESTS = 128
-"""The send times of this many unanswered requests are kept: those of more than ten seconds."""
+"""The maximum number of pending requests whose send times are kept. This covers more than ten seconds of requests."""
 
 Done = Callable[[ControlReply | None], None]
 
@@ -39,8 +39,10 @@ class _Pending:
 
 
 class ControllerChannel:
-    """Requests to the active controller. `send` hands one (controller, correlation id, request) to the node, which may be that controller;
-    it answers False when there is no way to it now.
+    """The pending requests to the active controller.
+
+    `send` takes the controller's id, a correlation id and a request. It delivers the request, possibly to this node itself, or returns
+    False if there is no connection.
     """
 
     def __init__(
@@ -51,7 +53,7 @@ class ControllerChannel:
         clock: Callable[[], int] = lambda: 0,
         on_round_trip: Callable[[int, int], None] = lambda duration_ms, now_ms: None,
     ) -> None:
-        """`on_round_trip` is told how long each timed request took, also when its response comes after the deadline."""
+        """`on_round_trip` is called with the duration of each timed request, even if its response arrives after the deadline."""
         self._clock = clock
         self._on_round_trip = on_round_trip
         self._sent_ms: dict[int, int] = {}
@@ -64,7 +66,7 @@ class ControllerChannel:
 
     @property
     def controller(self) -> NodeId:
-        """The active controller as far as is known here; -1 when there is none."""
+        """The active controller according to this node, or -1 if none is known."""
         return self._controller
 
     def request(
@@ -77,7 +79,9 @@ class ControllerChannel:
         for_client: bool = False,
         is_timed: bool = False,
     ) -> None:
-        """Sends a request as soon as there is a controller. `for_client`: what waits for it is a client that other brokers can serve."""
+        """Sends a request as soon as a controller is known. `for_client` means that it is made for a client that could use
+        another broker.
+        """
         if for_client and self.is_cut_off:
             done(None)
             return
@@ -88,7 +92,7 @@ class ControllerChannel:
         self._dispatch(correlation_id, pending)
 
     def controller_changed(self, controller: NodeId) -> None:
-        """There is another controller (or none): what waited for the old one goes to the new one, or ends."""
+        """Sends the pending requests to the new controller, and fails those that were already sent and are not repeatable."""
         if controller == self._controller:
             return
         self._controller = controller
@@ -101,20 +105,20 @@ class ControllerChannel:
                 self._finish(correlation_id, None)
 
     def session_changed(self, *, is_lost: bool) -> None:
-        """This broker hears no controller any more, or hears one again."""
+        """Records whether the broker's session has expired. If so, fails the requests that clients are waiting for."""
         self.is_cut_off = is_lost
         if is_lost:
             for correlation_id in [number for number, pending in self._pending.items() if pending.for_client]:
                 self._finish(correlation_id, None)
 
     def connection_opened(self) -> None:
-        """There is a way to some node again: what could not be sent goes now."""
+        """Retries the requests that could not be sent for lack of a connection."""
         for correlation_id, pending in list(self._pending.items()):
             if pending.sent_to == NO_NODE and pending.retry_at_ms == FAR_FUTURE_MS:
                 self._dispatch(correlation_id, pending)
 
     def connection_lost(self, node_id: NodeId, now_ms: int) -> None:
-        """What was sent to this node may have been lost with its connection."""
+        """Retries or fails the requests that may have been lost with the connection to this node."""
         for correlation_id, pending in list(self._pending.items()):
             if pending.sent_to != node_id:
                 continue
@@ -125,7 +129,7 @@ class ControllerChannel:
                 self._finish(correlation_id, None)
 
     def reply(self, correlation_id: int, reply: ControlReply, now_ms: int) -> None:
-        """The controller has answered; an unknown correlation id (answered already, or given up) is ignored."""
+        """Handles a response. A response to a request that has already completed or timed out is ignored."""
         sent_ms = self._sent_ms.pop(correlation_id, None)
         if sent_ms is not None and reply.error != ErrorCode.NOT_CONTROLLER:
             self._on_round_trip(now_ms - sent_ms, now_ms)
@@ -139,7 +143,7 @@ class ControllerChannel:
         self._finish(correlation_id, reply)
 
     def tick(self, now_ms: int) -> None:
-        """Retries what is due and ends what has waited too long."""
+        """Retries the requests that are due, and fails those whose deadline has passed."""
         for correlation_id, pending in list(self._pending.items()):
             if now_ms >= pending.deadline_ms:
                 self._finish(correlation_id, None)

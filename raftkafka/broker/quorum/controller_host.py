@@ -1,6 +1,6 @@
-"""The active controller on this node: what other nodes ask of it, and client requests that were forwarded to it.
+"""Passes requests from brokers, including forwarded client requests, to the controller on this node.
 
-A node that is not the active controller answers NOT_CONTROLLER, so that the asker looks for it again.
+A node that is not the active controller responds with NOT_CONTROLLER, and the sender then retries.
 """
 
 from __future__ import annotations
@@ -47,7 +47,7 @@ DESCRIBE_QUORUM_KEY = 55
 
 
 class ControllerHost:
-    """Answers control requests with the controller of this node."""
+    """Serves control requests with the controller of this node."""
 
     def __init__(
         self,
@@ -66,10 +66,11 @@ class ControllerHost:
         self._raft = raft
 
     def handle(self, request: ControlRequest, reply: Reply, now_ms: int, *, wall_offset_ms: int) -> None:
-        """Decides a request; `reply` is called once, now or when the decision is committed.
+        """Processes a request. `reply` is called once, either now or when the resulting records are committed.
 
-        Of a controller that hands over a client must not hear NOT_CONTROLLER in a response: the broker asks the next one. A node that has
-        just lost the quorum is no controller any more, also while the controller has yet to hear of it.
+        During a leadership transfer, a forwarded request is returned to the broker with NOT_CONTROLLER. The broker retries on the next
+        controller, so the client never sees that error. A node that has just lost the Raft leadership does the same for all requests, even
+        before its controller is notified.
         """
         is_controller = self.controller.active and isinstance(self._raft.state.role, Leader)
         if not is_controller or (isinstance(request, Forward) and self._raft.is_transferring_leadership):
@@ -88,7 +89,7 @@ class ControllerHost:
             self.controller.handle(request, reply, now_ms)
 
     def _failed(self, forward: Forward, reply: Reply, error: Exception) -> None:
-        """The broker that forwarded the request is told so, and neither it nor another client notices more."""
+        """Reports an unexpected error to the broker that forwarded the request. Other requests are not affected."""
         reply(ForwardReply(error=self._failures.refusal(error, part="controller", api=forward.api_key, client=forward.client_id).code))
 
     def _forwarded(self, forward: Forward, reply: Reply, now_ms: int, wall_offset_ms: int) -> None:
@@ -123,7 +124,8 @@ class ControllerHost:
         def answer(response: Any) -> None:
             _add_refused(response, admitted)
             if not self.controller.active:
-                # Deposed meanwhile: the broker asks the next controller, as Kafka's do; the client need not know.
+                # The controller has lost leadership. As in Kafka, the broker retries on the next controller, and the client does not
+                # notice.
                 reply(ForwardReply(error=ErrorCode.NOT_CONTROLLER))
             else:
                 reply(ForwardReply(body=write_message(response, version)))
@@ -199,7 +201,7 @@ class ControllerHost:
 
 
 def _add_refused(response: Any, admitted: Admitted) -> None:
-    """What the quota of the client refused, and how long it is held back."""
+    """Adds the throttle time and the results that the mutation quota rejected to a response."""
     if admitted.throttle_ms:
         response.throttle_time_ms = admitted.throttle_ms
     if admitted.refused:

@@ -1,13 +1,13 @@
-"""From committed entries of the metadata log to the image, and from the image to everything that lives by it.
+"""Applies committed metadata entries to the metadata image, and publishes each new image to the other components.
 
 Invariants
-- The image holds exactly the committed entries, each applied once, in order (D15). What is long is replayed in slices, and the image is the
-  one before until that is done.
-- The controller on this node becomes active when the image has reached the first entry of its own epoch: then it holds everything that any
-  earlier controller was promised (Raft, section 8).
-- Replicas and groups see their first image when it holds this broker's own registration and all logs are open, as if everything in it had
-  just changed.
-- When very many partitions change at once, their replicas take up their roles in slices, each from the newest image.
+- The image holds exactly the committed entries, each applied once and in order. A long replay runs as a task in the cooperative scheduler,
+  and the previous image stays current until it finishes.
+- The controller on this node becomes active when the image reaches the first entry of its own epoch. The image then holds everything that
+  earlier controllers committed (Raft, section 8).
+- The replica manager and the coordinators get their first image when it holds this broker's registration and all logs are open. Everything
+  in that image is presented as a change.
+- When very many partitions change at once, their replicas become leaders or followers in steps. Each step uses the newest image.
 """
 
 from __future__ import annotations
@@ -33,26 +33,26 @@ from raftkafka.raft.messages import Entry
 from raftkafka.transaction.coordinator import TRANSACTIONS_TOPIC
 
 SHORT_BYTES = 8_000
-"""So much metadata is replayed at once: some 200 records."""
+"""The largest amount of metadata that is replayed in a single step, about 200 records."""
 
 AT_ONCE, BROUGHT_AT_ONCE, US_PER_ROLE = 100, 12, 60
-"""More replicas than this take up their roles in slices; so many in one bit; and about how long it takes one."""
+"""The number of changed partitions above which roles are applied in steps, the partitions per step, and the cost of one in microseconds."""
 
 MetadataEffect = effects.Committed | effects.SnapshotLoaded | effects.LeadershipGained | effects.LeadershipLost
 
 
 class MetadataFlow:
-    """Gathers what the Raft node reports (`take`) and applies it (`process_pending`)."""
+    """Collects the effects of the Raft node (`take`) and applies them (`process_pending`)."""
 
     def __init__(self, components: Components, transactions: TransactionFlow) -> None:
         self._transactions = transactions
         self.serving = False
-        """Whether clients may be answered: since the image has first held this broker's own registration, unfenced."""
+        """Whether the broker may serve clients. It becomes true when the image first shows this broker as registered and unfenced."""
         self._components = components
         self._settings = DynamicSettings(components)
         self._entries: list[Entry] = []
         self._snapshot: bytes | None = None
-        """One that replaces everything; the entries come after it."""
+        """A snapshot that replaces the whole image. The collected entries follow it."""
         self._replaying: Work | None = None
         self._replayed: tuple[MetadataImage, MetadataDelta | None] | None = None
         self._writing: Work | None = None
@@ -60,15 +60,17 @@ class MetadataFlow:
         self._active = False
         self._publishing = False
         self._bringing: dict[Work, None] = {}
-        """Works that bring replicas to their roles."""
+        """The running tasks that apply leader and follower roles."""
         self._applied_late: dict[PartitionKey, None] = {}
-        """Partitions that changed while logs were still to be created: only then is known where those are."""
+        """Partitions that changed while logs were still being created. Their directories are known only afterwards."""
         self._bytes_since_snapshot = 0
         self._snapshot_ms: int | None = None
-        """When the last snapshot was taken, or the first entry was applied."""
+        """The time of the last snapshot, or else the time at which the first entry was applied."""
 
     def take(self, effect: MetadataEffect, now_ms: int) -> None:
-        """Remembers an effect; only a snapshot and the loss of leadership act at once."""
+        """Stores an effect for `process_pending`. A snapshot cancels a running replay at once, and a lost leadership takes
+        effect at once.
+        """
         match effect:
             case effects.Committed():
                 self._entries.extend(effect.entries)
@@ -91,7 +93,7 @@ class MetadataFlow:
                     self._components.controller.lost_leadership(now_ms)
 
     def process_pending(self, now_ms: int) -> bool:
-        """Applies what was gathered; whether the image changed or the controller became active."""
+        """Applies the collected effects. Returns whether anything changed, such as the image or the controller's state."""
         moved = False
         if self._replaying is None and self._replayed is None and (self._snapshot is not None or self._entries):
             self._replay()
@@ -132,14 +134,14 @@ class MetadataFlow:
         return moved
 
     def _predecessor(self, gained: effects.LeadershipGained, now_ms: int) -> tuple[NodeId, int] | None:
-        """The previous controller and when it fell silent, not counting the time for which this node was stalled itself."""
+        """Returns the previous controller and the time at which it fell silent. This node's own stalls do not count as silence."""
         if gained.predecessor is None:
             return None
         node_id, heard_ms = gained.predecessor
         return node_id, min(now_ms, heard_ms + self._components.stalls.total_ms(heard_ms))
 
     def _replay(self) -> None:
-        """Makes an image of what was gathered: now when that is short, or else in slices, while more is gathered."""
+        """Replays the collected snapshot or entries: at once if they are small, and otherwise as a task."""
         work: Work
         if self._snapshot is not None:
             size_bytes = len(self._snapshot)
@@ -165,7 +167,7 @@ class MetadataFlow:
         self._replayed, self._replaying = (image, delta), None
 
     def _publish(self, image: MetadataImage, delta: MetadataDelta | None, now_ms: int) -> None:
-        """`delta` is None when a snapshot replaced the image: then everything may have changed."""
+        """Makes `image` the current image. `delta` is None if the image comes from a snapshot, in which case anything may have changed."""
         before = self._components.services.image
         self._components.services.image = image
         self._components.services.suspects.image_changed(image)
@@ -186,7 +188,7 @@ class MetadataFlow:
         return not self._bringing and self._components.replicas.has_applied_all
 
     def _bring(self, keys: Iterable[PartitionKey]) -> None:
-        """Gives these replicas the roles that they have in the newest image, in slices."""
+        """Starts a task that gives these replicas the roles that they have in the newest image."""
 
         def work() -> Work:
             for some in batched(keys, BROUGHT_AT_ONCE):
@@ -232,7 +234,9 @@ class MetadataFlow:
         return lifecycle is not None and 0 <= lifecycle.broker_epoch <= self._components.services.image.offset
 
     def _maybe_snapshot(self, now_ms: int) -> None:
-        """By size, or by age as soon as there is something new: a log in which nothing happens needs no other snapshot."""
+        """Starts a snapshot if enough bytes or enough time have accumulated. It runs only after new entries, so an idle log gets no
+        snapshots.
+        """
         config = self._components.services.config
         if self._snapshot_ms is None:
             self._snapshot_ms = now_ms
@@ -260,12 +264,12 @@ NOTHING = MetadataDelta(
 
 
 def everything(image: MetadataImage) -> MetadataDelta:
-    """A delta that says that all of an image is new."""
+    """Returns a delta that marks everything in an image as changed."""
     return attrs.evolve(everything_but_partitions(image), changed_partitions={key: None for key, _ in image.topics.partitions()})
 
 
 def everything_but_partitions(image: MetadataImage) -> MetadataDelta:
-    """As `everything`, but of the partitions, which may be very many, it says nothing."""
+    """Returns the same delta as `everything` without the partitions, of which there may be very many."""
     return MetadataDelta(
         changed_partitions={},
         created_topics=image.topics.by_id,
@@ -278,7 +282,7 @@ def everything_but_partitions(image: MetadataImage) -> MetadataDelta:
 
 
 def replaced(before: MetadataImage, after: MetadataImage) -> MetadataDelta:
-    """A delta from one image to another that did not come from it record by record."""
+    """Returns the delta between two images when the second was loaded from a snapshot."""
     whole = everything(after)
     return MetadataDelta(
         changed_partitions=whole.changed_partitions,
@@ -292,7 +296,7 @@ def replaced(before: MetadataImage, after: MetadataImage) -> MetadataDelta:
 
 
 def batched(keys: Iterable[PartitionKey], size: int) -> Iterator[list[PartitionKey]]:
-    """The keys in lists of `size`."""
+    """Yields the keys in lists of up to `size`."""
     rest = iter(keys)
     while some := list(islice(rest, size)):
         yield some

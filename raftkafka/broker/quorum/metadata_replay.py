@@ -1,6 +1,7 @@
-"""Replaying and writing metadata in slices: a log or a snapshot of many thousand partitions takes longer than one step may.
+"""Replays and encodes metadata in steps, because a log or snapshot with thousands of partitions takes too long for one step.
 
-Each function is part of a work for `base.slices`: it yields about how many microseconds a bit took, and returns what came of it.
+Each function is a generator for a task of the cooperative scheduler. It yields the estimated microseconds of each step, and returns its
+result.
 """
 
 from __future__ import annotations
@@ -20,13 +21,13 @@ from raftkafka.metadata.records import AclRecord, Record, encode, read_batch
 from raftkafka.raft.messages import Entry, EntryKind
 
 US_PER_RECORD = 12
-"""About how long it takes to decode and replay a record, or to encode one."""
+"""The estimated time to decode and replay a record, or to encode one."""
 US_PER_ACL_RECORD = 36
-"""Replaying an ACL also updates its indexes."""
+"""The same estimate for an ACL record, whose replay also updates the ACL indexes."""
 
 
 def replay_entries(image: MetadataImage, entries: Sequence[Entry]) -> Generator[int, None, tuple[MetadataImage, MetadataDelta]]:
-    """The image after these entries, of which there is at least one, and what they changed."""
+    """Applies at least one entry to an image, and returns the new image and the delta."""
     replay = ImageReplay(image)
     yield from _replay(
         replay, ((record, entry.offset) for entry in entries if entry.kind is EntryKind.DATA for record in read_batch(entry.data))
@@ -35,7 +36,7 @@ def replay_entries(image: MetadataImage, entries: Sequence[Entry]) -> Generator[
 
 
 def load_snapshot(data: bytes) -> Generator[int, None, MetadataImage]:
-    """The image that a snapshot holds."""
+    """Decodes a snapshot into an image."""
     empty, records = open_snapshot(data)
     replay = ImageReplay(empty)
     yield from _replay(replay, ((record, empty.offset) for record in records))
@@ -44,7 +45,7 @@ def load_snapshot(data: bytes) -> Generator[int, None, MetadataImage]:
 
 
 def write_snapshot(image: MetadataImage) -> Generator[int, None, bytes]:
-    """The snapshot of an image."""
+    """Encodes an image as a snapshot."""
     encoded: list[bytes] = []
     for record in records_of(image):
         encoded.append(encode(record))

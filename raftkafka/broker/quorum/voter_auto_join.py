@@ -1,13 +1,13 @@
-"""What a controller does about its own vote: it joins the quorum by itself, and tells the leader when it listens somewhere else.
+"""Lets a controller add itself to the metadata quorum, and update its own endpoints in the voter set.
 
-With `controller.quorum.auto.join.enable` a controller that observes asks the leader for a vote once it has caught up. When the voters name
-its id with another directory (its disk was replaced), it first asks for that vote to be taken away: the directory is gone, and nobody but
-this node can know. One step at a time, each decided and committed by the quorum like an administrator's (`raft.membership`).
+With `controller.quorum.auto.join.enable`, an observer sends AddRaftVoter once it has caught up. If the voter set has its node id with
+another directory id, its disk was replaced, which only this node can know. It then first sends RemoveRaftVoter for the old directory. The
+quorum validates and commits each change like an administrator's (`raft.membership`), one at a time.
 
 Invariants
-- A controller joins by itself at most once while its process runs: whom an administrator removes stays out until it is started again.
-- Nothing is asked before the node has the whole log: what it says of the voters is not of the past.
-- Without voters that formatting or the log has named (`controller.quorum.voters`) nothing is ever asked: such voters have no directories.
+- A process joins automatically at most once, so a controller that an administrator removes stays out until it restarts.
+- The node sends no request before it has caught up, so it never acts on an outdated voter set.
+- The node sends no request in a static quorum (`controller.quorum.voters`), whose voters have no directory ids.
 
 Sources: KIP-853 (auto join, UpdateRaftVoter); KIP-1186 (`AckWhenCommitted`); the behaviour of Apache Kafka 4.3.1.
 """
@@ -34,11 +34,11 @@ from raftkafka.raft.roles import Follower, Leader
 from raftkafka.raft.voters import Endpoint, Voter
 
 POLL_MS = 100
-"""How often a node that wants something looks whether it may ask."""
+"""How often a node that needs a voter change checks whether it can send the request."""
 RETRY_MS = 500
-"""The pause after a refusal."""
+"""The backoff between two requests."""
 CATCH_UP_TIMEOUT_MS = 5_000
-"""How long the leader waits for this node to be close enough before it refuses."""
+"""How long the leader waits for this node to catch up before it rejects the request."""
 REPLY_TIMEOUT_MS = 15_000
 
 _Request = AddRaftVoterRequest | RemoveRaftVoterRequest | UpdateRaftVoterRequest
@@ -47,12 +47,12 @@ _API: dict[type[_Request], tuple[int, int, type]] = {
     RemoveRaftVoterRequest: (81, 0, RemoveRaftVoterResponse),
     UpdateRaftVoterRequest: (82, 0, UpdateRaftVoterResponse),
 }
-"""Key, version and answer."""
+"""The API key, version and response class of each request."""
 
 
 @attrs.frozen(kw_only=True)
 class OwnVoteSettings:
-    """Who this node is, where other controllers reach it, and whether it joins by itself."""
+    """The identity and endpoints of this controller, and whether it joins the quorum automatically."""
 
     node_id: NodeId
     directory_id: bytes
@@ -62,7 +62,9 @@ class OwnVoteSettings:
 
 
 class OwnVote:
-    """Call `news` when leader or voters may have changed, `tick` at `next_deadline_ms`."""
+    """Sends the voter changes that this controller needs. The node reports leader and voter changes, and calls `tick` at
+    `next_deadline_ms`.
+    """
 
     def __init__(self, settings: OwnVoteSettings, raft: RaftDriver, channel: ControllerChannel, emit: Callable[[Observed], None]) -> None:
         self._settings = settings
@@ -74,7 +76,7 @@ class OwnVote:
         self._due_ms = FAR_FUTURE_MS
 
     def news(self, now_ms: int) -> None:
-        """The leader or the voters have changed."""
+        """Schedules a check because the leader or the voters have changed."""
         if self._may_want_something():
             self._due_ms = min(self._due_ms, now_ms)
 
@@ -82,7 +84,7 @@ class OwnVote:
         return self._due_ms
 
     def tick(self, now_ms: int) -> None:
-        """Asks for what is wanted, if it may be asked for now."""
+        """Sends the next voter change, if one is needed and the node has caught up."""
         if now_ms < self._due_ms:
             return
         self._due_ms = now_ms + POLL_MS if self._may_want_something() else FAR_FUTURE_MS
@@ -103,7 +105,7 @@ class OwnVote:
         return settings.joins and not self._has_voted
 
     def _is_up_to_date(self) -> bool:
-        """Whether this node knows all that is committed, and no change of the voters is open."""
+        """Returns whether this node has all committed entries and no voter change is in progress."""
         state = self._raft.state
         match state.role:
             case Follower(leader_high_watermark=high_watermark):

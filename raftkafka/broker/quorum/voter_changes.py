@@ -1,9 +1,9 @@
-"""Requests to change the voters of the metadata quorum, on the node that leads it: they wait for their turn, and for the commit.
+"""Processes voter change requests on the quorum leader. A request waits until the change is allowed, and then until it is committed.
 
-Invariant: each request is answered once. What this node has begun when it loses leadership may or may not happen: the answer is
-NOT_CONTROLLER, and whoever asked looks (kafka-metadata-quorum describe).
+Invariant: each request gets exactly one response. If this node loses leadership, the response is NOT_CONTROLLER and the change may or may
+not take effect. `kafka-metadata-quorum describe` shows the outcome.
 
-Sources: KIP-853; the rules of the change itself are in `raft.membership`.
+Source: KIP-853. The safety rules for voter changes are in `raft.membership`.
 """
 
 from __future__ import annotations
@@ -40,7 +40,7 @@ _CODES = {
 
 VoterRequest = AddRaftVoterRequest | RemoveRaftVoterRequest | UpdateRaftVoterRequest
 Done = Callable[[ApiError | None], None]
-"""Called with None when the change is made, or with the refusal."""
+"""Called with None when the change succeeds, and with the error otherwise."""
 
 
 @attrs.define(eq=False, kw_only=True)
@@ -49,12 +49,12 @@ class _Waiting:
     done: Done
     deadline_ms: int
     offset: int | None = None
-    """Of the entry that makes the change, once it is in the log."""
+    """The offset of the change's log entry, once it has been appended."""
     why: VoterChangeError | None = None
 
 
 class VoterChanges:
-    """The requests under way. `tick` must be called at `next_deadline_ms`."""
+    """The pending voter change requests. `tick` must be called at `next_deadline_ms`."""
 
     def __init__(self, raft: RaftDriver, cluster_id: str) -> None:
         self._raft = raft
@@ -63,7 +63,7 @@ class VoterChanges:
         self._due_ms = FAR_FUTURE_MS
 
     def begin(self, request: VoterRequest, done: Done, now_ms: int) -> None:
-        """Takes a request; this node leads the quorum."""
+        """Accepts a request. The caller has checked that this node leads the quorum."""
         if request.cluster_id is not None and request.cluster_id != self._cluster_id:
             raise ApiError(ErrorCode.INCONSISTENT_CLUSTER_ID, f"this is cluster {self._cluster_id}")
         if len(self._waiting) >= MAX_WAITING:
@@ -73,7 +73,7 @@ class VoterChanges:
         self.tick(now_ms)
 
     def tick(self, now_ms: int) -> None:
-        """Begins what may begin now, and answers what is decided."""
+        """Starts the changes that are allowed now, and responds to the requests that have finished."""
         if self._waiting:
             self._waiting = [waiting for waiting in self._waiting if not self._advance(waiting, now_ms)]
         self._due_ms = now_ms + RETRY_MS if self._waiting else FAR_FUTURE_MS
@@ -82,14 +82,14 @@ class VoterChanges:
         return self._due_ms
 
     def lost_leadership(self) -> None:
-        """Another node leads, or nobody."""
+        """Fails all pending requests with NOT_CONTROLLER."""
         waiting, self._waiting = self._waiting, []
         self._due_ms = FAR_FUTURE_MS
         for each in waiting:
             each.done(ApiError(ErrorCode.NOT_CONTROLLER, "this node has lost the leadership of the metadata quorum"))
 
     def _advance(self, waiting: _Waiting, now_ms: int) -> bool:
-        """Whether it is answered."""
+        """Advances one request, and returns whether it has got its response."""
         if waiting.offset is None and not self._try_to_begin(waiting, now_ms):
             return True
         if waiting.offset is not None and (self._raft.state.high_watermark > waiting.offset or not _waits_for_commit(waiting.request)):
@@ -102,7 +102,7 @@ class VoterChanges:
         return False
 
     def _try_to_begin(self, waiting: _Waiting, now_ms: int) -> bool:
-        """Begins the change if it may begin; False when that was refused for good, and the request is answered."""
+        """Starts the change if it is allowed now. Returns False after responding with an error that cannot be retried."""
         try:
             waiting.offset = self._change(waiting.request, now_ms)
         except NotLeader as error:

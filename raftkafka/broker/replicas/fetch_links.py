@@ -1,6 +1,6 @@
-"""The followers' links to their leaders: Fetch requests of Kafka's own protocol out, its responses in, in order.
+"""The links from this broker's followers to their leaders. They carry Kafka Fetch requests, whose responses arrive in order.
 
-Between nodes of this program Fetch goes without an ApiVersions exchange: both sides know the version.
+There is no ApiVersions exchange, because all raftkafka nodes support `FETCH_VERSION`.
 """
 
 from __future__ import annotations
@@ -21,7 +21,7 @@ LINK_PREFIX = "fetch/"
 
 
 class FetchLinks:
-    """One link per leader broker, opened and closed as the fetchers ask."""
+    """One link per leader broker. The fetchers decide when to open and close them."""
 
     def __init__(self, *, node_id: NodeId, emit: Callable[[NodeEffect], None]) -> None:
         self._client_id = f"broker-{node_id}-fetcher"
@@ -30,16 +30,16 @@ class FetchLinks:
         self._next_correlation_id = 0
 
     def open(self, leader_id: NodeId, host: str, port: int) -> None:
-        """Dials a leader."""
+        """Connects to a leader."""
         self._emit(OpenLink(_link_id(leader_id), host, port))
 
     def close(self, leader_id: NodeId) -> None:
-        """Ends the link to a leader; nothing that was sent on it is answered any more."""
+        """Closes the link to a leader, and forgets its outstanding fetches."""
         self._outstanding.pop(leader_id, None)
         self._emit(CloseLink(_link_id(leader_id)))
 
     def closed(self, leader_id: NodeId) -> None:
-        """The link has ended by itself."""
+        """Forgets the outstanding fetches of a link that the leader or the network has closed."""
         self._outstanding.pop(leader_id, None)
 
     def send(self, leader_id: NodeId, request: FetchRequestData) -> None:
@@ -50,7 +50,7 @@ class FetchLinks:
         self._emit(SendOnLink(_link_id(leader_id), (frame,)))
 
     def frame(self, leader_id: NodeId, frame: memoryview) -> FetchResponseData:
-        """The response to the oldest fetch that is outstanding; its records are views into the frame."""
+        """Decodes the response to the oldest outstanding fetch. Its records are views into the frame."""
         correlation_id, offset = read_response_header(frame, FETCH_KEY, FETCH_VERSION)
         outstanding = self._outstanding.get(leader_id)
         if not outstanding or outstanding.popleft() != correlation_id:
@@ -60,7 +60,7 @@ class FetchLinks:
 
 @functools.cache
 def leader_of(link_id: LinkId) -> NodeId:
-    """The broker at the other end of a link of this kind."""
+    """Returns the broker at the other end of a fetch link."""
     return NodeId(int(link_id.removeprefix(LINK_PREFIX)))
 
 

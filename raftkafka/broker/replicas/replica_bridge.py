@@ -1,4 +1,4 @@
-"""Between the replica manager and the rest of the node: fetch links, ISR proposals, and the partitions of coordinators."""
+"""Routes the replica manager's outputs to the fetch links, to the controller (ISR changes) and to the coordinators."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ ALTER_PARTITION_TIMEOUT_MS = 5_000
 
 
 class Coordinator(Protocol):
-    """Who keeps a state in the partitions of a topic of its own."""
+    """A coordinator that stores its state in the partitions of an internal topic."""
 
     def elected(self, partition: int, leader_epoch: int, now_ms: int, wall_ms: int) -> None: ...
 
@@ -30,7 +30,7 @@ class Coordinator(Protocol):
 
 
 class ReplicaFlow:
-    """Carries out what the replica manager asks for, and brings it what came back."""
+    """Executes the outputs of the replica manager, and delivers the responses back to it."""
 
     def __init__(self, components: Components, *, emit: Callable[[NodeEffect], None]) -> None:
         self._components = components
@@ -52,7 +52,9 @@ class ReplicaFlow:
         self._components.replicas.fetch_failed(leader_id, now_ms)
 
     def process_pending(self, now_ms: int, wall_ms: int) -> bool:
-        """Completes what became complete and carries out the outputs; whether other parts of the node may have heard of it."""
+        """Lets the replica manager complete waiting requests, and executes its outputs. Returns whether other components may
+        have new work.
+        """
         self._now_ms = now_ms
         replicas = self._components.replicas
         replicas.process_pending(now_ms)
@@ -101,7 +103,7 @@ class ReplicaFlow:
                 assert_never(output)
 
     def _coordinator_of(self, topic: str) -> Coordinator | None:
-        """The coordinator whose state the partitions of a topic hold."""
+        """Returns the coordinator that owns an internal topic, or None for any other topic."""
         if topic == OFFSETS_TOPIC:
             return self._components.groups
         if topic == SHARE_STATE_TOPIC:

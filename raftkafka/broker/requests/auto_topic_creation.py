@@ -1,6 +1,7 @@
-"""Topics that the broker itself has created: on a client's metadata request (auto creation) and for the coordinators.
+"""Creates topics on the broker's own initiative: for a client's Metadata request (auto creation), and for the coordinators.
 
-The request goes to the active controller like any client's, so its checks and its promise hold: it answers when the topic is usable.
+The broker forwards an ordinary CreateTopics request to the active controller. The usual checks apply, and the response arrives when the
+topic is usable.
 """
 
 from __future__ import annotations
@@ -36,12 +37,12 @@ class TopicCreationServices(Protocol):
 
 
 def is_internal(topic: str) -> bool:
-    """Whether clients see the topic as internal to the cluster."""
+    """Returns whether a topic is one of the coordinators' internal topics."""
     return topic in (OFFSETS_TOPIC, TRANSACTIONS_TOPIC, SHARE_STATE_TOPIC)
 
 
 def code_of_missing(topic: str) -> ErrorCode:
-    """What is said of a topic that does not exist: nobody waits for one whose name is impossible."""
+    """Returns the error code for a missing topic. An invalid name gets its own error, so that the client does not wait for the topic."""
     try:
         validate_topic_name(topic)
     except ApiError as refusal:
@@ -50,9 +51,9 @@ def code_of_missing(topic: str) -> ErrorCode:
 
 
 def create_topics(services: TopicCreationServices, names: Sequence[str], done: Created, *, now_ms: int) -> None:
-    """Creates topics with the broker's defaults (a coordinator's topic with its own); `done` gets the refusals by name.
+    """Creates topics with the broker's defaults, or with the coordinator's configs for an internal topic.
 
-    A topic that exists already by then is no refusal.
+    `done` gets the errors by topic name. A topic that already exists is not an error.
     """
     request = CreateTopicsRequest(topics=[_creatable(services, name) for name in names], timeout_ms=TIMEOUT_MS)
     forward = Forward(
@@ -83,8 +84,9 @@ def create_topics(services: TopicCreationServices, names: Sequence[str], done: C
 
 
 def _replication_factor(config: BrokerConfig, key: str, factor: int) -> int:
-    """That of a coordinator's topic, which `key` sets. Who has fewer brokers than Kafka's default asks for may have said so of the topic of
-    groups alone.
+    """Returns the replication factor of an internal topic, which `key` configures.
+
+    If `key` is not set but `offsets.topic.replication.factor` is, that value is used. Small clusters often lower only that config.
     """
     is_given_for_groups = "offsets.topic.replication.factor" in config.static
     return config.offsets_topic_replication_factor if is_given_for_groups and key not in config.static else factor

@@ -1,4 +1,4 @@
-"""What a handler knows about the request besides its body."""
+"""The context that a handler gets together with the request body."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from raftkafka.coordinator.timers import Instant
 
 
 class RequestContext(NamedTuple):
-    """One request: who sent it, in which version, when. `client_host` is as Kafka's tools show it, `/127.0.0.1`."""
+    """The sender, version and time of one request. `client_host` has the form that Kafka's tools show, such as `/127.0.0.1`."""
 
     api_key: int
     api_version: int
@@ -21,9 +21,9 @@ class RequestContext(NamedTuple):
     wall_ms: int
     connection: Connection
     throttle_ms: int = 0
-    """How long the client is held back for what its earlier requests took, which its answer says; a fetch finds that out by itself."""
+    """The throttle time from the `request_percentage` quota, which the response must carry. The Fetch handler computes its own."""
 
     @property
     def instant(self) -> Instant:
-        """When it has come."""
+        """The monotonic and wall-clock time of the request."""
         return Instant(self.now_ms, self.wall_ms)

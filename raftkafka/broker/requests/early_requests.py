@@ -1,7 +1,7 @@
-"""Requests that come before a broker may serve: they wait until it knows from the metadata that it is registered and unfenced.
+"""Holds client requests until the metadata shows that the broker is registered and unfenced.
 
-An image that is empty, or older than this process, would deny topics and brokers that exist, and clients take some of such answers for
-final. (Kafka's brokers listen from the beginning too, and accept connections when their metadata is there.)
+An empty or outdated metadata image would report existing topics and brokers as unknown, and clients treat some of those errors as fatal.
+(Kafka brokers also listen from the start, and accept connections once they have their metadata.)
 """
 
 from __future__ import annotations
@@ -13,7 +13,7 @@ MAX_HELD_BYTES = 16 << 20
 
 
 class EarlyRequests:
-    """The frames that wait, in the order in which they came, at most `MAX_HELD_BYTES` of them."""
+    """The waiting frames in arrival order, up to a total of `MAX_HELD_BYTES`."""
 
     def __init__(self) -> None:
         self._held: list[tuple[Connection, bytes]] = []
@@ -23,14 +23,14 @@ class EarlyRequests:
         return bool(self._held)
 
     def hold(self, connection: Connection, frame: memoryview) -> None:
-        """Keeps a copy of a frame; raises `PeerError`, which closes its connection, when too much is waiting."""
+        """Keeps a copy of a frame. Raises `PeerError`, which closes the connection, if too many bytes are waiting."""
         if self._held_bytes + len(frame) > MAX_HELD_BYTES:
             raise PeerError("the broker is still starting, and too many requests wait for it")
         self._held.append((connection, bytes(frame)))
         self._held_bytes += len(frame)
 
     def take(self) -> list[tuple[Connection, bytes]]:
-        """What waited, without the connections that have closed meanwhile."""
+        """Removes and returns the waiting frames, except those of connections that have closed."""
         held, self._held = self._held, []
         self._held_bytes = 0
         return [(connection, frame) for connection, frame in held if not connection.closed]

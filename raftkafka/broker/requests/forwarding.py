@@ -1,4 +1,4 @@
-"""Forwarding: the active controller gets a client's request, and the client gets what the controller answers (KIP-590)."""
+"""Forwards a client's request to the active controller, and relays the response to the client (KIP-590)."""
 
 from __future__ import annotations
 
@@ -14,8 +14,7 @@ from raftkafka.metadata.client_quotas import CONTROLLER_MUTATION_RATE
 from raftkafka.protocol.framing import read_message, write_message
 
 NOT_REPEATABLE = frozenset({19, 20, 37, 80, 81})
-"""CreateTopics, DeleteTopics, CreatePartitions, AddRaftVoter, RemoveRaftVoter: sent a second time they would answer with an error for what
-the first time did."""
+"""The APIs that must not be retried, because a retry would fail if the first attempt had succeeded."""
 
 
 def forward(
@@ -28,8 +27,11 @@ def forward(
     *,
     completed: Callable[[Any], Any] = lambda response: response,
 ) -> None:
-    """Asks the active controller. Whom it holds back is muted for that time. When it cannot be reached in `request.timeout.ms`, the client
-    gets REQUEST_TIMED_OUT. `completed` adds to the response what the controller was not asked for."""
+    """Forwards a request to the active controller, and mutes the connection if the controller throttles the client.
+
+    The client gets REQUEST_TIMED_OUT if the controller does not respond within `request.timeout.ms`. `completed` adds the results that the
+    broker produced itself to the response.
+    """
     version = context.api_version
     message = Forward(
         api_key=context.api_key,
@@ -43,7 +45,7 @@ def forward(
     def answered(reply: ControlReply | None) -> None:
         if isinstance(reply, ForwardReply) and reply.error == ErrorCode.NONE:
             response = read_message(response_class, version, reply.body)[0]
-            throttle_ms = getattr(response, "throttle_time_ms", 0)  # a response without it is never held back
+            throttle_ms = getattr(response, "throttle_time_ms", 0)  # a response without this field is never throttled
             if throttle_ms:
                 services.throttle(context.connection, CONTROLLER_MUTATION_RATE, context.client_id, until_ms=services.clock() + throttle_ms)
             respond(completed(response))

@@ -1,8 +1,8 @@
-"""Requests of group members that come in crowds: a few are worked on at a time, and producers and consumers have their turn in between.
+"""Spreads out bursts of group membership requests, so that Produce and Fetch requests are served in between.
 
-Hundreds of consumers ask in the same moment when they start together, and when their coordinator has moved. Each request is short, and all
-of them would take longer than a broker's session. The first member of a kind also waits for the code that serves it, which only who has
-such groups loads.
+Hundreds of consumers send requests at the same moment when they start together or their coordinator moves. Each request is short, but
+together they would take longer than the broker's session timeout. The first request for a group type also waits while its modules are
+imported. Brokers without such groups never import them.
 """
 
 from __future__ import annotations
@@ -16,11 +16,13 @@ from raftkafka.base.slices import ALONE, Slices, Work
 from raftkafka.broker.network.connection import Connection
 
 MEMBERS_KEYS = frozenset({11, 12, 13, 14, 68, 76})
-"""JoinGroup, Heartbeat, LeaveGroup, SyncGroup, ConsumerGroupHeartbeat, ShareGroupHeartbeat."""
+"""The APIs that are throttled."""
 AT_ONCE, WITHIN_MS = 10, 100
-"""So many begin at once within this time, which is much longer than they take. The others wait, for a moment when nobody else has work."""
+"""At most `AT_ONCE` requests start immediately in each `WITHIN_MS`, which is far longer than they take. The rest run when
+the node is idle.
+"""
 US_PER_REQUEST = 600
-"""About how long one takes."""
+"""The estimated processing time of one request."""
 
 _SHARE_STATES = ("share.state_records", "share.coordinator", "broker.coordinators.share_state_messages")
 CODE = {
@@ -28,14 +30,16 @@ CODE = {
     76: ("group.consumer.values", "group.consumer.pace", "group.share.share_group", "group.share.heartbeat", *_SHARE_STATES),
     78: ("share.share_partition", "share.fetches", "share.leader", *_SHARE_STATES),
 }
-"""What serves ConsumerGroupHeartbeat, ShareGroupHeartbeat and ShareFetch, in an order in which each module adds a few milliseconds."""
+"""The modules that serve ConsumerGroupHeartbeat, ShareGroupHeartbeat and ShareFetch. In this order, each import takes a few
+milliseconds.
+"""
 
 Begin = Callable[[int], None]
-"""Begins with a request, at a time in ms."""
+"""Starts processing a request. The argument is the current time in ms."""
 
 
 class Crowds:
-    """Those of one node."""
+    """The queue of delayed group requests on one node."""
 
     def __init__(self, slices: Slices, *, loading_takes_time: bool) -> None:
         self._slices = slices
@@ -44,7 +48,7 @@ class Crowds:
         self._since_ms = self._count = 0
 
     def has_to_wait(self, api_key: int, now_ms: int) -> bool:
-        """Whether a request that has just come is one of too many, or the first of its kind."""
+        """Counts a new request, and returns whether it must wait because it is part of a burst or its modules are not imported yet."""
         if api_key in self._unloaded:
             return True
         if api_key not in MEMBERS_KEYS:
@@ -55,7 +59,7 @@ class Crowds:
         return bool(self._waiting) or self._count > AT_ONCE
 
     def wait(self, api_key: int, connection: Connection, begin: Begin) -> None:
-        """Begins with it when those before it are done; never when its connection has closed by then."""
+        """Queues a request. It is dropped if its connection closes before it starts."""
         if not self._waiting:
             self._slices.add(self._go_on())
         self._waiting.append((api_key, connection, begin))
@@ -72,7 +76,7 @@ class Crowds:
 
     def _load(self, api_key: int) -> Work:
         for module in self._unloaded[api_key]:
-            with contextlib.suppress(Exception):  # the request meets it again, and is refused and counted for it
+            with contextlib.suppress(Exception):  # the handler hits the same error again, and it is reported there
                 importlib.import_module(f"raftkafka.{module}")
             yield ALONE
         del self._unloaded[api_key]

@@ -1,11 +1,11 @@
-"""Client requests that wait while the broker's session is lapsed (`broker.session`).
+"""Holds client requests while the broker's session is lapsed (`membership/session.py`).
 
 Most lapses end within milliseconds, with the same leaders as before. Rejecting requests meanwhile would send clients to look for a new
 leader or coordinator that does not exist, and would open gaps in the sequence numbers of pipelining producers.
 
 Invariants
 - The requests of a connection are served in order: once one of them is held, all later ones are held too.
-- The server stops reading from a connection that is held, so only what it has already read is kept here.
+- The server stops reading from a connection that is held, so only the frames that it has already read are kept here.
 - Replication continues: a connection on which a follower has fetched is not held.
 """
 
@@ -17,11 +17,11 @@ from raftkafka.base.errors import PeerError
 from raftkafka.broker.network.connection import Connection
 
 MAX_HELD_BYTES = 256 << 20
-"""Of all connections together."""
+"""The limit for all connections together."""
 
 
 class HeldRequests:
-    """The frames that wait, by connection."""
+    """The waiting frames of each connection."""
 
     def __init__(self) -> None:
         self._frames: dict[Connection, list[bytearray]] = {}

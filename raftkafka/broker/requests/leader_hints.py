@@ -1,4 +1,4 @@
-"""Addresses of the leaders that a response names, so that a client goes there at once instead of asking for metadata first (KIP-951)."""
+"""Adds the endpoints of new leaders to a response, so that a client can switch without a Metadata request (KIP-951)."""
 
 from __future__ import annotations
 
@@ -11,14 +11,14 @@ from raftkafka.protocol.hot_path import NodeEndpoint
 
 
 class NamesLeader(Protocol):
-    """A result of a partition in a Produce or Fetch response."""
+    """The result of one partition in a Produce or Fetch response."""
 
     @property
     def current_leader(self) -> tuple[int, int] | None: ...
 
 
 def node_endpoints(services: Services, results: Iterable[NamesLeader], listener: str) -> list[NodeEndpoint]:
-    """The endpoints, on the client's listener, of every leader that a result names."""
+    """Returns the endpoint, on the client's listener, of every leader that a result names."""
     endpoints: dict[int, NodeEndpoint] = {}
     for result in results:
         if result.current_leader is None or result.current_leader[0] in (NO_NODE, *endpoints):

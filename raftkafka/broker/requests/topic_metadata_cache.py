@@ -1,6 +1,6 @@
-"""How answers to Metadata describe topics with many partitions, kept until that changes.
+"""Caches the partition lists of large topics for Metadata responses, until the metadata changes.
 
-Hundreds of clients that start together all ask for the same ones, and to describe a thousand partitions takes as long as a hundred small
+Hundreds of clients that start together request the same topics, and describing a thousand partitions takes as long as a hundred small
 requests.
 """
 
@@ -16,7 +16,7 @@ from raftkafka.protocol.messages.metadata import MetadataResponsePartition
 from raftkafka.protocol.primitives import Kept
 
 LEAST_PARTITIONS, MOST_TOPICS = 50, 16
-"""Smaller topics are described anew each time. Of the larger ones so many are kept."""
+"""The minimum number of partitions of a cached topic, and the maximum number of cached topics."""
 
 
 class _Described(NamedTuple):
@@ -27,7 +27,7 @@ class _Described(NamedTuple):
 
 
 class DescribedTopics:
-    """Those of one broker."""
+    """The cache of one broker."""
 
     def __init__(self) -> None:
         self._kept: dict[tuple[TopicId, bool], _Described] = {}
@@ -41,7 +41,7 @@ class DescribedTopics:
         is_old: bool,
         describe: Callable[[], Iterable[MetadataResponsePartition]],
     ) -> list[MetadataResponsePartition]:
-        """What `describe` says of a topic. It may depend on the other arguments alone."""
+        """Returns the result of `describe`, from the cache if possible. That result must depend only on the other arguments."""
         if len(topic.partitions) < LEAST_PARTITIONS:
             return list(describe())
         key = (topic.topic_id, is_old)

@@ -10,6 +10,7 @@ from typing import ParamSpec
 import click
 
 from raftkafka.base.advice import advised
+from raftkafka.cli.help_sections import SectionedGroup
 from raftkafka.cluster import commands as cluster
 from raftkafka.cluster.hints import unusable
 from raftkafka.cluster.layout import ClusterError
@@ -17,6 +18,19 @@ from raftkafka.cluster.layout import ClusterError
 P = ParamSpec("P")
 
 WATCH_S = 1.0
+
+SECTIONS = {
+    "Start, inspect and stop": ("up", "status", "list", "down", "clean"),
+    "Inject faults and recover": ("kill", "stop", "start", "pause", "resume", "partition", "heal", "wipe"),
+    "Change a running cluster": ("scale-out", "scale-in", "roll", "secure"),
+}
+KAFKA_CLUSTER = {
+    "From Apache Kafka's kafka-cluster": {
+        "cluster-id": "Print the cluster id.",
+        "list-endpoints": "List the endpoints of the brokers or controllers.",
+        "unregister": "Remove a broker's registration from the cluster.",
+    }
+}
 
 
 def _node_ids(_context: click.Context, _parameter: click.Parameter, text: str) -> list[int]:
@@ -53,7 +67,7 @@ name_option = click.option("--name", default="dev", show_default=True, help="The
 node_option = click.option("--node", "node_id", type=int, required=True, help="The id of the node.")
 
 
-@click.group("cluster")
+@click.group("cluster", cls=SectionedGroup, sections=SECTIONS, external=KAFKA_CLUSTER)
 def cluster_group() -> None:
     """Run a local cluster and inject faults into it.
 

@@ -17,6 +17,7 @@ from raftkafka.cli.cluster_commands import cluster_group
 from raftkafka.cli.console_command import console
 from raftkafka.cli.elastic_commands import roll, scale_in, scale_out, secure, wipe
 from raftkafka.cli.generate_commands import generate
+from raftkafka.cli.help_sections import SectionedGroup
 from raftkafka.cli.rules import rules
 from raftkafka.cli.sim_commands import profiles, sim, sim_coverage, sim_many, sim_shrink, sim_speed
 from raftkafka.cli.teaching_commands import learn, site
@@ -25,16 +26,20 @@ from raftkafka.tools.registry import TOOLS
 
 CONTEXT = {"help_option_names": ["-h", "--help"]}
 
+SECTIONS = {
+    "Run a cluster": ("cluster", "broker", "console", "balance"),
+    "Learn": ("learn", "rules", "site"),
+    "Simulate": ("sim", "sim-many", "sim-shrink", "sim-coverage", "sim-speed", "profiles"),
+    "Test and measure": ("chaos", "check", "bench"),
+    "Configure and integrate": ("config", "apis", "generate"),
+}
+KAFKA_TOOLS = {
+    "Kafka tools (raftkafka TOOL --help, or bin/kafka-TOOL.sh)": {name: tool.summary for name, tool in TOOLS.items() if name != "cluster"}
+}
+"""`raftkafka cluster --help` lists the commands of kafka-cluster."""
 
-class CommandsAndTools(click.Group):
-    """The top-level group. Its help also lists the Kafka tools, which `main` runs without click."""
 
-    def format_epilog(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
-        with formatter.section("Apache Kafka's tools (raftkafka TOOL --help; as scripts in bin/)"):
-            formatter.write_dl([(subcommand, entry.summary) for subcommand, entry in TOOLS.items()])
-
-
-@click.group(cls=CommandsAndTools, context_settings=CONTEXT)
+@click.group(cls=SectionedGroup, sections=SECTIONS, external=KAFKA_TOOLS, context_settings=CONTEXT)
 @click.version_option(metadata.version("raftkafka"), prog_name="raftkafka")
 def commands() -> None:
     """A Kafka-compatible broker cluster with an embedded Raft quorum.
@@ -95,7 +100,7 @@ def apis() -> None:
     click.echo(support_table())
 
 
-@commands.group("config")
+@commands.group("config", cls=SectionedGroup)
 def config_group() -> None:
     """List config keys and validate properties files."""
 

@@ -9,9 +9,10 @@ from pathlib import Path
 import click
 
 from raftkafka.cli.cluster_commands import name_option, reports_errors
+from raftkafka.cli.help_sections import SectionedGroup
 
 
-@click.group("generate")
+@click.group("generate", cls=SectionedGroup)
 def generate() -> None:
     """Generate monitoring configs and Kafka tool scripts."""
 

@@ -21,7 +21,8 @@ def help_text(*, summary: str, examples: Sequence[str], options: Sequence[tuple[
 
 
 def _option_lines(name: str, explanation: str) -> list[str]:
-    wrapped = [line for paragraph in explanation.split("\n") for line in textwrap.wrap(paragraph, WIDTH - _NAME_WIDTH - 4) or [""]]
+    wrapper = textwrap.TextWrapper(WIDTH - _NAME_WIDTH - 4, break_on_hyphens=False)
+    wrapped = [line for paragraph in explanation.split("\n") for line in wrapper.wrap(paragraph) or [""]]
     if len(name) > _NAME_WIDTH:
         return [f"  {name}", *(f"  {'':{_NAME_WIDTH}}  {line}" for line in wrapped)]
     first, *others = wrapped

@@ -1,4 +1,4 @@
-# The door of the project; README.md shows it at work.
+# The entry point for everyday tasks. `make help` lists the targets, and README.md has examples.
 # Variables: NODES PORT CONSOLE ADVERTISE SECURE ONLY NAME NODE ROLES THROTTLE KEEP_DATA KILL FORCE A B ONE_WAY DELAY SEED COUNT PROFILE BREAK PLAN HTML TIME FAULTS SUT SVG WATCH EXECUTE LESSON SITE PYTHON.
 
 .DEFAULT_GOAL := help
@@ -7,7 +7,7 @@ MAKEFLAGS += --no-print-directory
 
 VENV := .venv
 PY := $(VENV)/bin/python
-# -P: what lies in the current folder is no part of the program, though it may be called queue.py.
+# -P keeps the current directory off sys.path, so that a file such as queue.py cannot shadow a module.
 RUN := $(PY) -P -m raftkafka.cli.main
 CLUSTER := $(RUN) cluster
 T ?= tests
@@ -42,13 +42,9 @@ name_advice = WSL sets NAME itself, so NAME=$(NAME) from the environment is igno
 report_ignored_name = $(if $(filter cluster-clean wipe scale-in,$@),$(error $(name_advice)),$(warning $(name_advice)))
 NAMED = --name $(if $(name_is_from_wsl),$(if $(name_is_unexpected),$(report_ignored_name))dev,$(call setting,NAME,dev))
 
-NEED_NODE = $(if $(NODE),,$(error say which node, for example: make $@ NODE=2))
+NEED_NODE = $(if $(NODE),,$(error NODE is required. Example: make $@ NODE=2))
 
-.PHONY: help
-help: ## show this
-	@awk -F ':.*## ' '/^[a-z][a-z-]*:.*## / {printf "  make %-17s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
-
-# --- set-up: a virtual environment with what is needed to run, and what is needed to develop -------------------------------
+# --- the virtual environment: runtime dependencies, and development dependencies ----------------------------------------------
 
 $(VENV)/.runtime: pyproject.toml requirements.lock scripts/setup
 	$(call notice,PYTHON)@bash scripts/setup runtime
@@ -56,135 +52,142 @@ $(VENV)/.runtime: pyproject.toml requirements.lock scripts/setup
 $(VENV)/.dev: pyproject.toml requirements.lock scripts/setup
 	$(call notice,PYTHON)@bash scripts/setup dev
 
-.PHONY: setup
-setup: $(VENV)/.dev ## install everything into .venv (the other targets do it by themselves)
+# `make help` prints each "##@ heading" line, and each target that has a "## description". In a description, " | " starts a new line.
 
-.PHONY: lock
-lock: ## update requirements.lock after a change to the dependencies in pyproject.toml (needs uv)
-	@bash scripts/lock
-
-# --- a cluster of real processes on this machine ----------------------------------------------------------------------------
+##@ Run a local cluster
 
 .PHONY: cluster cluster-status cluster-down cluster-clean
-cluster: $(VENV)/.runtime ## start a cluster and show it: NODES=3 PORT=9092 NAME=dev ADVERTISE=host SECURE=1 (CONSOLE=0: without its web page)
+cluster: $(VENV)/.runtime ## start a cluster and show its status | NODES=3 PORT=9092 NAME=dev ADVERTISE=host | SECURE=1 (TLS and SASL) CONSOLE=0 (no web console)
 	@$(CLUSTER) up $(NAMED) $(call option,NODES,--nodes) $(call option,PORT,--port) $(console_option) \
 		$(call option,ADVERTISE,--advertise) $(call flag,SECURE,--secure)
 
-cluster-status: $(VENV)/.runtime ## show nodes, quorum, leaders and ISR: WATCH=1 (seconds) again and again
+cluster-status: $(VENV)/.runtime ## show the nodes, the quorum, leaders and ISRs | WATCH=1 (refresh interval in seconds)
 	@$(CLUSTER) status $(NAMED) $(watch_option)
 
-cluster-down: $(VENV)/.runtime ## stop it cleanly, keep its data
+cluster-down: $(VENV)/.runtime ## shut down gracefully and keep the data
 	@$(CLUSTER) down $(NAMED)
 
-cluster-clean: $(VENV)/.runtime ## stop it and delete its data
+cluster-clean: $(VENV)/.runtime ## shut down and delete the data
 	@$(CLUSTER) clean $(NAMED)
 
+##@ Inject faults and recover
+
 .PHONY: kill pause resume start stop
-kill: $(VENV)/.runtime ## SIGKILL a node: NODE=2
+kill: $(VENV)/.runtime ## crash a node (SIGKILL): NODE=2
 	$(NEED_NODE)@$(CLUSTER) kill $(NAMED) $(call option,NODE,--node)
 
-pause: $(VENV)/.runtime ## freeze a node (SIGSTOP): NODE=2
+pause: $(VENV)/.runtime ## pause a node (SIGSTOP): NODE=2
 	$(NEED_NODE)@$(CLUSTER) pause $(NAMED) $(call option,NODE,--node)
 
-resume: $(VENV)/.runtime ## let a frozen node go on (SIGCONT): NODE=2
+resume: $(VENV)/.runtime ## resume a paused node (SIGCONT): NODE=2
 	$(NEED_NODE)@$(CLUSTER) resume $(NAMED) $(call option,NODE,--node)
 
-start: $(VENV)/.runtime ## start a node again: NODE=2
+start: $(VENV)/.runtime ## start a stopped or killed node: NODE=2
 	$(NEED_NODE)@$(CLUSTER) start $(NAMED) $(call option,NODE,--node)
 
-stop: $(VENV)/.runtime ## stop a node cleanly: NODE=2
+stop: $(VENV)/.runtime ## shut down a node gracefully: NODE=2
 	$(NEED_NODE)@$(CLUSTER) stop $(NAMED) $(call option,NODE,--node)
 
-.PHONY: scale-out scale-in wipe roll secure
-scale-out: $(VENV)/.runtime ## add a node to the running cluster, with its share: ROLES=broker (or broker,controller) THROTTLE=bytes/s
-	@$(CLUSTER) scale-out $(NAMED) $(call option,ROLES,--roles) $(call option,THROTTLE,--throttle)
-
-scale-in: $(VENV)/.runtime ## drain a node and remove it: NODE=4 THROTTLE=bytes/s (KEEP_DATA=1: leave its files)
-	$(NEED_NODE)@$(CLUSTER) scale-in $(NAMED) $(call option,NODE,--node) $(call option,THROTTLE,--throttle) $(call flag,KEEP_DATA,--keep-data)
-
-wipe: $(VENV)/.runtime ## stop a node and delete its data: NODE=2 (KILL=1: kill it, FORCE=1: also the last copy)
-	$(NEED_NODE)@$(CLUSTER) wipe $(NAMED) $(call option,NODE,--node) $(call flag,KILL,--kill) $(call flag,FORCE,--force)
-
-roll: $(VENV)/.runtime ## restart the nodes one by one, each when every replica is in sync
-	@$(CLUSTER) roll $(NAMED)
-
-secure: $(VENV)/.runtime ## close an open cluster while it works: TLS and passwords beside the open listeners (ONLY=1: without these)
-	@$(CLUSTER) secure $(NAMED) $(call flag,ONLY,--only)
-
 .PHONY: partition heal
-partition: $(VENV)/.runtime ## cut the network between nodes: A=1 B=2,3 (ONE_WAY=1: only from A to B; DELAY=100: ms late, not lost)
-	$(if $(A),,$(error say which nodes to cut off, for example: make partition A=1 B=2,3))@$(CLUSTER) partition $(NAMED) \
+partition: $(VENV)/.runtime ## create a network partition: A=1 B=2,3 | ONE_WAY=1 (only A to B) DELAY=100 (ms, instead of loss)
+	$(if $(A),,$(error A is required: the nodes to isolate. Example: make partition A=1 B=2,3))@$(CLUSTER) partition $(NAMED) \
 		$(call option,A,--from) $(call option,B,--to) $(call flag,ONE_WAY,--one-way) $(call option,DELAY,--delay)
 
-heal: $(VENV)/.runtime ## undo every cut and delay
+heal: $(VENV)/.runtime ## remove all network partitions and delays
 	@$(CLUSTER) heal $(NAMED)
 
-.PHONY: balance
-balance: $(VENV)/.runtime ## who carries how much, and what would move: WATCH=1 (seconds), EXECUTE=1
-	@$(RUN) balance $(NAMED) $(watch_option) $(call flag,EXECUTE,--execute)
+.PHONY: wipe
+wipe: $(VENV)/.runtime ## stop a node and delete its data: NODE=2 | KILL=1 (SIGKILL) FORCE=1 (even if data is lost)
+	$(NEED_NODE)@$(CLUSTER) wipe $(NAMED) $(call option,NODE,--node) $(call flag,KILL,--kill) $(call flag,FORCE,--force)
 
 .PHONY: chaos
-chaos: $(VENV)/.dev ## break a real cluster under load, and judge: TIME=120 FAULTS=kill,pause SUT=kafka BREAK=rule SEED=1 NODES=3 CONSUMERS=classic|consumer|share; or one that runs: NAME=dev PLAN=file
+chaos: $(VENV)/.dev ## inject faults under client load and check consistency | TIME=120 FAULTS=kill,pause SEED=1 NODES=3 BREAK=rule | CONSUMERS=classic (or consumer, share) SUT=kafka | NAME=dev (use a running cluster) PLAN=file
 	@$(RUN) chaos $(call option,TIME,--time) $(call option,FAULTS,--faults) $(call option,SUT,--system) \
 		$(call option,BREAK,--break) $(call option,NODES,--nodes) $(SIM_SEED) \
 		$(call option,CONSUMERS,--consumers) $(if $(filter command,$(origin NAME)),--name $(NAME)) $(call option,PLAN,--plan)
 
-.PHONY: balance-demo
-balance-demo: $(VENV)/.dev ## all leaders on one of three brokers, a skewed load that then shifts: TIME=60 SVG=file
-	@$(PY) -P -m raftkafka.cluster.balance_demo $(call option,TIME,--time) $(call option,SVG,--svg)
+##@ Change a running cluster
 
-# --- simulation -------------------------------------------------------------------------------------------------------------
+.PHONY: scale-out scale-in roll secure
+scale-out: $(VENV)/.runtime ## add a node and move replicas to it | ROLES=broker (or broker,controller) THROTTLE=bytes/s
+	@$(CLUSTER) scale-out $(NAMED) $(call option,ROLES,--roles) $(call option,THROTTLE,--throttle)
 
-# What the simulator's targets share: a profile (or `all` where many seeds run), and rules to run without.
+scale-in: $(VENV)/.runtime ## move all replicas off a node and remove it | NODE=4 THROTTLE=bytes/s KEEP_DATA=1 (keep its files)
+	$(NEED_NODE)@$(CLUSTER) scale-in $(NAMED) $(call option,NODE,--node) $(call option,THROTTLE,--throttle) $(call flag,KEEP_DATA,--keep-data)
+
+roll: $(VENV)/.runtime ## restart the nodes one at a time (rolling restart)
+	@$(CLUSTER) roll $(NAMED)
+
+secure: $(VENV)/.runtime ## enable TLS and SASL without downtime | ONLY=1 (stop accepting plaintext clients)
+	@$(CLUSTER) secure $(NAMED) $(call flag,ONLY,--only)
+
+.PHONY: balance
+balance: $(VENV)/.runtime ## show broker load and planned moves | WATCH=1 (seconds) EXECUTE=1 (make the moves now)
+	@$(RUN) balance $(NAMED) $(watch_option) $(call flag,EXECUTE,--execute)
+
+##@ Simulate
+
+# Options that the simulator's targets share: the profile (`all` is allowed for many seeds), and the safety rules to disable.
 SIM_CHOICE = $(call option,PROFILE,--profile) $(call option,BREAK,--break)
 SIM_SEED = $(call option,SEED,--seed)
 
 .PHONY: sim sim-many sim-coverage sim-shrink soak
-sim: $(VENV)/.runtime ## one simulated cluster with its trace: SEED=7 PROFILE=name BREAK=rule,rule PLAN=file HTML=page.html HISTORY=file
+sim: $(VENV)/.runtime ## run one simulation and print its trace | SEED=7 PROFILE=name BREAK=rule,rule PLAN=file | HTML=page.html HISTORY=file
 	@$(RUN) sim $(SIM_SEED) $(SIM_CHOICE) $(call option,PLAN,--plan) $(call option,HISTORY,--history) $(or $(call option,HTML,--html),--trace)
 
-sim-many: $(VENV)/.runtime ## many seeds on all cores, stopping at the first failure: COUNT=500 PROFILE=all BREAK=rule
+sim-many: $(VENV)/.runtime ## run many seeds in parallel until one fails | COUNT=500 PROFILE=all BREAK=rule
 	@$(RUN) sim-many $(SIM_SEED) $(SIM_CHOICE) --count $(call setting,COUNT,100)
 
-sim-coverage: $(VENV)/.dev ## the branches that a set of seeds never reaches: SEED=1 COUNT=100 PROFILE=all (default: one seed per profile)
+sim-coverage: $(VENV)/.dev ## report the code that simulations never reach | SEED=1 COUNT=100 PROFILE=all
 	@$(RUN) sim-coverage $(SIM_SEED) $(call option,PROFILE,--profile) $(call option,COUNT,--count)
 
-sim-shrink: $(VENV)/.runtime ## a smaller run with the same failure: SEED=7 PROFILE=name BREAK=rule
+sim-shrink: $(VENV)/.runtime ## shrink a failing simulation to a smaller fault plan | SEED=7 PROFILE=name BREAK=rule
 	@$(RUN) sim-shrink $(SIM_SEED) $(SIM_CHOICE) $(call option,PLAN,--plan)
 
-soak: $(VENV)/.dev ## many seeds over all profiles, with a table: COUNT=2000 (FRESH=1: from a seed that chance chooses)
+soak: $(VENV)/.dev ## run many seeds of all profiles and summarize them | COUNT=2000 FRESH=1 (start at a random seed)
 	@$(RUN) sim-many $(SIM_SEED) --profile all --count $(call setting,COUNT,2000) $(call flag,FRESH,--fresh) --keep-going
 	@SOAK=1 $(PY) -m pytest tests/simulation/test_counterexamples.py -k within_two_hundred_seeds
 
-# --- teaching ---------------------------------------------------------------------------------------------------------------
+##@ Learn
 
 .PHONY: learn site
-learn: $(VENV)/.runtime ## twelve lessons, in the simulator and on real brokers: LESSON=3
+learn: $(VENV)/.runtime ## list the lessons, or run one: LESSON=3
 	@$(RUN) learn $(call setting,LESSON)
 
-site: $(VENV)/.runtime ## the cluster as a web page that needs no server: a folder of files, SITE=site
+site: $(VENV)/.runtime ## build a static site that runs a cluster in the browser | SITE=site (the output directory)
 	@$(RUN) site $(call option,SITE,--output)
 
-# --- checks -----------------------------------------------------------------------------------------------------------------
+.PHONY: balance-demo
+balance-demo: $(VENV)/.dev ## watch the balancer handle a skewed, shifting load | TIME=60 SVG=file
+	@$(PY) -P -m raftkafka.cluster.balance_demo $(call option,TIME,--time) $(call option,SVG,--svg)
+
+##@ Develop
+
+.PHONY: setup
+setup: $(VENV)/.dev ## install everything into .venv (also done on demand)
+
+.PHONY: lock
+lock: ## update requirements.lock from pyproject.toml (needs uv)
+	@bash scripts/lock
 
 .PHONY: test computing-tests waiting-tests check format lint types linux-types layers fast-tests fast-tests-of-the-rest coverage bench
-test: $(VENV)/.dev lint types layers ## everything that must be green: T=tests/raft for a part
+test: $(VENV)/.dev lint types layers ## run all checks and tests, or some tests: T=tests/raft
 	@$(if $(filter tests,$(T)),$(MAKE) -j2 -k computing-tests waiting-tests,$(PY) -m pytest $(call setting,T))
 
-# Tests of real processes mostly wait. Those in virtual time only compute, with what the others leave of the processors; they report in
-# one piece when they are done.
+# Tests of real processes mostly wait, and tests in virtual time are CPU-bound, so the two sets run in parallel. The CPU-bound set runs at
+# the lowest priority, and prints its output only at the end.
 COMPUTING := tests/simulation tests/broker tests/raft
 
 computing-tests: $(VENV)/.dev
-	@said=$$(nice -n 19 $(PY) -m pytest $(COMPUTING) 2>&1); code=$$?; printf '\n%s\n' "$$said"; exit $$code
+	@output=$$(nice -n 19 $(PY) -m pytest $(COMPUTING) 2>&1); code=$$?; printf '\n%s\n' "$$output"; exit $$code
 
 waiting-tests: $(VENV)/.dev
 	@$(PY) -m pytest tests $(addprefix --ignore ,$(COMPUTING))
 
-check: $(VENV)/.dev ## format, lint, types, layer rules, fast tests: under a minute
+check: $(VENV)/.dev ## check format, lint, types and layers; run the fast tests
 	@$(MAKE) -j2 lint layers linux-types fast-tests fast-tests-of-the-rest
 
-format: $(VENV)/.dev ## write the code as the formatter wants it
+format: $(VENV)/.dev ## format the code and apply automatic lint fixes
 	@$(VENV)/bin/ruff format . && $(VENV)/bin/ruff check --fix .
 
 lint: $(VENV)/.dev
@@ -199,9 +202,9 @@ linux-types: $(VENV)/.dev
 	@$(VENV)/bin/mypy --platform linux
 
 layers: $(VENV)/.dev
-	@said=$$($(VENV)/bin/lint-imports 2>&1) || { echo "$$said"; exit 1; }
+	@output=$$($(VENV)/bin/lint-imports 2>&1) || { echo "$$output"; exit 1; }
 
-# Two halves that take about as long as each other, so that two cores share them.
+# The fast tests are split into two halves of similar duration, which run in parallel on two cores.
 FAST := HYPOTHESIS_PROFILE=fast $(PY) -m pytest -m "not slow and not cluster and not java"
 
 HALF := tests/protocol tests/house tests/broker tests/controller tests/raft tests/replication
@@ -213,18 +216,28 @@ fast-tests-of-the-rest: $(VENV)/.dev
 	@$(FAST) $(call setting,T) $(if $(filter tests,$(T)),$(addprefix --ignore ,$(HALF)))
 
 .PHONY: test-install test-lowest
-test-install: $(VENV)/.dev ## install the wheel, the sdist, a Git URL and a zip with each Python on the PATH, and start a cluster
+test-install: $(VENV)/.dev ## test each installation method with each Python on PATH
 	@INSTALL_MATRIX=full $(PY) -m pytest -rs tests/installation/test_methods.py
 
 # The lowest versions are installed last and without a conflict check, because import-linter needs a newer rich than raftkafka does.
-test-lowest: $(VENV)/.dev ## run the tests with the lowest dependency versions that pyproject.toml allows: T=tests/raft for a part
+test-lowest: $(VENV)/.dev ## test with the lowest allowed dependency versions | T=tests/raft
 	@$(PY) -m venv --clear build/lowest && $(PY) scripts/lowest_versions.py > build/lowest/requirements.txt
 	@build/lowest/bin/pip install --quiet --constraint requirements.lock --editable '.[dev]'
 	@build/lowest/bin/pip install --quiet --no-warn-conflicts --only-binary :all: --requirement build/lowest/requirements.txt
 	@build/lowest/bin/python -m pytest $(call setting,T)
 
-coverage: $(VENV)/.dev ## which lines the tests reach
+coverage: $(VENV)/.dev ## measure test coverage
 	@$(PY) -m coverage run -m pytest -m "not java" $(call setting,T) && $(PY) -m coverage report
 
-bench: $(VENV)/.dev ## the benchmark, beside Apache Kafka where Java is there
+bench: $(VENV)/.dev ## benchmark raftkafka, and Apache Kafka if Java is found
 	@$(RUN) bench
+
+.PHONY: help
+help: ## show this help
+	@awk -F ':.*## ' ' \
+		/^##@ / { printf "%s%s:\n", separator, substr($$0, 5); separator = "\n" } \
+		/^[a-z][a-z-]*:.*## / { \
+			count = split($$2, lines, " [|] "); \
+			printf "  make %-15s %s\n", $$1, lines[1]; \
+			for (i = 2; i <= count; i++) printf "%25s%s\n", "", lines[i] \
+		}' $(MAKEFILE_LIST)

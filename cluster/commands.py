@@ -49,7 +49,7 @@ from raftkafka.cluster.processes import (
     pid_of,
     process_state,
     send_signal,
-    start_process,
+    start_node,
     wait_until_gone,
     wait_until_stopped,
 )
@@ -122,8 +122,7 @@ def start(*, name: str, node_id: int) -> None:
     layout = with_further_ports(layout)
     save_layout(layout)
     node = layout.node(node_id)
-    write_node_files(layout, node)
-    pid = start_process(node)
+    pid = start_node(layout, node)
     began = time.monotonic()
     _wait_ready(layout, [node])
     print(f"node {node_id} runs (pid {pid}), unfenced after {time.monotonic() - began:.1f} s")

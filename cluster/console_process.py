@@ -15,7 +15,6 @@ import json
 import os
 import signal
 import socket
-import subprocess
 import time
 from collections.abc import Sequence
 
@@ -26,6 +25,7 @@ from raftkafka.base.whole_files import write_whole
 from raftkafka.cluster.layout import HOST, ClusterLayout
 from raftkafka.cluster.ports import is_shadowing
 from raftkafka.cluster.process_table import command_line_of
+from raftkafka.launcher import detach, launch
 
 CONSOLE_FILE = "console.json"
 CONSOLE_LOG = "console.log"
@@ -81,16 +81,9 @@ def start_console(layout: ClusterLayout) -> str | None:
         return None
     with listener, (layout.directory / CONSOLE_LOG).open("ab") as log:
         address = address_of(listener)
-        process = subprocess.Popen(
-            program("console", "--name", layout.name, "--listen-fd", str(listener.fileno())),
-            stdin=subprocess.DEVNULL,
-            stdout=log,
-            stderr=subprocess.STDOUT,
-            start_new_session=True,
-            pass_fds=[listener.fileno()],
-        )
-    write_whole(layout.directory / CONSOLE_FILE, json.dumps({"pid": process.pid, "address": address}) + "\n")
-    process.returncode = 0  # It outlives this process on purpose, as the nodes do.
+        command = program("console", "--name", layout.name, "--listen-fd", str(listener.fileno()))
+        pid = detach(launch(command, output=log.fileno(), pass_fds=[listener.fileno()]))
+    write_whole(layout.directory / CONSOLE_FILE, json.dumps({"pid": pid, "address": address}) + "\n")
     return address
 
 

@@ -14,10 +14,11 @@ import subprocess
 from collections.abc import Sequence
 from types import TracebackType
 
+from raftkafka import launcher
 from raftkafka.base.program import module, program
 from raftkafka.cluster.environment import development_environment
 from raftkafka.cluster.layout import NodeLayout
-from raftkafka.cluster.processes import fault_signal_ignored, launched, start_process
+from raftkafka.cluster.processes import launched, start_process
 from raftkafka.operating_system import can_fork_brokers
 
 ROOM_BYTES = 4096
@@ -34,16 +35,10 @@ class ForkServer:
         self._process: subprocess.Popen[bytes] | None = None
         with theirs:
             if can_fork_brokers():
-                with fault_signal_ignored():
-                    self._process = subprocess.Popen(
-                        module("raftkafka.cli.fork_server", str(theirs.fileno()), " " * ROOM_BYTES),
-                        stdin=subprocess.DEVNULL,
-                        stdout=subprocess.DEVNULL,
-                        stderr=subprocess.DEVNULL,
-                        env=development_environment(),
-                        start_new_session=True,
-                        pass_fds=(theirs.fileno(),),
-                    )
+                command = module("raftkafka.cli.fork_server", str(theirs.fileno()), " " * ROOM_BYTES)
+                self._process = launcher.launch(
+                    command, output=subprocess.DEVNULL, env=development_environment(), pass_fds=(theirs.fileno(),)
+                )
 
     def launch(self, command: Sequence[str], /, *, log: int, leash: int | None) -> int:
         """See `Launch`. If the server is gone the node is started without it, and can say in its log what is wrong."""

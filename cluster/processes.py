@@ -13,20 +13,18 @@ import enum
 import os
 import shutil
 import signal
-import subprocess
-import threading
 import time
-from collections.abc import Iterator, Sequence
-from contextlib import contextmanager
+from collections.abc import Sequence
 from typing import Protocol
 
+from raftkafka import launcher
 from raftkafka.base.program import program
 from raftkafka.base.whole_files import write_whole
 from raftkafka.cluster.advertising import listener_settings
 from raftkafka.cluster.environment import development_environment
 from raftkafka.cluster.hints import advise
-from raftkafka.cluster.layout import ClusterError, NodeLayout
-from raftkafka.cluster.node_files import HTTP_LISTENER_KEY, http_address, settings_of
+from raftkafka.cluster.layout import ClusterError, ClusterLayout, NodeLayout
+from raftkafka.cluster.node_files import HTTP_LISTENER_KEY, http_address, settings_of, write_node_files
 from raftkafka.cluster.process_table import command_line_of, is_paused, writes_output_to
 
 STOP_SILENCE_S = 30.0
@@ -75,19 +73,14 @@ class Launch(Protocol):
 
 def launched(command: Sequence[str], /, *, log: int, leash: int | None) -> int:
     """Starts it as a new program."""
-    with fault_signal_ignored():
-        process = subprocess.Popen(
-            [*command, *([] if leash is None else [f"--leash={leash}"])],
-            stdin=subprocess.DEVNULL,
-            stdout=log,
-            stderr=subprocess.STDOUT,
-            env=development_environment(),
-            start_new_session=True,
-            pass_fds=() if leash is None else (leash,),
-        )
-    # The process outlives this one on purpose: it is not waited for, and not reported as forgotten.
-    process.returncode = 0
-    return process.pid
+    command = [*command, *([] if leash is None else [f"--leash={leash}"])]
+    return launcher.detach(launcher.launch(command, output=log, env=development_environment(), pass_fds=() if leash is None else (leash,)))
+
+
+def start_node(layout: ClusterLayout, node: NodeLayout, *, leash: int | None = None, launch: Launch = launched) -> int:
+    """Creates the node's missing files, starts its process and returns the pid. The options are those of `start_process`."""
+    write_node_files(layout, node)
+    return start_process(node, leash=leash, launch=launch)
 
 
 def start_process(node: NodeLayout, *, leash: int | None = None, launch: Launch = launched) -> int:
@@ -101,19 +94,6 @@ def start_process(node: NodeLayout, *, leash: int | None = None, launch: Launch 
         os.kill(pid, signal.SIGKILL)  # nobody would find it again
         raise ClusterError(f"node {node.node_id} cannot be started: {node.pid_path} cannot be written: {error.strerror}.") from None
     return pid
-
-
-@contextmanager
-def fault_signal_ignored() -> Iterator[None]:
-    """What is started meanwhile ignores SIGUSR1 until it says otherwise. Only the main thread may change this; elsewhere it is as it is."""
-    if threading.current_thread() is not threading.main_thread():
-        yield
-        return
-    before = signal.signal(signal.SIGUSR1, signal.SIG_IGN)
-    try:
-        yield
-    finally:
-        signal.signal(signal.SIGUSR1, before)
 
 
 def pid_of(node: NodeLayout) -> int | None:

@@ -8,11 +8,13 @@ Invariants
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
+from typing import Any
 
 import attrs
 import trio
 
 from raftkafka.base.errors import PeerError
+from raftkafka.base.ids import PartitionKey, TopicId, TopicPartition
 from raftkafka.client.connection import BrokerConnection, RequestFailed, connect
 from raftkafka.cluster.layout import HOST, ClusterLayout, NodeLayout
 from raftkafka.cluster.securing import security_of
@@ -36,6 +38,9 @@ METADATA_TOPIC = "__cluster_metadata"
 _READY_POLL_S = 0.02
 _ANSWER_TIMEOUT_S = 3.0
 
+_NOT_IN_JSON = {"json": False}
+"""The attrs metadata of a field that `cluster status --json` leaves out."""
+
 _Eligible = tuple[tuple[int, ...], tuple[int, ...]]
 
 
@@ -47,6 +52,8 @@ class QuorumView:
     leader_epoch: int
     high_watermark: int
     end_offsets: Mapping[int, int]
+    voters: Mapping[int, bytes] = attrs.field(factory=dict, eq=False, metadata=_NOT_IN_JSON)
+    """The directory id of each voter, by node id."""
 
 
 @attrs.frozen(kw_only=True)
@@ -62,6 +69,25 @@ class PartitionView:
     elr: tuple[int, ...] = ()
     """Who is eligible to lead while the ISR is empty (KIP-966); looked up only for partitions without a leader."""
     last_known_elr: tuple[int, ...] = ()
+    topic_id: bytes = attrs.field(default=bytes(16), eq=False, metadata=_NOT_IN_JSON)
+    adding: tuple[int, ...] = attrs.field(default=(), metadata=_NOT_IN_JSON)
+    """The replicas that an ongoing reassignment adds. Only `elastic.describe` fills in this field, `removing` and `size`."""
+    removing: tuple[int, ...] = attrs.field(default=(), metadata=_NOT_IN_JSON)
+    size: int = attrs.field(default=0, metadata=_NOT_IN_JSON)
+    """The size of the largest replica in bytes."""
+
+    @property
+    def id(self) -> TopicPartition:
+        return TopicPartition(self.topic, self.partition)
+
+    @property
+    def key(self) -> PartitionKey:
+        return PartitionKey(TopicId(self.topic_id), self.partition)
+
+    @property
+    def target(self) -> tuple[int, ...]:
+        """The replicas after the ongoing reassignment, if any, has completed."""
+        return tuple(replica for replica in self.replicas if replica not in self.removing)
 
     @property
     def healthy(self) -> bool:
@@ -84,10 +110,31 @@ class NodeView:
     failure_count: int = 0
     """How often something has failed in this node for a reason that nobody foresaw, since it started."""
     last_failure: str = ""
+    racks: Mapping[int, str | None] = attrs.field(factory=dict, eq=False, metadata=_NOT_IN_JSON)
+    cordoned: tuple[int, ...] = attrs.field(default=(), metadata=_NOT_IN_JSON)
+    """The brokers whose log directories all reject new replicas. Only `elastic.describe` fills in this field, together with the sizes."""
+
+    @property
+    def live(self) -> tuple[int, ...]:
+        """The ids of the unfenced brokers."""
+        return tuple(sorted(node_id for node_id, is_fenced in self.fenced.items() if not is_fenced))
+
+    def on(self, node_id: int) -> tuple[PartitionView, ...]:
+        """Returns the partitions that have a replica on a broker, or are being reassigned to it."""
+        return tuple(partition for partition in self.partitions if node_id in partition.replicas)
+
+    def as_json(self) -> dict[str, Any]:
+        """Returns the `view` field of `cluster status --json`."""
+        return attrs.asdict(self, filter=lambda field, _: is_in_json(field))
 
     def all_unfenced(self, node_ids: Sequence[int]) -> bool:
         """Whether each of these nodes is registered and unfenced."""
         return all(self.fenced.get(node_id) is False for node_id in node_ids)
+
+
+def is_in_json(field: attrs.Attribute[Any]) -> bool:
+    """Whether `cluster status --json` includes this field."""
+    return bool(field.metadata.get("json", True))
 
 
 async def view_of(node: NodeLayout, *, with_partitions: bool, timeout_s: float = _ANSWER_TIMEOUT_S) -> NodeView | None:
@@ -167,8 +214,16 @@ async def _fenced(connection: BrokerConnection) -> dict[int, bool]:
 
 async def quorum_over(connection: BrokerConnection) -> QuorumView:
     """The quorum alone."""
-    topic = RequestTopicData(topic_name=METADATA_TOPIC, partitions=[RequestPartitionData(partition_index=0)])
-    response: DescribeQuorumResponse = await connection.request(DescribeQuorumRequest(topics=[topic]))
+    return parse_quorum(await connection.request(quorum_request()))
+
+
+def quorum_request() -> DescribeQuorumRequest:
+    """Returns the request that describes the metadata quorum."""
+    return DescribeQuorumRequest(topics=[RequestTopicData(topic_name=METADATA_TOPIC, partitions=[RequestPartitionData(partition_index=0)])])
+
+
+def parse_quorum(response: DescribeQuorumResponse) -> QuorumView:
+    """Converts the response to `quorum_request`. An empty response gives a quorum without a leader."""
     for described in response.topics:
         for partition in described.partitions:
             return QuorumView(
@@ -176,6 +231,7 @@ async def quorum_over(connection: BrokerConnection) -> QuorumView:
                 leader_epoch=partition.leader_epoch,
                 high_watermark=partition.high_watermark,
                 end_offsets={each.replica_id: each.log_end_offset for each in partition.current_voters},
+                voters={each.replica_id: each.replica_directory_id for each in partition.current_voters},
             )
     return QuorumView(leader_id=-1, leader_epoch=-1, high_watermark=-1, end_offsets={})
 
@@ -190,11 +246,12 @@ async def _with_failures(view: NodeView, connection: BrokerConnection) -> NodeVi
     return attrs.evolve(view, failure_count=response.count, last_failure=last)
 
 
-async def _partitions(connection: BrokerConnection) -> tuple[PartitionView, ...]:
-    response: MetadataResponse = await connection.request(MetadataRequest(topics=None))
-    partitions = tuple(
+def parse_partitions(response: MetadataResponse) -> tuple[PartitionView, ...]:
+    """Returns the partitions of a Metadata response, sorted by topic and partition."""
+    return tuple(
         PartitionView(
             topic=topic.name or "",
+            topic_id=topic.topic_id,
             partition=partition.partition_index,
             leader_id=partition.leader_id,
             replicas=tuple(partition.replica_nodes),
@@ -204,6 +261,10 @@ async def _partitions(connection: BrokerConnection) -> tuple[PartitionView, ...]
         for topic in sorted(response.topics, key=lambda each: each.name or "")
         for partition in sorted(topic.partitions, key=lambda each: each.partition_index)
     )
+
+
+async def _partitions(connection: BrokerConnection) -> tuple[PartitionView, ...]:
+    partitions = parse_partitions(await connection.request(MetadataRequest(topics=None)))
     offline = sorted({each.topic for each in partitions if each.leader_id < 0})
     if not offline:
         return partitions

@@ -50,7 +50,7 @@ def status_of(layout: ClusterLayout) -> Status:
     return Status(
         answered=view is not None,
         text="\n\n".join(filter(None, paragraphs)),
-        line=json.dumps({"cluster": layout.name, "well": well, "view": attrs.asdict(view) if view else None}),
+        line=json.dumps({"cluster": layout.name, "well": well, "view": view.as_json() if view else None}),
     )
 
 

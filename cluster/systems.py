@@ -22,6 +22,7 @@ from raftkafka.base.program import program
 from raftkafka.cluster.apache_kafka import java_command
 from raftkafka.cluster.environment import isolated_environment
 from raftkafka.cluster.ports import unused_ports
+from raftkafka.launcher import launch
 from raftkafka.storage.meta_properties import META_PROPERTIES_FILE, MetaProperties, encode_meta_properties
 
 KAFKA_HEAP = (
@@ -38,6 +39,11 @@ _STOP_TIMEOUT_S = 60
 Command = Callable[[Path], list[str]]
 Settings = Callable[[int, int, int], Mapping[str, object]]
 """What is added to a node's settings, or takes their place: from its id, its port and its controller's port."""
+
+
+def broker_from_properties(path: Path) -> list[str]:
+    """Returns the command that runs a raftkafka node from a properties file."""
+    return program("broker", str(path))
 
 
 class Process(Protocol):
@@ -85,7 +91,7 @@ class System:
 
     name: str
     nodes: list[Node]
-    command: Command
+    command: Command = broker_from_properties
     security: Mapping[str, str] = attrs.field(factory=dict)
     """What librdkafka needs to get in."""
 
@@ -101,15 +107,11 @@ class System:
     def start(self, nodes: Sequence[Node] | None = None) -> None:
         """Starts nodes, all by default, without waiting for them."""
         for node in self.nodes if nodes is None else nodes:
-            with (node.directory / "log").open("ab") as log:
-                node.process = subprocess.Popen(
-                    self.command(node.directory / "server.properties"),
-                    stdin=subprocess.DEVNULL,
-                    stdout=log,
-                    stderr=log,
-                    env=isolated_environment(),
-                    start_new_session=True,  # Ctrl-C is for the one who measures, who then ends the nodes
-                )
+            node.process = self._launch(node)
+
+    def _launch(self, node: Node) -> Process:
+        with (node.directory / "log").open("ab") as log:
+            return launch(self.command(node.directory / "server.properties"), output=log.fileno(), env=isolated_environment())
 
     def cpu_s(self) -> float:
         """What all nodes have worked so far."""
@@ -152,7 +154,7 @@ def raftkafka(directory: Path, node_count: int, settings: Settings = no_settings
             node_id=NodeId(node.node_id), directory_id=DirectoryId(random_id(random.SystemRandom())), cluster_id=cluster_id
         )
         (data / META_PROPERTIES_FILE).write_bytes(encode_meta_properties(meta))
-    return System("raftkafka", nodes, lambda path: program("broker", str(path)))
+    return System("raftkafka", nodes)
 
 
 def apache_kafka(directory: Path, node_count: int, settings: Settings = no_settings, *, jvm_flags: tuple[str, ...] = KAFKA_HEAP) -> System:

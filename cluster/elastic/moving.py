@@ -14,11 +14,12 @@ import trio
 from raftkafka.base.errors import ErrorCode
 from raftkafka.base.ids import TopicPartition
 from raftkafka.client.cluster import ClusterClient
-from raftkafka.cluster.elastic.describe import ClusterView, Partition, describe_cluster, describe_log_dirs, raise_on_error
+from raftkafka.cluster.elastic.describe import describe_cluster, describe_log_dirs, raise_on_error
 from raftkafka.cluster.elastic.progress import Tell, bytes_text
 from raftkafka.cluster.elastic.throttle import Copying, Throttle
 from raftkafka.cluster.hints import advise
 from raftkafka.cluster.layout import ClusterError
+from raftkafka.cluster.snapshot import NodeView, PartitionView
 from raftkafka.protocol.messages.alter_partition_reassignments import (
     AlterPartitionReassignmentsRequest,
     ReassignablePartition,
@@ -39,7 +40,7 @@ _STUCK_AFTER_S = 15.0
 class Target:
     """A partition and the replicas it is to have."""
 
-    partition: Partition
+    partition: PartitionView
     replicas: tuple[int, ...]
 
     @property
@@ -122,13 +123,13 @@ async def _wait(client: ClusterClient, batch: Sequence[Target], meter: _Meter, *
         await trio.sleep(_POLL_S)
 
 
-def _is_done(view: ClusterView, target: Target) -> bool:
+def _is_done(view: NodeView, target: Target) -> bool:
     """Whether the partition has the replicas it should have, all in sync; also when it has been deleted since."""
     now = _now(view, target)
-    return now is None or (now.replicas == target.replicas and now.is_whole)
+    return now is None or (now.replicas == target.replicas and now.healthy)
 
 
-def _refuse_if_changed(view: ClusterView, left: Sequence[Target]) -> None:
+def _refuse_if_changed(view: NodeView, left: Sequence[Target]) -> None:
     """What neither is where it should be nor moves there has been changed by somebody else."""
     for target in left:
         now = _now(view, target)
@@ -136,11 +137,11 @@ def _refuse_if_changed(view: ClusterView, left: Sequence[Target]) -> None:
             raise ClusterError(f"somebody else has changed the replicas of {now.id} to {now.replicas}. Call this again to plan anew.")
 
 
-def _now(view: ClusterView, target: Target) -> Partition | None:
+def _now(view: NodeView, target: Target) -> PartitionView | None:
     return next((each for each in view.partitions if each.key == target.partition.key), None)
 
 
-def _why_stuck(view: ClusterView, left: Sequence[Target], cluster: str) -> str:
+def _why_stuck(view: NodeView, left: Sequence[Target], cluster: str) -> str:
     down = sorted({node_id for each in left for node_id in each.replicas if node_id not in view.live})
     if down:
         return f"waiting for broker {', '.join(map(str, down))}, which is down (`{advise(cluster, 'start', NODE=down[0])}`)"

@@ -8,10 +8,9 @@ import time
 import trio
 
 from raftkafka.client.cluster import ClusterClient
-from raftkafka.cluster.elastic.describe import ClusterView, describe_cluster
+from raftkafka.cluster.elastic.describe import describe_cluster
 from raftkafka.cluster.hints import advise
 from raftkafka.cluster.layout import ClusterError, ClusterLayout, NodeLayout
-from raftkafka.cluster.node_files import write_node_files
 from raftkafka.cluster.ports import require_free
 from raftkafka.cluster.processes import (
     ProcessState,
@@ -19,9 +18,10 @@ from raftkafka.cluster.processes import (
     pid_of,
     process_state,
     send_signal,
-    start_process,
+    start_node,
     wait_until_stopped,
 )
+from raftkafka.cluster.snapshot import NodeView
 
 START_TIMEOUT_S = 60.0
 FENCE_TIMEOUT_S = 30.0
@@ -34,8 +34,7 @@ def start(layout: ClusterLayout, node: NodeLayout) -> None:
     if process_state(node) is not ProcessState.STOPPED:
         return
     require_free([node], node_count=layout.node_count)
-    write_node_files(layout, node)
-    start_process(node)
+    start_node(layout, node)
 
 
 async def wait_until_unfenced(client: ClusterClient, node: NodeLayout) -> None:
@@ -71,12 +70,12 @@ async def stop(node: NodeLayout, *, number: signal.Signals = signal.SIGTERM) -> 
         raise ClusterError(f"node {node.node_id} does not stop. Its log is {node.log_path}; `{kill}` ends it.")
 
 
-async def wait_until_whole(client: ClusterClient) -> ClusterView:
+async def wait_until_whole(client: ClusterClient) -> NodeView:
     """Until every replica of every partition is in sync."""
     deadline = time.monotonic() + WHOLE_TIMEOUT_S
     while True:
         view = await describe_cluster(client)
-        behind = [partition for partition in view.partitions if not partition.is_whole]
+        behind = [partition for partition in view.partitions if not partition.healthy]
         if not behind:
             return view
         if time.monotonic() >= deadline:

@@ -8,9 +8,10 @@ import trio
 
 from raftkafka.base.errors import ErrorCode
 from raftkafka.client.cluster import ClusterClient
-from raftkafka.cluster.elastic.describe import ClusterView, describe_cluster, raise_on_error
+from raftkafka.cluster.elastic.describe import describe_cluster, raise_on_error
 from raftkafka.cluster.hints import advise
 from raftkafka.cluster.layout import ClusterError, NodeLayout
+from raftkafka.cluster.snapshot import NodeView
 from raftkafka.protocol.messages.add_raft_voter import AddRaftVoterRequest, Listener
 from raftkafka.protocol.messages.remove_raft_voter import RemoveRaftVoterRequest
 from raftkafka.tools.controller_file import read_controller_file
@@ -24,11 +25,11 @@ async def let_vote(client: ClusterClient, node: NodeLayout) -> None:
     """Makes a controller that observes a voter; it may have asked for that itself."""
     controller = read_controller_file(read_properties(str(node.properties_path)))
     view = await describe_cluster(client)
-    known = view.voter(node.node_id)
-    if known is not None and known.directory_id == controller.directory_id:
+    directory_id = view.quorum.voters.get(node.node_id)
+    if directory_id == controller.directory_id:
         return
-    if known is not None:
-        await _remove(client, node.node_id, known.directory_id)
+    if directory_id is not None:
+        await _remove(client, node.node_id, directory_id)
     request = AddRaftVoterRequest(
         cluster_id=None,
         timeout_ms=int(1000 * VOTE_TIMEOUT_S),
@@ -43,14 +44,14 @@ async def let_vote(client: ClusterClient, node: NodeLayout) -> None:
 
 async def take_vote(client: ClusterClient, node_id: int) -> bool:
     """Takes a controller out of the voters; whether it was one. When it leads, another is elected."""
-    known = (await describe_cluster(client)).voter(node_id)
-    if known is None:
+    directory_id = (await describe_cluster(client)).quorum.voters.get(node_id)
+    if directory_id is None:
         return False
-    await _remove(client, node_id, known.directory_id)
+    await _remove(client, node_id, directory_id)
     with trio.move_on_after(VOTE_TIMEOUT_S):
         while True:
             view = await describe_cluster(client)
-            if view.voter(node_id) is None and view.quorum_leader not in (-1, node_id):
+            if node_id not in view.quorum.voters and view.quorum.leader_id not in (-1, node_id):
                 return True
             await trio.sleep(_POLL_S)
     raise ClusterError(f"the quorum did not settle in {VOTE_TIMEOUT_S:.0f} s after node {node_id} had left it. Call this again.")
@@ -58,23 +59,23 @@ async def take_vote(client: ClusterClient, node_id: int) -> bool:
 
 async def wait_until_voter(client: ClusterClient, node: NodeLayout, *, timeout_s: float = VOTE_TIMEOUT_S) -> None:
     """Until a controller votes, and has all that was committed when this began."""
-    committed = (await describe_cluster(client)).quorum_high_watermark
+    committed = (await describe_cluster(client)).quorum.high_watermark
     with trio.move_on_after(timeout_s):
         while True:
-            voter = (await describe_cluster(client)).voter(node.node_id)
-            if voter is not None and voter.log_end_offset >= committed:
+            end_offset = (await describe_cluster(client)).quorum.end_offsets.get(node.node_id)
+            if end_offset is not None and end_offset >= committed:
                 return
             await trio.sleep(_POLL_S)
     status = advise(node.cluster, "cluster-status")
     raise ClusterError(f"node {node.node_id} is no voter that has caught up, after {timeout_s:.0f} s. `{status}` shows the quorum.")
 
 
-def require_quorum_without(view: ClusterView, node: NodeLayout, alive: Sequence[int]) -> None:
+def require_quorum_without(view: NodeView, node: NodeLayout, alive: Sequence[int]) -> None:
     """Refuses to take a voter away, or down, when the others could commit nothing then."""
     node_id = node.node_id
-    if view.voter(node_id) is None:
+    if node_id not in view.quorum.voters:
         return
-    others = [voter.node_id for voter in view.voters if voter.node_id != node_id]
+    others = [voter for voter in view.quorum.voters if voter != node_id]
     if not others:
         add = advise(node.cluster, "scale-out", ROLES="broker,controller")
         raise ClusterError(f"node {node_id} is the only controller. Add another first: {add}")

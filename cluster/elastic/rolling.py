@@ -64,9 +64,9 @@ async def _wait_until_well(layout: ClusterLayout) -> int:
             await nodes.wait_until_unfenced(client, each)
         view = await nodes.wait_until_whole(client)
         for each in layout.nodes:
-            if view.voter(each.node_id) is not None:
+            if each.node_id in view.quorum.voters:
                 await wait_until_voter(client, each)
-        return view.quorum_leader
+        return view.quorum.leader_id
 
 
 async def _restart(layout: ClusterLayout, node: NodeLayout) -> None:

@@ -18,7 +18,7 @@ from raftkafka.base.ids import NodeId
 from raftkafka.client.cluster import ClusterClient
 from raftkafka.cluster.deletion import delete_node
 from raftkafka.cluster.elastic import nodes
-from raftkafka.cluster.elastic.describe import ClusterView, client_of, describe_cluster, raise_on_error
+from raftkafka.cluster.elastic.describe import client_of, describe_cluster, placed_brokers, placed_partitions, raise_on_error
 from raftkafka.cluster.elastic.moving import Target, carry_out
 from raftkafka.cluster.elastic.progress import progress
 from raftkafka.cluster.elastic.quorum import let_vote, require_quorum_without, take_vote
@@ -39,6 +39,7 @@ from raftkafka.cluster.layout import (
 )
 from raftkafka.cluster.ports import is_free
 from raftkafka.cluster.processes import ProcessState, process_state
+from raftkafka.cluster.snapshot import NodeView
 from raftkafka.controller.replica_balance import drain, fair_share
 from raftkafka.controller.replica_plan import ReplicaPlan
 from raftkafka.protocol.messages.incremental_alter_configs import AlterableConfig, AlterConfigsResource, IncrementalAlterConfigsRequest
@@ -74,7 +75,7 @@ async def scale_out(layout: ClusterLayout, *, roles: Sequence[str], bytes_per_se
             await let_vote(client, node)
             print(f"node {node.node_id} votes on the metadata", flush=True)
         before = await describe_cluster(client, with_sizes=True)
-        plan = fair_share(before.placed_brokers(leaving=leaving), before.placed_partitions())
+        plan = fair_share(placed_brokers(before, leaving=leaving), placed_partitions(before))
         await _move(layout, client, before, plan, what=f"sharing with node {node.node_id}", bytes_per_second=bytes_per_second)
         layout = layout.with_node(attrs.evolve(node, state=NodeState.MEMBER))
         save_layout(layout)
@@ -115,7 +116,7 @@ async def scale_in(layout: ClusterLayout, *, node_id: int, bytes_per_second: int
         view = await describe_cluster(client)
         require_quorum_without(view, node, view.live)
         if await take_vote(client, node_id):
-            print(f"node {node_id} votes no more; node {(await describe_cluster(client)).quorum_leader} leads the quorum", flush=True)
+            print(f"node {node_id} votes no more; node {(await describe_cluster(client)).quorum.leader_id} leads the quorum", flush=True)
         await nodes.stop(node)
         # What was created while it stopped may have been placed on it, if cordoning came too late for that.
         await _drain(layout, client, node, bytes_per_second=bytes_per_second)
@@ -135,7 +136,7 @@ def _others(layout: ClusterLayout, node: NodeLayout) -> ClusterLayout:
     return layout.without_node(node.node_id) if layout.node_count > 1 else layout
 
 
-def _require_removable(view: ClusterView, layout: ClusterLayout, node: NodeLayout) -> None:
+def _require_removable(view: NodeView, layout: ClusterLayout, node: NodeLayout) -> None:
     """Refuses what would leave partitions without a place, data without a copy, or the metadata without a majority."""
     if layout.node_count == 1:
         raise ClusterError(f"node {node.node_id} is the only one. `{advise(layout.name, 'cluster-clean')}` deletes the cluster.")
@@ -154,9 +155,9 @@ def _require_removable(view: ClusterView, layout: ClusterLayout, node: NodeLayou
             )
 
 
-def _plan_drain(view: ClusterView, node: NodeLayout) -> ReplicaPlan:
+def _plan_drain(view: NodeView, node: NodeLayout) -> ReplicaPlan:
     try:
-        return drain(NodeId(node.node_id), view.placed_brokers(leaving=[node.node_id]), view.placed_partitions())
+        return drain(NodeId(node.node_id), placed_brokers(view, leaving=[node.node_id]), placed_partitions(view))
     except ApiError as refusal:
         add = advise(node.cluster, "scale-out")
         raise ClusterError(f"{refusal.message} Add a node first (`{add}`), or give the topic fewer replicas.") from None
@@ -174,7 +175,7 @@ async def _drain(layout: ClusterLayout, client: ClusterClient, node: NodeLayout,
     raise ClusterError(f"node {node_id} gets new replicas as fast as they are moved off it. Stop creating topics, and call this again.")
 
 
-async def _cordon(client: ClusterClient, view: ClusterView, node_id: int) -> None:
+async def _cordon(client: ClusterClient, view: NodeView, node_id: int) -> None:
     """No new replicas for a broker, as far as it is there to be told."""
     if node_id in view.live:
         await _configure_broker(client, node_id, AlterableConfig(name="cordoned.log.dirs", config_operation=_SET, value="*"))
@@ -186,7 +187,7 @@ async def _unregister(client: ClusterClient, layout: ClusterLayout, node_id: int
         raise_on_error(response.error_code, response.error_message)
     Throttle(layout, client).forget(node_id)
     while True:
-        if node_id not in [broker.node_id for broker in (await describe_cluster(client)).brokers]:
+        if node_id not in (await describe_cluster(client)).fenced:
             return
         await trio.sleep(_POLL_S)  # The broker that is asked hears of it a moment later.
 
@@ -202,7 +203,7 @@ async def _configure_broker(client: ClusterClient, node_id: int, config: Alterab
 
 
 async def _move(
-    layout: ClusterLayout, client: ClusterClient, view: ClusterView, plan: ReplicaPlan, *, what: str, bytes_per_second: int
+    layout: ClusterLayout, client: ClusterClient, view: NodeView, plan: ReplicaPlan, *, what: str, bytes_per_second: int
 ) -> None:
     """Carries out a plan, and what was under way before it. When this is interrupted the moves go on, as throttled as they are."""
     planned = {move.key: move.new_replicas for move in plan.moves}

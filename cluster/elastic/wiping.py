@@ -9,10 +9,11 @@ import signal
 
 from raftkafka.cluster.deletion import delete_data, require_own_data
 from raftkafka.cluster.elastic import nodes
-from raftkafka.cluster.elastic.describe import ClusterView, client_of, describe_cluster
+from raftkafka.cluster.elastic.describe import client_of, describe_cluster
 from raftkafka.cluster.elastic.quorum import require_quorum_without
 from raftkafka.cluster.hints import advise
 from raftkafka.cluster.layout import ClusterError, ClusterLayout, NodeLayout
+from raftkafka.cluster.snapshot import NodeView
 
 
 async def wipe(layout: ClusterLayout, *, node_id: int, kill: bool, force: bool) -> None:
@@ -32,7 +33,7 @@ async def wipe(layout: ClusterLayout, *, node_id: int, kill: bool, force: bool) 
     print(f"node {node_id} {how}, and its data is deleted. `{start}` brings it back empty, and the others refill it.")
 
 
-def _require_copies(view: ClusterView, node: NodeLayout) -> None:
+def _require_copies(view: NodeView, node: NodeLayout) -> None:
     """Refuses when somebody else does not have all that is on this node."""
     require_quorum_without(view, node, view.live)
     alone = [

@@ -11,7 +11,6 @@ import contextlib
 import signal
 import subprocess
 import time
-from collections.abc import Mapping, Sequence
 from importlib import metadata
 
 import attrs
@@ -19,10 +18,9 @@ import attrs
 from jepsen_like.chaos.systems import Cluster, OwnFaults
 from raftkafka.cluster.hints import advise
 from raftkafka.cluster.layout import ClusterError, ClusterLayout, NodeLayout, existing_layout
-from raftkafka.cluster.node_files import write_node_files
-from raftkafka.cluster.processes import pid_of, send_signal, start_process
+from raftkafka.cluster.processes import pid_of, send_signal, start_node
 from raftkafka.cluster.securing import administrators_file
-from raftkafka.cluster.systems import Node
+from raftkafka.cluster.systems import Node, System
 from raftkafka.tools.properties_file import librdkafka_settings, read_properties
 
 _POLL_S = 0.01
@@ -55,35 +53,21 @@ class AdoptedProcess:
         self.send_signal(signal.SIGKILL)
 
 
-@attrs.define(eq=False)
-class AdoptedNodes:
+@attrs.define(eq=False, kw_only=True)
+class AdoptedNodes(System):
     """The nodes of a layout, with the interface of `System`."""
 
     layout: ClusterLayout
-    nodes: list[Node]
 
     @property
-    def bootstrap(self) -> str:
-        return self.layout.bootstrap
-
-    @property
-    def client(self) -> Mapping[str, str]:
+    def client(self) -> dict[str, str]:
         """A closed cluster lets our clients in as its administrator."""
         client_file = administrators_file(self.layout.directory)
         return {**(librdkafka_settings(read_properties(client_file)) if client_file else {}), "bootstrap.servers": self.bootstrap}
 
-    def node(self, node_id: int) -> Node:
-        return next(node for node in self.nodes if node.node_id == node_id)
-
-    def start(self, nodes: Sequence[Node] | None = None) -> None:
-        for node in self.nodes if nodes is None else nodes:
-            own = self.layout.node(node.node_id)
-            write_node_files(self.layout, own)
-            node.process = AdoptedProcess(own, start_process(own))
-
-    def signal(self, node: Node, number: signal.Signals) -> None:
-        assert node.process is not None
-        node.process.send_signal(number)
+    def _launch(self, node: Node) -> AdoptedProcess:
+        node_layout = self.layout.node(node.node_id)
+        return AdoptedProcess(node_layout, start_node(self.layout, node_layout))
 
 
 def adopted(name: str) -> Cluster:
@@ -98,7 +82,7 @@ def adopted(name: str) -> Cluster:
                 f"node {each.node_id} of cluster {name} does not run. `{start}` starts it, so that only chaos is wrong there."
             )
         nodes.append(Node(each.node_id, each.port, each.directory, AdoptedProcess(each, pid)))
-    system = AdoptedNodes(layout, nodes)
+    system = AdoptedNodes("raftkafka", nodes, layout=layout)
     return Cluster(
         name="raftkafka",
         version=f"raftkafka {metadata.version('raftkafka')}",

@@ -47,7 +47,7 @@ from jepsen_like.checker import Outcome, check
 from jepsen_like.history import read_history
 from raftkafka.base.whole_files import write_whole
 from raftkafka.cluster.layout import ClusterError
-from raftkafka.cluster.processes import fault_signal_ignored
+from raftkafka.launcher import fault_signal_ignored
 from raftkafka.operating_system import raise_open_file_limit
 
 READY_TIMEOUT_S = 90.0

@@ -26,29 +26,11 @@ from raftkafka.cluster.apache_kafka import KAFKA_VERSION, KafkaUnavailable, kafk
 from raftkafka.cluster.layout import NodeLayout
 from raftkafka.cluster.ports import unused_ports
 from raftkafka.cluster.snapshot import NodeView, all_views, best_view
-from raftkafka.cluster.systems import Node
+from raftkafka.cluster.systems import Node, System
 
 STOP_TIMEOUT_S = 60.0
 _KAFKA_HEAP = ("-Xms256m", "-Xmx512m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-Xshare:auto", "-Djava.net.preferIPv4Stack=true")
 """Three of them beside the clients on a small machine: modest heaps, and no time for the better compiler."""
-
-
-class Nodes(Protocol):
-    """The processes of a cluster, as `System` has them."""
-
-    nodes: list[Node]
-
-    @property
-    def bootstrap(self) -> str: ...
-
-    @property
-    def client(self) -> Mapping[str, str]: ...
-
-    def node(self, node_id: int) -> Node: ...
-
-    def start(self, nodes: Sequence[Node] | None = None) -> None: ...
-
-    def signal(self, node: Node, number: signal.Signals) -> None: ...
 
 
 class Network(Protocol):
@@ -69,7 +51,7 @@ class Cluster:
 
     name: str
     version: str
-    system: Nodes
+    system: System
     network: Network
     settings: Mapping[str, str]
     cuts: frozenset[Pair] = frozenset()
@@ -179,7 +161,7 @@ class Cluster:
 class OwnFaults:
     """Our nodes hold frames back themselves: each reads its part of the network from faults.json when SIGUSR1 says so."""
 
-    def __init__(self, system: Nodes) -> None:
+    def __init__(self, system: System) -> None:
         self._system = system
 
     def shape(self, *, cuts: Iterable[Pair], delays_ms: Mapping[Pair, int]) -> None:

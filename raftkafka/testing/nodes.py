@@ -18,9 +18,15 @@ import attrs
 
 from raftkafka.cluster.fork_server import ForkServer
 from raftkafka.cluster.layout import ClusterError, ClusterLayout, NodeLayout, controller_port_of, new_layout, save_layout
-from raftkafka.cluster.node_files import write_node_files
 from raftkafka.cluster.ports import is_free
-from raftkafka.cluster.processes import ProcessState, process_state, send_signal, start_process, wait_until_gone, wait_until_stopped
+from raftkafka.cluster.processes import (
+    ProcessState,
+    process_state,
+    send_signal,
+    start_node,
+    wait_until_gone,
+    wait_until_stopped,
+)
 from raftkafka.testing.node_settings import SECOND_PORT_OFFSET, write_cluster_files
 from raftkafka.testing.scratch import NAME, Scratch
 
@@ -61,10 +67,9 @@ class Nodes:
         """Starts those that do not run, without waiting for them."""
         for node in map(self.layout.node, node_ids):
             if process_state(node) is ProcessState.STOPPED:
-                write_node_files(self.layout, node)
                 ours, theirs = socket.socketpair()
                 with theirs:
-                    start_process(node, leash=theirs.fileno(), launch=self._server.launch)
+                    start_node(self.layout, node, leash=theirs.fileno(), launch=self._server.launch)
                 ours.settimeout(ANSWER_TIMEOUT_S)
                 self._let_go(node.node_id)
                 self._leashes[node.node_id] = ours

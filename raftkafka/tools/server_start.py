@@ -7,12 +7,12 @@ Sources: kafka-server-start.sh of Apache Kafka 4.3.1: `[-daemon] server.properti
 from __future__ import annotations
 
 import os
-import subprocess
 import sys
 from collections.abc import Sequence
 from pathlib import Path
 
 from raftkafka.base.program import program
+from raftkafka.launcher import detach, launch
 from raftkafka.tools.errors import UsageError
 
 USAGE = "USAGE: kafka-server-start.sh [-daemon] server.properties [--override property=value]*"
@@ -61,4 +61,4 @@ def _start_in_background(path: str, overrides: Sequence[str]) -> None:
     log_dir.mkdir(parents=True, exist_ok=True)
     command = program("broker", path, *(f"--override={each}" for each in overrides))
     with (log_dir / "kafkaServer.out").open("ab") as output:
-        subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=output, stderr=output, start_new_session=True)
+        detach(launch(command, output=output.fileno()))

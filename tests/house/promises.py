@@ -15,7 +15,7 @@ import click
 import jepsen_like.checker
 import raftkafka.testing
 from raftkafka.cli.commands import commands
-from raftkafka.cluster.snapshot import NodeView, PartitionView, QuorumView
+from raftkafka.cluster.snapshot import NodeView, PartitionView, QuorumView, is_in_json
 from raftkafka.protocol.messages import balance_cluster
 from raftkafka.protocol.schema import field_specs
 from raftkafka.testing import Cluster, plugin
@@ -106,7 +106,11 @@ def _verbs(cls: type) -> list[str]:
 
 def _fields(top: tuple[str, ...], *classes: type) -> list[str]:
     """attrs knows the class of a message only once one was made."""
-    return sorted({*top, *(name for cls in classes for name in (attrs.fields_dict(cls) if attrs.has(cls) else field_specs(cls)))})
+    return sorted({*top, *(name for cls in classes for name in (_json_fields(cls) if attrs.has(cls) else field_specs(cls)))})
+
+
+def _json_fields(cls: type) -> list[str]:
+    return [field.name for field in attrs.fields(cls) if is_in_json(field)]
 
 
 def _listed(names: list[str]) -> str:

@@ -10,9 +10,7 @@ from pathlib import Path
 import attrs
 import pytest
 
-from raftkafka.base.ids import PartitionKey, TopicId, TopicPartition
 from raftkafka.client.cluster import ClusterClient
-from raftkafka.cluster.elastic.describe import Broker, ClusterView, Partition, Voter
 from raftkafka.cluster.elastic.moving import BATCH_BYTES, BATCH_PARTITIONS, Target, batches
 from raftkafka.cluster.elastic.progress import bytes_text, progress
 from raftkafka.cluster.elastic.quorum import require_quorum_without
@@ -22,29 +20,34 @@ from raftkafka.cluster.elastic.shares import shares_table
 from raftkafka.cluster.elastic.throttle import Throttle
 from raftkafka.cluster.layout import ClusterError, ClusterLayout, NodeLayout, new_layout
 from raftkafka.cluster.ports import free_range
+from raftkafka.cluster.snapshot import NodeView, PartitionView, QuorumView
 
 NOBODY = ClusterClient([], client_id="test", timeout_s=0, request_timeout_s=0)
 ONE = NodeLayout(node_id=1, port=0, controller_port=0, directory=Path("other", "node1"))
 
 
-def partition(number: int, replicas: tuple[int, ...], *, size: int = 1_000_000, leader: int = 0) -> Partition:
-    return Partition(
-        key=PartitionKey(TopicId(bytes(16)), number),
-        id=TopicPartition("orders", number),
-        leader=leader or replicas[0],
+def partition(number: int, replicas: tuple[int, ...], *, size: int = 1_000_000, leader: int = 0) -> PartitionView:
+    return PartitionView(
+        topic="orders",
+        partition=number,
+        leader_id=leader or replicas[0],
         replicas=replicas,
         isr=replicas,
         size=size,
     )
 
 
-def view(*partitions: Partition, brokers: tuple[int, ...] = (1, 2, 3), voters: tuple[int, ...] = (1, 2, 3)) -> ClusterView:
-    return ClusterView(
-        brokers=tuple(Broker(node_id=node_id, rack=None, is_fenced=False) for node_id in brokers),
+def view(*partitions: PartitionView, brokers: tuple[int, ...] = (1, 2, 3), voters: tuple[int, ...] = (1, 2, 3)) -> NodeView:
+    return NodeView(
+        fenced=dict.fromkeys(brokers, False),
         partitions=partitions,
-        voters=tuple(Voter(node_id=node_id, directory_id=bytes(16), log_end_offset=1) for node_id in voters),
-        quorum_leader=voters[0],
-        quorum_high_watermark=1,
+        quorum=QuorumView(
+            leader_id=voters[0],
+            leader_epoch=1,
+            high_watermark=1,
+            end_offsets=dict.fromkeys(voters, 1),
+            voters=dict.fromkeys(voters, bytes(16)),
+        ),
     )
 
 
@@ -69,7 +72,7 @@ def test_a_copy_under_way_arrives_at_its_new_broker_still() -> None:
     moving = attrs.evolve(partition(0, (4, 2, 1)), isr=(1, 2), adding=(4,), removing=(1,))
     assert moving.target == (4, 2)
     assert Target(partition=moving, replicas=(4, 2)).arriving == (4,)
-    assert not moving.is_whole
+    assert not moving.healthy
 
 
 def test_a_voter_whose_absence_leaves_no_majority_stays() -> None:
@@ -84,7 +87,7 @@ def test_a_voter_whose_absence_leaves_no_majority_stays() -> None:
 def test_table_of_shares_shows_what_has_changed() -> None:
     before = view(partition(0, (1, 2)), partition(1, (2, 1)))
     after = view(partition(0, (4, 2)), partition(1, (2, 4)), brokers=(2, 4), voters=(2, 3, 4))
-    lines = shares_table(attrs.evolve(before, brokers=before.brokers[:2]), after).splitlines()
+    lines = shares_table(attrs.evolve(before, fenced={1: False, 2: False}), after).splitlines()
     assert [line.split("  ") for line in (" ".join(each.split()) for each in lines)] == [
         ["NODE REPLICAS LEADERS SIZE VOTES"],
         ["1 2 -> - 1 -> - 2.0 MB -> - yes -> -"],

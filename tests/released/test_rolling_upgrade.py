@@ -22,7 +22,7 @@ from jepsen_like.chaos.worker import Known, WorkloadSettings, Workplace
 from jepsen_like.checker import Outcome, check
 from jepsen_like.history import read_history
 from raftkafka.cluster.layout import NodeLayout
-from raftkafka.cluster.processes import fault_signal_ignored
+from raftkafka.launcher import fault_signal_ignored
 from tests.cluster.real_cluster import RealCluster, eventually
 from tests.cluster.workload import Load
 

@@ -1,6 +1,14 @@
-"""Clusters of real broker processes on this machine: start, show, stop and break them.
+"""Starts, inspects, stops and injects faults into clusters of real broker processes on this host.
 
-Brokers are processes here, known by their configuration file, process id and ports; what they say about themselves is asked with
-Kafka's protocol (`raftkafka.client`). The processes outlive the command that started them; what is needed to find them again is in
-`.raftkafka/<name>/`.
+This package knows a broker only by its properties file, its pid and its ports, and queries it over the Kafka protocol (`raftkafka.client`).
+The processes outlive the command that started them. `.raftkafka/<name>/` holds the state that later commands need to find them.
+
+Read in this order:
+- `layout` and `node_files`: a cluster's nodes, and their files on disk.
+- `processes` and `fork_server`: starting, finding and signalling node processes.
+- `snapshot`: the brokers, quorum and partitions as the cluster reports them.
+- `commands`: the `raftkafka cluster` commands. `status`, `screen` and `topics_screen` format their output.
+- `network_faults` and `securing`: network partitions and delays; TLS, SASL and ACLs.
+- `elastic`: scaling, rolling restarts and disk loss.
+- `systems`: temporary clusters of raftkafka or Apache Kafka, which `bench`, `balance_demo` and chaos runs use.
 """

@@ -1,8 +1,10 @@
-"""A listener for clients in containers and on other machines, beside the one on the loopback address that a node has anyway.
+"""An extra listener for clients in containers and on other hosts, in addition to the loopback listener that every node has.
 
-Who asks on it is told the advertised host; who asks on the loopback address is told that, and so are the other nodes.
+Metadata responses on this listener contain the advertised host. Clients on the loopback listener, and the other nodes, get the loopback
+address.
 
-Invariant: it is given to a node as it starts. Its `server.properties` stays as it is, and what a person wrote there counts.
+Invariant: the listener is passed to a node as a command line override. `server.properties` is not changed, and a listener that the user has
+configured there takes precedence.
 """
 
 from __future__ import annotations
@@ -18,7 +20,7 @@ _LISTENERS, _ADVERTISED, _PROTOCOLS = "listeners", "advertised.listeners", "list
 
 
 def checked_host(host: str) -> str:
-    """A host that can be advertised, without brackets; `ClusterError` for what is none, or leads everywhere."""
+    """Returns the host without brackets. Raises `ClusterError` for an invalid host or a wildcard address."""
     from raftkafka.broker.config.listeners import HostPort, ListenerError, parse_host_port
 
     text = host.strip("[]")
@@ -42,11 +44,10 @@ def _is_loopback(host: str) -> bool:
 
 
 def listener_settings(advertised: str, settings: Mapping[str, str]) -> dict[str, str]:
-    """What a node is told at its start so that it serves on the address `advertised` too; nothing when its own settings know such a
-    listener."""
+    """Returns the config overrides that add a listener for `advertised`. They are empty if the node's own config has that listener."""
     if not advertised or LISTENER in settings.get(_LISTENERS, ""):
         return {}
-    from raftkafka.broker.config.listeners import HostPort, parse_host_port  # a cluster that is not advertised starts without it
+    from raftkafka.broker.config.listeners import HostPort, parse_host_port  # imported late, to keep the usual startup fast
     from raftkafka.metadata.config_defs import BROKER_DEFS
 
     address = parse_host_port(advertised)
@@ -60,21 +61,24 @@ def listener_settings(advertised: str, settings: Mapping[str, str]) -> dict[str,
 
 
 def advertised_address(advertised: str, settings: Mapping[str, str]) -> str:
-    """Where a node is reached from elsewhere: what its own settings say, or else what it is told."""
+    """Returns a node's address for remote clients: the one in its own config, or else `advertised`."""
     own = (each.strip().partition(f"{LISTENER}://")[2] for each in settings.get(_ADVERTISED, "").split(","))
     return next(filter(None, own), advertised)
 
 
 def _protocol_of_first(listeners: str, protocols: str | None) -> str:
-    """Clients from elsewhere are asked for no less than those on this machine."""
+    """Returns the security protocol of the first listener, so that remote clients must authenticate like local ones."""
     name = listeners.partition("://")[0].strip().upper()
     known = dict(item.strip().upper().split(":", 1) for item in (protocols or "").split(",") if ":" in item)
     return known.get(name, "PLAINTEXT")
 
 
 def listening_host(advertised: str) -> str:
-    """Where to listen for clients of this host: there alone when it is an address of this machine. A name may mean another address to
-    others than to this machine, and an address may belong to a router before it: then everywhere."""
+    """Returns the address to bind for an advertised host.
+
+    An address of this host is bound directly. Otherwise the node binds all interfaces, because a name may resolve differently on other
+    hosts, and an address may belong to a NAT router.
+    """
     if advertised == "localhost":
         return HOST
     try:

@@ -1,8 +1,8 @@
-"""Apache Kafka's own programs, fetched once from Maven Central: its tools to run against our brokers, its broker to compare with.
+"""Runs Apache Kafka's own programs: its tools to test our brokers, and its broker for comparisons.
 
     run_tool("kafka-topics", "--bootstrap-server", ..., "--list")
 
-The jars are kept in $RAFTKAFKA_JAVA_CACHE, or ~/.cache/raftkafka. Nothing of Apache Kafka is in this repository.
+The jars are downloaded once from Maven Central into $RAFTKAFKA_JAVA_CACHE, or ~/.cache/raftkafka. They are not part of this repository.
 """
 
 from __future__ import annotations
@@ -93,12 +93,12 @@ _JVM_FLAGS = ("-Xms64m", "-Xmx512m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=
 
 
 class KafkaUnavailable(Exception):
-    """Apache Kafka's programs cannot be run here; the text is the reason."""
+    """Apache Kafka's programs cannot run on this host. The message gives the reason."""
 
 
 @attrs.frozen(kw_only=True)
 class ToolResult:
-    """What a tool did."""
+    """The exit code and output of a tool."""
 
     exit_code: int
     stdout: str
@@ -112,7 +112,7 @@ class ToolResult:
 
 @functools.cache
 def missing_reason() -> str | None:
-    """Why the tools cannot be run here, without fetching anything; None when they probably can."""
+    """Returns the reason why the tools cannot run, or None if they probably can. Downloads nothing."""
     for program in ("java", "mvn"):
         if shutil.which(program) is None and not (program == "mvn" and _is_whole()):
             return f"Apache Kafka's tools need {program}, which is not installed"
@@ -121,7 +121,7 @@ def missing_reason() -> str | None:
 
 @functools.cache
 def kafka_home() -> Path:
-    """The directory with `lib/` and `log4j2.properties`; fetched on first use. Raises `KafkaUnavailable`."""
+    """Returns the directory with `lib/` and `log4j2.properties`, and downloads it on first use. Raises `KafkaUnavailable`."""
     reason = missing_reason()
     if reason is not None:
         raise KafkaUnavailable(reason)
@@ -133,7 +133,9 @@ def kafka_home() -> Path:
 
 @functools.cache
 def applications_class_path() -> str:
-    """The class path for Kafka Streams, whose stores are in memory, and for Connect with its file connectors; fetched on first use."""
+    """Returns the class path for Kafka Streams (with in-memory stores) and Connect (with the file connectors). Downloads it
+    on first use.
+    """
     home = kafka_home()
     with _only_one_fetches():
         if not (home / "applications").is_dir():
@@ -142,27 +144,27 @@ def applications_class_path() -> str:
 
 
 def java_command(tool: str, *arguments: str, jvm_flags: tuple[str, ...] = _JVM_FLAGS) -> list[str]:
-    """The whole command that runs a tool."""
+    """Returns the command line that runs a tool."""
     home = kafka_home()
     logging = f"-Dlog4j2.configurationFile={home / 'log4j2.properties'}"
     return ["java", *jvm_flags, logging, "-cp", f"{home / 'lib'}/*", TOOLS[tool], *arguments]
 
 
 def source_command(source: Path, *arguments: str) -> list[str]:
-    """The whole command that compiles and runs a program of one Java file, with Apache Kafka's clients at hand."""
+    """Returns the command line that compiles and runs one Java source file, with Apache Kafka's clients on the class path."""
     home = kafka_home()
     logging = f"-Dlog4j2.configurationFile={home / 'log4j2.properties'}"
     return ["java", *_JVM_FLAGS, logging, "-cp", f"{home / 'lib'}/*", str(source), *arguments]
 
 
 def run_tool(tool: str, *arguments: str, stdin: str = "", timeout_s: float = TOOL_TIMEOUT_S) -> ToolResult:
-    """Runs a tool to its end; `subprocess.TimeoutExpired`, with what it printed, when it does not come to one."""
+    """Runs a tool until it exits. Raises `subprocess.TimeoutExpired`, which holds the output so far, after `timeout_s`."""
     done = subprocess.run(java_command(tool, *arguments), input=stdin, capture_output=True, text=True, timeout=timeout_s, check=False)
     return ToolResult(exit_code=done.returncode, stdout=done.stdout, stderr=done.stderr)
 
 
 def start_tool(tool: str, *arguments: str) -> subprocess.Popen[str]:
-    """Starts a tool that runs beside the test; the caller ends it."""
+    """Starts a tool in the background. The caller must stop it."""
     return subprocess.Popen(
         java_command(tool, *arguments), stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True
     )
@@ -178,7 +180,7 @@ def _jars_dir() -> Path:
 
 
 def _is_whole() -> bool:
-    """Whether everything is there; earlier versions fetched no MirrorMaker."""
+    """Whether the cache has all the jars. Earlier versions did not download MirrorMaker."""
     return any(_jars_dir().glob("connect-mirror-[0-9]*.jar"))
 
 

@@ -1,6 +1,6 @@
-"""A certificate authority for one cluster on this machine: who is inside has a certificate that it has signed.
+"""A certificate authority (CA) for one local cluster. It signs the certificates of the cluster's nodes and clients.
 
-Keys are on the curve P-256: a handshake takes a twentieth of what RSA takes, and it holds up the broker's one thread.
+Keys use the curve P-256. A handshake blocks the broker's only thread, and with P-256 it takes a twentieth of the time of RSA.
 """
 
 from __future__ import annotations
@@ -21,7 +21,7 @@ ON_THIS_MACHINE = ("localhost", "127.0.0.1", "::1")
 
 @attrs.frozen
 class Authority:
-    """Its certificate, and the key with which it signs."""
+    """The CA's certificate and signing key."""
 
     certificate: x509.Certificate
     key: ec.EllipticCurvePrivateKey = attrs.field(repr=False)
@@ -38,21 +38,21 @@ class Authority:
 
     @classmethod
     def load(cls, pem: bytes) -> Authority:
-        """As `pem` wrote it."""
+        """Parses the output of `pem`."""
         key = serialization.load_pem_private_key(pem, None)
         assert isinstance(key, ec.EllipticCurvePrivateKey)
         return cls(x509.load_pem_x509_certificate(pem), key)
 
     def pem(self) -> bytes:
-        """Key and certificate: whoever has this can let anybody in."""
+        """Returns the private key and the certificate. This is secret, because it can issue certificates that the cluster trusts."""
         return _pem_of_key(self.key) + self.trusted()
 
     def trusted(self) -> bytes:
-        """The certificate, which everybody may have."""
+        """Returns the public certificate, for trust stores."""
         return self.certificate.public_bytes(serialization.Encoding.PEM)
 
     def issue(self, name: str, *, hosts: Sequence[str] = (), valid_days: int = VALID_DAYS) -> bytes:
-        """A new key with its certificate, in PEM: for a client, and, where `hosts` are given, for a server that is reached by them."""
+        """Returns a new key and certificate in PEM format. It is valid for a client, and also for a server if `hosts` are given."""
         key = ec.generate_private_key(ec.SECP256R1())
         builder = _dated(_name(name), self.certificate.subject, key.public_key(), valid_days)
         builder = builder.add_extension(x509.BasicConstraints(ca=False, path_length=None), critical=True)

@@ -1,6 +1,6 @@
-"""The cluster commands that `make` and `raftkafka cluster` call; each prints what it did and raises `ClusterError` when it cannot.
+"""The commands behind `make` and `raftkafka cluster`. Each prints what it did, and raises `ClusterError` if it fails.
 
-Invariant: starting begins with what takes longest, the nodes' own program; what asks them is loaded meanwhile.
+Invariant: a start launches the nodes first, because they take the longest. The client code that polls them is imported while they start.
 """
 
 from __future__ import annotations
@@ -69,9 +69,11 @@ def up(
     advertised_host: str | None = None,
     secured: bool = False,
 ) -> None:
-    """Starts every node that is not running, waits until all brokers are unfenced, and shows the cluster; with the console, if asked to.
-    Clients of other machines are served when these reach this one by `advertised_host`; None leaves that as it is. A new cluster can be a
-    closed one (`secured`), and stays as it began."""
+    """Starts every stopped node, waits until all brokers are unfenced, and prints the cluster. Optionally starts the console.
+
+    `advertised_host` is the name by which remote clients reach this host. None keeps the current value. `secured` enables TLS, SASL and
+    ACLs in a new cluster. An existing cluster keeps its security config.
+    """
     if advertised_host:
         advertised_host = checked_host(advertised_host)
     layout = _layout_for_start(name, node_count, first_port)
@@ -113,7 +115,7 @@ def _allow_user(layout: ClusterLayout) -> None:
 
 
 def start(*, name: str, node_id: int) -> None:
-    """Starts one node again and waits until it is unfenced (or, without a quorum, until it answers)."""
+    """Restarts one node and waits until it is unfenced. Without a majority of controllers, it does not wait."""
     layout = existing_layout(name)
     node = layout.node(node_id)
     if process_state(node) is not ProcessState.STOPPED:
@@ -129,7 +131,7 @@ def start(*, name: str, node_id: int) -> None:
 
 
 def status(*, name: str, as_json: bool, watch_s: float | None = None) -> bool:
-    """Shows nodes, quorum, leaders and ISR, with `watch_s` again and again; whether anybody answered."""
+    """Prints nodes, quorum, leaders and ISRs, repeatedly with `watch_s`. Returns whether any node responded."""
     from raftkafka.cluster.status import status_of, watch
 
     if watch_s is not None:
@@ -147,7 +149,7 @@ def list_all(*, as_json: bool) -> None:
 
 
 def down(*, name: str) -> None:
-    """Stops every node cleanly; data stays."""
+    """Shuts every node down gracefully, and keeps the data."""
     layout = existing_layout(name)
     stop_console(layout)
     running = [node for node in layout.nodes if process_state(node) is not ProcessState.STOPPED]
@@ -162,7 +164,7 @@ def down(*, name: str) -> None:
 
 
 def clean(*, name: str) -> None:
-    """Stops the cluster and deletes its data. A folder that is no cluster is left alone."""
+    """Stops the cluster and deletes its data. A directory that is not a cluster is left alone."""
     directory = cluster_directory(name)
     try:
         layout = load_layout(name)
@@ -180,14 +182,14 @@ def clean(*, name: str) -> None:
             _force(node)
     delete_cluster(directory, nodes)
     if directory.parent.name == OWN_HOME:
-        with contextlib.suppress(OSError):  # there are others in it
+        with contextlib.suppress(OSError):  # it holds other clusters
             directory.parent.rmdir()
     forget(directory)
     print(f"cluster {name} is gone, with its data.")
 
 
 def kill(*, name: str, node_id: int) -> None:
-    """SIGKILL: the process ends at once, without a word to anyone."""
+    """Crashes a node with SIGKILL."""
     node = existing_layout(name).node(node_id)
     pid = send_signal(node, signal.SIGKILL)
     wait_until_gone(node, timeout_s=KILL_TIMEOUT_S)
@@ -195,19 +197,19 @@ def kill(*, name: str, node_id: int) -> None:
 
 
 def pause(*, name: str, node_id: int) -> None:
-    """SIGSTOP: the process freezes with its connections open, as in a very long pause."""
+    """Pauses a node with SIGSTOP. Its connections stay open, as in a long garbage collection pause."""
     pid = send_signal(existing_layout(name).node(node_id), signal.SIGSTOP)
     print(f"node {node_id} (pid {pid}) is frozen. `{advise(name, 'resume', NODE=node_id)}` lets it go on.")
 
 
 def resume(*, name: str, node_id: int) -> None:
-    """SIGCONT: a frozen process goes on where it was."""
+    """Resumes a paused node with SIGCONT."""
     pid = send_signal(existing_layout(name).node(node_id), signal.SIGCONT)
     print(f"node {node_id} (pid {pid}) goes on.")
 
 
 def stop(*, name: str, node_id: int) -> None:
-    """SIGTERM: the node hands its leaderships over and stops."""
+    """Shuts a node down gracefully with SIGTERM. It hands over its leaderships first."""
     node = existing_layout(name).node(node_id)
     began = time.monotonic()
     pid = _ask_to_stop(node)
@@ -219,8 +221,10 @@ def stop(*, name: str, node_id: int) -> None:
 
 
 def partition(*, name: str, from_ids: Sequence[int], to_ids: Sequence[int], one_way: bool, delay_ms: int = 0) -> None:
-    """Cuts the network between two sets of nodes, both ways or only from the first to the second; clients are never cut. With a delay
-    nothing is lost, but what passes comes so much later."""
+    """Creates a network partition between two sets of nodes, or delays their traffic if `delay_ms` is set. Clients are not affected.
+
+    With `one_way`, only the traffic from the first set to the second is affected.
+    """
     targets = cuts.shape(existing_layout(name), from_ids=from_ids, to_ids=to_ids, one_way=one_way, delay_ms=delay_ms)
     arrow = "->" if one_way else "<->"
     what = f"{delay_ms} ms late" if delay_ms else "cut"
@@ -228,13 +232,13 @@ def partition(*, name: str, from_ids: Sequence[int], to_ids: Sequence[int], one_
 
 
 def heal(*, name: str) -> None:
-    """Undoes every cut and every delay."""
+    """Removes all network partitions and delays."""
     cuts.heal(existing_layout(name))
     print("every cut is undone.")
 
 
 def _layout_for_start(name: str, node_count: int | None, first_port: int | None) -> ClusterLayout:
-    """The existing cluster of this name, which keeps its size and ports, or a new one."""
+    """Returns the existing cluster of this name, whose size and ports cannot change here, or the layout of a new one."""
     layout = load_layout(name)
     if layout is None:
         layout = new_layout(name=name, node_count=node_count or DEFAULT_NODES, first_port=first_port or DEFAULT_PORT)
@@ -251,7 +255,7 @@ def _layout_for_start(name: str, node_count: int | None, first_port: int | None)
 
 
 def _elsewhere_if_unclear(layout: ClusterLayout) -> ClusterLayout:
-    """On ports that nobody chose a new cluster makes room for whoever is there and cannot be named, as it could not be stopped either."""
+    """Moves a new cluster off the default ports if an unknown process holds one, because the user could not stop that process."""
     taken = [port for node in layout.nodes for port in (node.port, node.controller_port) if not is_free(port)]
     if not taken or any(map(owner_of, taken)):
         return layout
@@ -261,9 +265,9 @@ def _elsewhere_if_unclear(layout: ClusterLayout) -> ClusterLayout:
 
 
 def _wait_ready(layout: ClusterLayout, nodes: Sequence[NodeLayout]) -> None:
-    """Waits until these nodes, and all that run, are unfenced; `ClusterError` with the log's end when one of them ended instead.
+    """Waits until all running nodes are unfenced. Raises `ClusterError` with the end of its log if one of `nodes` exits.
 
-    A node that recovers large logs after a crash has all the time that it needs, as long as it goes on.
+    The timeout restarts whenever a node logs progress, so the recovery of large logs after a crash can take as long as it needs.
     """
     import trio
 
@@ -305,7 +309,7 @@ def _show_welcome(layout: ClusterLayout, *, ready_s: float | None, console: str 
 def _ask_to_stop(node: NodeLayout) -> int:
     pid = send_signal(node, signal.SIGTERM)
     with contextlib.suppress(ProcessLookupError):
-        os.kill(pid, signal.SIGCONT)  # A frozen process acts on nothing else; one that runs does not mind.
+        os.kill(pid, signal.SIGCONT)  # A paused process must be resumed to handle SIGTERM. A running one ignores this.
     return pid
 
 

@@ -1,11 +1,11 @@
-"""The console of a cluster: a process beside its nodes, which ends with the cluster and outlives every node.
+"""The console process of a cluster. It runs beside the nodes, survives their failures, and stops with the cluster.
 
-    .raftkafka/dev/console.json     its pid and where to open it
-    .raftkafka/dev/console.log      what it has to complain of
+    .raftkafka/dev/console.json     its pid and URL
+    .raftkafka/dev/console.log      its error output
 
 Invariants
-- The socket listens before the process starts: who opens the address at once waits for a moment instead of being refused.
-- A pid counts as the console's only while that process's command line is that of this cluster's console.
+- The socket listens before the process starts, so a browser that connects at once waits briefly instead of being refused.
+- A pid counts as the console's only while its command line is that of this cluster's console.
 """
 
 from __future__ import annotations
@@ -30,7 +30,7 @@ from raftkafka.launcher import detach, launch
 CONSOLE_FILE = "console.json"
 CONSOLE_LOG = "console.log"
 PORTS = range(9080, 9180)
-"""The console takes the first of them that is free."""
+"""The console uses the first free port in this range."""
 
 _BACKLOG = 64
 _STOP_TIMEOUT_S = 3.0
@@ -38,14 +38,14 @@ _STOP_TIMEOUT_S = 3.0
 
 @attrs.frozen(kw_only=True)
 class ConsoleProcess:
-    """A console that runs."""
+    """A running console."""
 
     pid: int
     address: str
 
 
 def listen(host: str, ports: Sequence[int]) -> socket.socket:
-    """A socket that listens on the first of these ports that is free; `OSError` when none is."""
+    """Returns a socket that listens on the first free port. Raises `OSError` if none is free."""
     refused: OSError | None = None
     for port in ports:
         listener = socket.socket(socket.AF_INET6 if ":" in host else socket.AF_INET, socket.SOCK_STREAM)
@@ -65,13 +65,13 @@ def listen(host: str, ports: Sequence[int]) -> socket.socket:
 
 
 def address_of(listener: socket.socket) -> str:
-    """What to open in a browser."""
+    """Returns the console's URL."""
     host, port = listener.getsockname()[:2]
     return f"http://{f'[{host}]' if ':' in host else host}:{port}"
 
 
 def start_console(layout: ClusterLayout) -> str | None:
-    """Starts the console of a cluster unless it runs, and returns its address at once; None when no port is free."""
+    """Starts the console unless it is running, and returns its URL without waiting. Returns None if no port is free."""
     running = console_of(layout)
     if running is not None:
         return running.address
@@ -88,7 +88,7 @@ def start_console(layout: ClusterLayout) -> str | None:
 
 
 def console_of(layout: ClusterLayout) -> ConsoleProcess | None:
-    """The console that runs for a cluster; None when there is none."""
+    """Returns the cluster's running console, or None."""
     try:
         stored = json.loads((layout.directory / CONSOLE_FILE).read_text())
         found = ConsoleProcess(pid=int(stored["pid"]), address=str(stored["address"]))
@@ -98,7 +98,7 @@ def console_of(layout: ClusterLayout) -> ConsoleProcess | None:
 
 
 def stop_console(layout: ClusterLayout) -> None:
-    """Ends the console of a cluster, if there is one."""
+    """Stops the cluster's console, if it is running."""
     running = console_of(layout)
     if running is None:
         return

@@ -1,6 +1,6 @@
-"""The network between the nodes of a cluster: what is cut, and what comes late. Clients reach every node all the same.
+"""Network partitions and delays between the nodes of a cluster. Clients still reach every node.
 
-The nodes obey by themselves: each has a file that says what it neither sends nor hears, and reads it again on SIGUSR1
+The nodes apply these faults themselves. Each has a file that lists the peers whose traffic it drops or delays, and reloads it on SIGUSR1
 (`raftkafka.server.faults`).
 """
 
@@ -19,8 +19,10 @@ from raftkafka.cluster.processes import ProcessState, process_state, send_signal
 
 
 def shape(layout: ClusterLayout, *, from_ids: Sequence[int], to_ids: Sequence[int], one_way: bool, delay_ms: int = 0) -> Sequence[int]:
-    """Cuts the network between two sets of nodes, all others being the second one when it is empty, both ways or only from the first to the
-    second. With a delay nothing is lost, but what passes comes so much later. Returns the second set."""
+    """Drops the traffic between two sets of nodes, or delays it if `delay_ms` is set. Returns the second set.
+
+    An empty `to_ids` means all other nodes. With `one_way`, only the traffic from the first set to the second is affected.
+    """
     others = [node.node_id for node in layout.nodes if node.node_id not in from_ids]
     targets = list(to_ids) or others
     for node_id in (*from_ids, *targets):
@@ -39,14 +41,14 @@ def shape(layout: ClusterLayout, *, from_ids: Sequence[int], to_ids: Sequence[in
 
 
 def heal(layout: ClusterLayout) -> None:
-    """Undoes every cut and every delay."""
+    """Removes all network partitions and delays."""
     for node in layout.nodes:
         node.faults_path.unlink(missing_ok=True)
         _reread_faults(node)
 
 
 def _change_faults(node: NodeLayout, change: Callable[[dict[str, Any]], dict[str, Any]]) -> None:
-    """Adds to the faults already in a node's file, and tells the node."""
+    """Adds to the faults in a node's file, and signals the node to reload it."""
     try:
         faults = change(read_state(node.faults_path))
     except (FileNotFoundError, ValueError, TypeError, AttributeError):

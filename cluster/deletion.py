@@ -1,6 +1,6 @@
-"""Deleting what a cluster has made on disk, and nothing else: what a person put beside it, or where a link leads, stays.
+"""Deletes the files that a cluster created, and nothing else. The user's own files and the targets of symlinks are kept.
 
-Invariant: `cluster.json` goes last, so that a deletion that was interrupted can be called again.
+Invariant: `cluster.json` is deleted last, so that an interrupted deletion can be run again.
 """
 
 from __future__ import annotations
@@ -16,7 +16,7 @@ from raftkafka.cluster.securing import FILES, FOLDER, NODE_FILE
 
 
 def delete_cluster(directory: Path, nodes: Iterable[NodeLayout]) -> None:
-    """Deletes the nodes' files and then the cluster's own; the folder goes too when nothing else is in it."""
+    """Deletes the nodes' files, then the cluster's own files, and then the directory if it is empty."""
     for node in nodes:
         delete_node(node)
     for name in FILES:
@@ -28,7 +28,7 @@ def delete_cluster(directory: Path, nodes: Iterable[NodeLayout]) -> None:
 
 
 def delete_node(node: NodeLayout) -> None:
-    """Deletes a node's files; its folder goes too when nothing else is in it."""
+    """Deletes a node's files, and its directory if that is then empty."""
     delete_data(node)
     for path in (node.properties_path, node.log_path, node.pid_path, node.directory / NODE_FILE):
         path.unlink(missing_ok=True)
@@ -36,7 +36,7 @@ def delete_node(node: NodeLayout) -> None:
 
 
 def require_own_data(node: NodeLayout) -> None:
-    """Refuses data that is elsewhere, by a link or by the settings: what else is there, nobody here knows."""
+    """Raises `ClusterError` if a symlink or `log.dirs` puts the node's data outside its directory, where other files may be."""
     places = [node.data_dir.resolve()] if node.data_dir.is_symlink() else []
     places += [path for path in log_directories(node) if path.resolve() != node.data_dir.resolve()]
     if places:
@@ -47,7 +47,7 @@ def require_own_data(node: NodeLayout) -> None:
 
 
 def delete_data(node: NodeLayout) -> None:
-    """Deletes what a node has stored in its folder. Of a link only the link goes, and what settings keep elsewhere stays."""
+    """Deletes a node's data directory. If that is a symlink, only the link is deleted. Log directories elsewhere are kept."""
     if node.data_dir.is_symlink():
         print(f"{node.data_dir.resolve()} stays, to which {node.data_dir} was a link")
         node.data_dir.unlink()

@@ -1,7 +1,7 @@
-"""Starts nodes as copies of a process that has loaded the program once: three are there in little more than the time of one.
+"""Starts nodes by forking a process that has imported the broker once, so that three nodes start almost as fast as one.
 
-That process (`raftkafka.cli.fork_server`) is told over a socket which node to become, and ends when the socket is closed; its nodes go on.
-Where forking is not safe (`can_fork_brokers`), as on macOS, each node starts as a separate program.
+That process (`raftkafka.cli.fork_server`) receives each node's arguments over a socket. It exits when the socket closes, and its nodes keep
+running. Where forking is not safe (`can_fork_brokers`), as on macOS, each node starts as a separate program.
 """
 
 from __future__ import annotations
@@ -22,12 +22,12 @@ from raftkafka.cluster.processes import launched, start_process
 from raftkafka.operating_system import can_fork_brokers
 
 ROOM_BYTES = 4096
-"""The command line of a node takes the place of the server's own, which is made so long."""
+"""A forked node overwrites the server's command line with its own, so the server's is padded to this length."""
 _ANSWER_TIMEOUT_S = 60.0
 
 
 class ForkServer:
-    """`launch` is for `start_process`."""
+    """The handle of a fork server process. Pass its `launch` method to `start_process`."""
 
     def __init__(self) -> None:
         self._ours, theirs = socket.socketpair()
@@ -41,7 +41,7 @@ class ForkServer:
                 )
 
     def launch(self, command: Sequence[str], /, *, log: int, leash: int | None) -> int:
-        """See `Launch`. If the server is gone the node is started without it, and can say in its log what is wrong."""
+        """Implements `Launch`. If the fork server has exited, the node starts as a new program and can log the problem itself."""
         own = program()
         answer = b""
         if self._process is not None and list(command[: len(own)]) == own:
@@ -54,7 +54,7 @@ class ForkServer:
         return int(answer) if answer else launched(command, log=log, leash=leash)
 
     def close(self) -> None:
-        """Lets the server end, and its nodes go on."""
+        """Stops the fork server. Its nodes keep running."""
         with contextlib.suppress(OSError):
             self._ours.shutdown(socket.SHUT_WR)  # Unlike `close`, this takes effect while a forked child holds the socket.
         self._ours.close()
@@ -69,7 +69,7 @@ class ForkServer:
 
 
 def load_what_asks() -> None:
-    """Loads what a node is asked with, for use while the server loads a node's program."""
+    """Imports the client code that polls the nodes. Callers do this while the fork server imports the broker."""
     importlib.import_module("raftkafka.cluster.snapshot")
 
 

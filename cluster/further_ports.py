@@ -1,7 +1,7 @@
-"""Which ports each node has beside those that its `server.properties` names: for its HTTP door, and for clients of other machines.
+"""Chooses the ports that are not in a node's `server.properties`: its HTTP port, and its port for remote clients.
 
-Invariant: no node gets a port that another cluster here has, running or not, or that somebody listens on. Two clusters that are started at
-the same moment may still choose alike: then one node's door stays closed, and nothing else happens.
+Invariant: a node never gets a port that is in use, or that belongs to another cluster in this directory, even a stopped one. Two clusters
+that start at the same moment may still choose the same port. Then one node runs without its HTTP endpoint.
 """
 
 from __future__ import annotations
@@ -18,14 +18,16 @@ from raftkafka.cluster.processes import ProcessState, process_state
 from raftkafka.operating_system import ephemeral_ports
 
 FIRST_PORT, LAST_PORT = 9404, 9999
-"""From the port on which Prometheus users look for a Java program's metrics."""
+"""9404 is the port on which Prometheus users expect a Java program's metrics."""
 ADVERTISED_ABOVE = 20_000
-"""So far above its port is the one that a node advertises: 29092, as in many a compose file."""
+"""The advertised port is this far above the broker port, which gives 29092 as in many Docker Compose files."""
 
 
 def with_further_ports(layout: ClusterLayout) -> ClusterLayout:
-    """The layout in which each node has a port for its HTTP door, and one for others if the cluster is advertised. A node keeps those that
-    it has while it runs, or they are free; what is new to one that runs holds from its next start on."""
+    """Returns the layout with an HTTP port for each node, and an advertised port if the cluster has an advertised host.
+
+    A node keeps its ports while it runs or while they are free. A change takes effect at the node's next start.
+    """
     taken = _ports_of_clusters(except_for=layout)
     taken.update(port for node in layout.nodes for port in (node.port, node.controller_port))
     for node in layout.nodes:
@@ -50,12 +52,12 @@ def _advertised(host: str, node: NodeLayout, taken: set[int]) -> str:
 
 
 def _first_free(before: int, ports: Iterable[int], taken: set[int]) -> int:
-    """The port of before if it is free, or else the first that is; 0 when none is."""
+    """Returns the previous port if it is free, or else the first free port, or 0."""
     return next((port for port in (*([before] if before else []), *ports) if port not in taken and is_free(port)), 0)
 
 
 def _ports_of_clusters(*, except_for: ClusterLayout) -> set[int]:
-    """All ports that the other clusters of this folder have; a file that cannot be read has none to tell."""
+    """Returns the ports of the other clusters in this directory. Unreadable `cluster.json` files are skipped."""
     ports: set[int] = set()
     for path in clusters_home().glob(f"*/{CLUSTER_FILE}"):
         if path.parent.name == except_for.name:

@@ -1,4 +1,4 @@
-"""What a message about a cluster says when something is to be done next, or cannot be done."""
+"""Helpers for messages that tell the user which command to run next."""
 
 from __future__ import annotations
 
@@ -8,11 +8,11 @@ DEFAULT_NAME = "dev"
 
 
 def advise(cluster: str, target: str, **variables: object) -> str:
-    """The command for this cluster that does what this target of the Makefile does."""
+    """Returns the command line for a Makefile target on this cluster, as `make` or `raftkafka` syntax."""
     return advised(target, **variables, **({} if cluster == DEFAULT_NAME else {"NAME": cluster}))
 
 
 def unusable(error: OSError) -> str:
-    """What to say when a file or folder of a cluster cannot be used."""
+    """Returns the error message for a cluster file or directory that cannot be accessed."""
     where = f"{error.filename}: " if error.filename else ""
     return f"{where}{error.strerror or error}. Clusters are kept in .raftkafka here; RAFTKAFKA_HOME=<folder> keeps them elsewhere."

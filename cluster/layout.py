@@ -1,16 +1,16 @@
-"""Where a cluster lives on disk and which nodes it has: `.raftkafka/<name>/`, one directory per node.
+"""The nodes of a cluster and their location on disk: `.raftkafka/<name>/`, with one directory per node.
 
     .raftkafka/dev/cluster.json                 name, cluster id, first port, and each node's id, ports, roles and state
     .raftkafka/dev/node1/server.properties      written once, then yours to edit
     .raftkafka/dev/node1/data/  broker.log  pid
 
 Invariants
-- Node i listens for clients on `first_port + i - 1` (if that is taken when it is added, on the next free port); its controller listener is
-  10000 above that where it can (`port_numbers`). The port of its HTTP door is chosen when it is started (`further_ports`).
-- The id of a node that has gone is not given again: what still speaks of it means nobody else.
-- A node that is being added or removed says so in its state, so that a command that was interrupted can go on.
-- Only before a cluster is `formed` a node is formatted as one of its first voters; who comes later, or comes back empty, is none until the
-  quorum takes it.
+- Node i listens for clients on `first_port + i - 1`, or on the next free port if that is in use when the node is added. Its controller port
+  is normally 10000 higher (`port_numbers`). Its HTTP port is chosen at startup (`extra_ports`).
+- The id of a removed node is never reused, so a stale reference cannot point to a different node.
+- A node's state records that it is being added or removed, so that an interrupted command can continue.
+- A node is formatted as an initial voter only before the cluster is `formed`. A node that is added later, or restarts with an empty disk,
+  is an observer until the quorum adds it.
 """
 
 from __future__ import annotations
@@ -38,24 +38,24 @@ MAX_NODES = 25
 HOST = "127.0.0.1"
 
 OWN_HOME = ".raftkafka"
-"""Where clusters are kept in a folder."""
+"""The directory that holds the clusters, relative to the working directory."""
 CLUSTER_FILE = "cluster.json"
 FORMAT_VERSION = 1
-"""Of `cluster.json`, and of what else the commands write down for each other."""
+"""The format version of `cluster.json` and of the commands' other state files."""
 THROTTLES_FILE = "throttles.json"
 ROLL_FILE = "roll.json"
 
 
 class ClusterError(Exception):
-    """What was asked cannot be done; the text says why and what to do next."""
+    """A cluster operation failed. The message says why, and what to do next."""
 
 
 class DamagedLayout(ClusterError):
-    """There is a cluster, but its `cluster.json` cannot be read."""
+    """The cluster exists, but its `cluster.json` cannot be parsed."""
 
 
 class NodeState(enum.Enum):
-    """Whether a node is there for good, or on its way in or out."""
+    """Whether a node is a full member, or is being added or removed."""
 
     MEMBER = "member"
     JOINING = "joining"
@@ -77,9 +77,9 @@ class NodeLayout:
     roles: tuple[str, ...] = BOTH_ROLES
     state: NodeState = NodeState.MEMBER
     http_port: int = 0
-    """Where it shows itself over HTTP; 0 until one is chosen, and in the files of releases that had none."""
+    """The port of the HTTP endpoint. It is 0 until one is chosen, and in files from releases without that endpoint."""
     advertised: str = ""
-    """Where clients of other machines and of containers reach it, as `host:port`; empty when it serves this machine alone."""
+    """The `host:port` for clients on other hosts and in containers. It is empty if the node serves only local clients."""
 
     @property
     def advertised_host(self) -> str:
@@ -87,7 +87,7 @@ class NodeLayout:
 
     @property
     def advertised_port(self) -> int:
-        """0 when there is none."""
+        """The advertised port, or 0."""
         return int(self.advertised.rpartition(":")[2] or 0)
 
     @property
@@ -117,7 +117,7 @@ class NodeLayout:
 
     @property
     def faults_path(self) -> Path:
-        """The cuts that the broker obeys; it re-reads them on SIGUSR1."""
+        """The file with the network faults that the node applies. The node reloads it on SIGUSR1."""
         return self.data_dir / "faults.json"
 
     @property
@@ -141,11 +141,11 @@ class ClusterLayout:
     next_id: int
     """The id of the next node that is added."""
     formed: bool = True
-    """Whether the cluster has been up once: from then on the quorum alone says who votes."""
+    """Whether the cluster has started successfully once. After that, only the quorum changes the voter set."""
     first_voters: Mapping[int, str] = attrs.field(factory=dict)
-    """The directory ids of the controllers that began, by node id; empty in clusters of before that were formatted with fixed voters."""
+    """The directory ids of the initial voters, by node id. It is empty in older clusters that have a static voter set."""
     advertised_host: str = ""
-    """By which clients elsewhere reach this machine; empty when the cluster is for this machine alone."""
+    """The name by which remote clients reach this host. It is empty if the cluster serves only local clients."""
 
     @property
     def node_count(self) -> int:
@@ -160,34 +160,34 @@ class ClusterLayout:
         return ",".join(node.address for node in self.nodes)
 
     def node(self, node_id: int) -> NodeLayout:
-        """The node with this id; `ClusterError` names the ones there are."""
+        """Returns the node with this id. Raises a `ClusterError` that lists the existing nodes."""
         for node in self.nodes:
             if node.node_id == node_id:
                 return node
         raise ClusterError(f"cluster {self.name} has no node {node_id}. Its nodes are {_listed([each.node_id for each in self.nodes])}.")
 
     def with_node(self, node: NodeLayout) -> ClusterLayout:
-        """The layout with this node, or with it instead of the one of the same id."""
+        """Returns the layout with this node added, or replacing the node with the same id."""
         others = [each for each in self.nodes if each.node_id != node.node_id]
         nodes = sorted([*others, node], key=lambda each: each.node_id)
         return attrs.evolve(self, nodes=tuple(nodes), next_id=max(self.next_id, node.node_id + 1))
 
     def without_node(self, node_id: int) -> ClusterLayout:
-        """The layout without a node; its id is not given again."""
+        """Returns the layout without a node. Its id is not reused."""
         return attrs.evolve(self, nodes=tuple(each for each in self.nodes if each.node_id != node_id))
 
     def in_state(self, state: NodeState) -> tuple[NodeLayout, ...]:
-        """The nodes on their way in, or out."""
+        """Returns the nodes in this state."""
         return tuple(node for node in self.nodes if node.state is state)
 
 
 def clusters_home() -> Path:
-    """The directory of all clusters: $RAFTKAFKA_HOME, or `.raftkafka` here."""
+    """Returns the directory of all clusters: $RAFTKAFKA_HOME, or `.raftkafka` in the working directory."""
     return Path(os.environ.get("RAFTKAFKA_HOME") or OWN_HOME)
 
 
 def cluster_directory(name: str, *, home: Path | None = None) -> Path:
-    """Where the cluster of this name is, or would be. Refuses what is no name, so that no command leaves the directory of all clusters."""
+    """Returns a cluster's directory, which need not exist. Rejects invalid names, so that the path stays inside the clusters' home."""
     if not re.fullmatch(r"[A-Za-z0-9][A-Za-z0-9_-]{0,62}", name):
         raise ClusterError(f"{name!r} is not a cluster name: use letters, digits, - and _.")
     directory = ((home or clusters_home()) / name).absolute()
@@ -201,7 +201,7 @@ def cluster_directory(name: str, *, home: Path | None = None) -> Path:
 
 
 def load_layout(name: str, *, home: Path | None = None) -> ClusterLayout | None:
-    """The layout of an existing cluster, of this folder or of another home of clusters; None when there is none of this name."""
+    """Returns the layout of a cluster in `home`, by default `clusters_home()`, or None if it does not exist."""
     directory = cluster_directory(name, home=home)
     try:
         return _layout_from(read_state(directory / CLUSTER_FILE), name, directory)
@@ -216,7 +216,7 @@ def load_layout(name: str, *, home: Path | None = None) -> ClusterLayout | None:
 
 
 def read_state(path: Path) -> dict[str, Any]:
-    """What a command wrote down; `ClusterError` when a newer version did, `ValueError` when it is damaged."""
+    """Reads a state file. Raises `ClusterError` if a newer version wrote it, and `ValueError` if it is corrupt."""
     try:
         return read_own_json(path, newest=FORMAT_VERSION)
     except NewerFormat as error:
@@ -224,13 +224,13 @@ def read_state(path: Path) -> dict[str, Any]:
 
 
 def nodes_found(directory: Path) -> tuple[NodeLayout, ...]:
-    """The nodes whose folders are there, for when `cluster.json` cannot say it; their ports are not known."""
+    """Returns the nodes that have a directory, for use when `cluster.json` is corrupt. Their ports are unknown."""
     numbers = sorted(int(path.name.removeprefix("node")) for path in directory.glob("node*") if re.fullmatch(r"node[1-9][0-9]*", path.name))
     return tuple(NodeLayout(node_id=number, port=0, controller_port=0, directory=_node_directory(directory, number)) for number in numbers)
 
 
 def _layout_from(stored: dict[str, Any], name: str, directory: Path) -> ClusterLayout:
-    """What the file says; files of before have the number of the nodes instead of the nodes."""
+    """Parses `cluster.json`. Older files have a node count instead of a list of nodes."""
     first_port = int(stored["port"])
     if isinstance(stored["nodes"], int):
         nodes = _first_nodes(stored["nodes"], first_port, directory)
@@ -279,7 +279,7 @@ def _node_directory(directory: Path, node_id: int) -> Path:
 
 
 def existing_layout(name: str) -> ClusterLayout:
-    """The layout of a cluster that must exist."""
+    """Returns the layout of a cluster. Raises `ClusterError` if it does not exist."""
     layout = load_layout(name)
     if layout is None:
         raise ClusterError(f"there is no cluster {name} here. Start one with `{advise(name, 'cluster')}`.")
@@ -287,7 +287,7 @@ def existing_layout(name: str) -> ClusterLayout:
 
 
 def new_layout(*, name: str, node_count: int, first_port: int, home: Path | None = None) -> ClusterLayout:
-    """A layout for a cluster that does not exist yet, with a cluster id of its own; nothing is written."""
+    """Returns the layout of a new cluster with a random cluster id. Writes nothing."""
     if not 1 <= node_count <= MAX_NODES:
         raise ClusterError(f"a cluster on one machine has 1 to {MAX_NODES} nodes, not {node_count}.")
     if not 1024 <= first_port <= 65_535 - node_count + 1:
@@ -307,7 +307,7 @@ def new_layout(*, name: str, node_count: int, first_port: int, home: Path | None
 
 
 def added_node(layout: ClusterLayout, *, port: int, roles: Sequence[str]) -> NodeLayout:
-    """The next node of a cluster, on its way in."""
+    """Returns the cluster's next node, in the joining state."""
     if layout.node_count >= MAX_NODES:
         raise ClusterError(f"cluster {layout.name} has {layout.node_count} nodes; on one machine there are {MAX_NODES} at most.")
     node_id = layout.next_id
@@ -322,7 +322,7 @@ def added_node(layout: ClusterLayout, *, port: int, roles: Sequence[str]) -> Nod
 
 
 def save_layout(layout: ClusterLayout) -> None:
-    """Writes what `load_layout` reads, all of it or nothing."""
+    """Writes `cluster.json` atomically."""
     layout.directory.mkdir(parents=True, exist_ok=True)
     stored = {
         "version": FORMAT_VERSION,

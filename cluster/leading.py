@@ -1,4 +1,4 @@
-"""Making a node the leader of a partition."""
+"""Moves the leadership of a partition to a chosen node."""
 
 from __future__ import annotations
 
@@ -17,8 +17,7 @@ CHANGE_TIMEOUT_MS = 10_000
 
 
 async def make_leader(cluster: ClusterClient, where: TopicPartition, node_id: int) -> None:
-    """Moves the leadership of a partition to a node that has a replica in sync: it becomes the first one, and is elected. `ClusterError`
-    when it has none."""
+    """Makes a node the preferred replica of a partition, and elects it. Raises `ClusterError` if the node is not in the ISR."""
     metadata = await cluster.metadata([where.topic])
     raise_for_error(metadata.topics[0].error_code)
     partition = next((each for each in metadata.topics[0].partitions if each.partition_index == where.partition), None)

@@ -1,7 +1,7 @@
-"""Files for those who watch a cluster: Prometheus' configuration, its alerts, and a dashboard for Grafana.
+"""Generates monitoring files: a Prometheus configuration, alerting rules and a Grafana dashboard.
 
-Invariant: every metric that they name is on the page of a node (`raftkafka.broker.metrics.page`); a test holds it.
-JSON is also YAML, so Prometheus reads what is written here as it is.
+Invariant: the nodes export every metric that these files use (`raftkafka.broker.metrics.page`). A test checks this.
+The output is JSON, which Prometheus accepts as YAML.
 """
 
 from __future__ import annotations
@@ -11,7 +11,7 @@ from collections.abc import Sequence
 from typing import Any
 
 ANSWERS = "request!='Fetch'"
-"""Fetches are there twice more, as those of consumers and of followers."""
+"""Excludes the Fetch total, because fetches are also counted separately for consumers and followers."""
 FAULTS = "UNKNOWN_SERVER_ERROR|KAFKA_STORAGE_ERROR|NOT_ENOUGH_REPLICAS.*|REQUEST_TIMED_OUT"
 
 ALERTS: tuple[tuple[str, str, str, str], ...] = (
@@ -42,7 +42,7 @@ ALERTS: tuple[tuple[str, str, str, str], ...] = (
     ),
     ("KafkaElectionsWithoutEnd", "changes(kafka_server_raft_metrics_current_epoch[5m]) > 5", "0s", "The quorum elects again and again."),
 )
-"""Name, condition, how long it must hold, and what it says."""
+"""Each alert's name, condition, duration and summary."""
 
 PANELS: tuple[tuple[str, str, str, str], ...] = (
     ("Brokers", "max(kafka_controller_kafkacontroller_activebrokercount)", "", "short"),
@@ -76,11 +76,11 @@ PANELS: tuple[tuple[str, str, str, str], ...] = (
     ("Quorum epoch", "max(kafka_server_raft_metrics_current_epoch)", "", "short"),
     ("Memory", "process_resident_memory_bytes{job='kafka'}", "{{instance}}", "bytes"),
 )
-"""Title, query, legend and unit."""
+"""Each panel's title, query, legend and unit."""
 
 
 def prometheus_config(addresses: Sequence[str], *, user: str = "", password: str | None = None) -> str:
-    """Scrapes these nodes, and reads `alerts.yml` beside it; with the password that those of a closed cluster want."""
+    """Returns a configuration that scrapes these nodes and loads `alerts.yml`. A secured cluster needs the password."""
     login = {} if password is None else {"basic_auth": {"username": user, "password": password}}
     return _text(
         {
@@ -92,13 +92,13 @@ def prometheus_config(addresses: Sequence[str], *, user: str = "", password: str
 
 
 def alerts() -> str:
-    """The rules."""
+    """Returns the alerting rules."""
     rules = [{"alert": name, "expr": expr, "for": held, "annotations": {"summary": text}} for name, expr, held, text in ALERTS]
     return _text({"groups": [{"name": "kafka", "rules": rules}]})
 
 
 def grafana_dashboard() -> str:
-    """To be imported in Grafana, which asks for the data source."""
+    """Returns a dashboard to import into Grafana, which then prompts for the data source."""
     source = {"type": "prometheus", "uid": "${datasource}"}
     panels = [
         {

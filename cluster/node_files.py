@@ -1,13 +1,14 @@
-"""The files a node needs before its first start: `server.properties`, and its data directory, formatted.
+"""The files that a node needs before its first start: `server.properties` and a formatted data directory.
 
-The settings are Kafka's quickstart ones for a development cluster: replicas as far as there are brokers, and no waiting for the first
-consumer of a group. `min.insync.replicas` keeps Kafka's default of 1, so that a cluster with one node left still takes writes.
+The configs follow Kafka's quickstart for a development cluster: up to three replicas, and no initial rebalance delay. `min.insync.replicas`
+keeps Kafka's default of 1, so that a partition with one replica left still accepts writes.
 
-The controllers are a dynamic quorum (KIP-853): those of a new cluster are formatted as its first voters, each with its directory id; one
-that comes later, or comes back empty, is formatted without a vote and joins by itself (`controller.quorum.auto.join.enable`).
+The controllers form a dynamic quorum (KIP-853). Those of a new cluster are formatted as its initial voters, each with a directory id. A
+controller that is added later, or restarts with an empty disk, starts as an observer and joins automatically
+(`controller.quorum.auto.join.enable`).
 
-Invariant: no directory id is given twice. An empty disk under an id that has voted would have forgotten its votes: the files of a node are
-those of a first voter only before the cluster is `formed`, and only while the node has no `server.properties`, which is written last.
+Invariant: a directory id is never reused, because an empty disk with the id of a former voter would have forgotten its votes. So a node is
+formatted as an initial voter only before the cluster is `formed`, and only while it has no `server.properties`, which is written last.
 """
 
 from __future__ import annotations
@@ -29,7 +30,7 @@ from raftkafka.cluster.securing import LISTENER as SECURED_LISTENER
 from raftkafka.cluster.securing import is_secured, node_settings, write_certificate
 from raftkafka.storage.meta_properties import META_PROPERTIES_FILE, METADATA_DIRECTORY, MetaProperties, encode_meta_properties
 
-if TYPE_CHECKING:  # loaded for a new node
+if TYPE_CHECKING:  # imported at run time only to format a new node
     from raftkafka.raft.voters import VoterSet
 
 CONTROLLER_LISTENER = "CONTROLLER"
@@ -70,7 +71,7 @@ group.initial.rebalance.delay.ms=0
 
 
 def _quorum_keys(layout: ClusterLayout, node: NodeLayout) -> str:
-    """Where to ask for the controllers, and that a controller which has no vote gets one by itself."""
+    """Returns the configs that locate the controllers, and that let a controller join the voters automatically."""
     joining = "\ncontroller.quorum.auto.join.enable=true" if node.is_controller else ""
     return f"{_SERVERS_KEY}={_servers(layout)}{joining}"
 
@@ -80,8 +81,11 @@ def _servers(layout: ClusterLayout) -> str:
 
 
 def write_node_files(layout: ClusterLayout, node: NodeLayout) -> None:
-    """Writes what is missing of a node's files; existing ones are left as they are, but for the addresses of the controllers, and for the
-    data directory when the cluster's folder was moved or copied since."""
+    """Creates a node's missing files.
+
+    In an existing `server.properties`, it updates only the controller addresses, and the paths if the cluster's directory was moved or
+    copied.
+    """
     node.data_dir.mkdir(parents=True, exist_ok=True)
     if is_secured(layout.directory):
         write_certificate(layout, node)
@@ -90,10 +94,10 @@ def write_node_files(layout: ClusterLayout, node: NodeLayout) -> None:
     if not node.properties_path.exists():
         write_whole(node.properties_path, server_properties(layout, node))
         return
-    try:  # As bytes: whatever encoding a person's comments have, they stay as they are.
+    try:  # The file is edited as bytes, which preserves the user's comments in any encoding.
         before = without_mark(node.properties_path.read_bytes())
     except UnreadableText:
-        return  # the broker says what is wrong with it
+        return  # the broker will report the problem
     followed = with_value(before, _SERVERS_KEY, lambda _: _servers(layout))
     followed = with_value(
         followed, _LOG_DIRS_KEY, lambda value: path_value(str(node.data_dir)) if _are_left_behind(_paths_of(value), node) else value
@@ -106,18 +110,18 @@ def write_node_files(layout: ClusterLayout, node: NodeLayout) -> None:
 
 
 def log_directories(node: NodeLayout) -> tuple[Path, ...]:
-    """The log directories that a node's settings name; none when they cannot be read."""
+    """Returns the log directories in a node's config, or none if the config is unreadable."""
     paths = tuple(map(Path, split_paths(settings_of(node).get(_LOG_DIRS_KEY, ""))))
     return (node.data_dir,) if _are_left_behind(paths, node) else paths
 
 
 def http_address(node: NodeLayout) -> str:
-    """Where a node shows itself over HTTP, as `host:port`: as its settings say, or else as it is told at its start; empty for nowhere."""
+    """Returns the `host:port` of a node's HTTP endpoint, from its config or else from the layout. It is empty if there is none."""
     return settings_of(node).get(HTTP_LISTENER_KEY, f"{HOST}:{node.http_port}" if node.http_port else "")
 
 
 def settings_of(node: NodeLayout) -> Mapping[str, str]:
-    """What a node's `server.properties` sets; nothing when it cannot be read."""
+    """Returns the entries of a node's `server.properties`, or none if the file is unreadable."""
     try:
         entries = parse_properties(read_properties_text(node.properties_path), source=str(node.properties_path))
     except (OSError, UnreadableText, PropertiesError):
@@ -126,7 +130,7 @@ def settings_of(node: NodeLayout) -> Mapping[str, str]:
 
 
 def with_value(properties: bytes, key: str, change: Callable[[str], str]) -> bytes:
-    """The file with another value of a key, wherever it is set."""
+    """Returns the file content with `change` applied to every value of a key."""
 
     def changed(match: re.Match[bytes]) -> bytes:
         return match[1] + change(os.fsdecode(match[2])).encode(errors="surrogateescape")
@@ -136,12 +140,12 @@ def with_value(properties: bytes, key: str, change: Callable[[str], str]) -> byt
 
 
 def _paths_of(value: str) -> tuple[Path, ...]:
-    """The log directories of a value as it stands in the file."""
+    """Parses a raw `log.dirs` value, with its escapes, into paths."""
     return tuple(Path(path) for entry in parse_properties(f"{_LOG_DIRS_KEY}={value}", source="") for path in split_paths(entry.value))
 
 
 def _in_this_folder(value: str, directory: Path) -> str:
-    """The path of a file that was made in this folder, wherever the folder was then."""
+    """Returns the new path of a file in `directory` if the directory has moved, or else the unchanged value."""
     (path,) = _paths_of(value) or (Path(),)
     for here in (directory / path.name, directory / path.parent.name / path.name):
         if not path.exists() and here.exists():
@@ -150,7 +154,7 @@ def _in_this_folder(value: str, directory: Path) -> str:
 
 
 def _are_left_behind(paths: Sequence[Path], node: NodeLayout) -> bool:
-    """Whether this is the node's data directory in the folder where the cluster was before."""
+    """Whether `paths` is the node's data directory at the cluster's previous location."""
     here = node.data_dir
     if len(paths) != 1 or paths[0] == here or paths[0].parts[-3:] != here.parts[-3:]:
         return False
@@ -188,5 +192,5 @@ def _first_voters(layout: ClusterLayout) -> VoterSet:
 
 
 def _names_voters(node: NodeLayout) -> bool:
-    """Whether its properties fix the voters, as those of clusters of before do."""
+    """Whether the node's config has a static voter set, as in older clusters."""
     return "controller.quorum.voters" in settings_of(node)

@@ -1,4 +1,4 @@
-"""Where a command is to write: looked at before it begins, so that no run is lost at its end. These are callbacks of click's options."""
+"""Click callbacks that check output paths before a command starts, so that a long run does not fail when it writes its result."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ import click
 
 
 def writable_file(_ctx: click.Context, _param: click.Parameter, value: Path | None) -> Path | None:
-    """The file, when it can be written; the folder that it is to be in is made."""
+    """Checks that a file can be written, and creates its parent directory."""
     if value is None:
         return None
     if value.is_dir():
@@ -23,7 +23,7 @@ def writable_file(_ctx: click.Context, _param: click.Parameter, value: Path | No
 
 
 def writable_folder(_ctx: click.Context, _param: click.Parameter, value: Path | None) -> Path | None:
-    """The folder, when it and files in it can be made; nothing is made yet."""
+    """Checks that a directory and files in it can be created, without creating it."""
     if value is not None:
         _require_room(value)
     return value

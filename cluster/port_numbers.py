@@ -1,4 +1,4 @@
-"""Which port a controller gets beside the port of its broker."""
+"""Derives a node's controller port from its broker port."""
 
 from __future__ import annotations
 
@@ -9,8 +9,9 @@ _DISTANCES = (10_000, -10_000, -20_000, -30_000, -40_000, -50_000)
 
 
 def controller_port_of(port: int) -> int:
-    """The controller port that belongs to a client port: 10000 above, or the next such step that is a port, and none that the system hands
-    out to outgoing connections, which would take it now and then.
+    """Returns the broker port plus 10000, or else minus a multiple of 10000.
+
+    It avoids the ephemeral port range, where an outgoing connection would occasionally take the port.
     """
     possible = [port + distance for distance in _DISTANCES if LOWEST_PORT <= port + distance <= HIGHEST_PORT]
     return next((each for each in possible if each not in ephemeral_ports()), possible[0])

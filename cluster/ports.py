@@ -1,4 +1,4 @@
-"""Whether ports are free, who holds one that is not, and where there is room for a whole cluster."""
+"""Checks whether ports are free, identifies the process that holds one, and finds a free range for a cluster."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ def is_shadowing(port: int) -> bool:
 
 
 def unused_ports(count: int) -> list[int]:
-    """Ports that nobody listens on now, all different, as the kernel gives them."""
+    """Returns distinct free ports that the kernel has chosen."""
     probes = [socket.socket() for _ in range(count)]
     try:
         for probe in probes:
@@ -45,7 +45,7 @@ def unused_ports(count: int) -> list[int]:
 
 
 def require_free(nodes: Sequence[NodeLayout], *, node_count: int) -> None:
-    """Refuses (`ClusterError`) when a port of these nodes is taken, naming it, its owner if known, and a way out."""
+    """Raises `ClusterError` if a port of these nodes is in use. The message names the port, its owner if known, and an alternative."""
     for node in nodes:
         for port in (node.port, node.controller_port):
             if not is_free(port):
@@ -58,7 +58,7 @@ def require_free(nodes: Sequence[NodeLayout], *, node_count: int) -> None:
 
 
 def free_range(node_count: int) -> int:
-    """A first port with room for a cluster of this many nodes, all below the range the system hands out for outgoing connections."""
+    """Returns the first port of a free range for a cluster of this size, below the ephemeral port range."""
     for first in range(11_092, 22_000, 100):
         ports = range(first, first + node_count)
         if all(is_free(port) and is_free(controller_port_of(port)) for port in ports):

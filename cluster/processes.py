@@ -1,10 +1,7 @@
-"""Broker processes: started in sessions of their own, found again by their pid file, signalled only when they are really ours.
+"""Starts node processes (through `raftkafka.launcher`), finds them again by their pid files, and signals them.
 
-Invariants
-- A process is born with SIGUSR1 ignored: a cut of the network that comes while it starts must not end it. It reads the cuts by itself once
-  it listens to the signal.
-- A pid counts as a node's only while that process's command line names the node's configuration file, or its output goes to the node's log;
-  pids are reused.
+Invariant: pids are reused, so a pid counts as a node's only while the process's command line names the node's properties file, or its
+output goes to the node's log. No other process is signalled.
 """
 
 from __future__ import annotations
@@ -28,17 +25,17 @@ from raftkafka.cluster.node_files import HTTP_LISTENER_KEY, http_address, settin
 from raftkafka.cluster.process_table import command_line_of, is_paused, writes_output_to
 
 STOP_SILENCE_S = 30.0
-"""A node that stops and says nothing for so long is taken for stuck; one that says how far it is has all the time that it needs."""
+"""A stopping node that logs nothing for this long counts as stuck. A node that logs progress has no time limit."""
 PROGRESS_BYTES = 16_384
-"""So much at the end of a log is searched for progress."""
+"""The number of bytes at the end of a log that are searched for a progress line."""
 _POLL_S = 0.01
 _LOG_LINES_SHOWN = 15
 _FULL_BYTES = 1 << 20
-"""With less than this a node does not get far."""
+"""With less free space than this, a node's disk counts as full."""
 
 
 class ProcessState(enum.Enum):
-    """What the operating system says of a node's process."""
+    """The state of a node's process according to the operating system."""
 
     RUNNING = "running"
     PAUSED = "paused"
@@ -46,8 +43,11 @@ class ProcessState(enum.Enum):
 
 
 def broker_command(node: NodeLayout) -> list[str]:
-    """The command that runs a node. The port of its HTTP door is told here, since properties that earlier releases wrote do not name one,
-    and the listener for other machines, which may change; what a person wrote there counts."""
+    """Returns the command line of a node.
+
+    The HTTP listener is an override because properties files from earlier releases have none. The advertised listener is an override
+    because it may change. Values in the user's file take precedence over both.
+    """
     settings = settings_of(node)
     told = listener_settings(node.advertised, settings)
     if node.http_port and HTTP_LISTENER_KEY not in settings:
@@ -56,7 +56,9 @@ def broker_command(node: NodeLayout) -> list[str]:
 
 
 def ended_while_starting(node: NodeLayout) -> ClusterError:
-    """What there is to say of a process that is gone again: the end of its log, and what the log cannot say when its disk is full."""
+    """Returns the error for a node that exited during startup. It shows the end of the log, and reports a full disk, which
+    the log cannot.
+    """
     lines = node.log_path.read_text(errors="replace").splitlines() if node.log_path.exists() else []
     shown = "\n".join(f"  {line}" for line in lines[-_LOG_LINES_SHOWN:]) or "  (it is empty)"
     left_bytes = shutil.disk_usage(node.directory).free
@@ -65,14 +67,16 @@ def ended_while_starting(node: NodeLayout) -> ClusterError:
 
 
 class Launch(Protocol):
-    """Starts a process of its own with this command. Its output goes to the descriptor `log`; one on a `leash` gets that one too, and
-    is told it by `--leash`. Returns the pid."""
+    """Starts a command as a background process whose output goes to the file descriptor `log`, and returns its pid.
+
+    The node of a test cluster also inherits its control socket, whose descriptor is passed as a command line option.
+    """
 
     def __call__(self, command: Sequence[str], /, *, log: int, leash: int | None) -> int: ...
 
 
 def launched(command: Sequence[str], /, *, log: int, leash: int | None) -> int:
-    """Starts it as a new program."""
+    """Implements `Launch` by starting a new program."""
     command = [*command, *([] if leash is None else [f"--leash={leash}"])]
     return launcher.detach(launcher.launch(command, output=log, env=development_environment(), pass_fds=() if leash is None else (leash,)))
 
@@ -84,20 +88,22 @@ def start_node(layout: ClusterLayout, node: NodeLayout, *, leash: int | None = N
 
 
 def start_process(node: NodeLayout, *, leash: int | None = None, launch: Launch = launched) -> int:
-    """Starts a node's process, detached from this one, with its output appended to its log file; returns the pid. On a `leash`, a
-    descriptor that it gets, it ends with whoever holds the other end (`raftkafka.server.leash`)."""
+    """Starts a node's process in the background, appends its output to its log file, and returns the pid.
+
+    A node that is given a control socket exits when the other end of that socket closes.
+    """
     with node.log_path.open("ab") as log:
         pid = launch(broker_command(node), log=log.fileno(), leash=leash)
     try:
         write_whole(node.pid_path, f"{pid}\n")
     except OSError as error:
-        os.kill(pid, signal.SIGKILL)  # nobody would find it again
+        os.kill(pid, signal.SIGKILL)  # without its pid file, no command could find it
         raise ClusterError(f"node {node.node_id} cannot be started: {node.pid_path} cannot be written: {error.strerror}.") from None
     return pid
 
 
 def pid_of(node: NodeLayout) -> int | None:
-    """The pid of a node's living process; None when there is none."""
+    """Returns the pid of a node's live process, or None."""
     try:
         pid = int(node.pid_path.read_text())
     except (FileNotFoundError, ValueError):
@@ -106,8 +112,11 @@ def pid_of(node: NodeLayout) -> int | None:
 
 
 def _runs_node(pid: int, node: NodeLayout) -> bool:
-    """Whether a process is this node's. When the cluster's folder was moved meanwhile the command line names the old place, but the log is
-    still the same file; in a copy of the folder it is another one."""
+    """Whether a process belongs to this node.
+
+    After the cluster's directory is moved, the command line has the old path, but the log is still the same file. In a copy of the
+    directory, the log is a different file.
+    """
     command = command_line_of(pid)
     if str(node.properties_path) in command:
         return True
@@ -115,7 +124,7 @@ def _runs_node(pid: int, node: NodeLayout) -> bool:
 
 
 def process_state(node: NodeLayout) -> ProcessState:
-    """Whether a node's process runs, is frozen, or is not there."""
+    """Returns whether a node's process is running, paused or stopped."""
     pid = pid_of(node)
     if pid is None:
         return ProcessState.STOPPED
@@ -123,7 +132,7 @@ def process_state(node: NodeLayout) -> ProcessState:
 
 
 def send_signal(node: NodeLayout, number: signal.Signals) -> int:
-    """Signals a node's process and returns its pid; `ClusterError` when the node is not running."""
+    """Signals a node's process and returns its pid. Raises `ClusterError` if the node is not running."""
     pid = pid_of(node)
     if pid is None:
         raise ClusterError(f"node {node.node_id} is not running. Start it with `{advise(node.cluster, 'start', NODE=node.node_id)}`.")
@@ -137,7 +146,7 @@ def send_signal(node: NodeLayout, number: signal.Signals) -> int:
 
 
 def wait_until_gone(node: NodeLayout, *, timeout_s: float) -> bool:
-    """Whether a node's process ends within the time given."""
+    """Waits until a node's process exits. Returns false on timeout."""
     deadline = time.monotonic() + timeout_s
     while pid_of(node) is not None:
         if time.monotonic() >= deadline:
@@ -148,7 +157,7 @@ def wait_until_gone(node: NodeLayout, *, timeout_s: float) -> bool:
 
 
 def wait_until_stopped(node: NodeLayout) -> bool:
-    """Whether a node that was asked to stop ends; false when its log shows no progress for `STOP_SILENCE_S`."""
+    """Waits for a graceful shutdown to finish. Returns false if the node's log does not grow for `STOP_SILENCE_S`."""
     said = -1
     while (says := _log_bytes(node)) != said:
         said = says
@@ -158,7 +167,7 @@ def wait_until_stopped(node: NodeLayout) -> bool:
 
 
 def opening_progress(node: NodeLayout) -> bytes:
-    """The last line in which a node said how far it is with opening its logs; it says so every second or so."""
+    """Returns the node's latest log line about its progress in loading its logs. It writes one about every second."""
     if not node.log_path.exists():
         return b""
     with node.log_path.open("rb") as log:

@@ -1,7 +1,7 @@
-"""All clusters of this user, whichever folder they are in: what `raftkafka cluster list` shows.
+"""Finds all clusters of this user, in any directory, for `raftkafka cluster list`.
 
-A cluster is noted when it is started, in `$XDG_STATE_HOME/raftkafka/clusters` (or in `~/.local/state`), a small file for each, and the
-note goes with the cluster. Who has no such place is told of the clusters that run, and of those in the current folder.
+Starting a cluster registers it with a small file in `$XDG_STATE_HOME/raftkafka/clusters` (by default under `~/.local/state`). Deleting the
+cluster removes that file. Without such a directory, only running clusters and those in the working directory are listed.
 """
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ from raftkafka.cluster.table import table
 
 @attrs.frozen(kw_only=True)
 class Known:
-    """A cluster and how many of its nodes run; `layout` is None when its `cluster.json` is damaged."""
+    """A cluster and the number of its running nodes. `layout` is None if its `cluster.json` is corrupt."""
 
     directory: Path
     layout: ClusterLayout | None
@@ -32,7 +32,7 @@ class Known:
 
 
 def remember(directory: Path) -> None:
-    """Notes a cluster of this user. That it cannot be noted is no reason not to start it."""
+    """Registers a cluster. Errors are ignored, because the cluster works without being registered."""
     notes = _notes()
     if notes is not None:
         with contextlib.suppress(OSError):
@@ -41,7 +41,7 @@ def remember(directory: Path) -> None:
 
 
 def forget(directory: Path) -> None:
-    """Drops the note of a cluster that is gone."""
+    """Unregisters a deleted cluster."""
     notes = _notes()
     if notes is not None:
         with contextlib.suppress(OSError):
@@ -49,7 +49,7 @@ def forget(directory: Path) -> None:
 
 
 def known_clusters() -> list[Known]:
-    """Those that are noted, that run, and that are in this folder; notes of clusters that are gone are dropped."""
+    """Returns the clusters that are registered, running or in the working directory. Unregisters those that no longer exist."""
     found: list[Known] = []
     for directory in sorted({*_noted(), *_running(), *(path.parent.absolute() for path in clusters_home().glob(f"*/{CLUSTER_FILE}"))}):
         try:
@@ -68,7 +68,7 @@ def known_clusters() -> list[Known]:
 
 
 def clusters_table(known: list[Known]) -> str:
-    """One line for each, and how to reach those of other folders."""
+    """Returns a row for each cluster, and a hint on how to address clusters in other directories."""
     if not known:
         return "there is no cluster of yours on this machine."
     rows = [["NAME", "NODES", "BOOTSTRAP", "FOLDER"]]
@@ -80,7 +80,7 @@ def clusters_table(known: list[Known]) -> str:
 
 
 def clusters_json(known: list[Known]) -> str:
-    """The same for programs."""
+    """Returns the list as JSON."""
     return json.dumps(
         [
             {
@@ -96,7 +96,7 @@ def clusters_json(known: list[Known]) -> str:
 
 
 def _folder(directory: Path) -> Path:
-    """Where to call commands: the folder that has `.raftkafka`, or else the home of clusters itself."""
+    """Returns the directory from which to run commands: the parent of `.raftkafka`, or else the clusters' home itself."""
     home = directory.parent
     return home.parent if home.name == OWN_HOME else home
 
@@ -105,7 +105,7 @@ def _notes() -> Path | None:
     state = os.environ.get("XDG_STATE_HOME", "")
     try:
         return Path(state if os.path.isabs(state) else Path.home() / ".local" / "state") / "raftkafka" / "clusters"
-    except RuntimeError:  # nobody knows this user's home
+    except RuntimeError:  # the user has no home directory
         return None
 
 

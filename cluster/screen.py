@@ -1,4 +1,4 @@
-"""What the cluster commands print: aligned plain text on stdout, stable enough for a script, short enough to read."""
+"""Formats the output of the cluster commands as short, aligned plain text."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ def nodes_table(
     pids: Mapping[int, int | None],
     views: Mapping[int, NodeView | None],
 ) -> str:
-    """One line for each node: what it is, how it is, where it listens."""
+    """Returns a row for each node with its roles, state, addresses and pid."""
     view = best_view(views)
     rows = [["NODE", "ROLES", "STATE", "QUORUM", "ADDRESS", "CONTROLLER", "PID"]]
     for node in layout.nodes:
@@ -42,7 +42,7 @@ def nodes_table(
 
 
 def welcome(layout: ClusterLayout, *, nodes: str, version: str, ready_s: float | None, console: str | None = None) -> str:
-    """What `make cluster` says when the cluster is there."""
+    """Returns the summary that `make cluster` prints when the cluster is ready."""
     down = advise(layout.name, "cluster-down")
     clean = advise(layout.name, "cluster-clean")
     ready = "it was running already" if ready_s is None else f"ready in {ready_s:.1f} s"
@@ -66,7 +66,7 @@ def welcome(layout: ClusterLayout, *, nodes: str, version: str, ready_s: float |
 
 
 def _advertised(layout: ClusterLayout) -> Iterator[str]:
-    """Where others reach it, and what that means; and which nodes do not know of it yet."""
+    """Yields the addresses for remote clients with a security warning, and a hint if running nodes still use the old address."""
     if layout.advertised_host:
         told = [node for node in layout.nodes if node.advertised_host == layout.advertised_host]
         listed = ",".join(advertised_address(node.advertised, settings_of(node)) for node in told)
@@ -85,7 +85,7 @@ def quorum_line(view: NodeView) -> str:
 
 
 def failures_report(layout: ClusterLayout, views: Mapping[int, NodeView | None]) -> str:
-    """Which nodes have faults of their own to tell of, and where; empty when none has."""
+    """Returns a line for each node that has contained unexpected errors, or an empty string."""
     return "\n".join(
         f"node {node.node_id}: {view.failure_count} x failed at something unforeseen ({view.last_failure}); "
         f"see {_short(layout.directory)}/node{node.node_id}/broker.log"
@@ -95,7 +95,7 @@ def failures_report(layout: ClusterLayout, views: Mapping[int, NodeView | None])
 
 
 def _node_state(node: NodeLayout, process: ProcessState, own: NodeView | None, best: NodeView | None) -> str:
-    """How it is, and that it is on its way in or out."""
+    """Returns the node's state, and whether it is joining or leaving."""
     state = _process_state(node, process, own, best)
     return state if node.state is NodeState.MEMBER else f"{state}, {node.state.value}"
 

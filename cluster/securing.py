@@ -1,15 +1,15 @@
-"""A closed cluster on this machine: an authority of its own, certificates, an administrator and a user, and files that let them in.
+"""The files of a secured local cluster: a certificate authority (CA), certificates, and credentials for an administrator and a user.
 
-    .raftkafka/dev/security/ca.pem               whom to trust: for everybody
-    .raftkafka/dev/security/authority.pem        who has it can make certificates
-    .raftkafka/dev/security/admin.properties     may do everything: the commands, the console, and whoever is given it
-    .raftkafka/dev/security/client.properties    a user who may use all topics, groups and transactions
+    .raftkafka/dev/security/ca.pem               the public CA certificate
+    .raftkafka/dev/security/authority.pem        the CA's private key, which can issue certificates
+    .raftkafka/dev/security/admin.properties     a super user, also used by the commands and the console
+    .raftkafka/dev/security/client.properties    a user with ACLs for all topics, groups and transactional ids
     .raftkafka/dev/node1/node.pem                the node's key and certificate
 
-Clients log in over TLS with PLAIN, or, as those that `kafka-configs` adds, with SCRAM. Nodes know each other by their certificates on the
-listener of controllers, and log in at each other's other listener as `node`.
+Clients authenticate over TLS with SASL/PLAIN. Users added with `kafka-configs` use SCRAM. Nodes authenticate with their certificates on the
+controller listener, and as the SASL user `node` on the broker listener.
 
-Invariant: files with a secret are readable by their owner alone.
+Invariant: only the owner can read a file that contains a secret.
 """
 
 from __future__ import annotations
@@ -31,9 +31,9 @@ FOLDER = "security"
 AUTHORITY, TRUSTED, ADMIN, USER = "authority.pem", "ca.pem", "admin.properties", "client.properties"
 NODE_FILE = "node.pem"
 OPEN_TOO_FILE = "open-too.json"
-"""Of a cluster that is being closed: it still has open listeners, beside closed ones on the ports that are written here."""
+"""Exists while a cluster migrates to TLS and still has plaintext listeners. It holds the ports of the secured listeners."""
 FILES = (AUTHORITY, TRUSTED, ADMIN, USER, OPEN_TOO_FILE)
-"""All that lies in the folder."""
+"""All files in the security directory."""
 NODE, ADMIN_NAME, USER_NAME = "node", "admin", "alice"
 LISTENER = "SASL_SSL"
 _PLAIN = "org.apache.kafka.common.security.plain.PlainLoginModule required"
@@ -41,17 +41,17 @@ _JAAS = "sasl.jaas.config"
 
 
 def is_secured(directory: Path) -> bool:
-    """Whether the cluster in this folder is a closed one."""
+    """Whether the cluster in this directory has only secured listeners."""
     return (directory / FOLDER / ADMIN).exists() and not is_open_too(directory)
 
 
 def is_open_too(directory: Path) -> bool:
-    """Whether it is on its way to that."""
+    """Whether the cluster is migrating, and has both plaintext and secured listeners."""
     return (directory / FOLDER / OPEN_TOO_FILE).exists()
 
 
 def secure(layout: ClusterLayout) -> None:
-    """Makes what a new closed cluster needs besides its nodes' own files."""
+    """Creates the CA and the client credentials of a secured cluster."""
     from raftkafka.cluster.certificates import Authority
 
     folder = layout.directory / FOLDER
@@ -64,7 +64,7 @@ def secure(layout: ClusterLayout) -> None:
 
 
 def write_certificate(layout: ClusterLayout, node: NodeLayout) -> None:
-    """Gives a node its key, if it has none, and closes its folder to other users: its settings hold passwords, its logs all records."""
+    """Issues a node's certificate if it has none, and makes its directory private, because that holds passwords and records."""
     node.directory.chmod(0o700)
     path = node.directory / NODE_FILE
     if path.exists():
@@ -77,7 +77,7 @@ def write_certificate(layout: ClusterLayout, node: NodeLayout) -> None:
 
 
 def node_settings(layout: ClusterLayout, node: NodeLayout) -> str:
-    """What stands in the `server.properties` of a node of a closed cluster besides its listeners."""
+    """Returns the security part of a node's `server.properties`, except for the listeners."""
     folder = layout.directory / FOLDER
     passwords = {name: password_in(folder / file) for name, file in ((ADMIN_NAME, ADMIN), (USER_NAME, USER))}
     own = _node_password(folder / AUTHORITY)
@@ -101,26 +101,28 @@ http.listener.password={passwords[ADMIN_NAME]}
 
 
 def security_of(directory: Path) -> ClientSecurity:
-    """How the commands get into the cluster of this folder: as its administrator, where it is a closed one."""
+    """Returns the credentials that the commands use: the administrator's in a secured cluster, and otherwise none."""
     from raftkafka.client.security import PLAINTEXT_SECURITY, ClientSecurity
 
     return ClientSecurity.of(_settings(directory / FOLDER / ADMIN)) if is_secured(directory) else PLAINTEXT_SECURITY
 
 
 def administrators_file(directory: Path) -> str:
-    """The properties with which clients get into the cluster of this folder as its administrator; empty where everybody gets in."""
+    """Returns the path of the administrator's client properties, or an empty string for a plaintext cluster."""
     return str(directory / FOLDER / ADMIN) if is_secured(directory) else ""
 
 
 def http_password(directory: Path) -> str | None:
-    """What the HTTP doors of a closed cluster want to hear, and its console: the administrator's password; None for an open cluster.
-    One that is being closed has it already."""
+    """Returns the password for the HTTP endpoints and the console, which is the administrator's. Returns None for a plaintext cluster.
+
+    A cluster that is migrating to TLS already has the password.
+    """
     path = directory / FOLDER / ADMIN
     return password_in(path) if path.exists() else None
 
 
 async def allow_user(layout: ClusterLayout) -> None:
-    """Gives the user its rights: to all topics, groups and transactions, and to nothing of the cluster's."""
+    """Creates ACLs that allow the user all operations on topics, groups and transactional ids, but none on the cluster resource."""
     from raftkafka.client.cluster import open_cluster
     from raftkafka.metadata.acls import WILDCARD, AclResource, Operation, Permission
     from raftkafka.protocol.messages.create_acls import AclCreation, CreateAclsRequest
@@ -141,7 +143,7 @@ async def allow_user(layout: ClusterLayout) -> None:
 
 
 def how_to_connect(layout: ClusterLayout) -> Sequence[str]:
-    """What to tell the user's programs, for the screen."""
+    """Returns the lines that tell the user how to configure clients."""
     folder = layout.directory / FOLDER
     password = password_in(folder / USER)
     return (
@@ -175,7 +177,7 @@ def password_in(path: Path) -> str:
 
 
 def _node_password(authority: Path) -> str:
-    """Who can make certificates is a node anyway, so that its key may name the password."""
+    """Derives the nodes' password from the CA key. This is safe, because the holder of that key can already impersonate a node."""
     import hashlib
 
     return hashlib.blake2b(authority.read_bytes(), digest_size=18, person=b"node-password").hexdigest()

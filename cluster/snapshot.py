@@ -1,8 +1,10 @@
-"""What a cluster says about itself, asked over Kafka's protocol of every node at once: brokers, quorum, topics.
+"""The cluster snapshot: brokers, quorum and partitions, as the nodes report them over the Kafka protocol.
+
+`cluster status`, the console, test clusters, chaos runs and the scaling commands (`elastic.describe`) all use these types.
 
 Invariants
-- A node that does not answer in time is part of the answer (its view is None), never an error.
-- Of several views the one of the highest quorum epoch counts; nodes that were cut off may believe in an older one.
+- A node that does not respond in time has the view None. This is not an error.
+- The view with the highest quorum epoch is authoritative, because an isolated node may still report an older epoch.
 """
 
 from __future__ import annotations
@@ -46,7 +48,7 @@ _Eligible = tuple[tuple[int, ...], tuple[int, ...]]
 
 @attrs.frozen(kw_only=True)
 class QuorumView:
-    """The quorum as one node sees it; `end_offsets` are known to the leader alone."""
+    """The metadata quorum as one node sees it. Only the leader knows the `end_offsets` of the other voters."""
 
     leader_id: int
     leader_epoch: int
@@ -58,7 +60,7 @@ class QuorumView:
 
 @attrs.frozen(kw_only=True)
 class PartitionView:
-    """One partition as the metadata says."""
+    """The metadata of one partition."""
 
     topic: str
     partition: int
@@ -67,7 +69,7 @@ class PartitionView:
     isr: tuple[int, ...]
     leader_epoch: int = -1
     elr: tuple[int, ...] = ()
-    """Who is eligible to lead while the ISR is empty (KIP-966); looked up only for partitions without a leader."""
+    """The eligible leader replicas (KIP-966). They are fetched only for partitions without a leader."""
     last_known_elr: tuple[int, ...] = ()
     topic_id: bytes = attrs.field(default=bytes(16), eq=False, metadata=_NOT_IN_JSON)
     adding: tuple[int, ...] = attrs.field(default=(), metadata=_NOT_IN_JSON)
@@ -91,24 +93,24 @@ class PartitionView:
 
     @property
     def healthy(self) -> bool:
-        """Whether it has a leader and all its replicas are in sync."""
+        """Whether the partition has a leader and all its replicas are in sync."""
         return self.leader_id >= 0 and len(self.isr) == len(self.replicas)
 
     @property
     def awaited(self) -> tuple[int, ...]:
-        """Those of whom one must come back before this partition can have a leader again."""
+        """The replicas of which one must return before this partition can have a leader again."""
         return self.isr or self.elr or self.last_known_elr or self.replicas
 
 
 @attrs.frozen(kw_only=True)
 class NodeView:
-    """The cluster as one node sees it: which brokers are fenced, the quorum, the partitions (when they were asked for)."""
+    """A snapshot of the cluster: which brokers are fenced, the quorum and, if they were requested, the partitions."""
 
     fenced: Mapping[int, bool]
     quorum: QuorumView
     partitions: tuple[PartitionView, ...] = ()
     failure_count: int = 0
-    """How often something has failed in this node for a reason that nobody foresaw, since it started."""
+    """The number of unexpected errors that the responding node has contained since it started."""
     last_failure: str = ""
     racks: Mapping[int, str | None] = attrs.field(factory=dict, eq=False, metadata=_NOT_IN_JSON)
     cordoned: tuple[int, ...] = attrs.field(default=(), metadata=_NOT_IN_JSON)
@@ -138,7 +140,7 @@ def is_in_json(field: attrs.Attribute[Any]) -> bool:
 
 
 async def view_of(node: NodeLayout, *, with_partitions: bool, timeout_s: float = _ANSWER_TIMEOUT_S) -> NodeView | None:
-    """What one node says; None when it does not answer."""
+    """Returns one node's view of the cluster, or None if it does not respond."""
     try:
         with trio.move_on_after(timeout_s):
             async with connect(
@@ -152,14 +154,14 @@ async def view_of(node: NodeLayout, *, with_partitions: bool, timeout_s: float =
 
 
 async def view_over(connection: BrokerConnection, *, with_partitions: bool) -> NodeView:
-    """What the node at the other end of a connection says. The quorum comes first: the rest is as new as its high watermark, or newer."""
+    """Returns the view of the connected node. The quorum is read first, so the rest is at least as new as its high watermark."""
     quorum = await quorum_over(connection)
     fenced = await _fenced(connection)
     return NodeView(fenced=fenced, quorum=quorum, partitions=await _partitions(connection) if with_partitions else ())
 
 
 async def all_views(nodes: Sequence[NodeLayout], *, with_partitions: bool = True) -> dict[int, NodeView | None]:
-    """The views of all nodes, asked at the same time, by node id."""
+    """Queries all nodes concurrently, and returns their views by node id."""
     views: dict[int, NodeView | None] = {}
 
     async def ask(node: NodeLayout) -> None:
@@ -172,7 +174,7 @@ async def all_views(nodes: Sequence[NodeLayout], *, with_partitions: bool = True
 
 
 def best_view(views: Mapping[int, NodeView | None]) -> NodeView | None:
-    """The view to believe: of the highest epoch, with the leader's own (it alone knows the followers' offsets) before others."""
+    """Returns the view with the highest epoch. It prefers the leader's view, because only that has the followers' offsets."""
     answered = [(node_id, view) for node_id, view in views.items() if view is not None]
     if not answered:
         return None
@@ -180,7 +182,7 @@ def best_view(views: Mapping[int, NodeView | None]) -> NodeView | None:
 
 
 async def wait_until_ready(layout: ClusterLayout, nodes: Sequence[NodeLayout], *, timeout_s: float) -> bool:
-    """Whether each of `nodes` comes to see all of `nodes` unfenced within the time given."""
+    """Waits until each of `nodes` sees all of them unfenced. Returns false on timeout."""
     wanted = [node.node_id for node in nodes]
 
     async def wait_for(node: NodeLayout) -> None:
@@ -213,7 +215,7 @@ async def _fenced(connection: BrokerConnection) -> dict[int, bool]:
 
 
 async def quorum_over(connection: BrokerConnection) -> QuorumView:
-    """The quorum alone."""
+    """Returns only the quorum part of the connected node's view."""
     return parse_quorum(await connection.request(quorum_request()))
 
 
@@ -237,7 +239,7 @@ def parse_quorum(response: DescribeQuorumResponse) -> QuorumView:
 
 
 async def _with_failures(view: NodeView, connection: BrokerConnection) -> NodeView:
-    """A node of an earlier version does not know the question, and ends the connection."""
+    """Adds the node's failure count. An older node does not support DescribeFailures and closes the connection."""
     try:
         response: DescribeFailuresResponse = await connection.request(DescribeFailuresRequest())
     except (RequestFailed, PeerError):
@@ -278,7 +280,7 @@ async def _partitions(connection: BrokerConnection) -> tuple[PartitionView, ...]
 
 
 async def _eligible(connection: BrokerConnection, topics: Sequence[str]) -> dict[tuple[str, int], _Eligible]:
-    """The eligible and the last known leaders of all partitions of these topics."""
+    """Returns the ELR and the last known ELR of every partition of these topics."""
     found: dict[tuple[str, int], _Eligible] = {}
     cursor: Cursor | None = None
     while True:

@@ -1,4 +1,4 @@
-"""How a cluster is: what `make cluster-status` prints, once or again and again."""
+"""`make cluster-status`: prints the state of a cluster, once or repeatedly."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ from raftkafka.cluster.topics_screen import partitions_report, waiting_report
 
 @attrs.frozen(kw_only=True)
 class Status:
-    """A cluster at one moment, for people and (`line`) as JSON."""
+    """The state of a cluster as text, and as one `line` of JSON. `answered` is false if no node responded."""
 
     answered: bool
     text: str
@@ -30,7 +30,7 @@ class Status:
 
 
 def status_of(layout: ClusterLayout) -> Status:
-    """Asks every node that runs."""
+    """Queries every running node."""
     answering = [node for node in layout.nodes if process_state(node) is ProcessState.RUNNING]
     views = trio.run(lambda: all_views(answering))
     view = best_view(views)
@@ -55,19 +55,19 @@ def status_of(layout: ClusterLayout) -> Status:
 
 
 def watch(name: str, *, every_s: float, as_json: bool) -> None:
-    """Shows the status again and again, until Ctrl-C. Nodes that come and go meanwhile are followed."""
+    """Prints the status repeatedly until Ctrl-C. The layout is reloaded each time, to follow added and removed nodes."""
     try:
         with _screen(as_json) as show:
             while True:
                 began = time.monotonic()
                 show(status_of(existing_layout(name)))
                 time.sleep(max(0.0, every_s - (time.monotonic() - began)))
-    except* KeyboardInterrupt:  # in a group, when it comes while nodes are asked
+    except* KeyboardInterrupt:  # Trio wraps it in an exception group if it arrives during a query
         pass
 
 
 def nodes_now(layout: ClusterLayout, *, views: Mapping[int, NodeView | None]) -> str:
-    """The table of the nodes, with their processes."""
+    """Returns the table of nodes with the current state of their processes."""
     states = {node.node_id: process_state(node) for node in layout.nodes}
     pids = {node.node_id: pid_of(node) for node in layout.nodes}
     return nodes_table(layout, states=states, pids=pids, views=views)
@@ -75,7 +75,7 @@ def nodes_now(layout: ClusterLayout, *, views: Mapping[int, NodeView | None]) ->
 
 @contextlib.contextmanager
 def _screen(as_json: bool) -> Iterator[Callable[[Status], None]]:
-    """A function that shows the status now: on a terminal in place of the one before, in a pipe below it."""
+    """Yields a function that displays a status. On a terminal it replaces the previous one, and in a pipe it is appended."""
     if as_json:
         yield lambda status: print(status.line, flush=True)
     elif sys.stdout.isatty():

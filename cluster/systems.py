@@ -1,7 +1,8 @@
-"""The two systems under test, as processes with the same small interface: start, kill, stop, and what the kernel says of them.
+"""Temporary clusters of raftkafka or Apache Kafka behind one small interface: start, signal, stop, and resource usage.
 
-Both get the defaults that a user gets: ours from `make cluster`, Apache Kafka's with a 1 GiB heap as its own start script gives it. The
-ports are free ones, the data is in a temporary directory, and only processes that were started here are signalled.
+The benchmark, chaos runs and tests use them. Both systems get a user's defaults: those of `make cluster` for raftkafka, and the 1 GiB heap
+of its start script for Apache Kafka. They listen on free ports, keep their data in the given directory, and signal only processes that they
+started.
 """
 
 from __future__ import annotations
@@ -33,12 +34,12 @@ KAFKA_HEAP = (
     "-XX:InitiatingHeapOccupancyPercent=35",
     "-XX:+ExplicitGCInvokesConcurrent",
 )
-"""What Apache Kafka's own start script gives a broker."""
+"""The JVM flags that Apache Kafka's start script gives a broker."""
 _STOP_TIMEOUT_S = 60
 
 Command = Callable[[Path], list[str]]
 Settings = Callable[[int, int, int], Mapping[str, object]]
-"""What is added to a node's settings, or takes their place: from its id, its port and its controller's port."""
+"""A function from a node's id, port and controller port to the configs that extend or override its defaults."""
 
 
 def broker_from_properties(path: Path) -> list[str]:
@@ -47,7 +48,7 @@ def broker_from_properties(path: Path) -> list[str]:
 
 
 class Process(Protocol):
-    """What is needed of `subprocess.Popen`."""
+    """The part of `subprocess.Popen` that a `Node` needs."""
 
     @property
     def pid(self) -> int: ...
@@ -76,11 +77,11 @@ class Node:
         return self.process.pid
 
     def memory_mb(self) -> float:
-        """Resident memory."""
+        """Returns the resident memory."""
         return psutil.Process(self.pid).memory_info().rss / 2**20
 
     def cpu_s(self) -> float:
-        """User and system time so far."""
+        """Returns the user and system CPU time so far."""
         times = psutil.Process(self.pid).cpu_times()
         return times.user + times.system
 
@@ -93,7 +94,7 @@ class System:
     nodes: list[Node]
     command: Command = broker_from_properties
     security: Mapping[str, str] = attrs.field(factory=dict)
-    """What librdkafka needs to get in."""
+    """The librdkafka configs for TLS and SASL."""
 
     @property
     def bootstrap(self) -> str:
@@ -101,7 +102,7 @@ class System:
 
     @property
     def client(self) -> dict[str, str]:
-        """The settings with which every client of it begins."""
+        """The base config of every librdkafka client of this cluster."""
         return {"bootstrap.servers": self.bootstrap, **self.security}
 
     def start(self, nodes: Sequence[Node] | None = None) -> None:
@@ -114,7 +115,7 @@ class System:
             return launch(self.command(node.directory / "server.properties"), output=log.fileno(), env=isolated_environment())
 
     def cpu_s(self) -> float:
-        """What all nodes have worked so far."""
+        """Returns the total CPU time of all nodes so far."""
         return sum(node.cpu_s() for node in self.nodes)
 
     def node(self, node_id: int) -> Node:
@@ -125,7 +126,7 @@ class System:
         node.process.send_signal(number)
 
     def stop(self) -> None:
-        """Ends every process, cleanly if it lets itself be ended so."""
+        """Shuts every node down gracefully, and kills a node that does not exit in time."""
         for node in self.nodes:
             if node.process is not None and node.process.poll() is None:
                 node.process.send_signal(signal.SIGTERM)
@@ -139,12 +140,11 @@ class System:
 
 
 def no_settings(_node_id: int, _port: int, _controller_port: int) -> Mapping[str, object]:
-    """Nothing is added."""
     return {}
 
 
 def raftkafka(directory: Path, node_count: int, settings: Settings = no_settings) -> System:
-    """A cluster of ours, formatted."""
+    """Formats a raftkafka cluster and returns it without starting it."""
     cluster_id = id_to_text(random_id(random.SystemRandom()))
     nodes = _nodes(directory, node_count, settings)
     for node in nodes:
@@ -158,7 +158,7 @@ def raftkafka(directory: Path, node_count: int, settings: Settings = no_settings
 
 
 def apache_kafka(directory: Path, node_count: int, settings: Settings = no_settings, *, jvm_flags: tuple[str, ...] = KAFKA_HEAP) -> System:
-    """A KRaft cluster of Apache Kafka, formatted."""
+    """Formats an Apache Kafka cluster in KRaft mode and returns it without starting it."""
     cluster_id = id_to_text(random_id(random.SystemRandom()))
     nodes = _nodes(directory, node_count, settings)
     for node in nodes:
@@ -168,7 +168,7 @@ def apache_kafka(directory: Path, node_count: int, settings: Settings = no_setti
 
 
 def wait_until(condition: Callable[[], bool], *, timeout_s: float, what: str) -> float:
-    """Polls until the condition holds; how long it took in seconds. `TimeoutError` says what did not come."""
+    """Polls until the condition holds, and returns the elapsed seconds. The `TimeoutError` names `what`."""
     begin = time.monotonic()
     while not condition():
         if time.monotonic() - begin > timeout_s:
@@ -178,7 +178,7 @@ def wait_until(condition: Callable[[], bool], *, timeout_s: float, what: str) ->
 
 
 def _nodes(directory: Path, node_count: int, added: Settings) -> list[Node]:
-    """Directories and properties; but for what is added the same settings for both systems."""
+    """Creates the nodes' directories and properties files. Both systems get the same configs, apart from `added`."""
     ports = unused_ports(2 * node_count)
     voters = ",".join(f"{number}@127.0.0.1:{ports[node_count + number - 1]}" for number in range(1, node_count + 1))
     replicas = min(3, node_count)

@@ -1,4 +1,4 @@
-"""What `make cluster-status` says of topics: the user's first, then what is in trouble, and what a partition without a leader waits for."""
+"""The topic part of `make cluster-status`: user topics, unhealthy partitions, and the nodes that offline partitions wait for."""
 
 from __future__ import annotations
 
@@ -11,12 +11,12 @@ from raftkafka.cluster.snapshot import PartitionView
 from raftkafka.cluster.table import table
 
 MAX_LINES = 40
-"""How many partitions, or topics, are shown one by one."""
+"""The maximum number of partitions, or topics, that get a row of their own."""
 HEADING = ["TOPIC", "PARTITION", "LEADER", "REPLICAS", "ISR", ""]
 
 
 def partitions_report(partitions: Sequence[PartitionView]) -> str:
-    """Leaders and ISR: every partition of the user's topics when they are few, else a line for each topic; what is in trouble; the sums."""
+    """Returns leaders and ISRs by partition, or by topic if there are many, followed by the unhealthy partitions and the totals."""
     if not partitions:
         return "There are no topics yet."
     topics: dict[str, list[PartitionView]] = {}
@@ -48,7 +48,10 @@ def partitions_report(partitions: Sequence[PartitionView]) -> str:
 def waiting_report(
     layout: ClusterLayout, partitions: Sequence[PartitionView], *, fenced: Mapping[int, bool], running: Collection[int]
 ) -> str:
-    """Which nodes the partitions without a leader wait for, how to start them, and what goes on without them; empty when none waits."""
+    """Explains which nodes the offline partitions wait for, how to start them, and how to run an unclean election instead.
+
+    Returns an empty string if no partition is offline.
+    """
     waiting: dict[tuple[int, ...], list[PartitionView]] = {}
     for partition in partitions:
         if partition.leader_id < 0:
@@ -88,7 +91,7 @@ def _row(partition: PartitionView) -> list[str]:
 
 
 def _summary(partitions: Sequence[PartitionView]) -> list[str]:
-    """A whole topic in one row."""
+    """Summarizes a topic in one row."""
     sick = [each for each in partitions if not each.healthy]
     leaders = sorted({each.leader_id for each in partitions if each.leader_id >= 0})
     replicas = sorted({replica for each in partitions for replica in each.replicas})

@@ -1,1 +1,5 @@
-"""A demonstration of balance: a skewed load on a cluster whose leaders are all on one broker, and what becomes of it."""
+"""A demonstration of load balancing: one broker starts with all leaders under a skewed load, and the controller spreads them.
+
+Start with `run`. `load` produces and consumes, `sampler` measures the brokers' load, `reasons` fetches the controller's explanations, and
+`picture` draws the chart.
+"""

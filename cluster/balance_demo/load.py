@@ -1,7 +1,7 @@
-"""A skewed load that remembers: librdkafka's producer and a consumer of a group on one topic, each partition at a rate of its own.
+"""A skewed, verified load: a librdkafka producer and a group consumer on one topic, with a different rate for each partition.
 
-The producer is idempotent and waits for all replicas; each record holds a number that counts up within its partition. `verdict` holds what
-the consumer saw against what was acknowledged: nothing lost, nothing twice, everything in order.
+The producer is idempotent and uses acks=all. Each record holds a sequence number within its partition. `verdict` compares the consumed
+records with the acknowledged ones, and reports loss, duplicates and reordering.
 """
 
 from __future__ import annotations
@@ -20,27 +20,27 @@ _END_TIMEOUT_S = 60.0
 
 
 def zipf(count: int) -> list[float]:
-    """Shares of 1 that fall as 1/rank: of 24 the first has 26 %, the last 1 %."""
+    """Returns fractions that sum to 1 and fall as 1/rank. With 24 partitions, the first gets 26% and the last 1%."""
     whole = sum(1 / rank for rank in range(1, count + 1))
     return [1 / rank / whole for rank in range(1, count + 1)]
 
 
 class SkewedLoad:
-    """Runs from its making to `stop`. `shares` may be changed while it runs: the part of each partition in `bytes_per_second`.
+    """Runs from construction until `stop`. `shares` is each partition's fraction of `bytes_per_second`, and may be changed at any time.
 
-    `acked_bytes` and `consumed_bytes` count up by partition; one thread writes each, anybody may read.
+    `acked_bytes` and `consumed_bytes` are counters by partition. Each has one writing thread, and any thread may read them.
     """
 
     def __init__(self, bootstrap: str, topic: str, shares: Sequence[float], *, bytes_per_second: float) -> None:
         self.shares = list(shares)
         self.errors: list[str] = []
-        """Everything that either client calls an error, also what it would get over by itself."""
+        """All errors that the clients reported, including those from which they recover automatically."""
         self.acked_bytes = [0] * len(shares)
         self.consumed_bytes = [0] * len(shares)
         self.ack_times: list[list[float]] = [[] for _ in shares]
         self._acked: list[list[int]] = [[] for _ in shares]
         self._seen: list[list[tuple[int, int]]] = [[] for _ in shares]
-        """Numbers of records by partition; of what was seen with the offsets."""
+        """The sequence numbers of acknowledged records, and the (offset, sequence number) of consumed records, by partition."""
         self._topic = topic
         self._bytes_per_second = bytes_per_second
         self._is_over = threading.Event()
@@ -50,7 +50,7 @@ class SkewedLoad:
             thread.start()
 
     def stop(self) -> None:
-        """Ends the producer when all is acknowledged, and the consumer when it has read that."""
+        """Flushes and stops the producer, then stops the consumer once it has read all acknowledged records."""
         self._is_over.set()
         self._threads[0].join()
         deadline = time.monotonic() + _END_TIMEOUT_S
@@ -60,7 +60,7 @@ class SkewedLoad:
         self._threads[1].join()
 
     def verdict(self) -> list[str]:
-        """What was promised and is not so, after `stop`; empty when all is well."""
+        """Returns the client errors and violated guarantees, or an empty list. Call it after `stop`."""
         problems = list(self.errors)
         for partition, (acked, seen) in enumerate(zip(self._acked, self._seen, strict=True)):
             missing = set(acked) - {number for _, number in seen}
@@ -72,7 +72,7 @@ class SkewedLoad:
 
     @property
     def record_count(self) -> int:
-        """How many records were acknowledged."""
+        """The number of acknowledged records."""
         return sum(map(len, self._acked))
 
     def longest_pause_s(self, partition: int) -> float:
@@ -148,7 +148,7 @@ class SkewedLoad:
 
 
 def _read(message: Message) -> tuple[int, int, int]:
-    """Partition, offset (-1 where the producer did not learn it) and number."""
+    """Returns the partition, the offset (-1 if the producer did not learn it) and the sequence number of a record."""
     partition, offset, value = message.partition(), message.offset(), message.value()
     assert partition is not None and isinstance(value, bytes)
     return partition, -1 if offset is None else offset, int.from_bytes(value[:8], "big")

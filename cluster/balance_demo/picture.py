@@ -1,4 +1,4 @@
-"""The load of each broker over time as an SVG picture: where it begins, where it shifts, and when leaders moved."""
+"""An SVG chart of each broker's load over time, with marks for the load shift and for leader changes."""
 
 from __future__ import annotations
 
@@ -34,7 +34,7 @@ _MB = 1e6
 
 
 def picture(samples: Sequence[Sample], *, title: str, events: Sequence[tuple[float, str]]) -> str:
-    """The picture; `events` are moments in seconds with their words."""
+    """Returns the SVG text. `events` are pairs of a time in seconds and a label."""
     brokers = sorted({broker for sample in samples for broker in sample.loads})
     highest = max((load / _MB for sample in samples for load in sample.loads.values()), default=1.0)
     end_s = max((sample.at_s for sample in samples), default=1.0)
@@ -61,7 +61,7 @@ def picture(samples: Sequence[Sample], *, title: str, events: Sequence[tuple[flo
 
 
 def _curve(frame: Frame, points: Sequence[tuple[float, float]], colour: str, *, dashed: bool = False) -> str:
-    """A sample speaks of the time before it, so its point is in the middle of that."""
+    """Draws one line. A sample covers the interval before its time, so its point is in the middle of that interval."""
     path = " ".join(f"{frame.x(at_s - SAMPLE_S / 2):.1f},{frame.y(load / _MB):.1f}" for at_s, load in points)
     style = ' stroke-dasharray="4 4"' if dashed else ""
     return f'<polyline points="{path}" fill="none" stroke="{colour}" stroke-width="{1 if dashed else 2}"{style}/>'

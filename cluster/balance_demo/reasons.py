@@ -1,4 +1,4 @@
-"""Why the controller moved what it moved, as it tells everybody who asks (BalanceCluster)."""
+"""Fetches the controller's reasons for its leadership moves with the BalanceCluster API."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ _TIMEOUT_S = 5.0
 
 
 def ask(bootstrap: str) -> BalanceClusterResponse:
-    """How the load is spread, by the controller's own account."""
+    """Returns the controller's own view of the load distribution."""
 
     async def work() -> BalanceClusterResponse:
         async with open_cluster(bootstrap, client_id="balance-demo", timeout_s=_TIMEOUT_S) as cluster:
@@ -24,14 +24,14 @@ def ask(bootstrap: str) -> BalanceClusterResponse:
 
 
 class Reasons:
-    """Hands out each automatic move once."""
+    """Reports each automatic move once."""
 
     def __init__(self, bootstrap: str) -> None:
         self._bootstrap = bootstrap
         self._told: dict[tuple[int, str, int, int, int], None] = {}
 
     def new_ones(self) -> list[str]:
-        """The moves since the last call as lines, the oldest first."""
+        """Returns a line for each move since the last call, oldest first."""
         response = ask(self._bootstrap)
         now_s = time.monotonic()
         lines = []

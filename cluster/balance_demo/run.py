@@ -1,6 +1,7 @@
-"""`make balance-demo`: three brokers, 24 partitions that broker 1 leads all, a skewed load; then the load shifts.
+"""`make balance-demo`: three brokers, 24 partitions that are all led by broker 1, and a skewed load that shifts halfway through.
 
-The cluster is its own: free ports, a temporary directory. Balance is what it is by default. Loads are measured from outside (`scales`).
+The demo starts its own cluster on free ports in a temporary directory, with the default balancer config. It measures the load from the
+client side (`sampler`).
 """
 
 from __future__ import annotations
@@ -27,12 +28,12 @@ PARTITIONS = 24
 BROKERS = (1, 2, 3)
 BYTES_PER_SECOND = 4e6
 LIMIT = 1.3
-"""No broker is to carry more than so many times the mean."""
+"""The cluster counts as balanced when no broker's load exceeds this multiple of the mean."""
 _MEAN_WIDTH = 10
 
 
 def one_leads_all(bootstrap: str, *, topic: str = TOPIC, partitions: int = PARTITIONS, replicas: Sequence[int] = BROKERS) -> None:
-    """Creates the topic so that the first broker leads every partition, and is the preferred leader of every partition."""
+    """Creates a topic whose partitions all have the first broker as their leader and preferred leader."""
     admin = AdminClient({"bootstrap.servers": bootstrap, "log_level": 0})
     config = {"min.insync.replicas": str(len(replicas) // 2 + 1)}
     wanted = NewTopic(topic, partitions, replica_assignment=[list(replicas) for _ in range(partitions)], config=config)
@@ -40,7 +41,7 @@ def one_leads_all(bootstrap: str, *, topic: str = TOPIC, partitions: int = PARTI
 
 
 def shifted(shares: Sequence[float], leaders: Mapping[int, int]) -> list[float]:
-    """The same shares in another order, as bad as can be: the biggest go to what the broker leads that leads the most partitions."""
+    """Returns the worst-case permutation of the shares: the largest go to the partitions of the broker with the most leaderships."""
     counts = Counter(leaders.values())
     unlucky = max(sorted(counts), key=lambda broker: counts[broker])
     order = sorted(leaders, key=lambda partition: (leaders[partition] != unlucky, partition))
@@ -49,7 +50,9 @@ def shifted(shares: Sequence[float], leaders: Mapping[int, int]) -> list[float]:
 
 
 def demonstrate(*, seconds: float, picture_path: Path | None) -> int:
-    """Half of the time with the first load, half with the other; 1 when something was lost or the end is not balanced."""
+    """Runs the demo, shifting the load at half time. Returns 1 if the clients saw a problem or a phase ended unbalanced, and
+    otherwise 0.
+    """
     with tempfile.TemporaryDirectory(prefix="raftkafka-balance-") as scratch:
         system = systems.raftkafka(Path(scratch) / "cluster", len(BROKERS))
         try:
@@ -84,7 +87,7 @@ def _show(bootstrap: str, *, seconds: float, picture_path: Path | None) -> int:
 
 
 def _watch(scales: Scales, reasons: Reasons, *, until_s: float) -> None:
-    """A line for each second, and one for each move."""
+    """Prints a line for each second and for each leadership move."""
     shown = len(scales.samples)
     while scales.now_s < until_s:
         time.sleep(0.05)
@@ -96,7 +99,7 @@ def _watch(scales: Scales, reasons: Reasons, *, until_s: float) -> None:
 
 
 def _line(samples: list[Sample]) -> str:
-    """The loads as bars, and the hottest beside the mean."""
+    """Formats each broker's load as a bar, followed by the ratio of the highest load to the mean."""
     brokers = sorted(samples[-1].loads)
     loads = {broker: sum(sample.loads[broker] for sample in samples) / len(samples) for broker in brokers}
     mean = sum(loads.values()) / len(loads) or 1.0

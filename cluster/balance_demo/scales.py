@@ -1,8 +1,7 @@
-"""What each broker carries, measured from outside: bytes that clients counted, and who leads what by the metadata.
+"""Measures each broker's load from the client side, using the clients' byte counts and the leaders in the metadata.
 
-Through a leader go the bytes that producers wrote, once in and once to each follower, and those that consumers read; through a follower go
-those that were written. This is the network traffic of a broker. The controller balances by it and by the number of requests; what is
-balanced for it should be so from outside too.
+The load is a broker's network traffic. A leader receives the produced bytes, sends them to each follower, and sends the consumed bytes. A
+follower receives the produced bytes. The controller balances traffic and request counts, so this is an independent check of its result.
 """
 
 from __future__ import annotations
@@ -23,7 +22,7 @@ WINDOW = 3
 
 @attrs.frozen(kw_only=True)
 class Sample:
-    """What happened in the `SAMPLE_S` before `at_s`, in bytes a second by broker; `moved` are the partitions that changed their leader."""
+    """Each broker's load in bytes per second during the `SAMPLE_S` before `at_s`. `moved` lists the partitions whose leader changed."""
 
     at_s: float
     loads: Mapping[int, float]
@@ -46,7 +45,7 @@ class Scales:
 
     @property
     def now_s(self) -> float:
-        """Seconds since the beginning."""
+        """The seconds since sampling started."""
         return time.monotonic() - self.began
 
     def stop(self) -> None:
@@ -54,7 +53,7 @@ class Scales:
         self._thread.join()
 
     def between(self, began_s: float, ended_s: float = math.inf) -> list[Sample]:
-        """The samples that lie between these moments."""
+        """Returns the samples within this time range."""
         return [sample for sample in self.samples if sample.at_s - SAMPLE_S >= began_s - 0.01 and sample.at_s <= ended_s]
 
     def _run(self) -> None:
@@ -76,7 +75,7 @@ class Scales:
         return list(self._load.acked_bytes), list(self._load.consumed_bytes)
 
     def _look(self) -> tuple[list[int], dict[int, list[int]], tuple[int, ...]]:
-        """The live brokers, the replicas of each partition, and which partitions have another leader than before."""
+        """Returns the live brokers, the replicas of each partition, and the partitions whose leader changed since the last call."""
         metadata = self._admin.list_topics(self._topic, timeout=10)
         found = metadata.topics[self._topic].partitions
         leaders = {partition: each.leader for partition, each in sorted(found.items())}
@@ -86,16 +85,16 @@ class Scales:
 
 
 def peak_to_mean(samples: list[Sample]) -> float:
-    """The hottest broker's load beside the mean, both averaged over the samples; 1 is perfect."""
+    """Returns the ratio of the highest broker load to the mean load, averaged over the samples. 1 means perfect balance."""
     brokers = sorted({broker for sample in samples for broker in sample.loads})
     totals = [sum(sample.loads.get(broker, 0.0) for sample in samples) for broker in brokers]
     return max(totals, default=0.0) * len(totals) / (sum(totals) or 1.0)
 
 
 def balanced_after_s(samples: list[Sample], *, limit: float) -> float | None:
-    """Seconds from the first sample on until no broker carries more than `limit` times the mean for good; None when one does at the end.
+    """Returns the seconds after which the load ratio stays within `limit`, or None if the last samples are still unbalanced.
 
-    Each moment is judged by `WINDOW` samples: a single one holds too few batches to say much.
+    The ratio is averaged over `WINDOW` samples, because a single sample contains too few batches.
     """
     balanced_s: float | None = None
     for end in range(WINDOW, len(samples) + 1):

@@ -1,7 +1,7 @@
-"""What a producer sees of moves of leadership, and how long the leaders stay unbalanced: for both systems, with the same clients.
+"""Measures how leadership moves affect a producer, and how long leadership stays unbalanced.
 
-A pause is the longest time between two acknowledgements of one partition, for a producer that writes to every partition every few
-milliseconds with acks=all.
+A pause is the longest time between two acknowledgements of one partition, for an acks=all producer that writes to every partition every few
+milliseconds.
 """
 
 from __future__ import annotations
@@ -29,39 +29,39 @@ SETTLE_S = 1.0
 AWAY_S = 5.0
 ACK_TIMEOUT_S = 60.0
 RETURN_TIMEOUT_S = 400.0
-"""Longer than Apache Kafka's interval of 300 s."""
+"""Longer than Apache Kafka's leader imbalance check interval of 300 s."""
 SKEWED_PARTITIONS = 24
 SKEWED_BYTES_PER_S = 4e6
 LAST_SAMPLES = 10
 BALANCED = 1.3
-"""The hottest broker's load as a multiple of the mean: from here on down it is balanced."""
+"""The cluster counts as balanced when the highest broker load is at most this multiple of the mean."""
 
 
 @attrs.define(eq=False)
 class Acks:
-    """When each partition was acknowledged, and how many records were refused for good."""
+    """The acknowledgement times of each partition, and the number of records that failed permanently."""
 
     times: dict[int, list[float]] = attrs.field(factory=dict)
     errors: int = 0
 
     def pause_s(self, partition: int, *, since: float) -> float:
-        """The longest one of a partition that ended after `since`, a point of the monotonic clock."""
+        """Returns the partition's longest pause that ended after the monotonic time `since`."""
         times = self.times[partition]
         first = max(0, bisect.bisect_right(times, since) - 1)
         return max((later - earlier for earlier, later in itertools.pairwise(times[first:])), default=0.0)
 
     def longest_pause_s(self, *, since: float) -> float:
-        """Of all partitions."""
+        """Returns the longest pause of any partition."""
         return max(self.pause_s(partition, since=since) for partition in self.times)
 
     def wait_beyond(self, when: float) -> None:
-        """Until each partition has an acknowledgement later than that."""
+        """Waits until every partition has an acknowledgement after the monotonic time `when`."""
         wait_until(lambda: all(times[-1] > when for times in self.times.values()), timeout_s=ACK_TIMEOUT_S, what="acknowledgements")
 
 
 @contextmanager
 def steady_writes(system: System, topic: str, *, partitions: int) -> Iterator[Acks]:
-    """A producer at work in a thread: a record to every partition, 200 times a second; waits at the end for what is under way."""
+    """Produces a record to every partition 200 times a second from a thread. Flushes the producer at the end of the block."""
     producer = Producer({**system.client, "acks": "all", "linger.ms": 0, "log_level": 0})
     acks = Acks(times={partition: [] for partition in range(partitions)})
     done = threading.Event()
@@ -91,7 +91,7 @@ def steady_writes(system: System, topic: str, *, partitions: int) -> Iterator[Ac
 
 
 def leader_move_pauses_s(system: System, *, count: int) -> list[float]:
-    """The pause of the partition whose leadership a preferred election moves, for so many moves one after another."""
+    """Moves a partition's leadership `count` times by preferred leader election, and returns the pause of each move."""
     client = admin(system)
     node_ids = [node.node_id for node in system.nodes]
     topic = new_topic(system, partitions=len(node_ids), min_isr=2)
@@ -111,14 +111,14 @@ def leader_move_pauses_s(system: System, *, count: int) -> list[float]:
 
 
 def rolling_restart_pause_s(system: System) -> tuple[float, int]:
-    """The longest pause of any of six partitions while the nodes are restarted one by one, and the records that failed.
+    """Runs a rolling restart. Returns the longest pause of any of six partitions, and the number of failed records.
 
-    Each is stopped with SIGTERM; the next one follows when it is back and in every ISR, the active controller last.
+    Each node is stopped with SIGTERM, and must rejoin every ISR before the next one is stopped. The active controller is last.
     """
     client = admin(system)
     partitions = 2 * len(system.nodes)
     topic = new_topic(system, partitions=partitions, min_isr=2)
-    last = active_controller(system)  # Asked before, since that starts a JVM, for which everything else waits.
+    last = active_controller(system)  # Looked up first, because the tool starts a JVM that would disturb the measurement.
     with steady_writes(system, topic, partitions=partitions) as acks:
         acks.wait_beyond(time.monotonic() + SETTLE_S)
         begun = time.monotonic()
@@ -130,7 +130,7 @@ def rolling_restart_pause_s(system: System) -> tuple[float, int]:
 
 
 def restart(system: System, node: Node, *, away_s: float = 0.0) -> float:
-    """Stops a node cleanly, and starts it again after so many seconds; when it was launched, on the monotonic clock."""
+    """Shuts a node down gracefully and starts it again after `away_s`. Returns the monotonic time of the new launch."""
     system.signal(node, signal.SIGTERM)
     assert node.process is not None
     node.process.wait(60)
@@ -142,10 +142,10 @@ def restart(system: System, node: Node, *, away_s: float = 0.0) -> float:
 
 
 def return_to_balance_s(system: System) -> float:
-    """Seconds from the launch of a broker that was away until every partition of a topic is led by its preferred replica again."""
+    """Returns the seconds from a broker's restart until every partition of a topic is led by its preferred replica again."""
     client = admin(system)
     topic = new_topic(system, partitions=SKEWED_PARTITIONS)
-    wanted = leaders_of(client, topic)  # of a new topic those that are preferred
+    wanted = leaders_of(client, topic)  # a new topic starts with its preferred leaders
     away = next(node for node in system.nodes if node.node_id != active_controller(system))
     launched = restart(system, away, away_s=AWAY_S)
     wait_until(lambda: leaders_of(client, topic) == wanted, timeout_s=RETURN_TIMEOUT_S, what="the preferred leaders again")
@@ -154,16 +154,16 @@ def return_to_balance_s(system: System) -> float:
 
 @attrs.frozen(kw_only=True)
 class SkewedRun:
-    """`balanced_after_s` is None when it did not happen; `ratio` is the hottest broker's load in the last seconds, of the mean."""
+    """`balanced_after_s` is None if the load never became balanced. `ratio` is the highest load over the mean in the last seconds."""
 
     balanced_after_s: float | None
     ratio: float
 
 
 def skewed_load(system: System, *, seconds: float) -> SkewedRun:
-    """24 partitions that one broker leads and is the preferred leader of, and a load on them by Zipf's law: does it spread?
+    """Measures whether a Zipf-distributed load spreads when one broker is the leader and preferred leader of all 24 partitions.
 
-    The load of a broker is the traffic through it, measured from outside (`cluster.balance_demo.scales`).
+    A broker's load is its network traffic, measured from the client side (`raftkafka.cluster.balance_demo.sampler`).
     """
     topic = f"skewed-{time.monotonic_ns()}"
     one_leads_all(system.bootstrap, topic=topic, partitions=SKEWED_PARTITIONS)

@@ -1,7 +1,7 @@
-"""What a producer feels of a crowd: hundreds of group members that start in the same moment and want their partitions.
+"""Measures produce latency during a rebalance storm, in which hundreds of group members start at the same moment.
 
-The members are in processes of their own: this module, which says when all of its members have partitions. They have a lower priority than
-the brokers and the producer, since what they themselves need of the processors is not what is measured.
+The members run in child processes that execute this module. Each prints a timestamp when all its members have partitions. They run at a
+lower priority than the brokers and the producer, so that their own CPU use does not distort the measurement.
 """
 
 from __future__ import annotations
@@ -27,12 +27,12 @@ _SETTLED_TIMEOUT_S = 120
 _NICENESS = 5
 _ROUND_S = 0.05
 SETTINGS = {"group.share.max.size": 1_000}
-"""For the brokers of both systems: a share group has 200 members unless told otherwise."""
+"""Broker configs for both systems. By default a share group has at most 200 members."""
 
 
 @attrs.frozen(kw_only=True)
 class Crowd:
-    """`groups`: each member has a group of its own. Nobody is told when a share group has settled."""
+    """A set of members that start together. With `groups`, each member has its own group. Share consumers do not report assignments."""
 
     members: int
     partitions: int
@@ -51,7 +51,7 @@ CROWDS = {
 
 @attrs.frozen(kw_only=True)
 class Felt:
-    """`settled_s`: from the start until every member had partitions; None when nobody says."""
+    """Produce latencies. `settled_s` is the time until every member had partitions, or None for a share group."""
 
     p50_ms: float
     p99_ms: float
@@ -59,7 +59,7 @@ class Felt:
 
 
 def felt(system: System, name: str) -> Felt:
-    """Starts a crowd, and writes meanwhile."""
+    """Starts the members of a scenario, and measures produce latency while they join."""
     crowd = CROWDS[name]
     topic, written = new_topic(system, partitions=crowd.partitions), new_topic(system, partitions=3)
     begun = time.monotonic()
@@ -75,7 +75,7 @@ def felt(system: System, name: str) -> Felt:
 
 @contextmanager
 def _members(system: System, topic: str, name: str, settled: list[float]) -> Iterator[None]:
-    """The crowd, until the block ends; `settled` gets the times at which the processes say so."""
+    """Runs the members until the block ends. Appends to `settled` the time at which each process has all its assignments."""
     command = [sys.executable, "-P", "-m", "raftkafka.cluster.bench.crowds", system.bootstrap, topic, name]
     processes = [subprocess.Popen([*command, str(number)], stdout=subprocess.PIPE, text=True) for number in range(PROCESSES)]
     try:
@@ -95,7 +95,7 @@ def _listen(process: subprocess.Popen[str], settled: list[float]) -> None:
 
 
 def main(arguments: Sequence[str]) -> None:
-    """A tenth of a crowd: polls its members in turns until it is killed."""
+    """Runs one process's share of the members, and polls them in turn until it is killed."""
     bootstrap, topic, name, process = arguments
     crowd = CROWDS[name]
     os.nice(_NICENESS)

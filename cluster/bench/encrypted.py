@@ -1,6 +1,6 @@
-"""What TLS costs: the same records through a listener with it, and how many new connections a broker greets in a second.
+"""Measures the cost of TLS: throughput over a TLS listener, and new connections per second.
 
-Nodes talk to each other on an open listener, in both systems: what is measured is what clients ask for.
+In both systems the nodes use a plaintext listener among themselves, so only client traffic is encrypted.
 """
 
 from __future__ import annotations
@@ -23,7 +23,7 @@ _API_VERSIONS = encode_request(18, 3, 1, "bench", ApiVersionsRequest(client_soft
 
 
 def encrypted(make: Callable[..., System], directory: Path, node_count: int) -> System:
-    """A cluster whose clients come over TLS, with a key on the curve P-256."""
+    """Returns a cluster whose client listener uses TLS with a P-256 key."""
     directory.mkdir(parents=True)
     authority = Authority.make("bench")
     (directory / "ca.pem").write_bytes(authority.trusted())
@@ -46,7 +46,7 @@ def encrypted(make: Callable[..., System], directory: Path, node_count: int) -> 
 
 
 def connections_a_second(system: System, *, seconds: float) -> float:
-    """Connections of one client, one after the other, each until the versions of the APIs have come."""
+    """Returns the rate of sequential connections, each of which completes a TLS handshake and an ApiVersions request."""
     context = ssl.create_default_context(cafile=system.security["ssl.ca.location"])
     port, count, begin = system.nodes[0].port, 0, time.monotonic()
     while time.monotonic() < begin + seconds:

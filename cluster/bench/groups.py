@@ -1,7 +1,8 @@
-"""What is measured of consumer groups, of both protocols: how soon a second consumer takes part, and how soon the first has its part back.
+"""Measures rebalance times with both group protocols: when a second consumer joins, and when it crashes.
 
-The second one is a process of its own, so that it can die without a word: this module, which says when it begins and when it has its first
-record. All partitions are written the whole time. Times are of one clock, that of the machine.
+The second consumer is a child process that executes this module, so that it can be killed without leaving the group. It prints a timestamp
+when it starts and when it gets its first record. A producer writes to all partitions throughout. All times come from the host's monotonic
+clock.
 """
 
 from __future__ import annotations
@@ -24,25 +25,26 @@ PARTITIONS = 6
 SESSION_MS = 6_000
 PROTOCOLS: Mapping[str, Mapping[str, object]] = {
     "classic": {"group.protocol": "classic", "session.timeout.ms": SESSION_MS},
-    "consumer": {"group.protocol": "consumer"},  # the broker says how long a session is
+    "consumer": {"group.protocol": "consumer"},  # the broker sets the session timeout
 }
 SETTINGS = {"group.consumer.min.session.timeout.ms": SESSION_MS, "group.consumer.session.timeout.ms": SESSION_MS}
-"""For the brokers of both systems."""
+"""Broker configs for both systems."""
 _WRITE_EVERY_S = 0.01
 _TIMEOUT_S = 60
 
 
 @attrs.frozen(kw_only=True)
 class Handover:
-    """`joined_s`: from the start of the second consumer until both have records of their parts. `taken_over_s`: from its death until the
-    first one has records of all partitions."""
+    """`joined_s` is the time from the second consumer's start until both consumers receive records. `taken_over_s` is the time from its
+    crash until the first consumer receives records of all partitions.
+    """
 
     joined_s: float
     taken_over_s: float
 
 
 def hand_over(system: System, protocol: str) -> Handover:
-    """A second consumer comes, reads for a while, and dies."""
+    """Starts a second consumer, lets it consume, kills it, and returns both rebalance times."""
     topic = new_topic(system, partitions=PARTITIONS)
     with _written(system, topic), _consumer(system.bootstrap, topic, protocol) as first:
         _poll_until(first, lambda seen: len(seen) == PARTITIONS, what="one consumer has all partitions")
@@ -63,7 +65,7 @@ def hand_over(system: System, protocol: str) -> Handover:
 
 
 def _poll_until(consumer: Consumer, enough: Callable[[set[int]], bool], *, what: str) -> None:
-    """Reads until the partitions that records have come from since the call are enough."""
+    """Polls until `enough` accepts the set of partitions that have delivered records during this call."""
     seen: set[int] = set()
     deadline = time.monotonic() + _TIMEOUT_S
     while not enough(seen):
@@ -82,7 +84,7 @@ def _listen(process: subprocess.Popen[str], said: list[float]) -> None:
 
 @contextmanager
 def _written(system: System, topic: str) -> Iterator[None]:
-    """All partitions get a record every few milliseconds."""
+    """Produces a record to every partition every few milliseconds during the block."""
     producer = Producer({"bootstrap.servers": system.bootstrap, "linger.ms": 0, "log_level": 0})
     done = threading.Event()
 
@@ -114,7 +116,7 @@ def _consumer(bootstrap: str, topic: str, protocol: str) -> Iterator[Consumer]:
 
 
 def main(arguments: Sequence[str]) -> None:
-    """The second consumer: says when it begins, and when it has its first record; then it reads until it is killed."""
+    """Runs the second consumer until it is killed. Prints the time of its start and of its first record."""
     print(time.monotonic(), flush=True)
     with _consumer(*arguments) as consumer:
         _poll_until(consumer, bool, what="a record")

@@ -1,4 +1,4 @@
-"""Who leads what, of either system, changed and read as an administrator does: over Kafka's own protocol."""
+"""Reads and changes partition leaders over the Kafka protocol, as an administrator would, in either system."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ T = TypeVar("T")
 
 
 def leaders_of(client: AdminClient, topic: str) -> dict[int, int]:
-    """The leader of each partition as a client sees it; -1 where there is none. Empty when nobody answers."""
+    """Returns the leader of each partition, or -1 if it has none. The result is empty if no broker responds."""
     try:
         return {index: each.leader for index, each in client.list_topics(topic, timeout=5).topics[topic].partitions.items()}
     except KafkaException:
@@ -33,7 +33,7 @@ def leaders_of(client: AdminClient, topic: str) -> dict[int, int]:
 
 
 def prefer(system: System, client: AdminClient, topic: str, orders: Mapping[int, Sequence[int]]) -> None:
-    """Gives partitions another order of the same replicas, so that another one is preferred. Nothing moves by that."""
+    """Reorders the replicas of partitions to change their preferred leader. This moves neither data nor leadership."""
     partitions = [ReassignablePartition(partition_index=index, replicas=list(order)) for index, order in orders.items()]
     request = AlterPartitionReassignmentsRequest(topics=[ReassignableTopic(name=topic, partitions=partitions)])
 
@@ -53,7 +53,7 @@ def prefer(system: System, client: AdminClient, topic: str, orders: Mapping[int,
 
 
 def elect_preferred(system: System, topic: str, partitions: Sequence[int]) -> None:
-    """Has the preferred replicas elected; that they lead already is no error."""
+    """Runs a preferred leader election. It is not an error if the preferred replicas already lead."""
     request = ElectLeadersRequest(election_type=PREFERRED, topic_partitions=[TopicPartitions(topic=topic, partitions=list(partitions))])
 
     async def ask(cluster: ClusterClient) -> None:
@@ -63,7 +63,7 @@ def elect_preferred(system: System, topic: str, partitions: Sequence[int]) -> No
 
 
 def replica_order(first: int, node_ids: Sequence[int]) -> list[int]:
-    """All nodes, that one first."""
+    """Returns all node ids, rotated so that `first` comes first."""
     at = list(node_ids).index(first)
     return [*node_ids[at:], *node_ids[:at]]
 

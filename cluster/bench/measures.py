@@ -1,7 +1,7 @@
-"""What is measured, one function each, with librdkafka (confluent-kafka) as the client unless it says otherwise.
+"""The basic measurements, one function each. The client is librdkafka (confluent-kafka) unless a function says otherwise.
 
-A throughput is taken from the first `produce` to the last acknowledgement; a gap is the longest time between two acknowledgements around
-the fault, so it holds everything that a producer sees: detection, election, and the client finding the new leader.
+Throughput is timed from the first `produce` to the last acknowledgement. A gap is the longest time between two acknowledgements around a
+fault, so it includes failure detection, the election, and the client's discovery of the new leader.
 """
 
 from __future__ import annotations
@@ -39,7 +39,7 @@ def delete_topic(system: System, topic: str) -> None:
 
 
 def ready(system: System, count: int) -> bool:
-    """Whether this many brokers are there for a client."""
+    """Whether a client sees at least `count` brokers."""
     try:
         return len(admin(system).list_topics(timeout=1).brokers) >= count
     except KafkaException:
@@ -47,7 +47,7 @@ def ready(system: System, count: int) -> bool:
 
 
 def start_and_wait(system: System) -> tuple[float, float]:
-    """Seconds from launch until a client sees all brokers, and the CPU seconds that took."""
+    """Starts the cluster. Returns the seconds until a client sees all brokers, and the CPU seconds that the brokers used."""
     begin = time.monotonic()
     system.start()
     wait_until(lambda: ready(system, len(system.nodes)), timeout_s=READY_TIMEOUT_S, what=f"{system.name} ready")
@@ -55,7 +55,7 @@ def start_and_wait(system: System) -> tuple[float, float]:
 
 
 def warm_up(system: System, *, partitions: int, count: int) -> None:
-    """Has every broker do for a while what it will be measured at: a JVM compiles what runs often."""
+    """Runs the measured workloads once, so that a JVM has compiled its hot paths."""
     topic = new_topic(system, partitions=partitions)
     produce_throughput(system, topic, size_bytes=100, count=count)
     consume_throughput(system, topic, partitions=partitions, count=count)
@@ -80,7 +80,7 @@ def all_led(client: AdminClient, topic: str, partitions: int) -> bool:
 
 
 def produce_throughput(system: System, topic: str, *, size_bytes: int, count: int) -> float:
-    """Records per second, acks=all, librdkafka's defaults but for the length of its queue."""
+    """Returns the records per second with acks=all. librdkafka uses its defaults, except for a longer queue."""
     producer = Producer(
         {
             **system.client,
@@ -106,14 +106,14 @@ def produce_throughput(system: System, topic: str, *, size_bytes: int, count: in
 
 
 def consume_throughput(system: System, topic: str, *, partitions: int, count: int) -> float:
-    """Records per second from the first record to the last."""
+    """Returns the records per second, timed from the first record to the last."""
     consumer = Consumer(
         {
             **system.client,
             "group.id": f"bench-{next(_numbers)}",
             "auto.offset.reset": "earliest",
             "enable.auto.commit": False,
-            "fetch.queue.backoff.ms": 2,  # or the client pauses for a second each time that its queue is full
+            "fetch.queue.backoff.ms": 2,  # otherwise the client pauses for a second whenever its queue is full
             "log_level": 0,
         }
     )
@@ -133,7 +133,7 @@ def consume_throughput(system: System, topic: str, *, partitions: int, count: in
 
 
 def java_produce_throughput(system: System, topic: str, *, count: int) -> float:
-    """Megabytes per second of Apache's kafka-producer-perf-test with records of 1 KiB and its defaults."""
+    """Returns the MB/s that Apache Kafka's kafka-producer-perf-test reports for 1 KiB records and acks=all."""
     result = run_tool(
         "kafka-producer-perf-test",
         *("--topic", topic, "--num-records", str(count), "--record-size", "1024", "--throughput", "-1"),
@@ -145,8 +145,9 @@ def java_produce_throughput(system: System, topic: str, *, count: int) -> float:
 
 
 def latency_ms(system: System, topic: str, *, rate: int, seconds: float) -> tuple[float, float]:
-    """p50 and p99 from `produce` to acknowledgement at a steady rate, acks=all, linger 0. A thread waits for the acknowledgements, so that
-    the client leaves the processors to the brokers.
+    """Returns the p50 and p99 latency from `produce` to acknowledgement at a steady rate, with acks=all and linger.ms=0.
+
+    A thread blocks on the acknowledgements instead of spinning, which leaves the CPU to the brokers.
     """
     producer = Producer({**system.client, "acks": "all", "linger.ms": 0, "log_level": 0})
     producer.produce(topic, value=b"first")
@@ -180,9 +181,9 @@ def _timer(taken: list[float], sent_at: float) -> Callable[[Any, Any], None]:
 
 
 def fault_gap_s(system: System, *, number: signal.Signals, controller_too: bool) -> float:
-    """The longest pause of a producer on one partition when that partition's leader gets the signal; the node is started again.
+    """Sends a signal to a partition's leader, and returns the longest gap between that partition's acknowledgements. Restarts the node.
 
-    The producer writes to a partition of every broker. (One that knows a single broker needs up to a second to open another connection.)
+    The producer writes to a partition on every broker. If it knew only one broker, it would need up to a second to connect to another.
     """
     client = admin(system)
     node, topic, watched = partition_led_by(system, client, the_controller=controller_too)
@@ -223,7 +224,9 @@ def in_sync(client: AdminClient, topic: str, count: int) -> bool:
 
 
 def partition_led_by(system: System, client: AdminClient, *, the_controller: bool) -> tuple[Node, str, int]:
-    """A new topic with a partition per broker, and the one that the active controller's node leads, or one that it does not."""
+    """Creates a topic with one partition per broker. Returns the leader, topic and index of a partition that the active controller's node
+    leads, or does not lead if `the_controller` is false.
+    """
     for _ in range(30):
         topic = new_topic(system, partitions=len(system.nodes), min_isr=2)
         controller = active_controller(system)
@@ -234,7 +237,7 @@ def partition_led_by(system: System, client: AdminClient, *, the_controller: boo
 
 
 def active_controller(system: System) -> int:
-    """The leader of the metadata quorum, which only Apache's own tool asks for (Metadata names any broker)."""
+    """Returns the leader of the metadata quorum. This uses Apache Kafka's tool, because a Metadata response names a random broker."""
     result = run_tool("kafka-metadata-quorum", "--bootstrap-server", system.bootstrap, "describe", "--status")
     return next(int(line.split(":")[1]) for line in result.lines if line.startswith("LeaderId:"))
 
@@ -252,7 +255,7 @@ def create_topic_ms(system: System, *, count: int) -> float:
 
 
 def create_many_partitions_s(system: System, *, partitions: int) -> float:
-    """Seconds until a topic of many partitions is usable: CreateTopics answered, and one record acknowledged by every partition."""
+    """Returns the seconds until a large topic is usable: CreateTopics has completed, and every partition has acknowledged a record."""
     name = f"bench-{next(_numbers)}"
     client = admin(system)
     producer = Producer({**system.client, "acks": "all", "log_level": 0})
@@ -273,7 +276,7 @@ def memory_mb(system: System) -> float:
 
 
 def simulator_speeds(*, batches_per_second: int, count: int) -> list[float]:
-    """Virtual seconds of an undisturbed three-node cluster per second of CPU time, one for each seed; the load is that of `sim-speed`."""
+    """Returns, for each seed, the virtual seconds per CPU second of a fault-free three-node simulation under the `sim-speed` load."""
     command = program("sim-speed")
     options = ["--count", str(count), "--batches-per-second", str(batches_per_second)]
     done = subprocess.run([*command, *options], capture_output=True, text=True, check=True, timeout=600)

@@ -1,7 +1,7 @@
-"""`make bench`: every measure for both systems, in turns, and a table of medians.
+"""`make bench`: runs every measurement on both systems and prints a table of medians.
 
-The systems take turns, and only one of them runs at a time: beside each other they would share its cores. Each is warmed up first.
-Where Java or Maven is missing, ours is measured alone. A measure that fails is told and left out; what was measured is printed anyway.
+The systems take turns, so that they never compete for CPU, and each is warmed up first. Without Java or Maven, only raftkafka is measured.
+A measurement that fails is reported and skipped, and the other results are still printed.
 """
 
 from __future__ import annotations
@@ -40,7 +40,7 @@ FAULTS = (
 TRANSACTIONS = "transactions of 10 records for 3 partitions"
 COMMIT = "commit asked for, to its record at a read_committed consumer"
 SIMULATED_LOADS = (10, 50)
-"""Batches a second, in virtual time."""
+"""The simulated loads, in batches per virtual second."""
 
 
 Maker = Callable[[Path, int, systems.Settings], System]
@@ -48,7 +48,7 @@ Maker = Callable[[Path, int, systems.Settings], System]
 
 @attrs.frozen(kw_only=True)
 class Plan:
-    """How much is done; `quick` is for trying the benchmark itself."""
+    """The sizes and repetitions of the measurements. `QUICK` is a small plan for testing the benchmark itself."""
 
     rounds: int = 3
     warm_up_records: int = 500_000
@@ -63,10 +63,10 @@ class Plan:
     simulated_seeds: int = 5
     group_rounds: int = 3
     leader_moves: int = 5
-    """In each round."""
+    """The number of moves in each round."""
     skewed_s: float = 40.0
     return_rounds: int = 3
-    """Apache Kafka's has one: it waits for a timer of five minutes."""
+    """Apache Kafka always gets one round, because it waits for a five-minute timer."""
 
 
 QUICK = Plan(
@@ -95,12 +95,12 @@ class Table:
     rows: dict[str, dict[str, list[float]]] = attrs.field(factory=dict)
     units: dict[str, str] = attrs.field(factory=dict)
     notes: dict[tuple[str, str], str] = attrs.field(factory=dict)
-    """By row and system, in place of a value that there is none of."""
+    """Texts that stand in for a missing value, by row and system."""
     failures: int = 0
 
     @contextmanager
     def attempt(self, what: str) -> Iterator[None]:
-        """A measure that may fail: that is told, and the rest goes on."""
+        """Reports a failure of the enclosed measurement, and lets the benchmark continue."""
         try:
             yield
         except (KafkaException, TimeoutError, subprocess.SubprocessError, psutil.Error) as error:
@@ -108,7 +108,7 @@ class Table:
             _say(f"{what}: failed: {error}")
 
     def note(self, row: str, system: System, text: str) -> None:
-        """A word in place of a value."""
+        """Records a text instead of a value."""
         self.rows.setdefault(row, {})
         self.units.setdefault(row, "")
         self.notes[row, system.name] = text
@@ -120,7 +120,7 @@ class Table:
         _say(f"{system.name:13} {row}: {_number(value)} {unit}")
 
     def markdown(self, names: list[str]) -> str:
-        """Medians; the range behind them where there was more than one round."""
+        """Returns a table of medians. A cell with several values also shows their range."""
         lines = ["| | " + " | ".join(names) + " |", "| --- |" + " ---: |" * len(names)]
         for row, by_system in self.rows.items():
             cells = [self._cell(row, name, by_system.get(name, [])) for name in names]
@@ -135,8 +135,7 @@ class Table:
 
 
 def main(*, quick: bool, output: Path | None, only: Collection[str] = ()) -> int:
-    """Runs the benchmark, or `only` some parts of it: leaders, transactions, groups, crowds, tls. Exit code 1 if a measure could not be
-    taken."""
+    """Runs the benchmark, or `only` some parts: leaders, transactions, groups, crowds, tls. Returns 1 if a measurement failed."""
     raise_open_file_limit()  # hundreds of clients need more than the 256 descriptors that macOS allows by default
     whole = not only
     plan = QUICK if quick else Plan()
@@ -191,7 +190,7 @@ def _start_times(table: Table, plan: Plan, makers: list[Maker], scratch: Path) -
 
 @contextmanager
 def _running(cluster: System, plan: Plan) -> Iterator[None]:
-    """The cluster alone on this machine, warm; it is stopped afterwards, and keeps its data."""
+    """Starts and warms up the cluster, and stops it at the end of the block. Its data is kept."""
     try:
         measures.start_and_wait(cluster)
         measures.warm_up(cluster, partitions=PARTITIONS, count=plan.warm_up_records)
@@ -201,7 +200,7 @@ def _running(cluster: System, plan: Plan) -> Iterator[None]:
 
 
 def _turns(clusters: list[System], plan: Plan, rounds: int) -> Iterator[System]:
-    """Each cluster as often as there are rounds, running."""
+    """Yields each cluster once per round, while it is the only one running."""
     for _ in range(rounds):
         for cluster in clusters:
             with _running(cluster, plan):
@@ -267,7 +266,7 @@ def _transactions(table: Table, plan: Plan, clusters: list[System]) -> None:
             table.add(f"{TRANSACTIONS}, librdkafka", "a second", cluster, a_second)
         with table.attempt(f"{cluster.name:13} {COMMIT}, librdkafka"):
             table.add(f"{COMMIT}, librdkafka", "ms", cluster, transactions.commit_to_reader_ms(cluster, count=plan.commits))
-        if len(clusters) > 1:  # there is Java
+        if len(clusters) > 1:  # Java is available
             with table.attempt(f"{cluster.name:13} {TRANSACTIONS}, Java"):
                 a_second, to_reader_ms = transactions.with_java(cluster, seconds=plan.transactions_s, count=plan.commits)
                 table.add(f"{TRANSACTIONS}, Java", "a second", cluster, a_second)
@@ -286,7 +285,7 @@ def _groups(table: Table, plan: Plan, clusters: list[System]) -> None:
 
 
 def _crowds(table: Table, plan: Plan, clusters: list[System]) -> None:
-    """Not a part of the whole: the clients need more of the machine than the brokers."""
+    """Runs only with `--crowds`, because these clients need more CPU than the brokers."""
     for cluster in clusters:
         with _running(cluster, plan):
             topic = measures.new_topic(cluster, partitions=3)
@@ -318,14 +317,14 @@ def _encrypted(table: Table, plan: Plan, clusters: list[System]) -> None:
 
 @contextmanager
 def _cpu(table: Table, what: str, cluster: System, records: int) -> Iterator[None]:
-    """Adds what the brokers' processors worked for each record meanwhile."""
+    """Adds a row with the brokers' CPU time per record during the block."""
     before = cluster.cpu_s()
     yield
     table.add(f"{what}: CPU time of all brokers for a record", "µs", cluster, 1e6 * (cluster.cpu_s() - before) / records)
 
 
 def _leaders(table: Table, plan: Plan, clusters: list[System]) -> None:
-    """Moves of leadership, restarts one by one, a skewed load, and a broker that comes back."""
+    """Measures leadership moves, a rolling restart, a skewed load, and the return of leadership to a restarted broker."""
     for cluster in _turns(clusters, plan, plan.rounds):
         row = "leadership moved (preferred election), longest pause of its producer"
         with table.attempt(f"{cluster.name:13} {row}"):
@@ -356,7 +355,7 @@ def _skewed(table: Table, plan: Plan, cluster: System) -> None:
 
 
 def _simulator(table: Table, plan: Plan, ours: System) -> None:
-    """Ours alone, when the clusters are down: one core does it all."""
+    """Measures the simulator, which uses one core. The clusters are stopped by then."""
     for batches_per_second in SIMULATED_LOADS:
         row = f"simulator, invariants on, 3 nodes and {batches_per_second} batches/s: virtual seconds per second of one core"
         with table.attempt(f"{ours.name:13} {row}"):

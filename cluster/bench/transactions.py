@@ -1,9 +1,9 @@
-"""What is measured of transactions: how many a second, and how soon a reader sees what was committed.
+"""Measures transaction throughput, and the latency from a commit to a read_committed consumer.
 
-The clients are librdkafka and Apache's own one, which use two generations of the protocol (docs/transactions.md).
+The clients are librdkafka and Apache Kafka's Java client, which use different versions of the transaction protocol (docs/transactions.md).
 
-Each transaction has ten records for three partitions. A reader's record is timed from the moment at which the commit is asked for. By then
-every record is acknowledged, so what is measured is the end of the transaction: the coordinator's decision and its markers.
+Each transaction writes ten records to three partitions. Latency is timed from the commit request. All records are acknowledged by then, so
+it covers only the end of the transaction: the coordinator's decision and the transaction markers.
 """
 
 from __future__ import annotations
@@ -27,7 +27,7 @@ _TIMEOUT_S = 30
 
 
 def transactions_a_second(system: System, *, seconds: float) -> float:
-    """One producer's transactions, one after the other."""
+    """Returns the rate of sequential transactions of one producer."""
     topic = new_topic(system, partitions=PARTITIONS)
     producer = _producer(system, topic)
     for _ in range(WARM_UP):
@@ -42,7 +42,7 @@ def transactions_a_second(system: System, *, seconds: float) -> float:
 
 
 def commit_to_reader_ms(system: System, *, count: int) -> float:
-    """The median time from a commit to its first record at a consumer that reads committed records only, and waits for it."""
+    """Returns the median time from a commit request until a waiting read_committed consumer gets the first record."""
     topic = new_topic(system, partitions=PARTITIONS)
     producer = _producer(system, topic)
     reader = Consumer({**system.client, "group.id": topic, "isolation.level": "read_committed", "log_level": 0})
@@ -77,7 +77,7 @@ def commit_to_reader_ms(system: System, *, count: int) -> float:
 
 
 def with_java(system: System, *, seconds: float, count: int) -> tuple[float, float]:
-    """Both with Apache's client: transactions a second, and the median time of so many commits."""
+    """Returns both measurements for the Java client: transactions per second, and the median latency of `count` commits."""
     topic = new_topic(system, partitions=PARTITIONS)
     program = Path(__file__).with_name("Transactions.java")
     command = source_command(program, system.bootstrap, topic, str(seconds), str(count))

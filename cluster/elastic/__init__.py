@@ -1,5 +1,7 @@
-"""A running cluster that grows, shrinks, loses a disk and is restarted node by node: `make scale-out`, `scale-in`, `wipe` and `roll`.
+"""Operations on a running cluster: `make scale-out`, `scale-in`, `wipe`, `roll` and `secure`. docs/elastic.md has examples.
 
-Each command does only what is left to do: what the cluster says of itself, and the state of each node in `cluster.json`, tell how far an
-interrupted one came, so that calling it again goes on. docs/elastic.md shows them at work.
+An interrupted command can be run again. It finds the remaining work from the cluster's metadata and the node states in `cluster.json`.
+
+Start with `commands`, then `scaling`, which uses `describe`, `reassignment`, `throttle` and `quorum`. `rolling`, `wiping` and
+`enable_security` are the other commands.
 """

@@ -1,16 +1,16 @@
-"""`make secure`: an open cluster becomes a closed one while it works, listener by listener.
+"""`make secure`: enables TLS, SASL and ACLs on a running plaintext cluster without downtime.
 
-    open ──`secure`──▶ every node has a closed listener beside its open one ──`secure ONLY=1`──▶ closed
+    plaintext ──`secure`──▶ every node has a plaintext and a secured listener ──`secure ONLY=1`──▶ secured
 
-1. Each node gets a closed listener. Controllers understand each other with and without TLS.
-2. Nodes know each other by their certificates and names, and ask for rights; who comes through an open listener may still do everything.
-3. When all clients have moved, the open listeners go, and what everybody may do with them.
+1. Each node gets a secured listener. The controller listener accepts connections with and without TLS.
+2. The nodes authenticate to each other, and the authorizer is enabled. Clients of the plaintext listener are still allowed everything.
+3. After the clients have migrated, the plaintext listeners and `allow.everyone.if.no.acl.found` are removed.
 
-After each step every node was restarted, one after the other.
+Each step ends with a rolling restart.
 
 Invariants
-- A step that was interrupted is taken again from its beginning, which changes nothing in what it has done.
-- As long as there are open listeners the cluster's own commands use them (`securing.is_secured`).
+- Each step is idempotent, so an interrupted step is simply repeated.
+- The cluster commands use the plaintext listeners for as long as these exist (`securing.is_secured`).
 """
 
 from __future__ import annotations
@@ -45,15 +45,15 @@ _BOTH = "controller.listener.tls.optional=true\n"
 _AMONG_NODES = f"inter.broker.listener.name={LISTENER}\n"
 _FOR_ALL = "allow.everyone.if.no.acl.found=true\n"
 _LATER = ("authorizer.class.name=", "http.listener.password=")
-"""What a node gets when all of them know each other."""
+"""The configs that are added only in step 2, when all nodes can authenticate each other."""
 _OWN_KEYS = ("ssl.", "sasl.", "listener.name.", "listener.security.protocol.map", "authorizer.", "inter.broker.listener.name")
 
 Text = Callable[[bytes, NodeLayout], bytes]
-"""Another text of a node's `server.properties`."""
+"""A function that rewrites a node's `server.properties`."""
 
 
 async def add_closed_listeners(layout: ClusterLayout) -> None:
-    """The first two steps."""
+    """Runs steps 1 and 2."""
     state = layout.directory / FOLDER / OPEN_TOO_FILE
     if is_secured(layout.directory):
         raise ClusterError(f"cluster {layout.name} is a closed one already.")
@@ -92,7 +92,7 @@ async def add_closed_listeners(layout: ClusterLayout) -> None:
 
 
 async def remove_open_listeners(layout: ClusterLayout) -> None:
-    """The last step."""
+    """Runs step 3."""
     state = layout.directory / FOLDER / OPEN_TOO_FILE
     if state.exists():
         if any(_AMONG_NODES.encode() not in node.properties_path.read_bytes() for node in layout.nodes):
@@ -114,7 +114,7 @@ async def remove_open_listeners(layout: ClusterLayout) -> None:
 
 
 async def _restart_with(layout: ClusterLayout, change: Text) -> None:
-    """Gives every node other settings, and restarts those that have not been since."""
+    """Rewrites every node's config, and restarts the nodes that have not been restarted since the change."""
     changed = False
     for node in layout.nodes:
         before = without_mark(node.properties_path.read_bytes())
@@ -129,13 +129,13 @@ async def _restart_with(layout: ClusterLayout, change: Text) -> None:
 
 
 def _with_closed_ports(layout: ClusterLayout) -> ClusterLayout:
-    """The layout in which each node's port is that of its closed listener."""
+    """Returns the layout in which each node's port is that of its secured listener."""
     ports: Mapping[str, int] = read_state(layout.directory / FOLDER / OPEN_TOO_FILE)["ports"]
     return attrs.evolve(layout, nodes=tuple(attrs.evolve(node, port=ports[str(node.node_id)]) for node in layout.nodes))
 
 
 def _require_plain(node: NodeLayout) -> None:
-    """A node whose settings somebody has changed in these points is not ours to change."""
+    """Raises `ClusterError` if the user has customized the node's listeners or security, which this command would overwrite."""
     settings = settings_of(node)
     own = next((key for key in settings if key.startswith(_OWN_KEYS)), None)
     if own is not None or not settings.get("listeners", "").startswith(f"{OPEN}://"):

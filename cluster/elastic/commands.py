@@ -1,4 +1,4 @@
-"""The commands that `make` and `raftkafka cluster` call; each prints what it does and raises `ClusterError` when it cannot."""
+"""The commands behind `make` and `raftkafka cluster`. Each prints what it does, and raises `ClusterError` if it fails."""
 
 from __future__ import annotations
 
@@ -48,17 +48,17 @@ def roll(*, name: str) -> None:
 
 
 def secure(*, name: str, only: bool = False) -> None:
-    """Gives an open cluster closed listeners beside the open ones; `only`: and removes these."""
+    """Adds secured listeners to a plaintext cluster. With `only`, removes the plaintext listeners afterwards."""
     layout = with_further_ports(existing_layout(name))
     save_layout(layout)
     _run(lambda: remove_open_listeners(layout) if only else add_closed_listeners(layout))
-    if only and console_of(layout) is not None:  # it has come in without a name
+    if only and console_of(layout) is not None:  # the console connected without credentials
         stop_console(layout)
         print(f"console    {start_console(existing_layout(name))}")
 
 
 def _run(work: Callable[[], Awaitable[None]]) -> None:
-    """Runs a command to its end; what stops it on the way is no damage."""
+    """Runs a command. A failed request or Ctrl-C becomes a `ClusterError` that tells the user to run it again."""
     try:
         trio.run(work)
     except RequestFailed as error:

@@ -1,4 +1,7 @@
-"""The whole of a cluster at one moment, asked over Kafka's protocol: brokers, partitions with the moves under way, sizes, voters."""
+"""Reads a cluster snapshot (`raftkafka.cluster.snapshot`) for scaling decisions, and converts it into input for the replica planners.
+
+Unlike `snapshot.view_of`, this uses a retrying admin client, and adds the ongoing reassignments, replica sizes and cordoned brokers.
+"""
 
 from __future__ import annotations
 
@@ -55,7 +58,7 @@ def placed_partitions(view: NodeView) -> list[PlacedPartition]:
 
 @asynccontextmanager
 async def client_of(layout: ClusterLayout) -> AsyncIterator[ClusterClient]:
-    """A client of the nodes that run now; `ClusterError` when none does, or none answers."""
+    """Opens a client to the running nodes. Raises `ClusterError` if none is running or none responds."""
     running = [node.address for node in layout.nodes if process_state(node) is ProcessState.RUNNING]
     if not running:
         raise ClusterError(f"no node of cluster {layout.name} runs. Start it with `{advise(layout.name, 'cluster')}`.")
@@ -69,7 +72,7 @@ async def client_of(layout: ClusterLayout) -> AsyncIterator[ClusterClient]:
 
 
 async def describe_cluster(client: ClusterClient, *, with_sizes: bool = False) -> NodeView:
-    """The cluster as it is now."""
+    """Returns a snapshot of the cluster. `with_sizes` adds the replica sizes and the cordoned brokers."""
     described: DescribeClusterResponse = await client.send(DescribeClusterRequest(include_fenced_brokers=True))
     raise_on_error(described.error_code, described.error_message)
     live = sorted(each.broker_id for each in described.brokers if not each.is_fenced)
@@ -85,14 +88,14 @@ async def describe_cluster(client: ClusterClient, *, with_sizes: bool = False) -
 
 @attrs.frozen(kw_only=True)
 class Disks:
-    """The bytes of each replica, and the brokers that are cordoned."""
+    """The size of each replica in bytes, and the cordoned brokers."""
 
     sizes: Mapping[tuple[TopicPartition, int], int] = attrs.field(factory=dict)
     cordoned: tuple[int, ...] = ()
 
 
 async def describe_log_dirs(client: ClusterClient, brokers: Sequence[int]) -> Disks:
-    """What is on the disks of these brokers; one that does not answer (it is about to be fenced) is left out."""
+    """Describes the log directories of these brokers. Skips a broker that does not respond, since it is about to be fenced."""
     sizes: dict[tuple[TopicPartition, int], int] = {}
     cordoned = []
     for node_id in brokers:
@@ -112,7 +115,7 @@ async def describe_log_dirs(client: ClusterClient, brokers: Sequence[int]) -> Di
 
 
 def raise_on_error(code: int, message: str | None = None) -> None:
-    """`ClusterError` with what the cluster says, when that is an error."""
+    """Raises `ClusterError` with the cluster's message unless the error code is NONE."""
     if code != ErrorCode.NONE:
         raise ClusterError(f"the cluster refuses it: {ErrorCode(code).name}{f' ({message})' if message else ''}")
 

@@ -1,7 +1,7 @@
-"""Carries out a plan of replicas on a running cluster: throttled reassignments in batches, watched until they are done.
+"""Executes a replica plan on a running cluster, as batches of throttled partition reassignments.
 
-Invariant: a move that is under way is waited for and not begun again; when `carry_out` returns every partition that it was given has the
-replicas of the plan, all of them in sync, and its preferred leader leads.
+Invariant: an ongoing reassignment is awaited, not started again. When `execute_plan` returns, every given partition has its planned
+replicas, all of them are in sync, and a preferred leader election has run.
 """
 
 from __future__ import annotations
@@ -28,7 +28,7 @@ from raftkafka.protocol.messages.alter_partition_reassignments import (
 from raftkafka.protocol.messages.elect_leaders import ElectLeadersRequest, TopicPartitions
 
 DEFAULT_THROTTLE = 50_000_000
-"""Bytes a second, on each broker: a move that is noticed neither by producers nor by consumers on a desk."""
+"""Bytes per second per broker. At this rate a reassignment does not disturb the clients of a development cluster."""
 BATCH_PARTITIONS = 50
 BATCH_BYTES = 2_000_000_000
 _POLL_S = 0.1
@@ -38,20 +38,20 @@ _STUCK_AFTER_S = 15.0
 
 @attrs.frozen(kw_only=True)
 class Target:
-    """A partition and the replicas it is to have."""
+    """A partition and its planned replicas."""
 
     partition: PartitionView
     replicas: tuple[int, ...]
 
     @property
     def arriving(self) -> tuple[int, ...]:
-        """The brokers that a copy goes to, also those of a move that is under way already."""
+        """The brokers that must copy the partition, including those of an ongoing reassignment."""
         there = [replica for replica in self.partition.replicas if replica not in self.partition.adding]
         return tuple(replica for replica in self.replicas if replica not in there)
 
 
 async def carry_out(client: ClusterClient, throttle: Throttle, targets: Sequence[Target], tell: Tell, *, bytes_per_second: int) -> None:
-    """Moves these partitions and returns when they are where they should be. The throttle is left to the caller to lift."""
+    """Reassigns the partitions and waits until they are in place. The caller must remove the throttle."""
     meter = _Meter(targets, tell)
     for batch in batches(targets):
         copies = [
@@ -68,7 +68,7 @@ async def carry_out(client: ClusterClient, throttle: Throttle, targets: Sequence
 
 
 def batches(targets: Sequence[Target]) -> Iterator[list[Target]]:
-    """What moves at the same time: a bounded number of partitions, and of bytes unless one partition alone has more."""
+    """Splits the targets into batches with a bounded number of partitions and bytes. An oversized partition gets its own batch."""
     batch: list[Target] = []
     size = 0
     for target in targets:
@@ -95,12 +95,12 @@ async def _begin(client: ClusterClient, batch: Sequence[Target]) -> None:
     raise_on_error(response.error_code, response.error_message)
     for topic in response.responses:
         for answer in topic.partitions:
-            if answer.error_code != ErrorCode.UNKNOWN_TOPIC_OR_PARTITION:  # It was deleted meanwhile.
+            if answer.error_code != ErrorCode.UNKNOWN_TOPIC_OR_PARTITION:  # The topic was deleted in the meantime.
                 raise_on_error(answer.error_code, f"{topic.name}-{answer.partition_index}: {answer.error_message}")
 
 
 async def _wait(client: ClusterClient, batch: Sequence[Target], meter: _Meter, *, cluster: str) -> None:
-    """Until all of the batch is in place."""
+    """Waits until every partition of the batch is in place."""
     sizes_at = quiet_since = trio.current_time()
     while True:
         view = await describe_cluster(client)
@@ -124,13 +124,13 @@ async def _wait(client: ClusterClient, batch: Sequence[Target], meter: _Meter, *
 
 
 def _is_done(view: NodeView, target: Target) -> bool:
-    """Whether the partition has the replicas it should have, all in sync; also when it has been deleted since."""
+    """Whether the partition has its planned replicas, all in sync, or has been deleted."""
     now = _now(view, target)
     return now is None or (now.replicas == target.replicas and now.healthy)
 
 
 def _refuse_if_changed(view: NodeView, left: Sequence[Target]) -> None:
-    """What neither is where it should be nor moves there has been changed by somebody else."""
+    """Raises `ClusterError` if another client has reassigned a partition, so that it neither has its planned replicas nor is moving."""
     for target in left:
         now = _now(view, target)
         if now is not None and not now.adding and not now.removing and now.replicas != target.replicas:
@@ -149,7 +149,7 @@ def _why_stuck(view: NodeView, left: Sequence[Target], cluster: str) -> str:
 
 
 class _Meter:
-    """How much of all moves is done, in replicas and bytes."""
+    """Tracks the progress of all reassignments, in replicas and bytes."""
 
     def __init__(self, targets: Sequence[Target], tell: Tell) -> None:
         self._tell = tell
@@ -160,7 +160,7 @@ class _Meter:
         self._copied: dict[tuple[TopicPartition, int], int] = {}
 
     def saw(self, batch: Sequence[Target], left: Sequence[Target], sizes: Mapping[tuple[TopicPartition, int], int]) -> bool:
-        """Whether there is progress since the last time; it is shown."""
+        """Records and reports the current state. Returns whether there was progress since the last call."""
         before = (len(self._done), sum(self._copied.values()))
         missing = [each.partition.id for each in left]
         for each in batch:
@@ -183,14 +183,14 @@ class _Meter:
         return f"{arrived} of {self._replicas} replicas, {bytes_text(copied)} of {bytes_text(self._bytes)}"
 
     def _share(self) -> float:
-        """Each partition counts a little, each byte the most."""
+        """Returns the completed fraction, in which bytes weigh 80% and partitions 20%."""
         partitions = len(self._done) / self._partitions if self._partitions else 1.0
         copied = sum(self._copied.values()) / self._bytes if self._bytes else partitions
         return 0.2 * partitions + 0.8 * copied
 
 
 async def elect_preferred(client: ClusterClient, partitions: Sequence[TopicPartition]) -> None:
-    """Lets the first replica of each of these lead, where it is not the leader already."""
+    """Runs a preferred leader election for these partitions."""
     topics: dict[str, list[int]] = {}
     for topic, number in partitions:
         topics.setdefault(topic, []).append(number)

@@ -1,4 +1,4 @@
-"""Starting and stopping one node of a cluster that serves, and waiting until it is part of it again."""
+"""Starts and stops one node of a running cluster, and waits until the cluster has noticed."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ _POLL_S = 0.05
 
 
 def start(layout: ClusterLayout, node: NodeLayout) -> None:
-    """Starts a node that does not run, with the files that it lacks."""
+    """Starts a node unless it is running, and creates its missing files."""
     if process_state(node) is not ProcessState.STOPPED:
         return
     require_free([node], node_count=layout.node_count)
@@ -38,7 +38,7 @@ def start(layout: ClusterLayout, node: NodeLayout) -> None:
 
 
 async def wait_until_unfenced(client: ClusterClient, node: NodeLayout) -> None:
-    """Until the cluster counts the node's broker among its live ones; `ClusterError` with the end of its log when it ended instead."""
+    """Waits until the broker is unfenced. Raises `ClusterError` with the end of its log if it exits."""
     deadline = time.monotonic() + START_TIMEOUT_S
     while node.node_id not in (await describe_cluster(client)).live:
         if pid_of(node) is None:
@@ -49,7 +49,7 @@ async def wait_until_unfenced(client: ClusterClient, node: NodeLayout) -> None:
 
 
 async def wait_until_fenced(client: ClusterClient, node: NodeLayout) -> None:
-    """Until the cluster counts on the broker of a process that is gone, or frozen, no more."""
+    """Waits until the controller has fenced a broker that is down or paused."""
     deadline = time.monotonic() + FENCE_TIMEOUT_S
     while node.node_id in (await describe_cluster(client)).live:
         if time.monotonic() >= deadline:
@@ -58,12 +58,12 @@ async def wait_until_fenced(client: ClusterClient, node: NodeLayout) -> None:
 
 
 async def stop(node: NodeLayout, *, number: signal.Signals = signal.SIGTERM) -> None:
-    """Stops a node cleanly, or kills it; nothing when it does not run."""
+    """Stops a node with this signal, and waits until it exits. Does nothing if it is already stopped."""
     if process_state(node) is ProcessState.STOPPED:
         return
     send_signal(node, number)
     if process_state(node) is ProcessState.PAUSED:
-        send_signal(node, signal.SIGCONT)  # A frozen process acts on nothing else.
+        send_signal(node, signal.SIGCONT)  # A paused process must be resumed to handle the signal.
     gone = await trio.to_thread.run_sync(lambda: wait_until_stopped(node))
     if not gone:
         kill = advise(node.cluster, "kill", NODE=node.node_id)
@@ -71,7 +71,7 @@ async def stop(node: NodeLayout, *, number: signal.Signals = signal.SIGTERM) -> 
 
 
 async def wait_until_whole(client: ClusterClient) -> NodeView:
-    """Until every replica of every partition is in sync."""
+    """Waits until every replica of every partition is in sync."""
     deadline = time.monotonic() + WHOLE_TIMEOUT_S
     while True:
         view = await describe_cluster(client)

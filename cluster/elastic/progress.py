@@ -1,4 +1,4 @@
-"""How far long work is: on a terminal a bar that moves, elsewhere a line now and then."""
+"""Progress reports: a progress bar on a terminal, and occasional plain lines elsewhere."""
 
 from __future__ import annotations
 
@@ -10,12 +10,12 @@ from contextlib import contextmanager
 PLAIN_LINES_EVERY_S = 2.0
 
 Tell = Callable[[float, str], None]
-"""How much of the whole is done (0 to 1), and the rest in words."""
+"""A callback that takes the completed fraction (0 to 1) and a description."""
 
 
 @contextmanager
 def progress(what: str, *, lines_every_s: float = PLAIN_LINES_EVERY_S) -> Iterator[Tell]:
-    """Gives a function to be told how far the work is; where there is no terminal no more than so many lines are shown."""
+    """Yields a progress callback. Without a terminal, it prints at most one line per `lines_every_s`."""
     if sys.stdout.isatty():
         with _bar(what) as tell:
             yield tell
@@ -50,7 +50,7 @@ def _bar(what: str) -> Iterator[Tell]:
 
 
 def bytes_text(count: float) -> str:
-    """A number of bytes for people."""
+    """Formats a byte count with a unit."""
     for unit, size in (("GB", 1e9), ("MB", 1e6), ("kB", 1e3)):
         if count >= size:
             return f"{count / size:.1f} {unit}"

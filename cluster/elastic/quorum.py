@@ -1,4 +1,4 @@
-"""Controllers that come into the metadata quorum and go out of it, one at a time (KIP-853)."""
+"""Adds controllers to the metadata quorum and removes them, one at a time (KIP-853)."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ _POLL_S = 0.1
 
 
 async def let_vote(client: ClusterClient, node: NodeLayout) -> None:
-    """Makes a controller that observes a voter; it may have asked for that itself."""
+    """Promotes an observing controller to a voter, unless it has already joined automatically."""
     controller = read_controller_file(read_properties(str(node.properties_path)))
     view = await describe_cluster(client)
     directory_id = view.quorum.voters.get(node.node_id)
@@ -43,7 +43,7 @@ async def let_vote(client: ClusterClient, node: NodeLayout) -> None:
 
 
 async def take_vote(client: ClusterClient, node_id: int) -> bool:
-    """Takes a controller out of the voters; whether it was one. When it leads, another is elected."""
+    """Removes a controller from the voters, and returns whether it was one. If it was the leader, waits for a new leader."""
     directory_id = (await describe_cluster(client)).quorum.voters.get(node_id)
     if directory_id is None:
         return False
@@ -58,7 +58,7 @@ async def take_vote(client: ClusterClient, node_id: int) -> bool:
 
 
 async def wait_until_voter(client: ClusterClient, node: NodeLayout, *, timeout_s: float = VOTE_TIMEOUT_S) -> None:
-    """Until a controller votes, and has all that was committed when this began."""
+    """Waits until a controller is a voter and has replicated everything that was committed when this call began."""
     committed = (await describe_cluster(client)).quorum.high_watermark
     with trio.move_on_after(timeout_s):
         while True:
@@ -71,7 +71,7 @@ async def wait_until_voter(client: ClusterClient, node: NodeLayout, *, timeout_s
 
 
 def require_quorum_without(view: NodeView, node: NodeLayout, alive: Sequence[int]) -> None:
-    """Refuses to take a voter away, or down, when the others could commit nothing then."""
+    """Raises `ClusterError` if the remaining voters would have no live majority without this node."""
     node_id = node.node_id
     if node_id not in view.quorum.voters:
         return

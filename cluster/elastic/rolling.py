@@ -1,10 +1,10 @@
-"""`make roll`: the nodes are stopped cleanly and started again one by one, and clients notice next to nothing.
+"""`make roll`: a rolling restart, which shuts the nodes down gracefully and restarts them one at a time.
 
 Invariants
-- A node is stopped only while all others run, every replica of every partition is in sync, and every voter has caught up: nothing that was
-  acknowledged ever hangs on one copy, and the quorum keeps its majority.
-- The active controller is the last: the metadata quorum elects once.
-- Which nodes are done is written down with their process ids, so that a call after an interruption goes on with the others.
+- A node is stopped only while all others run, every replica is in sync and every voter has caught up. So replicated data never depends on a
+  single replica, and the quorum keeps its majority.
+- The active controller is restarted last, so the metadata quorum has only one election.
+- The restarted nodes and their pids are saved, so an interrupted run continues with the remaining nodes.
 """
 
 from __future__ import annotations
@@ -23,7 +23,7 @@ from raftkafka.cluster.layout import FORMAT_VERSION, ROLL_FILE, ClusterLayout, N
 from raftkafka.cluster.processes import ProcessState, pid_of, process_state
 
 FORGET_AFTER_S = 3600.0
-"""An interrupted roll that is older begins anew."""
+"""An interrupted rolling restart that is older than this starts from the beginning."""
 
 
 async def roll(layout: ClusterLayout) -> None:
@@ -52,13 +52,13 @@ async def roll(layout: ClusterLayout) -> None:
 
 
 async def _next(layout: ClusterLayout, left: list[NodeLayout]) -> NodeLayout:
-    """Waits until all is well, and takes a node that does not lead the quorum, if there is one."""
+    """Waits until the cluster is healthy, and returns the next node to restart. The quorum leader comes last."""
     leader = await _wait_until_well(layout)
     return next((node for node in left if node.node_id != leader), left[0])
 
 
 async def _wait_until_well(layout: ClusterLayout) -> int:
-    """Until every broker is unfenced, every replica in sync and every controller a voter that has caught up; the quorum's leader."""
+    """Waits until every broker is unfenced, every replica is in sync and every voter has caught up. Returns the quorum leader."""
     async with client_of(layout) as client:
         for each in layout.nodes:
             await nodes.wait_until_unfenced(client, each)
@@ -78,13 +78,13 @@ async def _restart(layout: ClusterLayout, node: NodeLayout) -> None:
 
 
 class Restarted:
-    """The nodes that this roll has restarted, by process id; one that was restarted by somebody else since counts as not done."""
+    """The nodes that this rolling restart has completed, with their pids. A node whose pid has changed since counts as not done."""
 
     def __init__(self, layout: ClusterLayout) -> None:
         self._path: Path = layout.directory / ROLL_FILE
         self._pids: dict[str, int] = {}
         if self._path.exists() and time.time() - self._path.stat().st_mtime < FORGET_AFTER_S:
-            with contextlib.suppress(ValueError):  # damaged: then nobody was restarted
+            with contextlib.suppress(ValueError):  # a corrupt file means that no node is done
                 written = read_state(self._path)
                 self._pids = {
                     str(node.node_id): pid for node in layout.nodes if (pid := pid_of(node)) == written.get(str(node.node_id)) and pid

@@ -1,9 +1,9 @@
-"""`make scale-out` and `make scale-in`: a node more, or one less, while the cluster serves.
+"""`make scale-out` and `make scale-in`: adds a node to a running cluster, or removes one.
 
-Out: the node is formatted and started, waited for, made a voter if it is a controller, and given its fair share of replicas.
-In: the node is cordoned (no new replicas are placed on it, KIP-1066), drained, taken out of the quorum, stopped and unregistered.
+Scale-out formats and starts the node, makes it a voter if it is a controller, and reassigns its fair share of replicas to it.
+Scale-in cordons the node (KIP-1066: it gets no new replicas), drains it, removes it from the quorum, stops it and unregisters it.
 
-Invariant: a node is in `cluster.json` as joining before anything of it exists, and as leaving until nothing of it is left.
+Invariant: `cluster.json` marks a node as joining before any of its files exist, and as leaving until it is stopped and unregistered.
 """
 
 from __future__ import annotations
@@ -51,15 +51,15 @@ _DRAIN_ROUNDS = 10
 _POLL_S = 0.05
 
 
-# --- out
+# --- scale-out
 
 
 async def scale_out(layout: ClusterLayout, *, roles: Sequence[str], bytes_per_second: int) -> None:
-    """Adds a node, or goes on with the one that is on its way in."""
+    """Adds a node, or continues with a node that is still joining."""
     leaving = [node.node_id for node in layout.in_state(NodeState.LEAVING)]
     joining = layout.in_state(NodeState.JOINING)
     async with client_of(layout) as client:
-        await describe_cluster(client)  # A cluster that does not answer cannot grow.
+        await describe_cluster(client)  # Fails early if the cluster does not respond.
         if joining:
             node = joining[0]
             print(f"node {node.node_id} is on its way in: going on with it")
@@ -84,7 +84,7 @@ async def scale_out(layout: ClusterLayout, *, roles: Sequence[str], bytes_per_se
 
 
 def next_node(layout: ClusterLayout, roles: Sequence[str]) -> NodeLayout:
-    """The node that is to come: the next id, on ports that nobody has."""
+    """Returns the layout of a new node, with the next id and free ports."""
     unknown = [role for role in roles if role not in (BROKER, CONTROLLER)]
     if unknown or BROKER not in roles:
         raise ClusterError(f"ROLES={','.join(roles)} is not possible: write ROLES=broker or ROLES=broker,controller.")
@@ -95,11 +95,11 @@ def next_node(layout: ClusterLayout, roles: Sequence[str]) -> NodeLayout:
     return added_node(layout, port=port, roles=[role for role in (BROKER, CONTROLLER) if role in roles])
 
 
-# --- in
+# --- scale-in
 
 
 async def scale_in(layout: ClusterLayout, *, node_id: int, bytes_per_second: int, keep_data: bool) -> None:
-    """Removes a node, or goes on removing it."""
+    """Removes a node, or continues an interrupted removal."""
     node = layout.node(node_id)
     async with client_of(_others(layout, node)) as client:
         if process_state(node) is not ProcessState.RUNNING:
@@ -118,7 +118,7 @@ async def scale_in(layout: ClusterLayout, *, node_id: int, bytes_per_second: int
         if await take_vote(client, node_id):
             print(f"node {node_id} votes no more; node {(await describe_cluster(client)).quorum.leader_id} leads the quorum", flush=True)
         await nodes.stop(node)
-        # What was created while it stopped may have been placed on it, if cordoning came too late for that.
+        # A topic that was created during the drain may have a replica on this node, if the cordon took effect too late.
         await _drain(layout, client, node, bytes_per_second=bytes_per_second)
         await _unregister(client, layout, node_id)
         layout = layout.without_node(node_id)
@@ -132,12 +132,12 @@ async def scale_in(layout: ClusterLayout, *, node_id: int, bytes_per_second: int
 
 
 def _others(layout: ClusterLayout, node: NodeLayout) -> ClusterLayout:
-    """The cluster as it will be, to talk to: a node that stops answers nothing."""
+    """Returns the layout without this node, so that the client does not bootstrap from a node that is about to stop."""
     return layout.without_node(node.node_id) if layout.node_count > 1 else layout
 
 
 def _require_removable(view: NodeView, layout: ClusterLayout, node: NodeLayout) -> None:
-    """Refuses what would leave partitions without a place, data without a copy, or the metadata without a majority."""
+    """Raises `ClusterError` if the removal would leave too few brokers for a topic, lose data, or cost the quorum its majority."""
     if layout.node_count == 1:
         raise ClusterError(f"node {node.node_id} is the only one. `{advise(layout.name, 'cluster-clean')}` deletes the cluster.")
     others = [each for each in layout.in_state(NodeState.LEAVING) if each.node_id != node.node_id]
@@ -164,7 +164,7 @@ def _plan_drain(view: NodeView, node: NodeLayout) -> ReplicaPlan:
 
 
 async def _drain(layout: ClusterLayout, client: ClusterClient, node: NodeLayout, *, bytes_per_second: int) -> None:
-    """Moves everything off a broker, and looks again until nothing is left."""
+    """Reassigns all replicas away from a broker, and repeats until it has none."""
     node_id = node.node_id
     for _ in range(_DRAIN_ROUNDS):
         view = await describe_cluster(client, with_sizes=True)
@@ -176,7 +176,7 @@ async def _drain(layout: ClusterLayout, client: ClusterClient, node: NodeLayout,
 
 
 async def _cordon(client: ClusterClient, view: NodeView, node_id: int) -> None:
-    """No new replicas for a broker, as far as it is there to be told."""
+    """Stops new replicas from being placed on a broker. This is possible only while the broker is live."""
     if node_id in view.live:
         await _configure_broker(client, node_id, AlterableConfig(name="cordoned.log.dirs", config_operation=_SET, value="*"))
 
@@ -189,7 +189,7 @@ async def _unregister(client: ClusterClient, layout: ClusterLayout, node_id: int
     while True:
         if node_id not in (await describe_cluster(client)).fenced:
             return
-        await trio.sleep(_POLL_S)  # The broker that is asked hears of it a moment later.
+        await trio.sleep(_POLL_S)  # The broker that responds learns of the change a moment later.
 
 
 async def _configure_broker(client: ClusterClient, node_id: int, config: AlterableConfig) -> None:
@@ -199,13 +199,13 @@ async def _configure_broker(client: ClusterClient, node_id: int, config: Alterab
         raise_on_error(result.error_code, result.error_message)
 
 
-# --- both
+# --- shared
 
 
 async def _move(
     layout: ClusterLayout, client: ClusterClient, view: NodeView, plan: ReplicaPlan, *, what: str, bytes_per_second: int
 ) -> None:
-    """Carries out a plan, and what was under way before it. When this is interrupted the moves go on, as throttled as they are."""
+    """Executes a plan and waits for earlier reassignments too. If this is interrupted, the reassignments continue with their throttle."""
     planned = {move.key: move.new_replicas for move in plan.moves}
     targets = [
         Target(partition=each, replicas=tuple(planned.get(each.key, each.target)))

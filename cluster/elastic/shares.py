@@ -1,4 +1,4 @@
-"""Who has how much of a cluster, before and after, as a table."""
+"""A table of each broker's share of the cluster before and after scaling."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from raftkafka.cluster.table import table
 
 
 def shares_table(before: NodeView, after: NodeView) -> str:
-    """One line for each broker of either moment: replicas, leaderships and bytes, with an arrow where they have changed."""
+    """Returns a row of replicas, leaderships and bytes for each broker in either view. An arrow marks a change."""
     rows = [["NODE", "REPLICAS", "LEADERS", "SIZE", "VOTES"]]
     for node_id in sorted({*before.fenced, *after.fenced}):
         was, now = _share(before, node_id), _share(after, node_id)

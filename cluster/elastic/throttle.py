@@ -1,10 +1,10 @@
-"""The throttle of the moves that a command makes: set before they begin, lifted when they are done, also by the next command.
+"""The replication throttle for a command's reassignments. It is set before they begin and removed when they are complete.
 
-A rate on each broker that takes part, and the moving replicas named in their topics' settings (KIP-73), as kafka-reassign-partitions does
-it. What was set is first written down in the cluster's directory: after an interruption the next command lifts it.
+Like kafka-reassign-partitions, it sets a rate on each participating broker and lists the moving replicas in their topics' configs (KIP-73).
+The changes are first saved in the cluster's directory, so that the next command can remove them after an interruption.
 
-Invariant: what somebody else has set stays as it is. Rates that are there are neither changed nor lifted, of a topic's list only the
-entries are taken out that were put in, and a topic that throttles all its replicas (`*`) is left alone.
+Invariant: throttles that the user has set are preserved. Existing rates are neither changed nor removed, only our own entries are removed
+from a topic's lists, and a topic that throttles all its replicas (`*`) is left alone.
 """
 
 from __future__ import annotations
@@ -30,14 +30,14 @@ _LEADERS, _FOLLOWERS = "leader.replication.throttled.replicas", "follower.replic
 _TOPIC, _BROKER = 2, 4
 _SET, _DELETE, _APPEND, _SUBTRACT = 0, 1, 2, 3
 _DYNAMIC_TOPIC, _DYNAMIC_BROKER = 1, 2
-"""The source of a setting that somebody gave to this one topic, or broker."""
+"""The config sources DYNAMIC_TOPIC_CONFIG and DYNAMIC_BROKER_CONFIG."""
 _KNOWN_WITHIN_S = 5.0
 _POLL_S = 0.05
 
 
 @attrs.frozen(kw_only=True)
 class Copying:
-    """From which brokers a partition is copied, and to which."""
+    """The source and destination brokers of a partition that is being copied."""
 
     partition: TopicPartition
     sources: tuple[int, ...]
@@ -65,7 +65,7 @@ class Throttle:
             ) from None
 
     async def hold(self, copies: Sequence[Copying], bytes_per_second: int, *, alive: Sequence[int]) -> None:
-        """Holds these copies to so many bytes a second on each broker."""
+        """Throttles the copying of these partitions to `bytes_per_second` on each broker."""
         taking_part = sorted({node_id for copy in copies for node_id in (*copy.sources, *copy.destinations) if node_id in alive})
         fresh = [node_id for node_id in taking_part if node_id in self._rates or not await self._has_rate(node_id)]
         self._rates = sorted({*self._rates, *fresh})
@@ -88,7 +88,7 @@ class Throttle:
             await self._change_broker(node_id, [(_LEADER_RATE, _SET, rate), (_FOLLOWER_RATE, _SET, rate)])
 
     async def lift(self, alive: Sequence[int]) -> None:
-        """Takes away what was set; a broker that is not alive is left for the next time."""
+        """Removes our throttles. The rate of a broker that is down is left for the next call."""
         await self._change_topics(self._replicas, _SUBTRACT)
         await self._delete_empty_lists()
         self._replicas = {}
@@ -102,7 +102,7 @@ class Throttle:
         self._write_down()
 
     def forget(self, node_id: int) -> None:
-        """The broker is gone for good."""
+        """Forgets the throttle of a broker that has been removed permanently."""
         self._rates = [each for each in self._rates if each != node_id]
         self._write_down()
 
@@ -123,7 +123,7 @@ class Throttle:
         return [name for name, lists in (await self._lists(topics)).items() if "*" in lists.values()]
 
     async def _delete_empty_lists(self) -> None:
-        """A list from which all was taken out is still there, and empty. The broker that is asked may know of it a moment later."""
+        """Deletes the replica lists that are now empty. First waits until the responding broker has seen the removal of our entries."""
         lists = await self._lists(self._replicas)
         with trio.move_on_after(_KNOWN_WITHIN_S):
             while any(self._names_ours(name, found) for name, found in lists.items()):
@@ -136,7 +136,7 @@ class Throttle:
         return any(entry in self._replicas[topic][key] for key, value in lists.items() for entry in value.split(","))
 
     async def _lists(self, topics: Collection[str]) -> dict[str, dict[str, str]]:
-        """The lists of throttled replicas that these topics have of their own."""
+        """Returns the throttled replica lists that are set as topic-level configs."""
         resources = [
             DescribeConfigsResource(resource_type=_TOPIC, resource_name=name, configuration_keys=[_LEADERS, _FOLLOWERS])
             for name in sorted(topics)
@@ -164,7 +164,7 @@ class Throttle:
             return
         response = await self._client.send_to_controller(IncrementalAlterConfigsRequest(resources=resources))
         for result in response.responses:
-            if result.error_code != ErrorCode.UNKNOWN_TOPIC_OR_PARTITION:  # It was deleted meanwhile.
+            if result.error_code != ErrorCode.UNKNOWN_TOPIC_OR_PARTITION:  # The topic was deleted in the meantime.
                 raise_on_error(result.error_code, result.error_message)
 
     async def _change_broker(self, node_id: int, changes: Sequence[tuple[str, int, str | None]]) -> None:

@@ -1,6 +1,6 @@
-"""`make wipe NODE=2`: a node loses its disk. It is stopped (or killed), its data deleted; started again it is refilled by the others.
+"""`make wipe NODE=2`: simulates a disk loss. It stops or kills a node and deletes its data, which the node replicates again on restart.
 
-Invariant: without FORCE no partition loses its only copy that has all records, and the quorum keeps its majority.
+Invariant: without FORCE, no partition loses its last in-sync replica, and the quorum keeps its majority.
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ from raftkafka.cluster.snapshot import NodeView
 
 
 async def wipe(layout: ClusterLayout, *, node_id: int, kill: bool, force: bool) -> None:
-    """Deletes what a node has on disk."""
+    """Stops a node and deletes its data."""
     node = layout.node(node_id)
     require_own_data(node)
     if not force:
@@ -34,7 +34,7 @@ async def wipe(layout: ClusterLayout, *, node_id: int, kill: bool, force: bool) 
 
 
 def _require_copies(view: NodeView, node: NodeLayout) -> None:
-    """Refuses when somebody else does not have all that is on this node."""
+    """Raises `ClusterError` unless the quorum survives and every partition on this node has another live in-sync replica."""
     require_quorum_without(view, node, view.live)
     alone = [
         partition.id

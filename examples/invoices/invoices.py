@@ -1,9 +1,10 @@
-"""Makes an invoice out of each order: reads one topic, computes, writes another.
+"""Creates an invoice for each order: it consumes one topic and produces to another.
 
     python invoices.py localhost:9092 orders invoices
 
-An order gets one invoice, also when a broker dies or an answer is lost: the producer is idempotent, and what was read is committed when its
-invoices are acknowledged. Only when this program itself dies between the two does an order come again; its invoice has the same key.
+Each order gets one invoice, even if a broker crashes or a response is lost: the producer is idempotent, and offsets are committed after the
+invoices are acknowledged. An order is processed again only if this program crashes between those two steps. The second invoice then has the
+same key.
 """
 
 from __future__ import annotations
@@ -17,17 +18,17 @@ from confluent_kafka import Consumer, KafkaError, KafkaException, Message, Produ
 
 TAX_PERCENT = 19
 MOVING = {KafkaError.COORDINATOR_LOAD_IN_PROGRESS, KafkaError.COORDINATOR_NOT_AVAILABLE, KafkaError.NOT_COORDINATOR}
-"""What a commit meets while another broker takes over from the one that kept the group's offsets."""
+"""The errors that a commit gets while the group coordinator moves to another broker."""
 
 
 def invoice(order: dict[str, Any]) -> dict[str, Any]:
-    """What an order costs, in cents."""
+    """Returns the invoice for an order. Amounts are in cents."""
     net = sum(line["price"] * line["count"] for line in order["lines"])
     return {"order": order["id"], "net": net, "tax": round(net * TAX_PERCENT / 100)}
 
 
 def run(bootstrap: str, orders: str, invoices: str, *, group: str = "invoices", stop: threading.Event | None = None) -> None:
-    """Works until it is told to stop."""
+    """Processes orders until `stop` is set."""
     stop = stop or threading.Event()
     consumer = Consumer({"bootstrap.servers": bootstrap, "group.id": group, "auto.offset.reset": "earliest", "enable.auto.commit": False})
     producer = Producer({"bootstrap.servers": bootstrap, "client.id": "invoices", "enable.idempotence": True})
@@ -55,7 +56,7 @@ def run(bootstrap: str, orders: str, invoices: str, *, group: str = "invoices", 
                     is_committed = True
                 except KafkaException as error:
                     if error.args[0].code() not in MOVING:
-                        raise  # else the next round tries again
+                        raise  # otherwise the next iteration retries the commit
     finally:
         consumer.close()
 

@@ -1,4 +1,4 @@
-"""The application on real brokers, which fail at the moment that matters."""
+"""Tests the application against real brokers, with faults at critical moments."""
 
 from __future__ import annotations
 
@@ -17,13 +17,13 @@ Invoices = Callable[[int], list[int]]
 
 @pytest.fixture
 def topics(kafka) -> tuple[str, str]:
-    """Orders, and invoices."""
+    """The orders topic and the invoices topic."""
     return kafka.topic("orders", partitions=3), kafka.topic("invoices")
 
 
 @pytest.fixture
 def application(kafka, topics: tuple[str, str]) -> Iterator[None]:
-    """The application at work."""
+    """Runs the application in a thread during the test."""
     stop = threading.Event()
     worker = threading.Thread(target=run, args=(kafka.bootstrap, *topics), kwargs={"group": kafka.group(), "stop": stop})
     worker.start()
@@ -47,7 +47,7 @@ def order(kafka, topics: tuple[str, str]) -> Orders:
 
 @pytest.fixture
 def invoiced(kafka, topics: tuple[str, str]) -> Iterator[Invoices]:
-    """A function that reads so many invoices, and what comes within a moment after them: the numbers of their orders."""
+    """A function that reads `count` invoices, plus any that follow shortly, and returns their order numbers."""
     consumer = Consumer({"bootstrap.servers": kafka.bootstrap, "group.id": kafka.group(), "auto.offset.reset": "earliest"})
     consumer.subscribe([topics[1]])
 

@@ -66,18 +66,18 @@ def invoiced(kafka, topics: tuple[str, str]) -> Iterator[Invoices]:
     consumer.close()
 
 
-def test_an_invoice_has_its_tax() -> None:
+def test_invoice_includes_tax() -> None:
     assert invoice({"id": 7, "lines": [{"price": 100, "count": 2}]}) == {"order": 7, "net": 200, "tax": 38}
 
 
-def test_a_lost_answer_makes_no_second_invoice(kafka, topics, application, order: Orders, invoiced: Invoices) -> None:
+def test_lost_response_does_not_duplicate_an_invoice(kafka, topics, application, order: Orders, invoiced: Invoices) -> None:
     with kafka.cluster.drop_response("Produce", client="invoices") as lost:
         order(range(10))
         assert invoiced(10) == list(range(10))
         assert lost.count == 1
 
 
-def test_every_order_has_one_invoice_though_a_leader_dies(kafka, topics, application, order: Orders, invoiced: Invoices) -> None:
+def test_every_order_gets_one_invoice_when_a_leader_crashes(kafka, topics, application, order: Orders, invoiced: Invoices) -> None:
     order(range(10))
     assert invoiced(10) == list(range(10)), "the application is at work"
     order(range(10, 50))

@@ -1,8 +1,10 @@
-"""Breaks clusters under real clients, and judges what the clients saw.
+"""Injects faults into clusters under client load, and checks what the clients observed, in the style of Jepsen.
 
-    jepsen_like.history     histories: reading, recording and writing them
-    jepsen_like.checker     what a history shows that a log may not do
-    jepsen_like.chaos       real clients on a real cluster while it is broken (`make chaos`)
+Read in this order:
 
-The first two know nothing of raftkafka: they judge a history of any system. `python -m jepsen_like check HISTORY` does it from a shell.
+    jepsen_like.history     the history format: reading, recording and writing
+    jepsen_like.checker     finds the anomalies in a history
+    jepsen_like.chaos       runs real clients against a real cluster during faults (`make chaos`)
+
+The first two are independent of raftkafka, and can check the history of any system: `python -m jepsen_like check HISTORY`.
 """

@@ -12,7 +12,7 @@ from raftkafka.operating_system import exit_on_windows
 
 
 def main(arguments: Sequence[str] | None = None) -> int:
-    """Runs the command; its exit code."""
+    """Runs the command and returns its exit code."""
     exit_on_windows()
     parser = argparse.ArgumentParser(prog="python -m jepsen_like", description="Judge what clients of a log saw.")
     commands = parser.add_subparsers(required=True, metavar="COMMAND")

@@ -1,4 +1,4 @@
-"""The command `check HISTORY`, as both `raftkafka` and `python -m jepsen_like` have it.
+"""The `check HISTORY` command, shared by `raftkafka` and `python -m jepsen_like`.
 
 Exit codes: 0 valid, 1 invalid, 2 bad input, 3 unknown.
 """
@@ -17,7 +17,7 @@ BAD_INPUT = 2
 
 
 def check_command(path: Path, out: Path | None) -> tuple[int, str]:
-    """The exit code and what to print. The plots go to the directory `out`, if there is one."""
+    """Returns the exit code and the text to print. Writes plots into the directory `out`, if it is given."""
     try:
         history = read_history(path)
         verdict = check(history)

@@ -1,4 +1,4 @@
-"""What clients of a log saw: operations as they began and as they ended, in memory and as JSON lines.
+"""A history: the start and the completion of every client operation, in memory and as JSON lines.
 
     {"format": "raftkafka-history/1", "options": {"acks": "all", "subscribe": false, "transactions": false}}
     {"index": 0, "time": 1000000, "type": "invoke", "process": 1, "f": "send", "value": [["send", "records-0", 7]], "error": null}
@@ -6,9 +6,10 @@
     {"end": 2}
 
 Invariants
-- Operations are in the order of their times; a process has at most one that has begun and not ended.
-- ok: it happened. fail: it did not. info: nobody knows, and an operation that never ends is the same.
-- The last line says how many operations there are: a file without it is not a whole history, and is refused.
+- Operations are in order of time. A process has at most one operation in progress.
+- "ok" means that the operation took effect, "fail" that it did not, and "info" that this is unknown. An operation that never completes
+  counts as "info".
+- The last line holds the number of operations. A file without it is truncated, and is rejected.
 
 Source: docs/checker.md.
 """
@@ -27,7 +28,7 @@ import attrs
 FORMAT_NAME, FORMAT_NUMBER = "raftkafka-history", 1
 FORMAT = f"{FORMAT_NAME}/{FORMAT_NUMBER}"
 NEMESIS = "nemesis"
-"""The process that breaks things."""
+"""The process name of the fault injector."""
 
 Process = int | str
 
@@ -59,7 +60,7 @@ class History:
 
 
 class HistoryError(Exception):
-    """A history that cannot be used; the text says why, and in which line."""
+    """A history is unreadable or malformed. The message gives the reason and the line."""
 
 
 class HistoryWriter:
@@ -71,12 +72,12 @@ class HistoryWriter:
         self._line({"format": FORMAT, "options": dict(options)})
 
     def write(self, op: Op) -> None:
-        """The next operation."""
+        """Appends an operation."""
         self._line(op_as_json(op))
         self._count += 1
 
     def close(self) -> None:
-        """No more operations."""
+        """Ends the history."""
         self._line({"end": self._count})
         self._file.flush()
 
@@ -92,20 +93,20 @@ class HistoryRecorder:
         self._operations: list[Op] = []
 
     def invoke(self, *, time_ns: int, process: Process, f: str, value: Any) -> int:
-        """An operation begins; its index, for `complete`."""
+        """Records the start of an operation, and returns its index for `complete`."""
         return self._add(time_ns, OpType.INVOKE, process, f, value, None)
 
     def complete(self, index: int, *, time_ns: int, type: OpType, value: Any, error: str | None = None) -> None:
-        """The operation that began as `index` ends."""
+        """Records the completion of the operation that started at `index`."""
         invoked = self._operations[index]
         self._add(time_ns, type, invoked.process, invoked.f, value, error)
 
     def info(self, *, time_ns: int, process: Process, f: str, value: Any) -> None:
-        """Something that is no operation of a client, such as a fault."""
+        """Records an event that is not a client operation, such as a fault."""
         self._add(time_ns, OpType.INFO, process, f, value, None)
 
     def history(self) -> History:
-        """All that was recorded so far."""
+        """Returns the history so far."""
         return History(options=self._options, operations=tuple(self._operations))
 
     def _add(self, time_ns: int, type: OpType, process: Process, f: str, value: Any, error: str | None) -> int:
@@ -115,7 +116,7 @@ class HistoryRecorder:
 
 
 def op_as_json(op: Op) -> dict[str, Any]:
-    """An operation as the object of its line."""
+    """Returns the JSON object for an operation's line."""
     return {
         "index": op.index,
         "time": op.time_ns,
@@ -128,7 +129,7 @@ def op_as_json(op: Op) -> dict[str, Any]:
 
 
 def read_history(path: Path | str) -> History:
-    """The history in a file; `HistoryError` when it is missing, not a history, garbled or not whole."""
+    """Reads a history file. Raises `HistoryError` if it is missing, malformed or truncated."""
     path = Path(path)
     try:
         lines = _text_of(path.read_bytes()).rstrip().split("\n")
@@ -142,7 +143,7 @@ def read_history(path: Path | str) -> History:
 
 
 def _text_of(data: bytes) -> str:
-    """The text with `\\n` for every line end, whether an editor has put a byte-order mark before it, or a shell has made UTF-16 of it."""
+    """Decodes the file and normalizes its line endings. Accepts a byte-order mark from an editor, and UTF-16 from a shell redirection."""
     text = data.decode("utf-16" if data.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)) else "utf-8-sig")
     return text.replace("\r\n", "\n").replace("\r", "\n")
 
@@ -223,7 +224,7 @@ def _operation(number: int, line: dict[str, Any], before: Op | None) -> Op:
 
 
 def _is_value(op: Op) -> bool:
-    """Whether the value has the shape that its operation demands; other operations may have any."""
+    """Whether the value has the structure that its operation requires. Unknown operations may have any value."""
     value = op.value
     match op.f:
         case "send" | "poll" | "txn":

@@ -1,8 +1,8 @@
-"""The pictures of a history, as SVG texts: unseen values over time, latency with the faults, and the order of each key.
+"""SVG plots of a history: unseen values over time, latency with the faults, and the order of each key.
 
     unseen_svg(history)   latency_svg(history)   order_svg(history, key)   all_plots(history)
 
-Each is whole in itself and needs no network; `write_plots` puts them into a directory.
+Each plot is self-contained and needs no network. `write_plots` saves them in a directory.
 """
 
 from __future__ import annotations
@@ -36,7 +36,7 @@ ABOUT_ORDER = (
 
 
 def all_plots(history: History, verdict: Verdict | None = None) -> list[tuple[str, str]]:
-    """(title, SVG): the two over time, and the order of each key with an anomaly, or of the first key where there is none."""
+    """Returns (title, SVG) for the two time plots, and for the order of each key with an anomaly, or else of the first key."""
     verdict = verdict or check(history)
     plots = [("Unseen values over time", unseen_svg(history)), ("Latency", latency_svg(history))]
     keys = list(dict.fromkeys(each.key for each in (*verdict.anomalies, *verdict.allowed) if each.key and each.kind in ABOUT_ORDER))
@@ -46,13 +46,13 @@ def all_plots(history: History, verdict: Verdict | None = None) -> list[tuple[st
 
 
 def write_plots(directory: Path, history: History, verdict: Verdict) -> list[Path]:
-    """Writes all plots; the files."""
+    """Writes all plots and returns their paths."""
     directory.mkdir(parents=True, exist_ok=True)
     written: list[Path] = []
     for title, svg in all_plots(history, verdict):
         path = directory / (re.sub(r"[^a-z0-9._-]+", "-", title.lower()) + ".svg")
         unfinished = path.with_suffix(".new")
-        unfinished.write_text(svg, encoding="utf-8")  # on a full disk the old picture stays
+        unfinished.write_text(svg, encoding="utf-8")  # if the disk is full, the old plot is kept
         unfinished.replace(path)
         written.append(path)
     return written

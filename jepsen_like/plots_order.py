@@ -1,8 +1,8 @@
-"""The teaching picture: the log of one key as each operation saw it. x is the offset, y is time downwards, a row for each operation.
+"""The order plot: the log of one key as each operation saw it. Offsets run to the right, and operations run downwards in time.
 
-A cell is a value that an operation sent or read at an offset. Where all agree on an offset its cells are pale; where they do not, each of
-its values has a colour of its own, so that one sees who saw which. A value that occurs at two offsets, and one that was lost, are framed.
-Only what surrounds the anomalies is drawn when there is more than a page holds.
+A cell is a value that an operation sent or read at an offset. Cells are pale where all operations agree. Where they disagree, each value
+has its own colour. Duplicated and lost values have a frame. If the log does not fit on a page, only the region around the anomalies is
+drawn.
 
 Source: docs/checker.md (the orders of jepsen.tests.kafka).
 """
@@ -30,7 +30,7 @@ CONFLICTS = (svg.VERMILION, svg.BLUE, svg.ORANGE, svg.GREEN, svg.PURPLE, svg.YEL
 
 @attrs.frozen(kw_only=True)
 class _Row:
-    """An operation and its cells of this key: (offset, value), with whether they were sent."""
+    """An operation and the (offset, value) pairs of this key that it sent and read."""
 
     completion: Completion
     sent: tuple[tuple[int, int], ...]
@@ -38,7 +38,7 @@ class _Row:
 
 
 def order_svg(history: History, key: str, *, anomalies: Sequence[Anomaly] = ()) -> str:
-    """The order picture of a key; `anomalies` of it decide what is drawn when not all can be."""
+    """Returns the order plot of a key. If it is too large, the key's `anomalies` select the region to draw."""
     observed = observe(history)
     order = version_orders(observed).get(key)
     if order is None or not order.offsets:
@@ -62,7 +62,7 @@ def _row_maker(key: str) -> Callable[[Completion], _Row]:
 
 
 def _columns(order: VersionOrder, rows: Sequence[_Row], anomalies: Sequence[Anomaly], missing: set[int]) -> list[int]:
-    """The offsets to draw, at most MAX_COLUMNS next to each other, around the first that is odd."""
+    """Returns at most MAX_COLUMNS consecutive offsets, centred on the first anomalous one."""
     if len(order.offsets) <= MAX_COLUMNS:
         return order.offsets
     odd = [offset for offset, found in order.values_at.items() if isinstance(found, list)]
@@ -77,7 +77,7 @@ def _columns(order: VersionOrder, rows: Sequence[_Row], anomalies: Sequence[Anom
 
 
 def _nearest(rows: list[_Row], anomalies: Sequence[Anomaly]) -> list[_Row]:
-    """At most MAX_ROWS: those of the anomalies, and then the first others."""
+    """Returns at most MAX_ROWS rows, preferring those of the anomalies and then the earliest."""
     if len(rows) <= MAX_ROWS:
         return rows
     named = {index for each in anomalies[:10] for index in each.operations}

@@ -1,4 +1,4 @@
-"""Pictures with time from left to right: unseen values, and latency, both over bands that show which fault was in force."""
+"""Plots over time: unseen values and latency. Background bands show the active faults."""
 
 from __future__ import annotations
 
@@ -35,7 +35,7 @@ _LATENCIES = (
 
 
 def unseen_svg(history: History) -> str:
-    """Acknowledged values that nobody had read yet."""
+    """Plots the number of acknowledged values that no consumer had read yet."""
     points = unseen_over_time(observe(history))
     top = max((count for _, count in points), default=0)
     high = max(1.0, float(top)) * 1.05
@@ -59,8 +59,7 @@ def unseen_svg(history: History) -> str:
 
 
 def latency_svg(history: History) -> str:
-    """How long each operation took, by its outcome; one that never ended is not shown. With more than some thousands a part is drawn, but
-    all that failed or took longest are."""
+    """Plots the latency of each completed operation by outcome. A large history is sampled, preferring failed and slow operations."""
     ended = [each for each in completions_of(history) if each.end_ns != NEVER_NS and (each.sends or each.f in ("send", "poll", "txn"))]
     chosen = _chosen(ended)
     seconds = [max(_took_s(each), 1e-6) for each in chosen]
@@ -85,7 +84,7 @@ def latency_svg(history: History) -> str:
 
 
 def _chosen(ended: list[Completion]) -> list[Completion]:
-    """All that are not ok, the slowest, and of the others every nth."""
+    """Samples the operations: those that are not ok and the slowest come first, followed by every nth of the rest."""
     if len(ended) <= MAX_MARKS:
         return ended
     ended = sorted(ended, key=lambda each: (each.ok, -_took_s(each)))
@@ -98,7 +97,7 @@ def _took_s(each: Completion) -> float:
 
 
 def _marks(frame: Frame, group: Sequence[Completion], colour: str, shape: str) -> str:
-    """All marks of an outcome are one path: thousands of elements would make a page slow."""
+    """Draws all marks of one outcome as a single path, because thousands of elements would slow the page down."""
     size = 1.6 if shape == "dot" else 3
     path = "".join(svg.mark(shape, frame.x(each.invoke_ns / SECOND_NS), frame.y(_took_s(each)), size) for each in group)
     fill, width = ("none", 1.2) if shape == "cross" else (colour, 0)
@@ -115,7 +114,7 @@ def _end_s(history: History) -> float:
 
 
 def _over_time(history: History, frame: Frame, title: str, parts: list[str], entries: list[Legend]) -> str:
-    """Bands behind, the time axis, what is drawn, and the legend below."""
+    """Combines the fault bands, the time axis, the plot's parts and the legend into a document."""
     spans = fault_spans(history)
     colours = {fault: svg.BANDS[place % len(svg.BANDS)] for place, fault in enumerate(sorted({span.fault for span in spans}))}
     bands = [_band(frame, span, colours[span.fault]) for span in spans]

@@ -1,4 +1,4 @@
-"""Charts as SVG texts: a frame with axes, marks and a legend, in colours that people with any colour vision can tell apart.
+"""Building blocks for SVG charts: axes, marks and a legend, in a colour-blind-safe palette.
 
 Sources: the colours are those of Okabe and Ito, Color Universal Design (2008).
 """
@@ -18,11 +18,11 @@ BANDS = ("#fbe3cc", "#d6e8f7", "#dff0d6", "#f3dbea", "#fdf4c4", "#dfdcf5", "#d2e
 WIDTH = 900
 LEFT, RIGHT, TOP = 64, 16, 44
 CHARACTER = 6.4
-"""About the width of a character of 12 pixels."""
+"""The approximate width of a character in a 12-pixel font."""
 
 
 def text(x: float, y: float, content: str, *, anchor: str = "start", size: int = 12, colour: str = INK, weight: str = "normal") -> str:
-    """A text at a point; what it says is escaped."""
+    """Returns a text element with escaped content."""
     return (
         f'<text x="{x:.1f}" y="{y:.1f}" font-size="{size}" text-anchor="{anchor}" fill="{colour}" font-weight="{weight}">'
         f"{html.escape(content)}</text>"
@@ -35,13 +35,13 @@ def line(x1: float, y1: float, x2: float, y2: float, *, colour: str = INK, width
 
 
 def rectangle(x: float, y: float, width: float, height: float, *, fill: str, title: str = "", stroke: str = "none") -> str:
-    """A rectangle, with what a mouse over it shows."""
+    """Returns a rectangle, with `title` as its tooltip."""
     head = f'<rect x="{x:.1f}" y="{y:.1f}" width="{width:.1f}" height="{height:.1f}" fill="{fill}" stroke="{stroke}"'
     return f"{head}><title>{html.escape(title)}</title></rect>" if title else f"{head}/>"
 
 
 def document(height: float, title: str, parts: Iterable[str], *, width: float = WIDTH) -> str:
-    """A whole picture; it is as wide as there is room, and can be read at 900 pixels."""
+    """Returns a complete SVG document. It scales to the available width, and is designed for 900 pixels."""
     return (
         f'<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 {width:.0f} {height:.0f}" width="{width:.0f}" height="{height:.0f}" '
         'role="img" '
@@ -52,7 +52,7 @@ def document(height: float, title: str, parts: Iterable[str], *, width: float = 
 
 @attrs.frozen(kw_only=True)
 class Legend:
-    """An entry: a colour and its word."""
+    """A legend entry: a colour, a label and a shape."""
 
     colour: str
     word: str
@@ -60,7 +60,7 @@ class Legend:
 
 
 def legend(entries: Sequence[Legend], *, x: float, y: float, right: float = WIDTH - RIGHT) -> tuple[str, float]:
-    """The entries in lines from (x, y) on; the text and the height that they take."""
+    """Lays out the entries in rows from (x, y). Returns the SVG text and its height."""
     parts: list[str] = []
     left, top = x, y
     for each in entries:
@@ -85,7 +85,7 @@ def _swatch(entry: Legend, x: float, y: float) -> str:
 
 
 def mark(shape: str, x: float, y: float, r: float) -> str:
-    """The path of a mark: a dot, a cross or a triangle, so that colour is not all that tells them apart."""
+    """Returns the path of a dot, cross or triangle, so that series differ in more than colour."""
     match shape:
         case "cross":
             return f"M{x - r:.1f} {y - r:.1f}l{2 * r:g} {2 * r:g}m0 {-2 * r:g}l{-2 * r:g} {2 * r:g}"
@@ -97,7 +97,7 @@ def mark(shape: str, x: float, y: float, r: float) -> str:
 
 @attrs.frozen(kw_only=True)
 class Frame:
-    """Where a chart is on the page. Both scales map a value to a pixel."""
+    """The plot area of a chart. The scales `x` and `y` map a value to a pixel."""
 
     top: float
     bottom: float
@@ -107,7 +107,7 @@ class Frame:
     right: float = WIDTH - RIGHT
 
     def x_axis(self, ticks: Iterable[float], label: str) -> str:
-        """Ticks below the frame, with faint lines through it."""
+        """Returns the x axis with its ticks and grid lines."""
         parts = [line(self.left, self.bottom, self.right, self.bottom, colour=FAINT)]
         for tick in ticks:
             at = self.x(tick)
@@ -118,7 +118,7 @@ class Frame:
         return "".join(parts)
 
     def y_axis(self, ticks: Iterable[tuple[float, str]], label: str) -> str:
-        """Ticks at the left, with faint lines through the frame; the label lies on its side."""
+        """Returns the y axis with its ticks, grid lines and rotated label."""
         parts = []
         for tick, words in ticks:
             at = self.y(tick)
@@ -130,13 +130,13 @@ class Frame:
 
 
 def linear(low: float, high: float, start: float, end: float) -> Callable[[float], float]:
-    """The scale that takes low to start and high to end."""
+    """Returns a linear scale that maps `low` to `start` and `high` to `end`."""
     factor = (end - start) / ((high - low) or 1)
     return lambda value: start + (value - low) * factor
 
 
 def logarithmic(low: float, high: float, start: float, end: float) -> Callable[[float], float]:
-    """The same on a logarithmic scale; values below low are at start."""
+    """Returns a logarithmic scale that maps `low` to `start` and `high` to `end`. Lower values also map to `start`."""
     base = math.log10(low)
     factor = (end - start) / ((math.log10(high) - base) or 1)
     return lambda value: start + (math.log10(max(value, low)) - base) * factor
@@ -154,5 +154,5 @@ def ticks(low: float, high: float, *, count: int = 10, whole: bool = False) -> l
 
 
 def number(value: float) -> str:
-    """A number without needless zeros, with thin spaces between thousands."""
+    """Formats a number without trailing zeros, and with thin spaces between thousands."""
     return f"{value:,.0f}".replace(",", "\u2009") if abs(value) >= 1000 or value == int(value) else f"{value:g}"

@@ -1,4 +1,4 @@
-"""A verdict as a text for a terminal: what was checked, what was found in sentences, and the operations behind it as their JSON lines."""
+"""Formats a verdict for a terminal: what was checked, the anomalies, and the history lines that show them."""
 
 from __future__ import annotations
 
@@ -41,7 +41,7 @@ _MEANINGS = {
 
 
 def verdict_text(history: History, verdict: Verdict) -> str:
-    """The whole text, ending with a line end."""
+    """Returns the text, with a final newline."""
     lines = [f"{verdict.outcome.value.upper()}: {verdict.reason}", "", *_checked(history, verdict)]
     if verdict.availability:
         lines += ["", *_availability(verdict)]

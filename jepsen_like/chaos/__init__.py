@@ -1,6 +1,9 @@
-"""Chaos on real processes: real clients on a real cluster whose nodes are killed, frozen and cut off; then the checker's verdict.
+"""Chaos tests: real clients use a real cluster while its nodes are killed, paused and isolated. The checker then verifies the history.
 
-Top-down: `run` is one run from start to report; `faults` are what can be done to a cluster, `nemesis` when it is done; `workload` are the
-clients; `systems` the clusters, ours and Apache Kafka's; `proxy` the network between Apache Kafka's nodes; `report` what is
-left of a run.
+Read in this order:
+- `run`: one run, from starting the cluster to writing the report.
+- `faults` defines the faults. `nemesis` injects them at random, and `scripted` injects them from a plan file.
+- `workload` and `session`: the basic clients. `transactional_worker`, `share_worker` and `steady` add other kinds.
+- `systems`: the clusters under test. `proxy` injects network faults between Apache Kafka's nodes.
+- `report`: the HTML and text reports.
 """

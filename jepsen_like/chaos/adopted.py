@@ -1,8 +1,8 @@
-"""A cluster of `raftkafka cluster up` under chaos: somebody else's, with their data and their clients.
+"""Runs chaos against an existing cluster from `raftkafka cluster up`, which has the user's data and clients.
 
 Invariants
-- It is left running, every node of it, with a whole network, however the run ends.
-- Nothing of it is deleted or configured; but for `faults.json` no file of a node is written.
+- However the run ends, every node is left running and all network faults are removed.
+- No data is deleted and no config is changed. Apart from `faults.json`, only the files that any node start writes are written.
 """
 
 from __future__ import annotations
@@ -27,14 +27,14 @@ _POLL_S = 0.01
 
 
 class AdoptedProcess:
-    """A node's process that others have started, as `subprocess.Popen` shows one."""
+    """A `subprocess.Popen`-like handle for a node that need not be a child of this process."""
 
     def __init__(self, node: NodeLayout, pid: int) -> None:
         self.pid = pid
         self._node = node
 
     def poll(self) -> int | None:
-        """None while it lives; nobody but its parent knows how it ended."""
+        """Returns None while the process runs, and then 0, because only its parent can get the real exit code."""
         return None if pid_of(self._node) == self.pid else 0
 
     def wait(self, timeout: float | None = None) -> int:
@@ -46,7 +46,7 @@ class AdoptedProcess:
         return 0
 
     def send_signal(self, number: int) -> None:
-        with contextlib.suppress(ClusterError):  # it has just ended
+        with contextlib.suppress(ClusterError):  # the process has just exited
             send_signal(self._node, signal.Signals(number))
 
     def kill(self) -> None:
@@ -55,13 +55,13 @@ class AdoptedProcess:
 
 @attrs.define(eq=False, kw_only=True)
 class AdoptedNodes(System):
-    """The nodes of a layout, with the interface of `System`."""
+    """The nodes of an existing cluster as a `System`. They restart as they would with `raftkafka cluster start`."""
 
     layout: ClusterLayout
 
     @property
     def client(self) -> dict[str, str]:
-        """A closed cluster lets our clients in as its administrator."""
+        """The base client config. In a secured cluster, the clients authenticate as the administrator."""
         client_file = administrators_file(self.layout.directory)
         return {**(librdkafka_settings(read_properties(client_file)) if client_file else {}), "bootstrap.servers": self.bootstrap}
 
@@ -71,7 +71,7 @@ class AdoptedNodes(System):
 
 
 def adopted(name: str) -> Cluster:
-    """The running cluster of this name; `ClusterError` when it is not there, or not all of it runs."""
+    """Returns the running cluster of this name. Raises `ClusterError` if it does not exist or a node is down."""
     layout = existing_layout(name)
     nodes = []
     for each in layout.nodes:

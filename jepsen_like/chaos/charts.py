@@ -1,4 +1,4 @@
-"""The chart of the report's head: acknowledged sends in each second, behind it the faults as bands. An SVG text."""
+"""The report's main SVG chart: acknowledged sends per second, with the faults as background bands."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ _BANDS = ("#fde2c8", "#d7e8fb", "#e3f3d8", "#f4d9ee", "#fff3bf", "#dcd9f7", "#d5
 
 
 def acknowledged_chart(history: History) -> str:
-    """The chart of a history; a sentence when nothing was sent."""
+    """Returns the chart as HTML, or a short note if nothing was sent."""
     sends = [op for op in history.operations if op.f == "send"]
     if not sends:
         return "<p>Nothing was sent.</p>"

@@ -1,11 +1,12 @@
-"""What can be done to a cluster, by name: each a function that does it and returns what it did and how to undo it.
+"""The faults that a chaos run can inject. Each is a function that injects the fault, and returns a description and an undo function.
 
-To add one: write a function `(cluster, rng) -> InForce` and name it in `FAULTS` with a sentence. `nemesis` begins it, waits, and undoes it.
+To add a fault, write a function `(cluster, rng) -> ActiveFault` and list it in `FAULTS`. The `nemesis` calls it, waits, and undoes it.
 
 Invariants
-- Chance comes from the generator given, so that a seed draws the same faults; who leads when a fault comes is the cluster's own doing.
-- A fault that does not say "all" leaves a majority of the nodes running and connected to each other, or at least overlapping majorities:
-  what min.insync.replicas promises must hold, and mostly the cluster should even go on.
+- All randomness comes from the given generator, so a seed always selects the same faults. Which node leads at that moment is up to the
+  cluster.
+- Except for "kill-all", a fault leaves a connected majority of nodes running, or at least overlapping majorities. So the guarantees of
+  min.insync.replicas must hold, and the cluster should usually stay available.
 """
 
 from __future__ import annotations
@@ -24,12 +25,12 @@ NO_FAULTS = "none"
 
 
 class UnknownFault(ValueError):
-    """Nobody knows a fault of this name; the text names the nearest one."""
+    """There is no fault of this name. The message suggests the closest match."""
 
 
 @attrs.frozen(kw_only=True)
 class InForce:
-    """A fault that has begun: on which nodes, in words, and how it ends."""
+    """An injected fault: the affected nodes, a description, and the function that ends it."""
 
     nodes: Sequence[int]
     text: str
@@ -41,7 +42,7 @@ Begin = Callable[[Cluster, Random], InForce]
 
 @attrs.frozen
 class Fault:
-    """`duration_s`: from how long to how long it lasts."""
+    """A kind of fault. `duration_s` holds its minimum and maximum duration."""
 
     sentence: str
     begin: Begin
@@ -49,7 +50,7 @@ class Fault:
 
 
 def faults_named(text: str) -> tuple[str, ...]:
-    """The faults of a list separated by commas; `UnknownFault` for the first that is none. `NO_FAULTS` is the empty list."""
+    """Parses a comma-separated list of fault names. `NO_FAULTS` gives an empty list. Raises `UnknownFault` for an invalid name."""
     names = tuple(name.strip().lower() for name in text.split(",") if name.strip())
     if names == (NO_FAULTS,):
         return ()
@@ -63,11 +64,11 @@ def faults_named(text: str) -> tuple[str, ...]:
     return names
 
 
-# --- whom it meets
+# --- choosing a target
 
 
 def _victim(cluster: Cluster, rng: Random) -> tuple[int, str]:
-    """A node and what it is: any one, the leader of some partition, or the active controller."""
+    """Returns the id and a description of a random node, a partition leader, or the active controller."""
     kind = rng.choice(("any", "leader", "controller"))
     anyone = rng.choice(cluster.node_ids)
     place = rng.random()
@@ -109,7 +110,7 @@ def _stop(cluster: Cluster, rng: Random) -> InForce:
 
 
 def _rolling(cluster: Cluster, rng: Random) -> InForce:
-    """Stops the first node at once; the undoing starts it and does the same with the others, one after the other."""
+    """Stops the first node. The undo function starts it again, and then restarts the other nodes one at a time."""
     order = rng.sample(cluster.node_ids, len(cluster.node_ids))
     cluster.stop(order[:1])
 
@@ -173,7 +174,7 @@ def _one_way(cluster: Cluster, rng: Random) -> InForce:
 
 
 def _ring(cluster: Cluster, rng: Random) -> InForce:
-    """Each node reaches a majority, no two the same: with three nodes one pair is cut, with five each sees its two neighbours."""
+    """Lets each node reach a different majority. With three nodes one link is dropped. With five, each node reaches its two neighbours."""
     order = rng.sample(cluster.node_ids, len(cluster.node_ids))
     count = len(order)
     reach = count // 2 // 2 + (count // 2) % 2

@@ -1,4 +1,4 @@
-"""Anomalies by kind and by the fault that they came under: many are the same mistake seen again."""
+"""Groups anomalies by kind and by the fault during which they occurred, because one bug usually causes many of them."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ BEFORE = "no fault yet"
 
 @attrs.frozen(kw_only=True)
 class Group:
-    """Anomalies of one kind under one fault, in the order of the verdict."""
+    """The anomalies of one kind during one fault, in the order of the verdict."""
 
     kind: str
     fault: str
@@ -23,7 +23,7 @@ class Group:
 
 
 def grouped(anomalies: Iterable[Anomaly], history: History) -> list[Group]:
-    """The groups in the order of their first anomalies."""
+    """Returns the groups in the order of their first anomalies."""
     spans = fault_spans(history)
     operations = {op.index: op for op in history.operations}
     found: dict[tuple[str, str], list[Anomaly]] = {}
@@ -34,8 +34,10 @@ def grouped(anomalies: Iterable[Anomaly], history: History) -> list[Group]:
 
 
 def fault_of(operations: Sequence[Op], spans: Sequence[FaultSpan]) -> str:
-    """The fault that was in force at the first of these operations that has one; else the one before the last of them, as `after ...`: what
-    a fault has spoilt is often seen later."""
+    """Returns the first fault that was active during one of these operations.
+
+    Otherwise it returns the most recent earlier fault as `after ...`, because the damage of a fault often shows later.
+    """
     ordered = sorted(operations, key=lambda op: op.time_ns)
     for op in ordered:
         for span in spans:

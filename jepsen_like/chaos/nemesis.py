@@ -1,9 +1,9 @@
-"""When faults come: a plan drawn from a seed, and a thread that carries it out and writes it into the history.
+"""The nemesis (Jepsen's term for the fault injector): a random plan from a seed, and a thread that executes and records it.
 
 Invariants
-- The same seed, faults and time give the same plan. One fault at a time is in force; between two there is quiet.
-- Every fault of the list comes once before any comes again.
-- `heal` leaves every node running and the network whole, whatever was in force.
+- The same seed, faults and duration give the same plan. One fault is active at a time, with a quiet period between faults.
+- Every fault in the list occurs once before any is repeated.
+- `heal` leaves every node running and the network intact, whichever fault was active.
 """
 
 from __future__ import annotations
@@ -25,7 +25,7 @@ QUIET_AT_THE_END_S = 3.0
 
 @attrs.frozen(kw_only=True)
 class Planned:
-    """A fault from `at_s` on for `duration_s`, both since the start of the run; `seed` draws whom it meets."""
+    """A fault that starts `at_s` after the start of the run and lasts `duration_s`. `seed` selects its target."""
 
     at_s: float
     duration_s: float
@@ -34,7 +34,7 @@ class Planned:
 
 
 def plan_faults(*, seed: int, faults: Sequence[str], time_s: float, interval_s: float | None = None) -> tuple[Planned, ...]:
-    """The faults of a run of `time_s` seconds, in order of time. A run too short for one gets one all the same, cut short.
+    """Returns the faults for a run of `time_s` seconds, in order of time. A very short run still gets one shortened fault.
 
     With `interval_s`, a fault begins in the middle of each interval and ends within it.
     """
@@ -56,8 +56,11 @@ def plan_faults(*, seed: int, faults: Sequence[str], time_s: float, interval_s: 
 
 
 class Nemesis(threading.Thread):
-    """Carries out a plan. `in_force` says what is broken now, for the progress line; `log` all that was done; `crashes` which nodes had
-    ended without being told to, which nothing in a history shows."""
+    """Executes a fault plan.
+
+    `active_fault` describes the current fault for the progress line, and `log` lists all actions. `crashes` lists the nodes that exited
+    unexpectedly, which the history does not show.
+    """
 
     def __init__(self, *, cluster: Cluster, plan: Sequence[Planned], recording: Recording, stop: threading.Event) -> None:
         super().__init__(name="nemesis", daemon=True)
@@ -71,20 +74,20 @@ class Nemesis(threading.Thread):
         self._stop_event = stop
 
     def run(self) -> None:
-        """One fault after the other, until the plan is done or the run ends."""
+        """Injects the faults one after the other, until the plan is complete or the run ends."""
         try:
             late_s = 0.0
             for planned in self._plan:
                 if self._wait_until(planned.at_s + late_s):
                     return
                 self._one(planned)
-                # What took longer than planned puts the rest off, so that there is quiet between faults all the same.
+                # A fault that overran postpones the later ones, which preserves the quiet periods.
                 late_s = max(late_s, self._recording.elapsed_s() - planned.at_s - planned.duration_s)
         except BaseException as error:
             self.error = error
 
     def heal(self) -> None:
-        """Everything runs and reaches everything; for the end of a run, when the thread has ended."""
+        """Removes all faults and starts all nodes. Call it at the end of a run, after the thread has finished."""
         self.revive()
         self._cluster.shape()
         self._cluster.resume(self._cluster.node_ids)
@@ -97,7 +100,7 @@ class Nemesis(threading.Thread):
         self.revive()
         fault = FAULTS[planned.fault]
         self.in_force = planned.fault
-        # The fault begins before it is done: what it makes wait belongs to it.
+        # The start is recorded before the injection, so that any delay it causes is attributed to this fault.
         self._recording.nemesis(planned.fault, {"fault": planned.fault, "nodes": [], "phase": "begin"})
         begun = fault.begin(self._cluster, Random(planned.seed))
         self.in_force = begun.text
@@ -106,7 +109,7 @@ class Nemesis(threading.Thread):
         self._end(planned, begun)
 
     def revive(self) -> None:
-        """Between faults every node should run."""
+        """Reports and restarts nodes that exited unexpectedly. Between faults, every node should be running."""
         for node_id in self._cluster.dead():
             self.crashes.append(
                 f"Node {node_id} ended by itself before {self._recording.elapsed_s():.0f} s; node{node_id}.log may say why."
@@ -122,9 +125,9 @@ class Nemesis(threading.Thread):
         self.in_force = ""
 
     def _wait_until(self, at_s: float) -> bool:
-        """Whether the run ends before that time."""
+        """Waits until this time of the run. Returns true if the run was stopped first."""
         return self._stop_event.wait(max(0.0, at_s - self._recording.elapsed_s()))
 
     def note(self, text: str) -> None:
-        """Writes down what was done."""
+        """Appends a line to the fault log."""
         self.log.append(f"{self._recording.elapsed_s():8.1f} s  {text}")

@@ -1,5 +1,4 @@
-"""What a cluster's own partitions went through while it was broken: for how long some had no leader, and for how long some lacked
-replicas."""
+"""Monitors an existing cluster during faults, and measures how long its partitions were offline or under-replicated."""
 
 from __future__ import annotations
 
@@ -18,7 +17,7 @@ WHOLE_RUN = "whole run"
 
 @attrs.frozen(kw_only=True)
 class Look:
-    """What was there at a moment: partitions without a leader, and without all their replicas in sync. None when nobody answered."""
+    """The numbers of offline and of under-replicated partitions at one moment. Both are None if no node responded."""
 
     at_s: float
     leaderless: int | None
@@ -27,7 +26,7 @@ class Look:
 
 @attrs.frozen(kw_only=True)
 class Hardship:
-    """Under one fault: how often it came, and the longest times in seconds."""
+    """The impact of one kind of fault: its number of occurrences, and the longest offline and under-replicated periods."""
 
     fault: str
     times: int
@@ -36,7 +35,7 @@ class Hardship:
 
 
 class Onlooker(threading.Thread):
-    """Looks again and again until the run ends."""
+    """Samples the partition states until the run ends."""
 
     def __init__(self, *, cluster: Cluster, recording: Recording, stop: threading.Event) -> None:
         super().__init__(name="onlooker", daemon=True)
@@ -54,7 +53,7 @@ class Onlooker(threading.Thread):
             self.error = error
 
     def look(self) -> None:
-        """Notes how it is now."""
+        """Records one sample."""
         at_s = self._recording.elapsed_s()
         view = self._cluster.view()
         if view is None:
@@ -65,7 +64,7 @@ class Onlooker(threading.Thread):
 
 
 def hardships(looks: Sequence[Look], spans: Iterable[FaultSpan]) -> list[Hardship]:
-    """For the whole run and each fault. What a fault leaves behind counts as its own until another begins."""
+    """Returns the impact of the whole run and of each fault. The recovery after a fault counts towards it until the next fault begins."""
     ordered = sorted(spans, key=lambda span: span.begin_ns)
     end_s = looks[-1].at_s if looks else 0.0
     rows = [Hardship(fault=WHOLE_RUN, times=1, leaderless_s=_longest(looks, "leaderless"), incomplete_s=_longest(looks, "incomplete"))]
@@ -87,7 +86,7 @@ def hardships(looks: Sequence[Look], spans: Iterable[FaultSpan]) -> list[Hardshi
 
 
 def _longest(looks: Sequence[Look], what: str) -> float:
-    """The longest time in which every look found some. That nobody answered counts too."""
+    """Returns the longest period in which this count was never zero. A sample without a response counts as nonzero."""
     longest, since_s = 0.0, None
     for look in looks:
         if getattr(look, what) == 0:

@@ -1,4 +1,4 @@
-"""What a person sees while chaos runs: one line that lives on a terminal, a plain line every few seconds in a pipe."""
+"""The progress display of a chaos run: a live line on a terminal, or a plain line every few seconds in a pipe."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ PLAIN_EVERY_S = 5.0
 
 
 class ProgressLine:
-    """`with ProgressLine() as line: line.show(elapsed_s, text)`."""
+    """Use it as `with ProgressLine() as line: line.show(elapsed_s, text)`."""
 
     def __init__(self) -> None:
         self._console = Console(file=sys.stdout, highlight=False)
@@ -30,7 +30,7 @@ class ProgressLine:
             self._live.stop()
 
     def show(self, elapsed_s: float, text: str) -> None:
-        """The state now. A pipe gets only one in five seconds."""
+        """Displays the current state. In a pipe, at most one line is printed every five seconds."""
         if self._live is not None:
             self._live.update(Text(text))
         elif elapsed_s - self._shown_s >= PLAIN_EVERY_S:
@@ -38,7 +38,7 @@ class ProgressLine:
             self._print(text)
 
     def say(self, text: str) -> None:
-        """A line that stays."""
+        """Prints a permanent line."""
         self._print(text)
 
     def _print(self, text: str) -> None:

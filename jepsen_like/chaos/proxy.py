@@ -1,16 +1,16 @@
-"""A network between processes that do not know of it: a TCP proxy in front of each listener, which can hold back and delay what passes.
+"""Injects network faults between unmodified processes, with a TCP proxy in front of each listener that can block or delay traffic.
 
     proxies = Proxies(pids=lambda: {1: 4711, 2: 4712})
-    port = proxies.add(node_id=2, target_port=9093)      others reach node 2's 9093 through this port
-    proxies.shape(cuts={(1, 2)}, delays_ms={(2, 1): 50}) from node 1 to node 2 nothing passes; the way back takes 50 ms longer
+    port = proxies.add(node_id=2, target_port=9093)      other nodes reach port 9093 of node 2 through this port
+    proxies.shape(cuts={(1, 2)}, delays_ms={(2, 1): 50}) blocks traffic from node 1 to node 2, and delays the reverse by 50 ms
     proxies.close()
 
 Invariants
-- A proxy identifies a node by the process that owns the connection. A connection from any other process is never held back, so a run
-  checks `unidentified` before it injects faults.
-- Bytes that are held back are not lost: when the cut ends they go on, in order, as TCP would send them again. The end of a connection is
-  held back as they are.
-- The event loop runs in a thread of its own; what it reads of cuts and delays is replaced as a whole, never changed.
+- A proxy identifies a node by the process that owns the connection. A connection from any other process is never blocked, so a run checks
+  `unidentified` before it injects faults.
+- Blocked bytes are not lost. They are delivered in order when the partition heals, as TCP retransmission would do. The close of a
+  connection is delayed in the same way.
+- The event loop runs in its own thread. The fault state that it reads is immutable, and is replaced as a whole.
 """
 
 from __future__ import annotations
@@ -26,7 +26,7 @@ from raftkafka.cluster.process_table import has_connection
 
 HOST = "127.0.0.1"
 Pair = tuple[int, int]
-"""From a node to a node."""
+"""A directed link: the ids of the sending and the receiving node."""
 
 _CHUNK_BYTES = 64 * 1024
 _CHUNKS_UNDER_WAY = 256
@@ -35,7 +35,7 @@ _BACKLOG = 128
 
 @attrs.frozen(kw_only=True)
 class Shape:
-    """What the network does now."""
+    """The current network faults: the blocked links, and the delay of each slow link."""
 
     cuts: frozenset[Pair] = frozenset()
     delays_ms: Mapping[Pair, int] = attrs.field(factory=dict)
@@ -63,7 +63,7 @@ class Proxies:
         return trio.from_thread.run(self._add, node_id, target_port, trio_token=self._token)
 
     def shape(self, *, cuts: Iterable[Pair], delays_ms: Mapping[Pair, int]) -> None:
-        """What the network does from now on: pairs (from, to) that nothing passes between, and added latencies."""
+        """Replaces the network faults. `cuts` are the blocked (from, to) links, and `delays_ms` the added latencies."""
         shape = Shape(cuts=frozenset(cuts), delays_ms=dict(delays_ms))
         trio.from_thread.run_sync(self._set, shape, trio_token=self._token)
 
@@ -72,7 +72,7 @@ class Proxies:
         return [node_id for node_id in self._pids() if node_id not in self._identified]
 
     def close(self) -> None:
-        """Closes every connection and ends the thread."""
+        """Closes every connection and stops the thread."""
         if self._thread.is_alive():
             trio.from_thread.run_sync(self._nursery.cancel_scope.cancel, trio_token=self._token)
             self._thread.join()
@@ -108,7 +108,7 @@ class Proxies:
         return port
 
     async def _carry(self, client: trio.SocketStream, target_port: int, *, there: Pair) -> None:
-        """One connection: both directions until either side ends it."""
+        """Forwards one connection in both directions until either side closes it."""
         back = (there[1], there[0])
         async with client:
             await self._open(there)
@@ -126,7 +126,7 @@ class Proxies:
                 nursery.start_soon(pump, server, client, back)
 
     async def _pump(self, source: trio.SocketStream, target: trio.SocketStream, pair: Pair) -> None:
-        """Carries bytes one way; returns at the end of the stream, once all before it has been carried."""
+        """Forwards bytes in one direction. Returns when the stream has ended and all its bytes are forwarded."""
         put, take = trio.open_memory_channel[tuple[float, bytes]](_CHUNKS_UNDER_WAY)
 
         async def receive() -> None:
@@ -152,6 +152,6 @@ class Proxies:
                     return
 
     async def _open(self, pair: Pair) -> None:
-        """Waits while this way is cut."""
+        """Waits until this link is not blocked."""
         while pair in self._shape.cuts:
             await self._changed.wait()

@@ -1,9 +1,9 @@
-"""The history of a run as it is written: every operation as it begins and as it ends, by many threads, with one clock.
+"""Records the history of a run. Many threads write the start and the completion of their operations, using one clock.
 
 Invariants
-- Lines are in the order of their times: taking the time and writing the line are one step.
-- The file is a whole history only after `close`; until then it has no last line, and a reader says so.
-- `progress` is what the live line shows; it is read by another thread, and a figure in it may be a moment old.
+- The lines are in order of time, because one lock covers reading the clock and writing the line.
+- The file is a complete history only after `close`. Until then it lacks its last line, and a reader reports it as truncated.
+- Another thread reads `progress` for the live display, so its numbers may be slightly out of date.
 """
 
 from __future__ import annotations
@@ -21,7 +21,7 @@ from jepsen_like.history import HistoryWriter, Op, OpType
 
 @attrs.define(eq=False)
 class Progress:
-    """Running figures. Sends are counted one by one, not in operations."""
+    """Counters for the progress line. They count individual records, not operations."""
 
     acknowledged: int = 0
     failed: int = 0
@@ -33,12 +33,12 @@ class Progress:
     longest_gap_s: float = 0.0
 
     def gap_s(self, now_s: float) -> float:
-        """The longest time without an acknowledgement so far, the one that lasts included."""
+        """Returns the longest time without an acknowledgement so far, including the current gap."""
         return max(self.longest_gap_s, now_s - self.last_acknowledged_s)
 
 
 class Recording:
-    """Writes `path`; the clock starts now."""
+    """Writes a history to `path`. Its clock starts at construction."""
 
     def __init__(self, path: Path, options: Mapping[str, Any]) -> None:
         self.progress = Progress()
@@ -51,18 +51,18 @@ class Recording:
         self.start_epoch_s = time.time()
         self._group_of: dict[int, str] = {}
         self._values_read: dict[tuple[str, str], set[int]] = {}
-        """By group and key."""
+        """The values read so far, by group and key."""
 
     def elapsed_s(self) -> float:
-        """Seconds since the start."""
+        """Returns the seconds since the start of the recording."""
         return (time.monotonic_ns() - self._start_ns) / 1e9
 
     def invoke(self, process: int, f: str, value: Any) -> None:
-        """An operation begins."""
+        """Records the start of an operation."""
         self._add(OpType.INVOKE, process, f, value, None)
 
     def complete(self, kind: OpType, process: int, f: str, value: Any, error: str | None = None) -> None:
-        """An operation of this process ends."""
+        """Records the completion of this process's operation."""
         now_s = self._add(kind, process, f, value, error)
         if f == "send":
             self._count_sends(kind, len(value), now_s)
@@ -94,11 +94,11 @@ class Recording:
             return sorted(set(self._group_of.values()))
 
     def nemesis(self, fault: str, value: Mapping[str, Any]) -> None:
-        """A fault begins or ends."""
+        """Records the start or the end of a fault."""
         self._add(OpType.INFO, "nemesis", fault, value, None)
 
     def close(self) -> None:
-        """Writes the last line. What comes later, from a thread that is late, is not recorded."""
+        """Writes the last line. Operations that slow threads report afterwards are not recorded."""
         with self._lock:
             if not self._closed:
                 self._closed = True

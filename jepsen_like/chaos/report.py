@@ -1,8 +1,8 @@
-"""What is left of a run: `report.html`, one file that needs no network, and `report.txt` with the same in short, beside the history.
+"""Writes the reports of a run next to its history: `report.html`, and the shorter `report.txt`.
 
 Invariants
-- All text from a run is escaped: error texts and logs are data.
-- The page has everything in it: styles, plots (SVG) and figures.
+- All text from a run is escaped, including error messages and logs.
+- The page is self-contained. It includes its styles, SVG plots and numbers, and needs no network.
 """
 
 from __future__ import annotations
@@ -27,7 +27,7 @@ from jepsen_like.plots import all_plots
 from raftkafka.base.whole_files import write_whole
 
 MAX_LINE = 2_000
-"""Of an operation in the text; the page has all of it."""
+"""The maximum length of an operation in the text report. The HTML report shows it in full."""
 
 _COLOURS = {Outcome.VALID: "#1a7f37", Outcome.INVALID: "#b3261e", Outcome.UNKNOWN: "#8a6d00"}
 _STYLE = """
@@ -43,7 +43,7 @@ summary{cursor:pointer}svg{max-width:100%;height:auto}.kind{font-weight:600}.qui
 
 @attrs.define(eq=False)
 class Report:
-    """What is known of a run beside its history. `notes` and `fault_log` grow while it lasts."""
+    """The facts about a run that are not in its history. `notes` and `fault_log` grow during the run."""
 
     wishes: Mapping[str, str]
     version: str
@@ -53,25 +53,25 @@ class Report:
     crashes: list[str]
     seed: int
     command: str = ""
-    """What repeats the run."""
+    """The command that repeats the run."""
     has_own_clients: bool = True
     is_well: bool = True
-    """Whether the cluster came to itself after the healing."""
+    """Whether the cluster became healthy again after the last fault."""
     looks: list[Look] = attrs.field(factory=list)
-    """How the partitions of a running cluster fared."""
+    """The partition samples of an existing cluster."""
     unprovoked_fencings: list[NodeEvent] = attrs.field(factory=list)
     """The fencings after the warm-up of a run without faults."""
 
 
 def write_report(directory: Path, report: Report, history: History, verdict: Verdict) -> None:
-    """Writes `report.html` and `report.txt` into the report folder, with links to what else is there."""
+    """Writes `report.html` and `report.txt` into the report directory, with links to the other files there."""
     files = sorted(path.name for path in directory.iterdir() if path.name not in ("report.html", "report.txt"))
     write_whole(directory / "report.html", report_page(report, history, verdict, files=files))
     write_whole(directory / "report.txt", report_text(report, history, verdict, files=files))
 
 
 def report_text(report: Report, history: History, verdict: Verdict, *, files: Sequence[str] = ()) -> str:
-    """The report for a terminal."""
+    """Returns the plain text report."""
     outcome, reason = judgement(report, verdict)
     lines = [f"{report.version}: {outcome.value}. {reason}", ""]
     lines += [f"  {name:<14}{value}" for name, value in report.wishes.items()]
@@ -99,7 +99,7 @@ def report_text(report: Report, history: History, verdict: Verdict, *, files: Se
 
 
 def judgement(report: Report, verdict: Verdict) -> tuple[Outcome, str]:
-    """What the clients saw; where there were none of ours, what became of the cluster."""
+    """Returns the outcome and its reason: the checker's verdict or, in a run without our clients, whether the cluster recovered."""
     if report.unprovoked_fencings and verdict.outcome is not Outcome.INVALID:
         return Outcome.INVALID, f"A broker was fenced at {report.unprovoked_fencings[0].at_s:.0f} s although no fault was injected."
     if report.has_own_clients:
@@ -110,7 +110,7 @@ def judgement(report: Report, verdict: Verdict) -> tuple[Outcome, str]:
 
 
 def report_page(report: Report, history: History, verdict: Verdict, *, files: Iterable[str] = ()) -> str:
-    """The whole page."""
+    """Returns the HTML report."""
     made = time.strftime("%Y-%m-%d %H:%M:%S")
     outcome, reason = judgement(report, verdict)
     plots = [
@@ -139,7 +139,7 @@ def report_page(report: Report, history: History, verdict: Verdict, *, files: It
 
 
 def rate(row: Availability) -> float:
-    """Acknowledged sends a second."""
+    """Returns the acknowledged sends per second."""
     return row.acknowledged / row.seconds if row.seconds else 0.0
 
 
@@ -159,7 +159,7 @@ def _availability(rows: Iterable[Availability]) -> str:
 
 
 def _hardships(report: Report, history: History) -> str:
-    """How the user's own partitions fared."""
+    """Returns the table of offline and under-replicated periods of the user's partitions."""
     head = "<tr><th>under<th class=n>times<th class=n>some had no leader<th class=n>some lacked replicas"
     body = "".join(
         f"<tr><td>{_text(row.fault)}<td class=n>{row.times}<td class=n>{row.leaderless_s:.1f} s<td class=n>{row.incomplete_s:.1f} s"
@@ -169,7 +169,7 @@ def _hardships(report: Report, history: History) -> str:
 
 
 def _anomalies(anomalies: Sequence[Anomaly], history: History, *, none: str) -> str:
-    """By kind and fault, with one example of each in full."""
+    """Returns the anomalies grouped by kind and fault, with one full example of each group."""
     if not anomalies:
         return f"<p>{none}</p>"
     by_index = {op.index: op for op in history.operations}
@@ -219,7 +219,7 @@ def _table(values: Mapping[str, str]) -> str:
 
 
 def _line(op: Op) -> str:
-    """As it stands in the history."""
+    """Returns the operation as it appears in the history file."""
     return json.dumps(op_as_json(op))
 
 

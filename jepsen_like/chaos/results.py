@@ -1,8 +1,8 @@
-"""What an error says of an operation: that it certainly did not happen (fail), or nothing (info).
+"""Classifies client errors: the operation definitely did not happen (fail), or its outcome is unknown (info).
 
-Source: the workload of Jepsen's Kafka tests: authorization, invalid producer epoch, invalid topic, not controller, out of order sequence,
-fenced producer and unknown topic are definite; time-outs, lost connections, "not leader" and "unknown server error" are not. An error of
-an idempotent producer ends its process too, since its later sequence numbers mean nothing any more.
+Source: the workload of Jepsen's Kafka tests. Authorization errors, invalid producer epoch, invalid topic, not controller, out of order
+sequence, fenced producer and unknown topic are definite. Timeouts, lost connections, "not leader" and "unknown server error" are not. An
+error of an idempotent producer also ends its process, because its later sequence numbers are no longer valid.
 """
 
 from __future__ import annotations
@@ -30,7 +30,7 @@ DEFINITE = frozenset(
         KafkaError._PURGE_QUEUE,
     }
 )
-"""Codes after which the record is certainly not in the log."""
+"""The error codes after which the record is definitely not in the log."""
 
 
 def class_of(code: int) -> OpType:
@@ -39,7 +39,7 @@ def class_of(code: int) -> OpType:
 
 
 def class_of_all(codes: list[int | None]) -> OpType:
-    """The class of an operation of several parts, None for one that succeeded: only when nothing happened did it fail."""
+    """Classifies an operation of several records, where None means success. It fails only if every record definitely failed."""
     if all(code is None for code in codes):
         return OpType.OK
     if all(code is not None and class_of(code) is OpType.FAIL for code in codes):

@@ -1,14 +1,15 @@
-"""One run of chaos: start a cluster, let clients work and faults come, heal, read everything back, and judge.
+"""One chaos run: start a cluster, inject faults under client load, heal, read everything back, and check the history.
 
-A cluster that runs already (`Wishes.cluster`) is broken under the clients that it has; then there are none of ours unless they are asked
-for, and what is judged is how its partitions fared (`onlooker`).
+    plan -> start cluster -> workers and nemesis for `time_s` -> heal -> wait until healthy -> final reads -> check -> report
 
-    plan -> cluster up -> workers and nemesis for `time_s` -> heal -> the cluster is well -> final reads -> check -> report
+A run can also use an existing cluster (`Options.cluster`) with the user's own clients. It then starts no workers unless they are requested,
+and reports how long partitions were offline or under-replicated (`availability_monitor`).
 
 Invariants
-- However it ends, by itself, by Ctrl-C or by an error, the cluster's processes are ended, and a report of what is there is written.
-- What is wrong with the wishes (a fault or a system that nobody knows) is said before anything is started: `BadWish`, `UnknownFault`.
-- A run in which nothing succeeded, or whose final reads were not made, is never called valid.
+- Whether the run ends normally, by Ctrl-C or with an error, it stops the processes that it started and saves their logs. Unless it ends
+  with an error, it also writes a report.
+- Invalid options, such as an unknown fault or system, raise `InvalidOptions` or `UnknownFault` before anything is started.
+- A run in which nothing succeeded, or whose final reads are missing, is never reported as valid.
 """
 
 from __future__ import annotations
@@ -57,16 +58,16 @@ EXIT_CODES = {Outcome.VALID: 0, Outcome.INVALID: 1, Outcome.UNKNOWN: 3}
 
 
 class ChaosError(Exception):
-    """The run could not be made; the text says why."""
+    """The run could not be completed. The message gives the reason."""
 
 
 class BadWish(ChaosError):
-    """Nobody can make such a run; nothing was started."""
+    """The options of the run are invalid. Nothing was started."""
 
 
 @attrs.frozen(kw_only=True)
 class Wishes:
-    """What a run is to be like."""
+    """The options of a chaos run."""
 
     time_s: float = 120.0
     faults: str = DEFAULT_FAULTS
@@ -79,19 +80,19 @@ class Wishes:
     seed: int = 1
     node_count: int = 3
     cluster: str = ""
-    """The name of a running cluster, in place of one that is made for this run."""
+    """The name of a running cluster to use instead of a temporary one."""
     script: tuple[Step, ...] = ()
-    """Faults at their times, in place of those that the seed draws."""
+    """Faults at fixed times, instead of random faults from the seed."""
     command: str = ""
-    """What repeats the run."""
+    """The command that repeats the run."""
     workload: WorkloadSettings = attrs.field(factory=WorkloadSettings)
     directory: Path = Path("chaos")
-    """Where report folders go."""
+    """The parent directory of the report directories."""
 
 
 @attrs.frozen(kw_only=True)
 class Done:
-    """How a run ended. A node that ended by itself spoils the exit code too: the history does not show it, if all went well otherwise."""
+    """The result of a run. An unexpected node exit makes the exit code 1 even if the history is valid."""
 
     outcome: Outcome
     directory: Path
@@ -105,7 +106,7 @@ class Done:
 
 
 def run_chaos(wishes: Wishes) -> Done:
-    """Makes a run; raises `ChaosError` for wishes that nobody can fulfil and a cluster that does not come up."""
+    """Executes a run. Raises `ChaosError` if the options are invalid or the cluster does not start."""
     raise_open_file_limit()  # the clients and proxies need more than the 256 descriptors that macOS allows by default
     running = _running(wishes)
     nemesis = _nemesis(wishes, running.node_ids if running is not None else range(1, wishes.node_count + 1))
@@ -142,7 +143,7 @@ def run_chaos(wishes: Wishes) -> Done:
 
 
 def _running(wishes: Wishes) -> Cluster | None:
-    """The cluster that runs already, if one is named."""
+    """Returns the existing cluster that the options name, if any."""
     if not wishes.cluster:
         return None
     if wishes.system != "raftkafka" or wishes.broken_rules:
@@ -159,7 +160,7 @@ MakeNemesis = Callable[[Cluster, Recording, threading.Event], Nemesis | Scripted
 
 
 def _nemesis(wishes: Wishes, node_ids: Sequence[int]) -> MakeNemesis:
-    """How to make what breaks the cluster: by the script, or by the plan that the seed draws."""
+    """Returns a factory for the fault injector, which follows the script or else a random plan from the seed."""
     if not wishes.script:
         plan = _plan(wishes)
         return lambda cluster, recording, stop: Nemesis(cluster=cluster, plan=plan, recording=recording, stop=stop)
@@ -200,7 +201,7 @@ def _make(wishes: Wishes, scratch: Path) -> Cluster:
 
 
 def _play(wishes: Wishes, make_nemesis: MakeNemesis, cluster: Cluster, directory: Path, report: Report, line: ProgressLine) -> None:
-    """Everything between the start of the cluster and its end; Ctrl-C ends what is under way and goes on to the report."""
+    """Runs the workload and the faults, heals, and reads everything back. Ctrl-C skips ahead, so that the report is still written."""
     if cluster.stays:
         line.say(f"Breaking the cluster {wishes.cluster} of {cluster.version}: {cluster.bootstrap}")
     else:
@@ -299,7 +300,7 @@ def _watch(
     recording: Recording,
     line: ProgressLine,
 ) -> None:
-    """Shows how it goes until the time is over."""
+    """Displays progress until the run's time is over. Raises `ChaosError` if a thread fails."""
     progress = recording.progress
     before, before_s = 0, 0.0
     noted = 0
@@ -334,7 +335,7 @@ def _note_events(wishes: Wishes, cluster: Cluster, directory: Path, recording: R
 
 
 def _heal(cluster: Cluster, nemesis: Nemesis | Scripted, report: Report, line: ProgressLine) -> None:
-    """Ends every fault, and waits until the cluster is well."""
+    """Ends every fault, and waits until the cluster is healthy."""
     nemesis.join()
     nemesis.heal()
     line.say("Healed. Waiting until every partition has all its replicas.")
@@ -386,7 +387,7 @@ def _create_topic(cluster: Cluster, wishes: Wishes, name: str) -> None:
 
 
 def _delete_topics(cluster: Cluster, name: str) -> None:
-    """What our clients have left in somebody else's cluster."""
+    """Deletes the topics that our clients created in the user's cluster."""
     admin = AdminClient({**cluster.client, "log_level": 0})
     for deleted in admin.delete_topics([name, copies_of(name)]).values():
         with contextlib.suppress(KafkaException):
@@ -394,7 +395,7 @@ def _delete_topics(cluster: Cluster, name: str) -> None:
 
 
 def _keep_logs(cluster: Cluster, directory: Path, log_starts: Mapping[int, int]) -> None:
-    """What the nodes have said since the run began."""
+    """Copies what the nodes have logged since the start of the run into the report directory."""
     for node_id, path in cluster.log_paths().items():
         if path.exists():
             with path.open("rb") as log, (directory / f"node{node_id}.log").open("wb") as kept:
@@ -437,7 +438,7 @@ def _judge(wishes: Wishes, directory: Path, report: Report) -> Done:
 
 @contextlib.contextmanager
 def _interrupts() -> Iterator[None]:
-    """SIGTERM ends a run as Ctrl-C does; and nodes that other threads start are born with SIGUSR1 ignored."""
+    """Makes SIGTERM end a run like Ctrl-C. Also makes nodes that other threads launch start with SIGUSR1 ignored."""
 
     def interrupt(_number: int, _frame: object) -> None:
         raise KeyboardInterrupt

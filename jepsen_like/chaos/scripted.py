@@ -1,10 +1,10 @@
-"""Faults by a script instead of by chance: `1200 ms +300 kill n2`, as the simulator writes its plans, done to real processes.
+"""Injects faults into real processes from a script in the simulator's plan format, for example `1200 ms +300 kill n2`.
 
-Faults may overlap, as they do there: a node runs again when no fault holds it down any more, and the network is what all that are in force
-make of it.
+Faults may overlap, as in the simulator. A node restarts when the last fault that keeps it down has ended, and the active network faults are
+combined.
 
-Invariant: what cannot be done to a process without being root (a power failure, a failing disk, a wrong clock, bytes held back) is refused
-before anything is started; nothing is done in place of it.
+Invariant: faults that would need root privileges (power loss, disk failure, clock skew, withheld bytes) are rejected before anything is
+started. They are never replaced by an approximation.
 """
 
 from __future__ import annotations
@@ -23,16 +23,16 @@ from jepsen_like.chaos.recording import Recording
 from jepsen_like.chaos.systems import Cluster
 
 AFTER_THE_LAST_S = 5.0
-"""So much longer than its last fault a script goes on."""
+"""A scripted run continues for this long after its last fault."""
 
 
 class NotOnProcesses(ValueError):
-    """A fault of the script cannot be done to real processes."""
+    """A fault in the script cannot be injected into real processes."""
 
 
 @attrs.frozen(kw_only=True)
 class Step:
-    """One fault. `nodes` are those that its line names, none where it happens to all; `text` is the line."""
+    """One fault of a script. `nodes` is empty if it affects all nodes. `text` is its line in the script."""
 
     at_s: float
     duration_s: float
@@ -44,7 +44,7 @@ class Step:
 
 @attrs.frozen(kw_only=True)
 class Effect:
-    """What a fault holds, as long as it is in force."""
+    """The conditions that a fault maintains while it is active."""
 
     down: frozenset[int] = frozenset()
     paused: frozenset[int] = frozenset()
@@ -52,7 +52,7 @@ class Effect:
     delays_ms: Mapping[Pair, int] = attrs.field(factory=dict)
 
 
-# --- what each fault does: from the cluster as it is when it comes
+# --- the faults; each is resolved against the cluster's state when it starts
 
 
 def _kill(cluster: Cluster, step: Step) -> Effect:
@@ -72,12 +72,12 @@ def _pause(cluster: Cluster, step: Step) -> Effect:
 
 
 def _isolated(cluster: Cluster, inside: Sequence[int]) -> Effect:
-    """These nodes, which still see each other, without all others."""
+    """Isolates these nodes, which still reach each other, from all other nodes."""
     return Effect(cuts=_both_ways([(node, other) for node in inside for other in cluster.node_ids if other not in inside]))
 
 
 def _isolate_leader(cluster: Cluster, step: Step) -> Effect:
-    """The leader of the partition that the amount says, counted among all that have one now."""
+    """Isolates a partition leader. `amount` is an index into the partitions that currently have a leader."""
     view = cluster.view()
     leaders = [each.leader_id for each in view.partitions if each.leader_id >= 0] if view is not None else []
     return _isolated(cluster, [leaders[step.amount % len(leaders)]] if leaders else [])
@@ -89,7 +89,7 @@ def _isolate_controller(cluster: Cluster, _step: Step) -> Effect:
 
 
 def _ring(cluster: Cluster, step: Step) -> Effect:
-    """Each node hears its two neighbours only; the amount says how they stand."""
+    """Lets each node reach only its two neighbours. `amount` seeds the order of the ring."""
     order = list(cluster.node_ids)
     random.Random(step.amount).shuffle(order)
     near = _both_ways([*pairwise(order), (order[-1], order[0])])
@@ -97,14 +97,14 @@ def _ring(cluster: Cluster, step: Step) -> Effect:
 
 
 def _bridge(cluster: Cluster, step: Step) -> Effect:
-    """Two halves that hear the node between them, and not each other."""
+    """Splits the other nodes into two halves that reach the bridge node, but not each other."""
     others = [each for each in cluster.node_ids if each not in step.nodes]
     half = len(others) // 2
     return Effect(cuts=_both_ways([(one, other) for one in others[:half] for other in others[half:]]))
 
 
 def _from(cluster: Cluster, step: Step) -> frozenset[Pair]:
-    """Everything that its node sends."""
+    """Returns all outbound links of the step's node."""
     return frozenset((step.nodes[0], other) for other in cluster.node_ids if other != step.nodes[0])
 
 
@@ -129,11 +129,11 @@ DOES: Mapping[str, Callable[[Cluster, Step], Effect]] = {
     "ring": _ring,
     "bridge": _bridge,
 }
-"""The faults of the simulator that there are on processes too; `rolling-restart` becomes a stop for each node."""
+"""The simulator's faults that also work on real processes. `rolling-restart` is expanded into a stop of each node."""
 
 
 def steps_of(script: Sequence[Step], *, node_ids: Sequence[int]) -> tuple[Step, ...]:
-    """The steps for a cluster of these nodes, in order of time; `NotOnProcesses` for the first that cannot be done there."""
+    """Returns the steps for a cluster of these nodes, in order of time. Raises `UnsupportedFault` for the first impossible step."""
     steps: list[Step] = []
     for step in script:
         missing = [node_id for node_id in step.nodes if node_id not in node_ids]
@@ -151,7 +151,7 @@ def steps_of(script: Sequence[Step], *, node_ids: Sequence[int]) -> tuple[Step, 
 
 
 def _rolling(step: Step, node_ids: Sequence[int]) -> Iterator[Step]:
-    """One node after the other is down for `amount` ms, and as long there is quiet."""
+    """Stops each node in turn for `amount` ms, with an equally long quiet period in between."""
     each_s = step.amount / 1000
     for index, node_id in enumerate(node_ids):
         after_s = 2 * index * each_s
@@ -161,7 +161,7 @@ def _rolling(step: Step, node_ids: Sequence[int]) -> Iterator[Step]:
 
 
 class Scripted(threading.Thread):
-    """Carries a script out; for the rest of a run it is what a `Nemesis` is."""
+    """Executes a script. It has the same interface as `Nemesis`."""
 
     def __init__(self, *, cluster: Cluster, steps: Sequence[Step], recording: Recording, stop: threading.Event) -> None:
         super().__init__(name="script", daemon=True)
@@ -181,7 +181,7 @@ class Scripted(threading.Thread):
         return ", ".join(step.text for step, _ in list(self._in_force.values()))
 
     def run(self) -> None:
-        """Begins and ends each step at its time, until all are done or the run ends."""
+        """Starts and ends each step at its time, until all steps are complete or the run ends."""
         moments = [(step.at_s, number, True) for number, step in enumerate(self._steps)]
         heapq.heapify(moments)
         try:
@@ -217,7 +217,7 @@ class Scripted(threading.Thread):
         self._recording.nemesis(step.fault, value)
 
     def _shape(self) -> None:
-        """The network as all that is in force makes it."""
+        """Applies the combined network faults of all active steps."""
         effects = [effect for _, effect in self._in_force.values()]
         delays: dict[Pair, int] = {}
         for effect in effects:

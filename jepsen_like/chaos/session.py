@@ -1,10 +1,10 @@
-"""One process of the workload: a producer and a consumer of confluent-kafka, and the operations that both do.
+"""One logical process of the workload: a confluent-kafka producer and consumer, and their operations.
 
 Invariants
-- Every operation is recorded as it begins and as it ends, also when it ends in an exception.
-- After an operation whose result is not known, or an error of the idempotent producer, the session is `broken`: whoever uses it closes it
-  and makes another one, with another process number.
-- `positions` are the offsets after what this process has read of each key that it is assigned.
+- The start and the completion of every operation are recorded, even if it ends with an exception.
+- A send that fails, or whose outcome is unknown, marks the session as `broken`. The worker then replaces it with a session that has a new
+  process number.
+- `positions` holds the next offset to read for each assigned key.
 """
 
 from __future__ import annotations
@@ -52,7 +52,7 @@ class Session:
         self.broken = False
         self.positions: dict[str, int] = {}
         self.seen: dict[str, int] = {}
-        """The end of what this process has seen, in sends and polls, of each key."""
+        """The highest offset plus one that this process has seen in sends and polls, by key."""
         self._topic = topic
         self._rebalanced: set[str] = set()
         self._recording = recording
@@ -86,7 +86,7 @@ class Session:
     # --- operations
 
     def send(self, sends: Sequence[tuple[str, int]]) -> None:
-        """Sends values to keys and waits for all the answers."""
+        """Sends values to keys and waits for all delivery reports."""
         self._recording.invoke(self.process, "send", [["send", key, value] for key, value in sends])
         offsets: list[int | None] = [None] * len(sends)
         codes: list[int | None] = [None] * len(sends)
@@ -129,7 +129,7 @@ class Session:
                 self.seen[key] = max(self.seen.get(key, 0), offset + 1)
 
     def poll(self, timeout_s: float = POLL_TIMEOUT_S) -> int:
-        """Reads what there is; how many records came. An error that came with nothing is a failed poll: reading has no effect."""
+        """Polls once and returns the number of records. An error without records counts as a failed poll, since reading has no effect."""
         self._recording.invoke(self.process, "poll", [["poll"]])
         read: dict[str, list[list[int]]] = {}
         error: str | None = None
@@ -157,7 +157,7 @@ class Session:
         return sum(map(len, read.values()))
 
     def assign(self, positions: Mapping[str, int]) -> None:
-        """Reads these keys from now on, each from its position."""
+        """Assigns these keys to the consumer, each at its given position."""
         keys = sorted(positions)
         self._recording.invoke(self.process, "assign", keys)
         self._consumer.assign([TopicPartition(topic_of(key, self._topic), partition_of(key), positions[key]) for key in keys])
@@ -165,13 +165,13 @@ class Session:
         self._recording.complete(OpType.OK, self.process, "assign", keys)
 
     def subscribe(self, keys: Sequence[str]) -> None:
-        """Reads the topic as a member of the group; the group decides which keys."""
+        """Subscribes to the topic as a group member. The group assigns the keys."""
         self._recording.invoke(self.process, "subscribe", list(keys))
         self._consumer.subscribe([self._topic], on_assign=self._moved, on_revoke=self._moved, on_lost=self._moved)
         self._recording.complete(OpType.OK, self.process, "subscribe", list(keys))
 
     def _moved(self, _consumer: Consumer, partitions: Sequence[TopicPartition]) -> None:
-        """The group has given or taken keys, in the middle of a poll: where this process is in them is for the group to say."""
+        """Notes that a rebalance during a poll has assigned or revoked keys. The group's offsets now determine their positions."""
         for partition in partitions:
             key = key_of(partition.partition)
             self._rebalanced.add(key)
@@ -195,7 +195,7 @@ class Session:
         self._recording.complete(kind, self.process, "commit", positions, error)
 
     def committed(self, keys: Sequence[str]) -> dict[str, int]:
-        """What the group's coordinator says was committed; empty when it does not answer."""
+        """Returns the group's committed offsets, or an empty result if the coordinator does not respond."""
         self._recording.invoke(self.process, "committed", {})
         try:
             asked = [TopicPartition(self._topic, partition_of(key)) for key in keys]
@@ -209,26 +209,26 @@ class Session:
         return {key: offset for key, offset in found.items() if offset is not None}
 
     def crash(self) -> None:
-        """This process is never heard of again. Its clients are closed behind everybody's back, since that may take a while."""
+        """Records that this process has ended for good. Its clients are closed in the background, because that can be slow."""
         self._recording.invoke(self.process, "crash", None)
         self._recording.complete(OpType.INFO, self.process, "crash", None)
         self.close()
 
     def close(self) -> None:
-        """Gives the clients back, in a thread of its own."""
+        """Closes the clients in a background thread."""
         threading.Thread(target=self._close, daemon=True).start()
 
     def _close(self) -> None:
         with contextlib.suppress(KafkaException):
             self._producer.purge(in_queue=True, in_flight=True, blocking=False)
             self._producer.poll(0)
-        del self._producer  # which would go on asking for its topics, and so make them again when they are deleted
+        del self._producer  # otherwise it would keep requesting metadata for its topics, which recreates them after deletion
         with contextlib.suppress(KafkaException, RuntimeError):
             self._consumer.close()
 
 
 def record_of(message: Message, topic: str) -> tuple[str, int, int]:
-    """The key, offset and value of a record, of a run whose topic is `topic`; ValueError for a value that is no number."""
+    """Returns the key, offset and value of a record in a run on `topic`. Raises `ValueError` if the value is not a number."""
     partition, offset, value = message.partition(), message.offset(), message.value()
     assert partition is not None and offset is not None
     return key_of(partition, COPIES if message.topic() == copies_of(topic) else TOPIC), offset, int(value or b"")
@@ -236,21 +236,21 @@ def record_of(message: Message, topic: str) -> tuple[str, int, int]:
 
 TOPIC = "records"
 COPIES = "copies"
-"""What the keys of copies are called."""
+"""The key prefix of the partitions that copying transactions write to."""
 
 
 def key_of(partition: int, topic: str = TOPIC) -> str:
-    """The key of a partition, as the history names it."""
+    """Returns the key that identifies a partition in the history."""
     return f"{topic}-{partition}"
 
 
 def copies_of(topic: str) -> str:
-    """The topic of what transactions copy, beside that of the records."""
+    """Returns the name of the output topic of copying transactions."""
     return f"{topic}-{COPIES}"
 
 
 def topic_of(key: str, topic: str) -> str:
-    """The topic of a key, of a run whose topic is `topic`."""
+    """Returns the topic that holds a key, in a run on `topic`."""
     return copies_of(topic) if key.startswith(COPIES) else topic
 
 

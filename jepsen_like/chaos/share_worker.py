@@ -1,6 +1,6 @@
-"""The members of a run's share group: threads that each are one process after another, taking what others have written, and accepting it.
+"""The members of a run's share group. Each thread runs a series of sessions that fetch and accept the other workers' records.
 
-Invariant: `accept` is ok for what the brokers have said to be accepted, and names nothing else.
+Invariant: an `accept` operation is ok only for the offsets whose acknowledgement the brokers have confirmed, and lists only those.
 """
 
 from __future__ import annotations
@@ -28,7 +28,7 @@ from jepsen_like.history import OpType
 MEMBERS = 3
 CRASH_EVERY_S = 20.0
 HELD_MS = 10_000
-"""For so long a record is held for the member that was given it (`group.share.record.lock.duration.ms`)."""
+"""The acquisition lock duration of a record (`group.share.record.lock.duration.ms`)."""
 _TAKE_S = 0.2
 _REST_S = 120.0
 
@@ -46,7 +46,7 @@ class ShareSession:
         self._consumer.subscribe([topic])
 
     def take(self) -> int:
-        """Takes what there is, and accepts it; how many records came."""
+        """Polls once, accepts the records, and returns their number."""
         self._recording.invoke(self.process, "take", {})
         taken: dict[str, list[list[int]]] = {}
         error: str | None = None
@@ -61,7 +61,7 @@ class ShareSession:
         return sum(map(len, taken.values()))
 
     def close(self) -> None:
-        """Gives the consumer back, in a thread of its own: what it has not accepted goes to others."""
+        """Closes the consumer in a background thread. Its unaccepted records are redelivered to other members."""
 
         def close() -> None:
             with contextlib.suppress(KafkaException, RuntimeError):
@@ -90,7 +90,7 @@ class ShareSession:
 
 
 class ShareWorker(Worker):
-    """A member."""
+    """A member of the share group."""
 
     kind = "share worker"
 
@@ -108,7 +108,7 @@ class ShareWorker(Worker):
 
 
 def take_the_rest(*, known: Known, client: Mapping[str, str], topic: str, recording: Recording) -> bool:
-    """One more member takes whatever is left, until nothing has come for longer than records are held; whether that was so in time."""
+    """Consumes the remaining records with a new member, until none arrives for longer than the lock duration. Returns false on timeout."""
     session = _new_session(known, client, topic, recording)
     deadline = silent_since = time.monotonic()
     deadline += _REST_S
@@ -124,7 +124,7 @@ def take_the_rest(*, known: Known, client: Mapping[str, str], topic: str, record
 
 
 def begin_at_the_first_record(client: Mapping[str, str], topic: str) -> None:
-    """The group is to be given all records, not only those that come after its first member. Raises `KafkaException`."""
+    """Sets the share group's `share.auto.offset.reset` to earliest, so that it gets all records. Raises `KafkaException`."""
     entry = ConfigEntry("share.auto.offset.reset", "earliest", incremental_operation=AlterConfigOpType.SET)
     resource = ConfigResource(ResourceType.GROUP, group_of(topic), incremental_configs=[entry])
     admin = AdminClient({**client, "log_level": 0})

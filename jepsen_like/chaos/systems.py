@@ -1,9 +1,9 @@
-"""The clusters that chaos is done to, ours and Apache Kafka's, behind one interface: processes, and the network between them.
+"""The clusters under test, raftkafka and Apache Kafka, behind one interface for process faults and network faults.
 
 Invariants
-- Clients are never cut off: they reach every node that runs. (What a client sees of a cut is what the nodes make of it.)
-- Only processes that were started here are signalled, and none is left by `close`.
-- Cuts and delays outlive a restart of the node that they touch.
+- Network faults affect only the traffic between nodes. Clients reach every running node.
+- Only the cluster's own processes are signalled. `close` stops all of them, unless the cluster existed before the run.
+- Network partitions and delays persist across node restarts.
 """
 
 from __future__ import annotations
@@ -30,14 +30,16 @@ from raftkafka.cluster.systems import Node, System
 
 STOP_TIMEOUT_S = 60.0
 _KAFKA_HEAP = ("-Xms256m", "-Xmx512m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-Xshare:auto", "-Djava.net.preferIPv4Stack=true")
-"""Three of them beside the clients on a small machine: modest heaps, and no time for the better compiler."""
+"""Small heaps and only the fast JIT tier, because three JVMs share a small host with the clients."""
 
 
 class Network(Protocol):
     """The network between nodes."""
 
     def shape(self, *, cuts: Iterable[Pair], delays_ms: Mapping[Pair, int]) -> None:
-        """From now on nothing passes from `a` to `b` for each cut `(a, b)`, and frames of other pairs take so much longer."""
+        """Replaces the network faults. Each `(a, b)` in `cuts` blocks the traffic from `a` to `b`, and `delays_ms` adds
+        latency to links.
+        """
 
     def unidentified(self) -> Sequence[int]:
         """The running nodes whose traffic `shape` cannot control."""
@@ -47,7 +49,9 @@ class Network(Protocol):
 
 @attrs.define(eq=False)
 class Cluster:
-    """A cluster under test. `versions` and `settings` are for the report. One that `stays` was there before, and goes on afterwards."""
+    """A cluster under test. `version` and `settings` are for the report. If `stays` is set, the cluster existed before and
+    keeps running.
+    """
 
     name: str
     version: str
@@ -69,17 +73,17 @@ class Cluster:
 
     @property
     def client(self) -> Mapping[str, str]:
-        """The settings of librdkafka with which every client of it begins."""
+        """The base config of every librdkafka client of this cluster."""
         return self.system.client
 
     # --- processes
 
     def start(self, node_ids: Sequence[int]) -> None:
-        """Starts nodes that do not run."""
+        """Starts those of these nodes that are not running."""
         self.system.start([node for node in self._nodes(node_ids) if not _runs(node)])
 
     def kill(self, node_ids: Sequence[int]) -> None:
-        """SIGKILL, to all of them before waiting for any."""
+        """Sends SIGKILL to all these nodes, and then waits for them to exit."""
         for node in self._nodes(node_ids):
             self._signal(node, signal.SIGKILL)
         for node in self._nodes(node_ids):
@@ -87,17 +91,17 @@ class Cluster:
                 node.process.wait()
 
     def pause(self, node_ids: Sequence[int]) -> None:
-        """SIGSTOP."""
+        """Pauses nodes with SIGSTOP."""
         for node in self._nodes(node_ids):
             self._signal(node, signal.SIGSTOP)
 
     def resume(self, node_ids: Sequence[int]) -> None:
-        """SIGCONT."""
+        """Resumes nodes with SIGCONT."""
         for node in self._nodes(node_ids):
             self._signal(node, signal.SIGCONT)
 
     def stop(self, node_ids: Sequence[int]) -> None:
-        """SIGTERM, and the exit; a node that does not come to its end is killed."""
+        """Shuts nodes down gracefully with SIGTERM, and kills a node that does not exit in time."""
         for node in self._nodes(node_ids):
             self._signal(node, signal.SIGTERM)
         deadline = time.monotonic() + STOP_TIMEOUT_S
@@ -109,7 +113,7 @@ class Cluster:
                 node.process.wait()
 
     def dead(self) -> list[int]:
-        """The nodes that were started and do not run."""
+        """Returns the nodes that were started and have exited."""
         return [node.node_id for node in self.system.nodes if node.process is not None and not _runs(node)]
 
     def pids(self) -> dict[int, int]:
@@ -117,7 +121,9 @@ class Cluster:
         return {node.node_id: node.pid for node in self.system.nodes if _runs(node)}
 
     def close(self) -> None:
-        """Ends every process; those that are frozen or cut off too. Of a cluster that stays it leaves every node running and connected."""
+        """Stops every node, including paused and isolated ones. If the cluster `stays`, it leaves every node running and
+        connected instead.
+        """
         if self.stays:
             self.shape()
             self.resume(self.node_ids)
@@ -130,14 +136,14 @@ class Cluster:
     # --- the network
 
     def shape(self, *, cuts: Iterable[Pair] = (), delays_ms: Mapping[Pair, int] | None = None) -> None:
-        """Replaces what the network does to frames between nodes; without arguments it is whole again."""
+        """Replaces the network faults between the nodes. Without arguments, it removes them all."""
         self.cuts, self.delays_ms = frozenset(cuts), dict(delays_ms or {})
         self.network.shape(cuts=self.cuts, delays_ms=self.delays_ms)
 
-    # --- what it says about itself
+    # --- state
 
     def view(self) -> NodeView | None:
-        """What the cluster says, by the node that knows best; None when nobody answers."""
+        """Returns the most up-to-date node's view of the cluster, or None if no node responds."""
         layouts = [_layout(node) for node in self.system.nodes if _runs(node)]
         return best_view(trio.run(lambda: all_views(layouts)))
 
@@ -147,7 +153,7 @@ class Cluster:
         return view is not None and view.all_unfenced(self.node_ids) and all(each.healthy for each in view.partitions)
 
     def log_paths(self) -> dict[int, Path]:
-        """Where each node's log is."""
+        """Returns the path of each node's log file."""
         return {node.node_id: node.directory / self.log_name for node in self.system.nodes}
 
     def _nodes(self, node_ids: Sequence[int]) -> list[Node]:
@@ -159,7 +165,7 @@ class Cluster:
 
 
 class OwnFaults:
-    """Our nodes hold frames back themselves: each reads its part of the network from faults.json when SIGUSR1 says so."""
+    """Network faults for raftkafka, whose nodes drop and delay frames themselves. Each node reloads its faults.json on SIGUSR1."""
 
     def __init__(self, system: System) -> None:
         self._system = system
@@ -185,7 +191,7 @@ class OwnFaults:
 
 
 def raftkafka(directory: Path, node_count: int, *, broken_rules: str = "", default_settings: bool = False) -> Cluster:
-    """A cluster of ours; `broken_rules` are names of rules that its nodes do without, separated by commas."""
+    """Returns a raftkafka cluster. `broken_rules` is a comma-separated list of safety rules to disable."""
     settings = ({} if default_settings else _settings(node_count)) | ({BROKEN_RULES_KEY: broken_rules} if broken_rules else {})
     system = systems.raftkafka(directory, node_count, lambda *_: settings)
     from importlib import metadata
@@ -194,7 +200,7 @@ def raftkafka(directory: Path, node_count: int, *, broken_rules: str = "", defau
 
 
 def apache_kafka(directory: Path, node_count: int, *, default_settings: bool = False) -> Cluster:
-    """A cluster of Apache Kafka, whose nodes reach each other through proxies of ours. Raises `KafkaUnavailable`."""
+    """Returns an Apache Kafka cluster whose nodes reach each other through our proxies. Raises `KafkaUnavailable`."""
     kafka_home()
     cluster: list[Cluster] = []
     proxies = Proxies(pids=lambda: cluster[0].pids() if cluster else {})
@@ -204,7 +210,7 @@ def apache_kafka(directory: Path, node_count: int, *, default_settings: bool = F
     wiring: dict[int, Mapping[str, object]] = {}
 
     def wired(node_id: int, port: int, controller_port: int) -> Mapping[str, object]:
-        """Called for each node in turn; the voters are all known only when the last one is."""
+        """Creates one node's proxies and returns its configs. The voter list is complete only after the last node."""
         controller_proxies[node_id] = proxies.add(node_id=node_id, target_port=controller_port)
         internal = internal_ports[node_id - 1]
         internal_proxy = proxies.add(node_id=node_id, target_port=internal)
@@ -220,7 +226,7 @@ def apache_kafka(directory: Path, node_count: int, *, default_settings: bool = F
     voters = ",".join(f"{node_id}@127.0.0.1:{port}" for node_id, port in controller_proxies.items())
     for node in system.nodes:
         with (node.directory / "server.properties").open("a") as file:
-            file.write(f"controller.quorum.voters={voters}\n")  # the later line counts
+            file.write(f"controller.quorum.voters={voters}\n")  # overrides the earlier line
     cluster.append(Cluster("Apache Kafka", f"Apache Kafka {KAFKA_VERSION}", system, proxies, settings))
     return cluster[0]
 
@@ -229,14 +235,14 @@ SYSTEMS: Mapping[str, str] = {"raftkafka": "our own brokers", "kafka": f"Apache 
 
 
 def make_cluster(name: str, directory: Path, node_count: int, *, broken_rules: str = "", default_settings: bool = False) -> Cluster:
-    """The system of that name of `SYSTEMS`, formatted, with nothing started."""
+    """Formats a cluster of one of the `SYSTEMS`, and returns it without starting it."""
     if name == "kafka":
         return apache_kafka(directory, node_count, default_settings=default_settings)
     return raftkafka(directory, node_count, broken_rules=broken_rules, default_settings=default_settings)
 
 
 def wait_until(condition: Callable[[], bool], *, timeout_s: float) -> bool:
-    """Whether the condition comes to hold within the time given."""
+    """Polls until the condition holds. Returns false on timeout."""
     deadline = time.monotonic() + timeout_s
     while not condition():
         if time.monotonic() >= deadline:
@@ -246,7 +252,7 @@ def wait_until(condition: Callable[[], bool], *, timeout_s: float) -> bool:
 
 
 def _settings(node_count: int) -> dict[str, str]:
-    """What both systems are told beside their defaults: no record counts as written that a minority alone has."""
+    """Returns the configs of both systems: acks=all needs a majority of replicas, internal topics are small, and sessions are short."""
     return {
         "min.insync.replicas": str(min(3, node_count) // 2 + 1),
         "num.partitions": "1",

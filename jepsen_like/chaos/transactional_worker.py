@@ -1,7 +1,7 @@
-"""The transactional clients of a run: threads that each have a transactional id, and are one process after another under it.
+"""The transactional clients of a run. Each thread has one transactional id, and runs a series of sessions with it.
 
-A process that crashes leaves its transaction open, and its successor ends it. Some are not dead but slow: they try to commit after their
-successor has taken over, and must not succeed.
+A session that crashes leaves its transaction open, and its successor aborts it. Some sessions become zombies: they try to commit after
+their successor has taken over, and must be fenced.
 """
 
 from __future__ import annotations
@@ -21,7 +21,7 @@ _RETRY_S = 0.2
 
 
 class TransactionalWorker(Worker):
-    """The processes of one transactional id."""
+    """Runs the sessions of one transactional id."""
 
     kind = "transactional worker"
 
@@ -40,7 +40,7 @@ class TransactionalWorker(Worker):
         session.crash()
 
     def _session(self) -> TransactionalSession:
-        """The next process; tries until it has the transactional id, or the run ends."""
+        """Returns the next session. Retries until it has initialized the transactional id, or the run ends."""
         while True:
             session = TransactionalSession(
                 process=next(self._place.known.processes),
@@ -68,7 +68,7 @@ class TransactionalWorker(Worker):
             self._place.stop.wait(max(0.0, interval_s - (time.monotonic() - begin)))
 
     def _leave_a_zombie(self, session: TransactionalSession) -> TransactionalSession:
-        """The last transaction of a process, which its successor ends before it can commit it."""
+        """Runs a session's last transaction, and starts its successor just before the commit. Returns the successor."""
         successors: list[TransactionalSession] = []
 
         def take_over() -> None:
@@ -83,12 +83,12 @@ class TransactionalWorker(Worker):
 
 
 def transactional_id_of(topic: str, number: int) -> str:
-    """The transactional id that a worker's processes have one after the other."""
+    """Returns the transactional id that all sessions of a worker use."""
     return f"{topic}-{number}"
 
 
 def end_transactions(*, count: int, known: Known, client: Mapping[str, str], topic: str, recording: Recording) -> list[str]:
-    """Takes over the id of every worker, so that nothing is open or half marked any more; the ids for which that failed."""
+    """Initializes every worker's transactional id, which completes any open transaction. Returns the ids for which that failed."""
     failed = []
     for number in range(1, count + 1):
         session = TransactionalSession(

@@ -1,14 +1,14 @@
-"""One transactional process of the workload: what it writes is there as a whole, and what it copies is copied once.
+"""One transactional process of the workload. Its writes must be atomic, and its copies must happen exactly once.
 
-A *write* sends values to some keys. A *copy* consumes what the group of the copiers has not consumed yet, sends a value for it, and commits
-the offsets with the same transaction. Some are aborted on purpose.
+A *write* sends values to some keys. A *copy* consumes records for the copiers' group, sends values, and commits the consumed offsets in the
+same transaction. Some transactions are deliberately aborted.
 
 Invariants
-- ok: the coordinator has said that it is committed. fail: no commit was asked for, or an abort has succeeded after it, or a successor has
-  aborted it (`is_fenced`). Anything else is info, and then the session is `broken`.
-- What an aborted copy has consumed is consumed again: the consumer goes back.
+- A transaction is ok if the coordinator confirmed the commit. It is fail if no commit was requested, if a later abort succeeded, or if a
+  successor aborted it (`is_fenced`). Any other outcome is info, and marks the session as `broken`.
+- After an aborted copy, the consumer rewinds and consumes the same records again.
 
-Source: KIP-98, KIP-447 (the group's metadata goes with the offsets, so that a member that was replaced commits nothing).
+Source: KIP-98, KIP-447 (the group metadata is sent with the offsets, so that a replaced member cannot commit).
 """
 
 from __future__ import annotations
@@ -50,9 +50,9 @@ class TransactionalSession:
         self.process = process
         self.broken = False
         self.is_fenced = False
-        """A later session has the transactional id now, and has ended what was open."""
+        """Whether a later session has taken over the transactional id and aborted the open transaction."""
         self.seen: dict[str, int] = {}
-        """The end of what this process knows to be committed, of each key."""
+        """The highest offset plus one that this process knows to be committed, by key."""
         self._topic = topic
         self._protocol = protocol
         self._recording = recording
@@ -83,7 +83,7 @@ class TransactionalSession:
         self._consumer.subscribe([topic], on_assign=self._moved, on_revoke=self._moved, on_lost=self._moved)
 
     def open(self) -> bool:
-        """Takes over the transactional id, which ends what its user before has left open; whether that succeeded."""
+        """Initializes the transactional id, which completes the previous session's open transaction. Returns whether that succeeded."""
         try:
             self._producer.init_transactions(self._tuning.call_timeout_s)
         except KafkaException:
@@ -93,7 +93,7 @@ class TransactionalSession:
     # --- operations
 
     def write(self, sends: Sequence[Send], *, aborts: bool, before_end: Callable[[], None] | None = None) -> None:
-        """Sends values in a transaction. `before_end` is called between the last answer and the end."""
+        """Sends values in a transaction. `before_end` is called after the last delivery report, before the commit or abort."""
         self._recording.invoke(self.process, "txn", [["send", key, value] for key, value in sends])
         try:
             self._producer.begin_transaction()
@@ -107,7 +107,7 @@ class TransactionalSession:
         self._complete(kind, done, error)
 
     def copy(self, sends: Sequence[Send], *, aborts: bool) -> None:
-        """Consumes, and sends values in the transaction that commits the consumed offsets; nothing when there is nothing to consume."""
+        """Consumes records, then sends values and commits the offsets in one transaction. Does nothing if no records arrive."""
         self._recording.invoke(self.process, "txn", [["poll"], *(["send", key, value] for key, value in sends)])
         read = self._consume()
         offsets = {key: records[-1][0] + 1 for key, records in read.items()}
@@ -129,10 +129,10 @@ class TransactionalSession:
         self._complete(kind, [["poll", read], *done, ["offsets", GROUP, offsets], *rebalanced], error)
 
     def crash(self) -> None:
-        """This process is never heard of again; its clients are closed behind everybody's back."""
+        """Abandons this session, and closes its clients in the background."""
         threading.Thread(target=self._close, daemon=True).start()
 
-    # --- how
+    # --- internals
 
     def _complete(self, kind: OpType, done: list[Any], error: str | None) -> None:
         self._recording.complete(kind, self.process, "txn", done, error)
@@ -144,7 +144,7 @@ class TransactionalSession:
                 self.seen[micro[1]] = max(self.seen.get(micro[1], 0), micro[2][0] + 1)
 
     def _send(self, sends: Sequence[Send]) -> list[Any]:
-        """Sends, and waits for the answers; what failed comes up when the transaction is to be committed."""
+        """Sends the values and waits for the delivery reports. A failed send makes the later commit fail."""
         offsets: dict[int, int | None] = {}
 
         def delivered(place: int, error: Any, message: Message) -> None:
@@ -175,7 +175,7 @@ class TransactionalSession:
                 return OpType.OK, None
 
     def _give_up(self, failed: KafkaException) -> tuple[OpType, str]:
-        """Something went wrong before a commit was asked for, so there will be none."""
+        """Aborts after an error. No commit was requested, so the transaction has definitely failed."""
         self.broken |= not self._abort()
         return OpType.FAIL, failed.args[0].name()
 
@@ -196,10 +196,10 @@ class TransactionalSession:
         return read
 
     def _go_back(self) -> None:
-        """To what the group has committed; `seek` would wait for ever for a key that is changing hands."""
+        """Rewinds to the group's committed offsets by reassigning. `seek` would block forever on a partition that is being rebalanced."""
         with contextlib.suppress(KafkaException):
             keys = [TopicPartition(each.topic, each.partition) for each in self._consumer.assignment()]
-            if self._protocol == "consumer":  # whose members may not replace all that they have
+            if self._protocol == "consumer":  # this protocol allows only incremental assignment
                 self._consumer.incremental_unassign(keys)
                 self._consumer.incremental_assign(keys)
             else:
@@ -212,6 +212,6 @@ class TransactionalSession:
         with contextlib.suppress(KafkaException):
             self._producer.purge(in_queue=True, in_flight=True, blocking=False)
             self._producer.poll(0)
-        del self._producer  # which would go on asking for its topics, and so make them again when they are deleted
+        del self._producer  # otherwise it would keep requesting metadata for its topics, which recreates them after deletion
         with contextlib.suppress(KafkaException, RuntimeError):
             self._consumer.close()

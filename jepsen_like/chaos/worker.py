@@ -1,4 +1,4 @@
-"""What the clients of a run have in common: how many there are and how they work, what they know of each other, and their thread."""
+"""The parts that all clients of a run share: their settings, their common state, and the worker thread."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ from jepsen_like.chaos.tuning import DEFAULT_TIMEOUTS, SHORT_TIMEOUTS, Tuning
 
 
 class Consumers(enum.Enum):
-    """How the consumers of a run come by what they read."""
+    """How the consumers of a run get their partitions."""
 
     ASSIGN = "assign"
     CLASSIC = "classic"
@@ -26,12 +26,12 @@ class Consumers(enum.Enum):
 
     @property
     def subscribe(self) -> bool:
-        """Whether the workers are members of one group and get their keys from it, in place of assigning them."""
+        """Whether the workers subscribe as members of one group, instead of assigning partitions manually."""
         return self in (Consumers.CLASSIC, Consumers.CONSUMER)
 
     @property
     def protocol(self) -> str:
-        """That of whoever is in a group."""
+        """The `group.protocol` of the group members."""
         return "consumer" if self is Consumers.CONSUMER else "classic"
 
     @property
@@ -49,15 +49,15 @@ _SENTENCES = {
 
 @attrs.frozen(kw_only=True)
 class WorkloadSettings:
-    """What the clients of a run are."""
+    """The number and kinds of clients in a run."""
 
     workers: int = 5
     transactional_workers: int = 2
-    """Beside the others: they write, and copy, in transactions."""
+    """The number of additional workers that write and copy in transactions."""
     partitions: int = 4
     consumers: Consumers = Consumers.ASSIGN
     operations_per_s: float = 60.0
-    """The most that one worker does."""
+    """The maximum rate of one worker."""
     steady_records_per_s: float = 0.0
     """If positive, the workers are pipelined producers that send at this rate together (see `steady`)."""
 
@@ -71,7 +71,7 @@ class WorkloadSettings:
 
     @property
     def has_clients(self) -> bool:
-        """Whether anybody works."""
+        """Whether the run has any workers."""
         return self.workers + self.transactional_workers > 0
 
     @property
@@ -81,7 +81,7 @@ class WorkloadSettings:
 
 @attrs.define(eq=False)
 class Known:
-    """What all workers together know: the next value, the next process number, and the end of each key."""
+    """The state that all workers share: the next value, the next process number, and the highest known end offset of each key."""
 
     values: Iterator[int] = attrs.field(factory=lambda: itertools.count(1))
     processes: Iterator[int] = attrs.field(factory=itertools.count)
@@ -89,7 +89,7 @@ class Known:
     lock: threading.Lock = attrs.field(factory=threading.Lock)
 
     def note(self, seen: dict[str, int]) -> None:
-        """Takes over what a process has seen of ends."""
+        """Merges the end offsets that one process has seen."""
         with self.lock:
             for key, end in seen.items():
                 self.ends[key] = max(self.ends.get(key, 0), end)
@@ -97,11 +97,11 @@ class Known:
 
 @attrs.frozen(kw_only=True)
 class Workplace:
-    """What all clients of a run work with."""
+    """Everything that the workers of a run need."""
 
     seed: int
     client: Mapping[str, str]
-    """What a client of librdkafka needs to reach the cluster."""
+    """The base librdkafka config for the cluster."""
     topic: str
     settings: WorkloadSettings
     known: Known
@@ -110,7 +110,7 @@ class Workplace:
 
 
 class Worker(threading.Thread):
-    """A client: one process after another, until the run ends. `error` is what ended it too early, if anything did."""
+    """A client thread, which runs one session after another until the run ends. `error` is the exception that ended it early, if any."""
 
     kind: ClassVar[str]
 
@@ -127,5 +127,5 @@ class Worker(threading.Thread):
             self.error = error
 
     def _work(self) -> None:
-        """One session after another until the run ends."""
+        """Runs one session after another until the run ends."""
         raise NotImplementedError

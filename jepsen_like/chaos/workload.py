@@ -1,13 +1,12 @@
-"""The clients of a run: threads that each are one process after another, sending, polling, assigning and committing by chance.
+"""The basic clients of a run. Each thread runs a series of sessions that randomly send, poll, assign and commit.
 
-Source: the workload of Jepsen's Kafka tests (jepsen.tests.kafka): operations of one to four sends, polls, changes of what is assigned in
-one of 64, a crash every thirty seconds or so, and another process after every operation whose result is not known.
+Source: the workload of Jepsen's Kafka tests (jepsen.tests.kafka): one to four sends per operation, polls, a new assignment in one of 64
+operations, a crash about every thirty seconds, and a new process after every operation with an unknown outcome.
 
 Invariants
-- Values are unique: one counter for all.
-- A key is a partition; its owner is nobody: all processes send to all keys.
-- All commit in one group, so that its offsets are a register for each key. A new process begins to read what was committed last, by
-  whomever.
+- Values are unique, because all workers share one counter.
+- A key is a partition. All processes send to all keys.
+- All processes commit to one group, so its offsets behave like one register per key. A new process starts at the latest committed offsets.
 """
 
 from __future__ import annotations
@@ -30,7 +29,7 @@ _SILENCE_S = 1.5
 
 
 class PlainWorker(Worker):
-    """Without transactions."""
+    """A worker that does not use transactions."""
 
     kind = "worker"
 
@@ -59,7 +58,7 @@ class PlainWorker(Worker):
         return session
 
     def _live(self, session: Session) -> None:
-        """Operations until the process crashes, by chance or because it has to, or the run ends."""
+        """Runs operations until the session breaks, its random lifetime is over, or the run ends."""
         rng = self._rng
         end_s = time.monotonic() + rng.uniform(0.5, 1.5) * CRASH_EVERY_S
         interval_s = 1 / self._place.settings.operations_per_s
@@ -86,7 +85,7 @@ class PlainWorker(Worker):
             session.committed(self._place.settings.keys)
 
     def _reassign(self, session: Session) -> None:
-        """Keys that are kept go on where they are; new ones begin at the start, or at an end that this process knows of."""
+        """Assigns random keys. A retained key keeps its position. A new key starts at offset 0 or at the end that this process has seen."""
         positions = {}
         for key in self._some_keys():
             fresh = 0 if self._rng.random() < 0.5 else session.seen.get(key, 0)
@@ -101,7 +100,7 @@ class PlainWorker(Worker):
 def new_session(
     *, known: Known, client: Mapping[str, str], topic: str, group: str, recording: Recording, protocol: str = "classic"
 ) -> Session:
-    """A session with a process number that nobody has had."""
+    """Returns a session with a new process number."""
     process = next(known.processes)
     return Session(process=process, client=client, topic=topic, group=group, protocol=protocol, recording=recording)
 
@@ -116,10 +115,10 @@ def final_reads(
     stop: threading.Event,
     must_read_all: bool = False,
 ) -> bool:
-    """Reads every key from its beginning until past the last offset that anybody knows of; whether that was reached in time.
+    """Reads every key from its beginning to beyond the highest known offset. Returns false on timeout.
 
-    Goes on until nothing more comes: what was sent with an unknown result may stand behind the last known offset. With
-    `must_read_all`, the checker reports a value that this consumer misses even if another consumer has read it before.
+    It continues until no more records arrive, because a send with an unknown outcome may have a higher offset. With `must_read_all`, the
+    checker reports a value that this consumer misses even if another consumer has read it before.
     """
     session = new_session(known=known, client=client, topic=topic, group=FINAL_GROUP, recording=recording)
     if must_read_all:

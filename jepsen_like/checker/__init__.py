@@ -1,8 +1,11 @@
-"""Judges a history of what clients of a log saw. It knows nothing of the system under test.
+"""Checks a history of client operations on a log for anomalies. It is independent of the system under test.
 
     verdict = check(read_history("history.jsonl"))
     verdict.outcome       VALID, INVALID or UNKNOWN
-    verdict.anomalies     what may not be; `verdict.allowed` is what this workload allows
+    verdict.anomalies     the violations; `verdict.allowed` holds the anomalies that this workload permits
+
+Read `verdict` first, which runs all checks. `operations` and `version_orders` build the indexes that the checks share, and `values` has the
+result types. Each other module checks one kind of anomaly or computes one statistic.
 
 Source: docs/checker.md.
 """

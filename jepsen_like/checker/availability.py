@@ -1,6 +1,6 @@
-"""How sends were served while each fault was in force: acknowledgements, time without them, and the longest gap.
+"""Computes the availability of sends during each fault: acknowledgements, time without them, and the longest gap.
 
-A fault is in force from its nemesis operation with phase "begin" to that with "end" (of the same fault and nodes), or to the end.
+A fault is active from its nemesis operation with phase "begin" to the matching one with phase "end", or to the end of the history.
 """
 
 from __future__ import annotations
@@ -16,12 +16,12 @@ from jepsen_like.checker.values import Availability
 from jepsen_like.history import NEMESIS, History
 
 NOTICED_NS = 1_000_000_000
-"""A shorter time without an acknowledgement is not counted."""
+"""A shorter gap between acknowledgements does not count as unavailability."""
 
 
 @attrs.frozen(kw_only=True)
 class FaultSpan:
-    """A fault and when it was in force."""
+    """A fault and the period in which it was active."""
 
     fault: str
     nodes: str
@@ -30,7 +30,7 @@ class FaultSpan:
 
 
 def fault_spans(history: History) -> tuple[FaultSpan, ...]:
-    """All faults of a history in the order of their begins; one that did not end lasts to the end of the history."""
+    """Returns all faults in order of their start. A fault without an end lasts to the end of the history."""
     begun: dict[tuple[str, str], list[int]] = {}
     spans: list[FaultSpan] = []
     for op in history.operations:
@@ -59,7 +59,7 @@ def _nodes(value: dict[str, object]) -> str:
 
 
 def availability(history: History, observed: Observed) -> tuple[Availability, ...]:
-    """For each fault by name; "whole run" first."""
+    """Returns a row for the whole run, followed by a row for each fault name."""
     acks = sorted((each.end_ns, len(each.sends)) for each in observed.completions if each.ok and each.sends)
     sends = [each for each in observed.completions if each.sends]
     if not sends:
@@ -76,7 +76,7 @@ def availability(history: History, observed: Observed) -> tuple[Availability, ..
 
 
 def _healings(history: History) -> list[int]:
-    """When the faults were called off: until then clients wanted to send, also those that waited for an answer all the time."""
+    """Returns the times of the final heal. Clients were trying to send until then, even those that were blocked on one request."""
     return [0] + [
         op.time_ns
         for op in history.operations
@@ -91,7 +91,7 @@ def _availability(fault: str, spans: list[tuple[int, int]], acks: list[tuple[int
         first, last = bisect.bisect_left(times, begin), bisect.bisect_right(times, end)
         acknowledged += sum(count for _, count in acks[first:last])
         total += end - begin
-        # A gap counts from the acknowledgement before the span to the one after it, and as much of it as lies inside.
+        # A gap may begin before the span or end after it. Its full length decides whether it counts, but only the part inside is added.
         moments = [*(times[first - 1 : first] or [begin]), *times[first:last], *(times[last : last + 1] or [end])]
         for before, after in itertools.pairwise(moments):
             inside = min(after, end) - max(before, begin)

@@ -1,4 +1,4 @@
-"""consume-counts: how often a member of a group consumed the same value in operations that succeeded; once is right. A figure, no anomaly.
+"""consume-counts: how often one group member consumed the same value in successful operations. This is a statistic, not an anomaly.
 
 Source: docs/checker.md.
 """
@@ -11,7 +11,7 @@ from jepsen_like.checker.operations import Observed
 
 
 def consume_counts(observed: Observed) -> dict[int, int]:
-    """How many values were consumed once, twice, ... by the same process; nothing without groups."""
+    """Returns how many values one process consumed once, twice, and so on. The result is empty without the "subscribe" option."""
     if not observed.option("subscribe"):
         return {}
     consumed: Counter[tuple[int | str, str, int]] = Counter()

@@ -1,15 +1,15 @@
-"""Cycles of dependencies between operations: G0 (writes alone) and G1c (reads too), with what else they need as a suffix.
+"""Finds dependency cycles between operations: G0 (writes only) and G1c (writes and reads). A suffix names any other edges involved.
 
-    ww        the writer of a value -> the writer of the next value of the key (only with the option "ww_deps")
-    wr        the writer of a value -> who read it
-    process   an operation of a process -> its next
-    realtime  an operation that ended -> one that began afterwards
+    ww        the writer of a value -> the writer of the key's next value (only with the option "ww_deps")
+    wr        the writer of a value -> a reader of that value
+    process   an operation -> the next operation of the same process
+    realtime  an operation that completed -> an operation that began afterwards
 
-Edges of real time are reduced: those that follow from others are left out, so that there are about as many for each operation as others
-run at the same time. Components are found with Tarjan's algorithm, without recursion.
+Real-time edges are transitively reduced, so each operation has about as many of them as there are concurrent operations. Strongly connected
+components are found with an iterative version of Tarjan's algorithm.
 
-Where no operation both writes and reads, ww edges are off and nothing is read before its sending begins, there can be no cycle, and none is
-looked for: order the operations by their ends, but a writer no later than its first reader ends; every edge goes forward in that order.
+The search is skipped if no operation both writes and reads, ww edges are off, and no value is read before its send begins. No cycle is
+possible then: sort the operations by completion, but place each writer no later than its first reader, and every edge points forward.
 
 Source: docs/checker.md; Adya, Weak Consistency (1999), for G0 and G1c; Tarjan (1972).
 """
@@ -36,22 +36,22 @@ LEVELS: tuple[tuple[str, tuple[str, ...]], ...] = (
     ("G0-realtime", ("ww", "process", "realtime")),
     ("G1c-realtime", ("ww", "wr", "process", "realtime")),
 )
-"""A cycle is named by the first of these graphs that has it."""
+"""A cycle gets the name of the first of these graphs that contains it."""
 
 MAX_STARTS = 50
-"""From so many operations of a component a shortest cycle is looked for."""
+"""The search for a shortest cycle starts from at most this many operations of a component."""
 
 
 @attrs.define(eq=False)
 class Graph:
-    """Operations, and for each kind of edge the successors of each."""
+    """The operations, and each operation's successors by kind of edge."""
 
     nodes: list[Completion]
     edges: dict[str, Edges]
 
 
 def cycles(observed: Observed, orders: dict[str, VersionOrder]) -> Iterator[Anomaly]:
-    """A shortest cycle of each strongly connected component."""
+    """Yields a shortest cycle of each strongly connected component."""
     if not observed.option("ww_deps") and cannot_have_cycles(observed):
         return
     graph = dependency_graph(observed, orders)
@@ -62,7 +62,7 @@ def cycles(observed: Observed, orders: dict[str, VersionOrder]) -> Iterator[Anom
 
 
 def cannot_have_cycles(observed: Observed) -> bool:
-    """The case in which no cycle can be; see the top of this file."""
+    """Whether the history cannot contain a cycle. The module docstring has the argument."""
     for each in observed.completions:
         if each.reads and each.known:
             if each.sends:
@@ -77,7 +77,7 @@ def cannot_have_cycles(observed: Observed) -> bool:
 
 
 def dependency_graph(observed: Observed, orders: dict[str, VersionOrder]) -> Graph:
-    """The graph over all operations that may have happened and that wrote or read something."""
+    """Returns the graph of all operations that may have happened and that wrote or read something."""
     nodes = [each for each in observed.completions if each.known and (each.sends or each.reads)]
     number = {each.index: i for i, each in enumerate(nodes)}
     return Graph(
@@ -130,7 +130,7 @@ def _process(nodes: Sequence[Completion]) -> Edges:
 
 
 def _realtime(nodes: Sequence[Completion]) -> Edges:
-    """Walks through time with those that have ended and are not yet before another that has ended."""
+    """Sweeps through time, keeping the completed operations that do not yet precede another completed operation."""
     edges: Edges = [[] for _ in nodes]
     moments = sorted([(each.invoke_index, False, number) for number, each in enumerate(nodes)] + _ends(nodes))
     ended: list[int] = []
@@ -146,12 +146,12 @@ def _realtime(nodes: Sequence[Completion]) -> Edges:
 
 
 def _ends(nodes: Sequence[Completion]) -> list[tuple[int, bool, int]]:
-    """Only an ok operation is known to be over when it ends."""
+    """Returns the completions of ok operations. Any other operation may still take effect later."""
     return [(each.index, True, number) for number, each in enumerate(nodes) if each.ok]
 
 
 def strongly_connected(edges: Edges) -> Iterator[list[int]]:
-    """The strongly connected components of a graph, each with its nodes in order; those of one node too."""
+    """Yields the strongly connected components of a graph as sorted node lists, including single nodes."""
     order = [0] * len(edges)
     low = [0] * len(edges)
     on_stack = [False] * len(edges)
@@ -192,7 +192,7 @@ def strongly_connected(edges: Edges) -> Iterator[list[int]]:
 
 
 def _place(stack: list[int], node: int) -> int:
-    """Where a node is on the stack, from the top: the work is that of its component."""
+    """Returns a node's index in the stack. It searches from the top, so the cost is the size of the component."""
     place = len(stack) - 1
     while stack[place] != node:
         place -= 1
@@ -213,7 +213,7 @@ def _cycle_of(graph: Graph, component: list[int]) -> Anomaly:
 
 
 def _shortest(graph: Graph, kinds: Sequence[str], inside: set[int], start: int) -> list[int]:
-    """The shortest way from an operation back to itself."""
+    """Returns the shortest path from an operation back to itself."""
     came_from: dict[int, int] = {}
     queue = deque([start])
     while queue:

@@ -1,8 +1,8 @@
-"""Order from one operation of a process to its next: what it reads goes on where it stopped, and what it sends comes later in the log.
+"""Checks the order between a process's consecutive operations: a poll continues where the last one stopped, and sends move forward.
 
-`delta` is the distance between the last place of the operation before and the first of this one: 1 is right; more is a skip, which is
-normal for sends since others write too, and for polls of what may have been deleted; less is backwards, but for a reader whose place
-was deleted by a leader alone. An unknown place says nothing.
+`delta` is the distance in the version order between the last record of one operation and the first record of the next. It should be 1. A
+larger value is a skip, which is normal for sends because other producers write too, and for polls over deleted records. A smaller value is
+a step backwards, which is allowed only for a consumer whose position was removed by an unconfirmed deletion. Unknown positions are ignored.
 
 Source: docs/checker.md.
 """
@@ -20,7 +20,7 @@ SHOWN = 10
 
 
 def external_polls(observed: Observed, orders: dict[str, VersionOrder]) -> Iterator[Anomaly]:
-    """poll-skip and nonmonotonic-poll."""
+    """Finds poll-skip and nonmonotonic-poll anomalies."""
     last_of: dict[Process, dict[str, Completion]] = {}
     for each in observed.completions:
         if not each.ok:
@@ -63,7 +63,7 @@ def _poll(observed: Observed, order: VersionOrder, before: Completion, now: Comp
 
 
 def external_sends(observed: Observed, orders: dict[str, VersionOrder]) -> Iterator[Anomaly]:
-    """nonmonotonic-send: a process's later send is before its earlier one in the log."""
+    """Finds nonmonotonic-send anomalies: a process's later send precedes its earlier send in the log."""
     last_of: dict[tuple[Process, str], tuple[int, int, Completion]] = {}
     for each in observed.completions:
         if not each.sends or not each.known:

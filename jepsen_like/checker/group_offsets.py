@@ -1,10 +1,10 @@
-"""Offsets of a consumer group are a register for each key: what the coordinator says is what was committed last.
+"""Checks that a group's committed offset behaves like a register for each key: a read returns the latest commit.
 
-group-offset-lost: a commit that was acknowledged (or an offset that was read) is gone: the coordinator names an offset all of whose commits
-had ended before that one began. So committed offsets never go back unless somebody committed the lower one again.
-group-offset-invented: the coordinator names an offset that nobody has committed, or only in vain.
+group-offset-lost: the coordinator returns an old offset, although a newer one was acknowledged or read. An offset is old if all its commits
+completed before the newer operation began. So an offset can go back only if a client commits the lower one again.
+group-offset-invented: the coordinator returns an offset that was never committed, or whose commits all failed.
 
-Source: docs/checker.md. The operations `commit` and `committed` are of one group.
+Source: docs/checker.md. All `commit` and `committed` operations belong to one group.
 """
 
 from __future__ import annotations
@@ -20,14 +20,14 @@ from jepsen_like.checker.values import Anomaly
 
 @attrs.define(eq=False)
 class _Register:
-    """The commits and reads of one key, in the order of their ends."""
+    """The commits and reads of one key, in order of completion."""
 
     commits: list[tuple[int | None, Completion]] = attrs.field(factory=list)
     reads: list[tuple[int | None, Completion]] = attrs.field(factory=list)
 
 
 def group_offset_anomalies(observed: Observed) -> Iterator[Anomaly]:
-    """What the coordinator said that cannot be."""
+    """Yields the offset reads that violate the register semantics."""
     registers: dict[str, _Register] = {}
     for each in observed.completions:
         if each.f == "commit" and each.known:
@@ -70,7 +70,7 @@ _Event = tuple[int, int, int | None, Completion]
 
 
 def _latest_of_two_offsets(certain: list[_Event]) -> list[list[tuple[int, int | None, Completion]]]:
-    """After each event: the one that began last, and the one that began last among those with another offset."""
+    """Returns, for each prefix of the events, the event that began last, and the last to begin among those with a different offset."""
     result: list[list[tuple[int, int | None, Completion]]] = []
     best: list[tuple[int, int | None, Completion]] = []
     for _, begun, offset, each in certain:
@@ -85,7 +85,7 @@ def _latest_of_two_offsets(certain: list[_Event]) -> list[list[tuple[int, int | 
 
 
 def _spans(commits: list[Completion]) -> tuple[list[int], list[int]]:
-    """Begins of the commits of an offset, and for each the latest end up to it."""
+    """Returns the sorted starts of an offset's commits, and the running maximum of their completions."""
     commits = sorted(commits, key=lambda each: each.invoke_index)
     latest: list[int] = []
     for each in commits:
@@ -95,7 +95,7 @@ def _spans(commits: list[Completion]) -> tuple[list[int], list[int]]:
 
 
 def _last_end(spans: tuple[list[int], list[int]] | None, index: int) -> int | None:
-    """The latest end of the commits that began before a line of the history; None when there is none."""
+    """Returns the latest completion among the commits that began before this history index, or None if there are none."""
     if spans is None:
         return None
     place = bisect.bisect_left(spans[0], index)

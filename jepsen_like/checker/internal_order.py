@@ -1,6 +1,6 @@
-"""Order within one operation: consecutive values of a key are neighbours in the log when read, and in the order of the log when sent.
+"""Checks the order within one operation: a poll returns consecutive values of a key, and sends appear in the log in their order.
 
-Keys that changed hands while the operation lasted are left out.
+Keys that were rebalanced during the operation are skipped.
 
 Source: docs/checker.md.
 """
@@ -15,7 +15,7 @@ from jepsen_like.checker.version_orders import VersionOrder
 
 
 def internal_polls(observed: Observed, orders: dict[str, VersionOrder]) -> Iterator[Anomaly]:
-    """int-poll-skip and int-nonmonotonic-poll."""
+    """Finds int-poll-skip and int-nonmonotonic-poll anomalies."""
     for each in observed.completions:
         for key, records in each.reads.items():
             if len(records) < 2 or key in each.rebalanced:
@@ -41,7 +41,7 @@ def _poll(each: Completion, order: VersionOrder, before: list[int], now: list[in
 
 
 def internal_sends(observed: Observed, orders: dict[str, VersionOrder]) -> Iterator[Anomaly]:
-    """int-send-skip and int-nonmonotonic-send."""
+    """Finds int-send-skip and int-nonmonotonic-send anomalies."""
     for each in observed.completions:
         if len(each.sends) < 2 or not each.known:
             continue
@@ -50,7 +50,7 @@ def internal_sends(observed: Observed, orders: dict[str, VersionOrder]) -> Itera
             place = orders[key].by_value.get(value) if key in orders else None
             before = last.pop(key, None)
             if place is None or value in orders[key].repeated:
-                continue  # one that is there twice has no single place, and readers may have seen half of the first copy
+                continue  # a duplicated value has no single position, and consumers may have seen only part of the first batch
             last[key] = (place, value)
             if before is None or place - before[0] == 1:
                 continue

@@ -1,7 +1,7 @@
-"""lost-write: a value that must have been committed is missing, although somebody has read past it.
+"""lost-write: a value that must have been committed is missing, although a consumer has read past it.
 
-Per key: `bound` is the highest place at which a value that an ok operation read occurs first. Every value whose last place is at or before
-`bound` must have been read by somebody; one that nobody read, and that must have been committed, is lost, unless it may have been deleted.
+For each key, `bound` is the highest first position of any value that an ok operation read. Every value whose last position is at or before
+`bound` must have been read. If such a value must have been committed and was never read, it is lost, unless it may have been deleted.
 
 Source: docs/checker.md.
 """
@@ -16,7 +16,7 @@ from jepsen_like.checker.version_orders import VersionOrder
 
 
 def lost_writes(observed: Observed, orders: dict[str, VersionOrder]) -> Iterator[Anomaly]:
-    """The lost writes of each key, in the order of the log."""
+    """Yields the lost writes of each key, in log order."""
     for key, order in orders.items():
         read = observed.ok_read.get(key, {})
         committed = observed.committed.get(key, {})
@@ -38,7 +38,7 @@ def lost_writes(observed: Observed, orders: dict[str, VersionOrder]) -> Iterator
 
 
 def lost_values(order: VersionOrder, *, bound: int, read: object, committed: object) -> Iterator[int]:
-    """The committed values at or before the place `bound` that are not among the read ones."""
+    """Yields the committed values at or before the position `bound` that were not read."""
     for index in range(bound + 1):
         for value in order.all_at(index):
             if value not in read and value in committed:  # type: ignore[operator]

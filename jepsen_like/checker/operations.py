@@ -1,8 +1,8 @@
-"""A history as the checks want it: each operation once, with its beginning, its end, what it wrote and what it read.
+"""Indexes a history for the checks. Each operation appears once, with its start, its completion, its writes and its reads.
 
 Invariants
-- Nothing is guessed: an operation that did not end is `info`, with no known offsets and no end.
-- A value has one writer in its key. A history in which it has two cannot be judged: `HistoryError`.
+- Nothing is guessed. An operation that never completed is `info`, with no known offsets and no end time.
+- Each value of a key has one writer. A history with two cannot be checked, and raises `HistoryError`.
 """
 
 from __future__ import annotations
@@ -21,7 +21,9 @@ NEVER_NS = sys.maxsize
 
 @attrs.define(eq=False)
 class Completion:
-    """An operation of a client. `index` is that of its last line; one that never ended has that of its first and `end_ns` NEVER_NS."""
+    """A client operation. `index` is that of its completion line. If it never completed, `index` is `invoke_index` and `end_ns` is
+    NEVER_NS.
+    """
 
     index: int
     invoke_index: int
@@ -32,19 +34,19 @@ class Completion:
     f: str
     value: Any
     sends: list[tuple[str, int | None, int]]
-    """(key, offset if known, value)"""
+    """The key, the offset if known, and the value of each send."""
     reads: dict[str, list[Any]]
-    """By key, the [offset, value] in the order in which they came."""
+    """The [offset, value] pairs of each key, in the order in which they were received."""
     rebalanced: frozenset[str]
-    """Keys that changed hands while it lasted: their order within it says nothing."""
+    """The keys that were rebalanced during the operation. Their order within it is not checked."""
     resent: list[tuple[str, int]]
-    """(key, value) for each time that a value was sent again without an answer to the time before."""
+    """A (key, value) pair for each time that a value was retried because no response arrived."""
     consumed: dict[str, dict[str, int]]
-    """By group and key, the next offset that is committed with this transaction."""
+    """The offsets that this transaction commits, by group and key."""
 
     @property
     def known(self) -> bool:
-        """It may have happened."""
+        """Whether the operation may have taken effect, which means that it is ok or info."""
         return self.type is not OpType.FAIL
 
     @property
@@ -53,12 +55,12 @@ class Completion:
 
     @property
     def operations(self) -> tuple[int, ...]:
-        """The indexes of its lines."""
+        """The indexes of the operation's lines in the history."""
         return (self.invoke_index,) if self.index == self.invoke_index else (self.invoke_index, self.index)
 
 
 def completions_of(history: History) -> list[Completion]:
-    """All operations of clients, in the order of their ends; those that never ended last."""
+    """Returns all client operations in order of completion. Those that never completed come last."""
     begun: dict[Process, Op] = {}
     done: list[Completion] = []
     for op in history.operations:
@@ -125,7 +127,7 @@ def _completion(invoked: Op, ended: Op | None) -> Completion:
 
 
 class Deletion(NamedTuple):
-    """Records before `offset` may be gone from the operation `begun` on, and are gone on every replica from `confirmed` on."""
+    """A DeleteRecords operation. Records before `offset` may be gone from index `begun` on, and are gone everywhere from `confirmed` on."""
 
     begun: int
     confirmed: float
@@ -140,19 +142,22 @@ class Observed:
     completions: list[Completion]
     writer_of: dict[str, dict[int, Completion]]
     ok_read: dict[str, dict[int, Completion]]
-    """By key and value, the first ok operation that read it."""
+    """The first ok operation that read each value, by key and value."""
     committed: dict[str, dict[int, int | None]]
-    """By key, the values that must have been committed, with their offset if the writer knows it."""
+    """The values of each key that must have been committed, with their offsets if the writer knows them."""
     deletions: dict[str, list[Deletion]] = attrs.field(factory=dict)
-    """By key, each deletion that may have happened."""
+    """The deletions that may have taken effect, by key."""
 
     def deleted_before(self, key: str, *, operation: float = math.inf) -> int:
-        """The offset before which records of a key may be gone, by deletions that began before an operation."""
+        """Returns the offset below which a key's records may have been removed by deletions that began before `operation`."""
         return max((each.offset for each in self.deletions.get(key, ()) if each.begun < operation), default=0)
 
     def may_restart(self, key: str, *, position: int, since: int, until: int) -> bool:
-        """Whether a reader at `position` may have been sent back to the beginning between two operations: a leader refuses what it has
-        deleted, and its successor may begin earlier for as long as the deletion is not confirmed."""
+        """Whether a consumer at `position` may have been reset to the log start between two operations.
+
+        A leader rejects fetches of records that it has deleted. Until the deletion is confirmed, the next leader may have a lower log start
+        offset.
+        """
         return any(each.begun < until and each.confirmed > since and position < each.offset for each in self.deletions.get(key, ()))
 
     def option(self, name: str) -> bool:
@@ -160,17 +165,17 @@ class Observed:
         return bool(self.options.get(name, False))
 
     def is_atomic(self, each: Completion) -> bool:
-        """Whether an operation is a transaction: all of it happened, or nothing."""
+        """Whether an operation is a transaction, so that all or none of it took effect."""
         return each.f == "txn" or self.option("transactions")
 
     @property
     def acks_all(self) -> bool:
-        """Whether an acknowledgement promises that all in-sync replicas have it."""
+        """Whether an acknowledgement guarantees that all in-sync replicas have the record."""
         return str(self.options.get("acks", "all")) in ("all", "-1")
 
 
 def observe(history: History) -> Observed:
-    """Reads a history once, for all checks."""
+    """Builds the indexes that all checks share."""
     completions = completions_of(history)
     writer_of: dict[str, dict[int, Completion]] = {}
     ok_read: dict[str, dict[int, Completion]] = {}
@@ -199,8 +204,11 @@ def observe(history: History) -> Observed:
 
 
 def _find_committed(observed: Observed) -> None:
-    """mustHaveCommitted. A transaction is whole: one value of it read means all. Plain sends of one operation are not: each counts alone,
-    and one whose offset is known was acknowledged although another of its operation was not."""
+    """Finds the values that must have been committed (Jepsen's mustHaveCommitted).
+
+    A transaction is atomic, so one value that was read proves all of them. Plain sends count individually: a send with a known offset was
+    acknowledged, even if another send of the same operation was not.
+    """
     for each in observed.completions:
         if not each.sends or each.type is OpType.FAIL:
             continue

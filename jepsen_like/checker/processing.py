@@ -1,11 +1,11 @@
-"""Exactly once: what transactions consume, and commit the offsets of, is processed by one of them, and by one only.
+"""Checks exactly-once processing: each input record is processed by exactly one of the transactions that commit a group's offsets.
 
-processed-twice: two committed transactions of a group have consumed the same value.
-not-processed: a group's offsets are past a value that none of its transactions has consumed.
+processed-twice: two committed transactions of a group consumed the same value.
+not-processed: a group's committed offset is past a value that none of its transactions consumed.
 
-A transaction has consumed what it read of a key before the offset that it committed for the group. Whether one with an unknown outcome was
-committed is told by what it wrote: if any of it was read it was, and if reads went past it, it was not. Else it may have been, and excuses
-what it has consumed.
+A transaction has consumed the records that it read below the offset that it committed. If its outcome is unknown, its writes decide: it
+committed if any of them was read, and it aborted if consumers read past them. Otherwise it may have committed, and its input is not
+reported as unprocessed.
 
 Source: docs/checker.md.
 """
@@ -23,18 +23,20 @@ from jepsen_like.checker.version_orders import VersionOrder
 
 @attrs.define(eq=False)
 class _Input:
-    """What a group has consumed of a key: by offset the transactions that surely did, and the offsets that one may have."""
+    """A group's consumption of one key: the transactions that definitely consumed each offset, and the offsets that one may
+    have consumed.
+    """
 
     sure: dict[int, list[Completion]] = attrs.field(factory=dict)
     possible: set[int] = attrs.field(factory=set)
     begin: int | None = None
-    """The lowest offset that any of them has read, the aborted ones too: there the group began."""
+    """The group's starting point: the lowest offset that any transaction read, including aborted ones."""
     furthest: tuple[int, Completion] | None = None
-    """The highest offset that was surely committed, and by which transaction."""
+    """The highest offset that was definitely committed, and the transaction that committed it."""
 
 
 def processing_anomalies(observed: Observed, orders: dict[str, VersionOrder]) -> Iterator[Anomaly]:
-    """What was processed twice or not at all, by group and key."""
+    """Yields the values that were processed twice or never, by group and key."""
     inputs: dict[tuple[str, str], _Input] = {}
     read_until = _read_until(observed)
     for each in observed.completions:
@@ -47,7 +49,7 @@ def processing_anomalies(observed: Observed, orders: dict[str, VersionOrder]) ->
 
 
 def _read_until(observed: Observed) -> dict[str, int]:
-    """By key the highest offset at which an operation has ended its reading."""
+    """Returns the highest offset of each key at which a successful read ended."""
     until: dict[str, int] = {}
     for each in observed.completions:
         if each.ok:
@@ -57,7 +59,7 @@ def _read_until(observed: Observed) -> dict[str, int]:
 
 
 def _was_committed(observed: Observed, each: Completion, read_until: dict[str, int]) -> bool | None:
-    """None when nobody can tell."""
+    """Returns whether a transaction committed, or None if the history does not show it."""
     if each.ok or not each.known:
         return each.ok
     if any(value in observed.committed.get(key, ()) for key, _, value in each.sends):

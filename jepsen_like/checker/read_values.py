@@ -1,6 +1,6 @@
-"""What a read may show at all: not a value that was refused (G1a), not one's own before it is committed, and not one that nobody sent.
+"""Checks which values a read may return: no failed write (G1a), no uncommitted write of its own, and no value that was never sent.
 
-Source: docs/checker.md. `invented-read` is an addition: there a value always has a writer.
+Source: docs/checker.md. `invented-read` is our addition to Jepsen's checks, which assume that every value has a writer.
 """
 
 from __future__ import annotations
@@ -13,7 +13,7 @@ from jepsen_like.history import OpType
 
 
 def aborted_reads(observed: Observed) -> Iterator[Anomaly]:
-    """G1a: an ok operation read a value whose sending certainly failed."""
+    """Finds G1a anomalies: an ok operation read a value whose send definitely failed."""
     for key, seen in observed.ok_read.items():
         writers = observed.writer_of.get(key, {})
         for value, reader in seen.items():
@@ -24,7 +24,7 @@ def aborted_reads(observed: Observed) -> Iterator[Anomaly]:
 
 
 def invented_reads(observed: Observed) -> Iterator[Anomaly]:
-    """A value that nobody sent, or that was read before anybody began to send it."""
+    """Finds reads of a value that was never sent, or whose send had not begun yet."""
     for key, seen in observed.ok_read.items():
         writers = observed.writer_of.get(key, {})
         for value, reader in seen.items():
@@ -38,7 +38,7 @@ def invented_reads(observed: Observed) -> Iterator[Anomaly]:
 
 
 def precommitted_reads(observed: Observed) -> Iterator[Anomaly]:
-    """An operation read what it wrote itself, which is not committed before it ends."""
+    """Finds operations that read their own writes, which are not committed until the operation completes."""
     for each in observed.completions:
         if each.sends and each.reads and each.type is not OpType.INVOKE:
             yield from _precommitted(each)

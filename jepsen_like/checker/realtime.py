@@ -1,8 +1,7 @@
-"""Real time: offsets follow the order in which acknowledged sends happened, and how far polls were behind what was known to exist.
+"""Real-time checks: offsets must follow the order of acknowledged sends. This module also measures consumer lag.
 
-nonmonotonic-realtime: send A was acknowledged before send B began, and yet B has the lower offset. A partition is then not linearizable.
-realtime-lag (a figure, not an anomaly): the time between the moment when the next value that a poll did not show was known to exist and
-the beginning of that poll.
+nonmonotonic-realtime: send A was acknowledged before send B began, but B has the lower offset. The partition is then not linearizable.
+realtime-lag (a statistic, not an anomaly): how long before the start of a poll the first value that it did not return was known to exist.
 
 Source: docs/checker.md.
 """
@@ -67,7 +66,7 @@ def realtime_lags(observed: Observed, orders: dict[str, VersionOrder]) -> tuple[
 
 
 def _known_since(observed: Observed, orders: dict[str, VersionOrder]) -> dict[str, list[int]]:
-    """By key and index, the earliest time at which somebody knew that the log reached so far."""
+    """Returns, by key and position, the earliest time at which any client knew that the log had reached that position."""
     known = {key: [NEVER_NS] * len(order.offsets) for key, order in orders.items()}
     for each in observed.completions:
         if not each.ok:

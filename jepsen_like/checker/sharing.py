@@ -1,10 +1,10 @@
-"""Share groups (KIP-932): each record is given to somebody, and to nobody again once it was accepted.
+"""Checks share groups (KIP-932): every record is delivered to some member, and is not delivered again after it was accepted.
 
-not-taken: an acknowledged value that no member of the group was ever given.
-taken-again: a value came again long after its acceptance had been answered. What a member has in its buffer may have been given to another
-one meanwhile, and accepted there: so it counts only after the time for which a record is held for its member.
+not-taken: an acknowledged value was never delivered to any member.
+taken-again: a value was delivered again long after its acceptance was confirmed. A record can wait in one member's buffer while its lock
+expires and another member accepts it. So a redelivery counts only after the lock duration has passed.
 
-Source: docs/checker.md. The history's options say which keys the group shares, and for how long a record is held.
+Source: docs/checker.md. The history's options give the group's keys ("shared") and the lock duration ("held_ms").
 """
 
 from __future__ import annotations
@@ -19,7 +19,7 @@ _NS_PER_MS = 1_000_000
 
 
 def sharing_anomalies(observed: Observed) -> Iterator[Anomaly]:
-    """What went wrong in the share group, by key; nothing where there was none."""
+    """Yields the share group's anomalies by key. A history without a share group has none."""
     keys = observed.options.get("shared") or ()
     taken: dict[str, set[int]] = {key: set() for key in keys}
     accepted: dict[tuple[str, int], Completion] = {}

@@ -1,9 +1,9 @@
-"""Transactions are kept whole: all that one wrote is there, or nothing.
+"""Checks that transactions are atomic: either all writes of a transaction are visible, or none.
 
-lost-transaction: one that was acknowledged is missing, although reads went past the places of its values.
-torn-transaction: a part of it was read, so it is committed, and another part is missing.
+lost-transaction: an acknowledged transaction is missing, although consumers read past the positions of its values.
+torn-transaction: part of a transaction was read, so it committed, but another part is missing.
 
-What is missing is found value by value (`lost_writes`); here the values of a transaction become one anomaly.
+`lost_writes` finds the missing values. This module merges those of one transaction into one anomaly.
 
 Source: docs/checker.md.
 """
@@ -19,7 +19,7 @@ SHOWN = 5
 
 
 def by_transaction(observed: Observed, lost: Iterable[Anomaly]) -> Iterator[Anomaly]:
-    """The lost writes, those of a transaction as one. The first operation of each is the beginning of its writer."""
+    """Merges the lost writes of each transaction into one anomaly. The first operation of a lost write is its writer's invocation."""
     writers = {each.invoke_index: each for each in observed.completions if each.sends and observed.is_atomic(each)}
     of_writer: dict[int, list[Anomaly]] = {}
     for each in lost:

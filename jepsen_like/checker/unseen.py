@@ -1,4 +1,4 @@
-"""unseen: acknowledged values that nobody has read yet, over time; after the final reads there must be none.
+"""unseen: acknowledged values that no consumer has read yet. There must be none after the final reads.
 
 Source: docs/checker.md. Values that are reported as lost are not reported again as unseen.
 """
@@ -15,7 +15,7 @@ SHOWN = 10
 
 
 def unseen_over_time(observed: Observed) -> tuple[tuple[int, int], ...]:
-    """(time in ns, how many) of all keys together, thinned out to some 2,000 points; the last one is the end."""
+    """Returns (time in ns, unseen count) over all keys, downsampled to about 2,000 points. The last point is the final count."""
     points: list[tuple[int, int]] = []
     sent: set[tuple[str, int]] = set()
     read: set[tuple[str, int]] = set()
@@ -39,7 +39,7 @@ def unseen_over_time(observed: Observed) -> tuple[tuple[int, int], ...]:
 
 
 def unseen(observed: Observed, lost: set[tuple[str | None, int]]) -> Iterator[Anomaly]:
-    """What is left at the end, an anomaly for each key. `lost`: (key, invoke index) of sends that are reported already."""
+    """Yields an anomaly for each key that has unseen values at the end. `lost` holds the (key, invoke index) of sends already reported."""
     for key, committed in sorted(observed.committed.items()):
         read = observed.ok_read.get(key, {})
         deleted = observed.deleted_before(key)

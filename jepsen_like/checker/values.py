@@ -1,4 +1,4 @@
-"""What the checker says: anomalies, and the verdict that holds them."""
+"""The checker's result types: the anomalies and the verdict."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ import attrs
 
 
 class Outcome(enum.Enum):
-    """UNKNOWN: nothing was written or nothing was read, so nothing can be said."""
+    """The result of a check. UNKNOWN means that nothing was written or nothing was read, so the history proves nothing."""
 
     VALID = "valid"
     INVALID = "invalid"
@@ -18,22 +18,22 @@ class Outcome(enum.Enum):
 
 @attrs.frozen(kw_only=True)
 class Anomaly:
-    """Something that a log may not do (or that this workload allows). `operations` are indexes of the history."""
+    """A violation of the log's guarantees, unless the workload allows it. `operations` are indexes into the history."""
 
     kind: str
     key: str | None
     text: str
     operations: tuple[int, ...]
     offsets: tuple[int, ...] = ()
-    """Where a duplicated value is stored."""
+    """The offsets at which a duplicated value is stored."""
 
 
 @attrs.frozen(kw_only=True)
 class Availability:
-    """How sends were acknowledged while a fault was in force, all its occurrences together.
+    """The availability of sends during all occurrences of one fault.
 
-    `unserved_s`: the part of `seconds` in gaps of a second or more without an acknowledgement, or all of them where nothing was ever
-    acknowledged; `longest_gap_s` is the longest such time.
+    `unserved_s` is the part of `seconds` that lies in gaps of at least a second without an acknowledgement. It equals `seconds` if nothing
+    was ever acknowledged. `longest_gap_s` is the longest time without an acknowledgement.
     """
 
     fault: str
@@ -45,7 +45,7 @@ class Availability:
 
     @property
     def share(self) -> float:
-        """The share of the time that was served."""
+        """The fraction of the time in which the cluster was available."""
         if not self.seconds:
             return 1.0 if self.acknowledged else 0.0
         return 1 - self.unserved_s / self.seconds
@@ -53,7 +53,7 @@ class Availability:
 
 @attrs.frozen(kw_only=True)
 class Lag:
-    """The longest time by which a poll was behind what was known to exist: at `time_ns`, by `process`."""
+    """The worst lag of a key: at `time_ns`, a poll by `process` missed a value that had been known to exist for `lag_ns`."""
 
     key: str
     process: int | str
@@ -63,8 +63,11 @@ class Lag:
 
 @attrs.frozen(kw_only=True)
 class Verdict:
-    """What came of a check. `reason` is a sentence; `unseen` are (time in ns, acknowledged values nobody has read) of all keys together;
-    `consume_counts` says how many values were consumed once, twice, ... by the same member of a group."""
+    """The result of a check. `reason` explains the outcome in one sentence.
+
+    `unseen` is a series of (time in ns, number of acknowledged values not yet read) over all keys. `consume_counts` says how many values
+    one group member consumed once, twice, and so on.
+    """
 
     outcome: Outcome
     reason: str

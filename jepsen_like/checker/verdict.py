@@ -1,10 +1,10 @@
-"""All checks over one history, and the verdict.
+"""Runs all checks on a history and produces the verdict.
 
 Invariants
-- UNKNOWN when no send or no poll succeeded: then nothing is said about order or loss, for nothing was tried.
-- What a workload allows is kept apart, never left out.
+- If no send or no poll succeeded, the outcome is never VALID, and the checks for order and loss are skipped.
+- Anomalies that the workload allows are reported separately, never dropped.
 
-Source: docs/checker.md for what is allowed.
+Source: docs/checker.md lists the allowed anomalies.
 """
 
 from __future__ import annotations
@@ -36,11 +36,11 @@ ALWAYS_ALLOWED = ("int-send-skip", "resent-duplicate", "G0", "G0-process", "G0-r
 ALLOWED_WITH_SUBSCRIBE = ("poll-skip", "nonmonotonic-poll")
 ALLOWED_WITH_WW_DEPS = ("G1c", "G1c-process", "G1c-realtime")
 ALLOWED_WITHOUT_ACKS_ALL = ("lost-write", "unseen", "nonmonotonic-send", "int-nonmonotonic-send", "nonmonotonic-realtime")
-"""With acks=1 a leader may acknowledge and die before anybody copied it; what is then lost leaves its offset to others."""
+"""With acks=1, a leader may acknowledge a record and crash before it is replicated. Another record then gets its offset."""
 
 
 def check(history: History) -> Verdict:
-    """Judges a history; `HistoryError` when it cannot be one (an end without a begin, a value sent twice)."""
+    """Checks a history. Raises `HistoryError` if it is malformed, for example with a completion without a start, or a value sent twice."""
     observed = observe(history)
     orders = version_orders(observed)
     counts = _counts(history, observed)
@@ -60,14 +60,14 @@ def check(history: History) -> Verdict:
 
 
 class Findings(NamedTuple):
-    """What is wrong with a history, and what its workload allows."""
+    """The violations in a history, and the anomalies that its workload allows."""
 
     anomalies: tuple[Anomaly, ...]
     allowed: tuple[Anomaly, ...]
 
 
 def findings(history: History) -> Findings:
-    """What `check` finds, without the figures for a report."""
+    """Returns the anomalies that `check` finds, without computing the statistics for a report."""
     observed = observe(history)
     return _findings(observed, version_orders(observed), _counts(history, observed))
 
@@ -94,7 +94,7 @@ def allowed_of(observed: Observed) -> frozenset[str]:
 
 
 def _anomalies(observed: Observed, orders: dict[str, VersionOrder]) -> Iterable[Anomaly]:
-    """The worst first."""
+    """Runs every check, the most serious first."""
     lost = list(lost_writes(observed, orders))
     reported: set[tuple[str | None, int]] = {(each.key, each.operations[0]) for each in lost}
     return itertools.chain(
@@ -119,7 +119,7 @@ def _anomalies(observed: Observed, orders: dict[str, VersionOrder]) -> Iterable[
 
 
 def _without_reads(observed: Observed) -> Iterable[Anomaly]:
-    """What is wrong even where nothing was acknowledged or nothing was read."""
+    """Runs the checks that are meaningful even if no send or no poll succeeded."""
     return itertools.chain(
         aborted_reads(observed), invented_reads(observed), nonmonotonic_realtime(observed), group_offset_anomalies(observed)
     )

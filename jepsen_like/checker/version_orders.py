@@ -1,8 +1,8 @@
-"""The order of the values in each key's log, as far as anybody knows it, and what contradicts itself in it.
+"""Reconstructs the order of the values in each key's log (Jepsen's version order), and finds contradictions in it.
 
-From every poll of every operation (also one that failed: what a consumer was shown must be safe) and from every send that must have been
-committed and whose offset is known. Offsets without a value are dropped, since transaction markers leave such gaps: a value's place is its
-`index` among the offsets that have one.
+The evidence comes from all polls, including failed ones, because any record that a consumer saw must be safe. It also comes from every send
+with a known offset that must have been committed. Transaction markers leave offsets without a value, so a value's position is its `index`
+among the offsets that have one.
 
 Source: docs/checker.md.
 """
@@ -20,18 +20,18 @@ from jepsen_like.checker.values import Anomaly
 
 @attrs.define(eq=False)
 class VersionOrder:
-    """Of one key. With contradictions, `by_index` has the value that was seen first."""
+    """The version order of one key. If an offset has several values, `by_index` holds the one that was seen first."""
 
     key: str
     values_at: dict[int, int | list[int]]
-    """By offset the value, or the list of them when there is more than one."""
+    """The value at each offset, or a list if several different values were seen there."""
     offsets: list[int] = attrs.field(factory=list)
     by_index: list[int] = attrs.field(factory=list)
     index_of_offset: dict[int, int] = attrs.field(factory=dict)
     by_value: dict[int, int] = attrs.field(factory=dict)
-    """By value its first index."""
+    """The first index of each value."""
     repeated: dict[int, list[int]] = attrs.field(factory=dict)
-    """The values that are at several offsets, with them."""
+    """The offsets of each value that occurs at more than one offset."""
 
     def all_at(self, index: int) -> list[int]:
         """All values that were seen at an index."""
@@ -81,7 +81,7 @@ def _compress(order: VersionOrder) -> None:
 
 
 def inconsistent_offsets(observed: Observed, orders: dict[str, VersionOrder]) -> Iterator[Anomaly]:
-    """An offset at which there are two values."""
+    """Finds offsets at which different values were seen."""
     for key, order in orders.items():
         wrong = {offset: found for offset, found in order.values_at.items() if isinstance(found, list)}
         if not wrong:
@@ -93,8 +93,9 @@ def inconsistent_offsets(observed: Observed, orders: dict[str, VersionOrder]) ->
 
 
 def duplicates(observed: Observed, orders: dict[str, VersionOrder]) -> Iterator[Anomaly]:
-    """A value at several offsets: a duplicate, or a resent-duplicate when it was sent again for want of an answer and is there no more
-    often than that explains."""
+    """Finds values at several offsets. The kind is resent-duplicate if the client's retries explain all of them, and
+    otherwise duplicate.
+    """
     resent = Counter(each for completion in observed.completions for each in completion.resent)
     for key, order in orders.items():
         if not order.repeated:
@@ -111,7 +112,7 @@ def duplicates(observed: Observed, orders: dict[str, VersionOrder]) -> Iterator[
 
 
 def _witnesses(observed: Observed, key: str, offsets: object) -> dict[tuple[int, int], int]:
-    """For the (offset, value) at these offsets, the first operation that says so."""
+    """Returns the first operation that observed each (offset, value) pair at these offsets."""
     found: dict[tuple[int, int], int] = {}
     for each in observed.completions:
         for offset, value in each.reads.get(key, ()):

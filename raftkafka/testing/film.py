@@ -1,8 +1,7 @@
-"""One film out of what several nodes have told of themselves (`GET /film`): the twin in Python of `film/viewer/live.js`, for a run that is
-over.
+"""Merges the traces of several nodes (`GET /film`) into one, for a finished run. The viewer's `live.js` does the same in the browser.
 
-Invariant: a message between nodes is told by its sender, and its arrival by the other node under the same key; equal ones are taken in
-their order.
+Invariant: the sender reports a message between nodes, and the receiver reports its arrival under the same key. Messages with equal keys are
+matched in order.
 """
 
 from __future__ import annotations
@@ -18,7 +17,7 @@ from raftkafka.film.reel import ANSWER, IDLE, KINDS, NEVER, Texts
 
 @attrs.frozen(kw_only=True)
 class Fault:
-    """What was done to some nodes, from a time to a time in microseconds; `to_us` is None while it lasts."""
+    """A fault on some nodes, with its start and end in microseconds. `to_us` is None while it is active."""
 
     from_us: int
     to_us: int | None
@@ -27,7 +26,7 @@ class Fault:
 
 
 class Joined:
-    """Takes, joined. `since_us` is where the film begins; replicas show what they were then."""
+    """The merged trace. It starts at `since_us`, with the state that each replica had at that time."""
 
     def __init__(self, nodes: Sequence[str], *, since_us: int) -> None:
         self._since_us = since_us
@@ -43,13 +42,13 @@ class Joined:
             self._lanes.place(name)
 
     def take(self, take: Mapping[str, Any]) -> None:
-        """What a node saw in a tenth of a second."""
+        """Adds one chunk of a node's trace, which covers about a tenth of a second."""
         node = take["node"]
         self._end_us = max(self._end_us, self._time(take["now"]))
         for at_us, subject, *state in take["replicas"]:
             states = self._replicas.setdefault((subject, node), [])
             if at_us < self._since_us:
-                states.clear()  # the latest before the beginning is what it was at the beginning
+                states.clear()  # the last state before the start is the initial state
             states.append([self._time(at_us), *state])
         if take["now"] < self._since_us:
             return
@@ -62,7 +61,7 @@ class Joined:
             self._events.append([self._time(at_us), *places])
 
     def content(self, *, title: str, faults: Iterable[Fault], machines: Iterable[tuple[int, str, str]]) -> dict[str, Any]:
-        """Everything as the viewer reads it. `machines` are times in microseconds with a node and what it was from then on."""
+        """Returns the trace in the viewer's format. `machines` holds (time in microseconds, node, new state) entries."""
         states: dict[str, list[list[Any]]] = {}
         for at_us, name, state in machines:
             states.setdefault(name, []).append([self._time(at_us), state])
@@ -103,7 +102,7 @@ class Joined:
     def _message(
         self, at_us: int, source: str, target: str, key: int, kind: str, is_answer: bool, is_idle: bool, name: str, text: str
     ) -> None:
-        """Between a client and a node nothing has a key: it arrives as it is sent."""
+        """Adds a message. One between a client and a node has no key, and is shown as arriving immediately."""
         sent_us = self._time(at_us)
         flags = (ANSWER if is_answer else 0) + (IDLE if is_idle else 0)
         lanes = [self._lanes.place(source), self._lanes.place(target)]

@@ -169,7 +169,7 @@ class ManagedCluster:
     # --- error injection
 
     def inject(self, *, api: str, error: str | int | None = None, **rule: Any) -> dict[str, Any]:
-        """Installs a rule (`server.orders.Order`) on all brokers. Returns its number and the file that counts the matching requests."""
+        """Installs a fault rule on all brokers. Returns its number and the file that counts the matching requests."""
         number = next(self._fault_numbers)
         tally = str(self._open_nodes.layout.directory / f"order-{number}")
         rule |= {"api_key": _api_key(api), "error": None if error is None else _error_code(error), "tally": tally}

@@ -1,6 +1,8 @@
-"""The processes of a test cluster, each on a leash (`raftkafka.server.leash`): it ends when this process does, and answers as it is told.
+"""The node processes of a test cluster.
 
-Invariant: only processes that were started here are signalled, and `close` leaves none.
+Each node has a control socket to this process. It receives fault rules over that socket, and exits when the socket closes.
+
+Invariant: only processes that were started here are signalled, and `close` stops all of them.
 """
 
 from __future__ import annotations
@@ -36,10 +38,10 @@ _FIRST_PORTS = range(13_000, 22_000, 50)
 
 
 class Nodes:
-    """The nodes of one cluster, in a folder of its own."""
+    """The nodes of one cluster, in their own temporary directory."""
 
     def __init__(self, *, node_count: int, settings: Mapping[str, str], secure: bool) -> None:
-        self._server = ForkServer()  # first of all: it loads the program while the files are written
+        self._server = ForkServer()  # started first, so that it imports the broker while the files are written
         self._scratch = Scratch()
         self._leashes: dict[int, socket.socket] = {}
         self._orders: dict[int, dict[str, Any]] = {}
@@ -60,11 +62,11 @@ class Nodes:
         return [node.node_id for node in self.layout.nodes]
 
     def running(self) -> list[NodeLayout]:
-        """Those that run and are not frozen."""
+        """Returns the nodes that are running and not paused."""
         return [node for node in self.layout.nodes if process_state(node) is ProcessState.RUNNING]
 
     def start(self, node_ids: Iterable[int]) -> None:
-        """Starts those that do not run, without waiting for them."""
+        """Starts those of these nodes that are stopped, without waiting for them."""
         for node in map(self.layout.node, node_ids):
             if process_state(node) is ProcessState.STOPPED:
                 ours, theirs = socket.socketpair()
@@ -80,7 +82,7 @@ class Nodes:
         send_signal(self.layout.node(node_id), number)
 
     def kill(self, node_ids: Iterable[int]) -> None:
-        """SIGKILL, to all of them before waiting for any."""
+        """Sends SIGKILL to all these nodes, and then waits for them to exit."""
         nodes = [node for node in map(self.layout.node, node_ids) if process_state(node) is not ProcessState.STOPPED]
         for node in nodes:
             send_signal(node, signal.SIGKILL)
@@ -89,35 +91,35 @@ class Nodes:
             self._let_go(node.node_id)
 
     def stop(self, node_id: int) -> None:
-        """SIGTERM, and the exit."""
+        """Shuts a node down gracefully with SIGTERM, and waits for it to exit."""
         node = self.layout.node(node_id)
         send_signal(node, signal.SIGTERM)
         with contextlib.suppress(ClusterError):
-            send_signal(node, signal.SIGCONT)  # a frozen process acts on nothing else
+            send_signal(node, signal.SIGCONT)  # a paused process must be resumed to handle SIGTERM
         if not wait_until_stopped(node):
             raise ClusterError(f"node {node_id} does not stop. The end of its log:\n{node.log_path.read_text(errors='replace')[-2000:]}")
         self._let_go(node_id)
 
     def formed(self) -> None:
-        """The cluster has been up: from now on the quorum alone says who votes."""
+        """Records that the cluster has started once. After that, only the quorum changes the voter set."""
         self.layout = attrs.evolve(self.layout, formed=True)
         save_layout(self.layout)
 
-    # --- what they are told
+    # --- commands over the control sockets
 
     def reread_faults(self) -> None:
-        """Every node that runs obeys the cuts in its file when this returns; one that is frozen does when it goes on."""
+        """Makes every running node reload its network faults, and waits until it has. A paused node reloads them when it resumes."""
         for node in self.running():
             self._tell(node.node_id, {"reload": True})
 
     def order(self, number: int, order: dict[str, Any]) -> None:
-        """Gives an order to every node, also to those that are started later."""
+        """Installs a fault rule on every node, including nodes that start later."""
         self._orders[number] = order
         for node in self.running():
             self._tell(node.node_id, {"order": number, **order})
 
     def withdraw(self, number: int) -> None:
-        """Takes an order back."""
+        """Removes a fault rule from every node."""
         if self._orders.pop(number, None) is not None:
             for node in self.running():
                 self._tell(node.node_id, {"withdraw": number})
@@ -134,7 +136,7 @@ class Nodes:
             while not answer.endswith(b"\n"):
                 piece = leash.recv(4096)
                 if not piece:
-                    return  # it has ended meanwhile
+                    return  # the node has exited in the meantime
                 answer += piece
         except TimeoutError:
             raise ClusterError(f"node {node_id} does not hear what it is told.") from None
@@ -150,7 +152,7 @@ class Nodes:
             leash.close()
 
     def close(self) -> None:
-        """Ends every process and deletes the folder."""
+        """Kills every process and deletes the directory."""
         pids = [int(node.pid_path.read_text()) for node in self.layout.nodes if node.pid_path.exists()]
         try:
             self.kill(self.node_ids)
@@ -165,7 +167,7 @@ class Nodes:
 
 
 def room_for(node_count: int) -> int:
-    """A first port with room for a cluster; where to look first is drawn, so that test suites that run at the same time do not meet."""
+    """Returns the first port of a free range for a cluster. The search order is random, so that concurrent test suites rarely collide."""
     choices = list(_FIRST_PORTS)
     random.SystemRandom().shuffle(choices)
     for first in choices:

@@ -99,13 +99,13 @@ def pytest_addoption(parser: pytest.Parser) -> None:
 
 @pytest.fixture(scope="session")
 def kafka_nodes() -> int:
-    """How many brokers the shared cluster has. Define it in your conftest.py for another number."""
+    """The number of brokers in the shared cluster. Override it in your conftest.py."""
     return 3
 
 
 @pytest.fixture(scope="session")
 def kafka_settings() -> Mapping[str, str]:
-    """What is added to the `server.properties` of the shared cluster. Define it in your conftest.py for settings of your own."""
+    """Extra `server.properties` entries for the shared cluster. Override it in your conftest.py."""
     return {}
 
 

@@ -1,7 +1,6 @@
-"""What a test cluster does, kept while it runs: its nodes are asked to tell of themselves, and what they tell is read only when somebody
-wants to see it.
+"""Records the trace of a test cluster. It buffers each node's trace stream, and parses it only when a report is written.
 
-Invariant: it is bounded, in time and in bytes; the oldest goes.
+Invariant: the buffer is bounded in age and in bytes. The oldest data is dropped first.
 """
 
 from __future__ import annotations
@@ -28,10 +27,10 @@ AGAIN_S = 0.1
 
 
 class Recording:
-    """Follows the nodes (`follow`), is told what is done to them, and writes the page."""
+    """Collects the nodes' traces (`follow`) and the injected faults, and writes them as a web page."""
 
     behind_s = 0.25
-    """What has just happened is told so much later."""
+    """The delay with which an event appears in the nodes' trace streams."""
 
     def __init__(self, layout: ClusterLayout) -> None:
         self._layout = layout
@@ -42,25 +41,25 @@ class Recording:
         self._faults: list[Fault] = []
 
     async def follow(self) -> None:
-        """Takes what the nodes tell until it is cancelled."""
+        """Reads the nodes' trace streams until it is cancelled."""
         async with trio.open_nursery() as nursery:
             for node in self._layout.nodes:
                 if address := http_address(node):
                     nursery.start_soon(self._follow, address, settings_of(node).get("http.listener.password"))
 
     def machines(self, node_ids: Sequence[int], state: str) -> None:
-        """These nodes are `up`, `paused` or `down` from now on."""
+        """Records that these nodes are now `up`, `paused` or `down`."""
         self._machines += [(_now_us(), _name(node_id), state) for node_id in node_ids]
 
     def shaped(self, node_ids: Sequence[int], text: str) -> None:
-        """The network of these nodes is cut, or slow, until it is healed."""
+        """Records a network partition or delay of these nodes, which lasts until `healed` is called."""
         self._faults.append(Fault(from_us=_now_us(), to_us=None, machines=[_name(node_id) for node_id in node_ids], text=text))
 
     def healed(self) -> None:
         self._faults = [each if each.to_us is not None else attrs.evolve(each, to_us=_now_us()) for each in self._faults]
 
     def write(self, path: Path, *, title: str, since_s: float) -> Path:
-        """Writes the page of what is kept since then."""
+        """Writes the page for the buffered trace since the Unix time `since_s`."""
         lines = list(self._lines)
         since_us = int(max(since_s, lines[0][0] if lines else 0.0) * 1e6)
         joined = Joined([_name(node.node_id) for node in self._layout.nodes], since_us=since_us)
@@ -71,7 +70,7 @@ class Recording:
         return path
 
     async def _follow(self, address: str, password: str | None) -> None:
-        """The takes of one node, also after it was away."""
+        """Reads one node's trace stream, and reconnects after the node restarts."""
         host, _, port = address.rpartition(":")
         credentials = f"Authorization: {authorization('admin', password)}\r\n" if password else ""
         while True:
@@ -84,7 +83,7 @@ class Recording:
                         *lines, rest = received.split(b"\n")
                         received = bytearray(rest)
                         for line in lines:
-                            if line.startswith(b"{"):  # not the head of the answer
+                            if line.startswith(b"{"):  # skips the HTTP response headers
                                 self._keep(bytes(line))
             except (OSError, trio.BrokenResourceError):
                 pass

@@ -1,5 +1,6 @@
-"""Temporary folders of test clusters. Each belongs to the process that holds its lock; what a process left that was killed goes when the
-next cluster starts.
+"""The temporary directories of test clusters.
+
+Each belongs to the process that holds its lock. If that process is killed, the next cluster to start deletes the directory.
 """
 
 from __future__ import annotations
@@ -17,12 +18,12 @@ from raftkafka.cluster.processes import ProcessState, process_state, send_signal
 
 PREFIX = "raftkafka-test-"
 NAME = "test"
-"""Of the cluster in each folder."""
+"""The name of the cluster in each directory."""
 _LOCK = "lock"
 
 
 class Scratch:
-    """A folder with its lock; `close` deletes it."""
+    """A locked temporary directory, which `close` deletes."""
 
     def __init__(self) -> None:
         self.path = Path(tempfile.mkdtemp(prefix=PREFIX)).resolve()
@@ -38,11 +39,11 @@ class Scratch:
 
 
 def sweep() -> None:
-    """Deletes the folders whose owner is gone, and ends what still runs there: a process that was frozen has not noticed it."""
+    """Deletes the directories whose owner has exited. Also kills their remaining nodes, since a paused node cannot exit by itself."""
     for path in Path(tempfile.gettempdir()).glob(f"{PREFIX}*"):
         try:
             lock = os.open(path / _LOCK, os.O_RDWR | os.O_CLOEXEC)
-        except OSError:  # another user's, or just being made
+        except OSError:  # it belongs to another user, or is still being created
             continue
         try:
             fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)

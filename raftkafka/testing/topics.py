@@ -1,4 +1,4 @@
-"""Creating and deleting topics, and moving their leaders."""
+"""Creates and deletes topics, and moves their leaders."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ TIMEOUT_S = 30.0
 
 
 async def create(layout: ClusterLayout, name: str, *, partitions: int, replicas: int, config: Mapping[str, str]) -> None:
-    """Creates a topic. The controller answers when every live broker knows it."""
+    """Creates a topic. The controller responds when every live broker knows it."""
     topic = CreatableTopic(
         name=name,
         num_partitions=partitions,

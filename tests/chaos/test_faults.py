@@ -1,4 +1,4 @@
-"""Which faults there are, when they come and what they cut: without any process."""
+"""The fault catalogue, the fault plans and the links that each network fault blocks. No processes are started."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ Pair = tuple[int, int]
 
 
 class FakeNetwork:
-    """Remembers what was asked of it."""
+    """Records the network faults that were requested."""
 
     def __init__(self) -> None:
         self.cuts: set[Pair] = set()

@@ -1,4 +1,4 @@
-"""The thread that carries a plan out, on processes that are no brokers."""
+"""The nemesis thread, tested on dummy processes."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The network between processes that do not know of it, with plain sockets; this process is node 1 here."""
+"""The fault-injecting TCP proxy, tested with plain sockets. The test process acts as node 1."""
 
 from __future__ import annotations
 
@@ -38,7 +38,7 @@ def wire() -> Iterator[tuple[Proxies, socket.socket, socket.socket]]:
 
 
 def silent(sock: socket.socket) -> bool:
-    """Whether nothing comes for a while."""
+    """Whether no data arrives for a short time."""
     sock.settimeout(SHORT_S)
     try:
         return not sock.recv(1, socket.MSG_PEEK)

@@ -1,4 +1,4 @@
-"""What is left of a run: the page and the text, from histories written by hand."""
+"""The HTML and text reports, from small constructed histories."""
 
 from __future__ import annotations
 
@@ -39,7 +39,7 @@ def fault(begin_s: float, end_s: float) -> tuple[tuple[float, OpType, int | str,
 
 
 class _Links(HTMLParser):
-    """What a page would load, and the tags that are open at its end."""
+    """Collects the external resources that a page would load, and rejects script and link tags."""
 
     def __init__(self) -> None:
         super().__init__()
@@ -91,7 +91,7 @@ def test_anomalies_are_shown_with_their_operations(tmp_path: Path) -> None:
 
 
 def test_anomalies_are_grouped_by_kind_and_fault() -> None:
-    """Two values that were lost while node 2 was frozen are one mistake; one that was lost later is seen after it."""
+    """Two values lost while node 2 was paused form one group. A value lost later is listed as "after pause"."""
     begin, end = fault(2.0, 4.0)
     sends = [*a_send(1.0, 1.1, 0), begin, *a_send(2.1, 2.2, 1), *a_send(3.1, 3.2, 2), end, *a_send(5.0, 5.1, 3), *a_send(6.0, 6.1, 4)]
     poll = [["poll", {"records-0": [[0, 0], [4, 4]]}]]

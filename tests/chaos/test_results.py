@@ -1,4 +1,4 @@
-"""Which errors say that an operation did not happen, and which say nothing."""
+"""The classification of client errors as definite failures or unknown outcomes."""
 
 from __future__ import annotations
 

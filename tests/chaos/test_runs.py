@@ -31,7 +31,7 @@ def command(directory: Path, *arguments: str) -> list[str]:
 
 
 def environment(directory: Path) -> dict[str, str]:
-    """The data of the nodes is under the test's directory too, so that their processes can be told from those of other runs."""
+    """Puts the nodes' data under the test's directory, which distinguishes their processes from those of other runs."""
     (directory / "data").mkdir()
     return os.environ | {"TMPDIR": str(directory / "data")}
 
@@ -48,7 +48,7 @@ def report_folder(directory: Path) -> Path:
 
 
 def nodes_of(directory: Path) -> list[str]:
-    """The command lines of the nodes that this test's run has started, as far as they live."""
+    """Returns the command lines of the live nodes that this test's run has started."""
     return [line for line in own_command_lines() if f"{directory / 'data'}/" in line]
 
 
@@ -85,7 +85,7 @@ def test_ctrl_c_ends_a_run_with_a_report_and_no_process(tmp_path: Path) -> None:
         deadline = time.monotonic() + 60
         while time.monotonic() < deadline and not list(tmp_path.glob("reports/*/history.jsonl")):
             time.sleep(0.2)
-        time.sleep(8)  # into the first fault
+        time.sleep(8)  # until the first fault is active
         assert len(nodes_of(tmp_path)) == 3
         run.send_signal(signal.SIGINT)
         text, _ = run.communicate(timeout=TIMEOUT_S)
@@ -96,7 +96,7 @@ def test_ctrl_c_ends_a_run_with_a_report_and_no_process(tmp_path: Path) -> None:
 
 
 def test_a_running_cluster_is_broken_by_a_script_and_left_whole(tmp_path: Path) -> None:
-    """Under a client of its own, which loses nothing; the data of the cluster is not touched."""
+    """The user's own producer runs throughout, and none of its records fails."""
     cluster = RealCluster(tmp_path / "clusters")
     try:
         cluster.up()
@@ -163,7 +163,7 @@ def test_apache_kafka_is_judged_in_the_same_way(tmp_path: Path) -> None:
     ],
 )
 def test_without_a_rule_the_verdict_turns_red(rule: str, faults: str, time_s: int, kinds: set[str], tmp_path: Path) -> None:
-    """What processes make of a seed is theirs: on a busy machine a run may miss the moment, so there are three at most."""
+    """Real processes are not deterministic, and a run on a busy host may miss the critical moment. So up to three seeds are tried."""
     for seed in (1, 2, 3):
         folder = tmp_path / str(seed)
         folder.mkdir()

@@ -1,4 +1,4 @@
-"""Faults by a script, on processes that are no brokers."""
+"""Scripted faults, tested on dummy processes."""
 
 from __future__ import annotations
 

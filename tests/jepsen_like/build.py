@@ -1,4 +1,4 @@
-"""Builds small histories by hand: each call is an operation that begins and ends, a millisecond each, unless it is begun apart."""
+"""Builds small histories. Each call records a complete operation, unless `begin` and `end` are used. Each line takes a millisecond."""
 
 from __future__ import annotations
 

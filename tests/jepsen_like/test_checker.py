@@ -1,4 +1,4 @@
-"""Each anomaly is found in a history that has it and nothing more, and not in that history's nearest good neighbour."""
+"""The checker finds each anomaly in a minimal history, and does not report it for a similar correct history."""
 
 from __future__ import annotations
 
@@ -167,7 +167,7 @@ class TestOrder:
         assert Script().send(1, (1, 10), (0, 11)).poll(2, (0, 11), (1, 10)).kinds() == {"int-nonmonotonic-send"}
 
     def test_of_a_value_that_is_there_twice_only_that_is_told(self) -> None:
-        """Of its first copy the beginning was deleted before anybody read it."""
+        """The start of the first batch was deleted before any consumer read it."""
         assert Script().send(1, (1, 10), (2, 11)).poll(2, (0, 11), (1, 10), (2, 11)).kinds() == {"duplicate"}
 
     def test_others_between_the_sends_of_one_operation_are_allowed(self) -> None:

@@ -1,4 +1,4 @@
-"""`check HISTORY` as people meet it: exit codes, what it says, bad input, and the pictures."""
+"""The `check HISTORY` command: exit codes, output, bad input and plots."""
 
 from __future__ import annotations
 
@@ -89,7 +89,7 @@ def test_a_history_that_an_editor_has_saved_is_the_same(tmp_path: Path, encoding
 
 
 def test_a_line_ends_only_where_the_file_has_a_new_line(tmp_path: Path) -> None:
-    """JSON may have the other line ends of Unicode in its texts."""
+    """JSON strings may contain other Unicode line separators."""
     path = write(tmp_path / "h", good().history())
     path.write_text(path.read_text().replace('"error": null', '"error": "a\u2028b\u0085c"'))
     assert {op.error for op in read_history(path).operations} == {"a\u2028b\u0085c"}

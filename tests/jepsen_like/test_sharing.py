@@ -1,4 +1,4 @@
-"""Share groups in a history: what was never given to anybody, and what came again after it was accepted."""
+"""Share group anomalies: values that were never delivered, and values that were redelivered after being accepted."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ MS = 1_000_000
 
 
 def shared(*values: int, **options: Any) -> Script:
-    """These values were sent to `x`, which a share group reads, and read by somebody else."""
+    """Returns a history in which these values were sent to the shared key `x`, and read by a consumer outside the share group."""
     script = Script(shared=["x"], held_ms=100, **options)
     script.send(0, *enumerate(values))
     return script.poll(1, *enumerate(values))

@@ -1,4 +1,4 @@
-"""Transactions in a history: kept whole or not, and what they consume processed once or not."""
+"""Atomicity and exactly-once processing of the transactions in a history."""
 
 from __future__ import annotations
 
@@ -65,7 +65,7 @@ def test_transactions_that_read_each_other_are_a_circle() -> None:
 
 @st.composite
 def consumptions(draw: st.DrawFn) -> History:
-    """Transactions that say they have consumed and committed whatever chance wants."""
+    """Generates transactions with random reads, committed offsets and outcomes."""
     script = Script().send(9, *((offset, offset) for offset in range(6))).poll(9, *((offset, offset) for offset in range(6)))
     for number in range(draw(st.integers(1, 5))):
         records = [[offset, offset] for offset in sorted(draw(st.sets(st.integers(0, 5), max_size=4)))]

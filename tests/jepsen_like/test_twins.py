@@ -1,4 +1,4 @@
-"""The checks against slow, obvious twins, on histories drawn at random."""
+"""Compares the checks with slow, obvious reference implementations on random histories."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ RECORDS = st.lists(st.tuples(st.integers(0, 5), st.integers(0, 6)), max_size=4)
 
 @st.composite
 def histories(draw: st.DrawFn) -> History:
-    """Sends, polls and transactions, some at the same time, with offsets that mostly make no sense."""
+    """Generates partly concurrent sends, polls and transactions, with mostly inconsistent offsets."""
     script = Script(ww_deps=draw(st.booleans()))
     begun: dict[int, tuple[int, str, list[int], OpType]] = {}
     fresh = itertools.count()

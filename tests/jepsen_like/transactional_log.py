@@ -1,6 +1,6 @@
-"""A log with transactions in memory, and clients that use it at random: what it shows them is right, unless a damage is asked for.
+"""An in-memory transactional log with random clients. Its history is correct unless a bug is injected.
 
-history = run(random.Random(7), damage=Damage.TEAR)     # None when chance gave the damage no opportunity
+history = run(random.Random(7), damage=Damage.TEAR)     # None if the random run had no opportunity for the bug
 """
 
 from __future__ import annotations
@@ -19,22 +19,22 @@ GROUP = "copiers"
 
 
 class Damage(enum.Enum):
-    """What the log does wrong, once."""
+    """A bug that the log exhibits once."""
 
     TEAR = "torn-transaction"
-    """One value of a committed transaction of several is gone."""
+    """One of several values of a committed transaction is lost."""
     LOSE = "lost-transaction"
-    """All of a committed transaction is gone."""
+    """All values of a committed transaction are lost."""
     SHOW_ABORTED = "G1a"
     FORGET_OFFSETS = "processed-twice"
-    """The outputs of a transaction are kept, and the offsets that it committed are not."""
+    """A transaction's output is kept, but its committed offsets are lost."""
     KEEP_OFFSETS = "not-processed"
-    """A transaction is aborted, but for its offsets."""
+    """A transaction is aborted, but its offsets are committed."""
 
 
 @attrs.define(eq=False)
 class _Log:
-    """By key the values with their fate: shown to readers or not."""
+    """The values of each key, and whether consumers can see each of them."""
 
     values: dict[str, list[tuple[int, bool]]] = attrs.field(factory=lambda: {key: [] for key in (*KEYS, OUTPUT)})
     consumed: dict[str, int] = attrs.field(factory=lambda: dict.fromkeys(KEYS, 0))
@@ -49,7 +49,7 @@ class _Log:
 
 
 def run(rng: Random, *, damage: Damage | None = None, transactions: int = 30) -> History | None:
-    """Transactions that write, and ones that copy and commit what they have consumed, in a random order; in the end all is read."""
+    """Runs writing and copying transactions in random order, and then reads everything."""
     script = Script()
     log = _Log()
     left = damage
@@ -89,7 +89,7 @@ def run(rng: Random, *, damage: Damage | None = None, transactions: int = 30) ->
             begun = [["poll"], *begun]
             ended = [["poll", reads], *ended, ["offsets", GROUP, offsets]]
         script.op(value, "txn", begun, ended, kind)
-    # Something behind everything, so that a value at the end can be passed too, and is copied.
+    # A final record in each key lets consumers read past the last value, and a final copy processes the rest.
     for key in (*KEYS, OUTPUT):
         script.send(1000, (log.append(key, 1, shown=True), 1), key=key)
     rest = {key: log.read(key, log.consumed[key], 10_000) for key in KEYS}

@@ -1,4 +1,4 @@
-"""A cluster inside a test: what its verbs do to real brokers, and that nothing is left of it."""
+"""The methods of `Cluster` on real brokers, and the cleanup afterwards."""
 
 from __future__ import annotations
 
@@ -34,7 +34,7 @@ def pid_of(cluster: Cluster, node_id: int) -> int:
 
 
 def send(bootstrap: str, topic: str, *values: str, client: str = "test", **settings: object) -> list[int]:
-    """Sends these values one after the other; their offsets."""
+    """Sends these values one after the other, and returns their offsets."""
     producer = Producer({"bootstrap.servers": bootstrap, "client.id": client, "linger.ms": 0, "log_level": 0, **settings})
     offsets: list[int] = []
 
@@ -75,7 +75,7 @@ def test_a_leader_that_is_killed_is_replaced_and_comes_back(kafka: Kafka) -> Non
 
 
 def test_a_cut_holds_when_the_verb_returns(kafka: Kafka) -> None:
-    """With acks=all nothing is acknowledged that a leader has alone: the next one has it, or nobody."""
+    """With acks=all, the isolated leader cannot acknowledge the record, so the producer must wait for the next leader."""
     cluster, topic = kafka.cluster, kafka.topic(config={"min.insync.replicas": "2"})
     producer = Producer({"bootstrap.servers": kafka.bootstrap, "enable.idempotence": True, "linger.ms": 0, "log_level": 0})
     producer.produce(topic, value="before")
@@ -90,7 +90,7 @@ def test_a_cut_holds_when_the_verb_returns(kafka: Kafka) -> None:
 
 
 def test_new_producers_begin_while_a_leader_is_cut_off(kafka: Kafka) -> None:
-    """Their ids come from the controller. Whoever asks the broker that is cut off is sent to another one, also if it knows no other yet."""
+    """Producer ids come from the controller. A producer that contacts the isolated broker first must be sent to another broker."""
     topic = kafka.topic()
     kafka.cluster.isolate(kafka.cluster.leader_of(topic))
     settings = {"bootstrap.servers": kafka.bootstrap, "enable.idempotence": True, "linger.ms": 0, "log_level": 0}
@@ -101,7 +101,7 @@ def test_new_producers_begin_while_a_leader_is_cut_off(kafka: Kafka) -> None:
 
 
 def test_what_was_done_is_undone_before_the_next_test(kafka: Kafka) -> None:
-    """The test before has left a leader cut off."""
+    """The previous test left a leader isolated."""
     assert not list(kafka.cluster.log_path(1).parents[1].glob("node*/data/faults.json"))
     kafka.cluster.wait_until_healthy(timeout_s=1)
 

@@ -26,7 +26,7 @@ def test_the_example_passes_its_tests() -> None:
 
 
 def test_the_example_lives_through_commits_that_are_refused_while_its_group_moves(kafka: Kafka, monkeypatch: pytest.MonkeyPatch) -> None:
-    """librdkafka itself tries three times."""
+    """Four errors are injected, because librdkafka itself tries three times."""
     monkeypatch.syspath_prepend(EXAMPLE)
     run = importlib.import_module("invoices").run
     orders, invoices, stop = kafka.topic("orders"), kafka.topic("invoices"), threading.Event()

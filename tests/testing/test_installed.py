@@ -1,4 +1,4 @@
-"""What pip installs, in a folder that has nothing to do with the repository and a name that trips programs up."""
+"""The installed package, used from a directory outside the repository whose name has spaces and accents."""
 
 from __future__ import annotations
 
@@ -18,12 +18,12 @@ pytestmark = [pytest.mark.slow, pytest.mark.cluster]
 
 ROOT = Path(__file__).parents[2]
 OTHERS_NAMES = ("queue", "cluster", "configs", "trio", "types")
-"""Modules that lie in the user's folder, and are not the ones that the program means."""
+"""Modules in the user's directory that must not shadow the ones that the program imports."""
 
 
 @pytest.fixture(scope="module")
 def wheel(tmp_path_factory: pytest.TempPathFactory) -> Path:
-    """Built by way of the source distribution: what that lacks, nobody gets. From a copy, so that nothing is left in the repository."""
+    """Builds the wheel from the source distribution, so that files missing there are noticed. A copy keeps the repository clean."""
     directory = tmp_path_factory.mktemp("wheel")
     ignored = shutil.ignore_patterns(".*", "__pycache__", "build", "bin", "reports", "*.egg-info")
     shutil.copytree(ROOT, directory / "source", symlinks=True, ignore=ignored)
@@ -63,7 +63,7 @@ def test_nothing_is_missing(wheel: Path) -> None:
 
 
 def test_pytest_leaves_what_is_installed_as_it_is(site: Path, tmp_path: Path) -> None:
-    """It would write the assertions of hundreds of modules anew before the first broker starts."""
+    """Otherwise pytest would rewrite the assertions of hundreds of modules before the first broker starts."""
     (tmp_path / "test_import.py").write_text(
         "from raftkafka.broker import node\n\n\ndef test_import():\n    assert [type(node.__loader__).__name__] == ['SourceFileLoader']\n"
     )

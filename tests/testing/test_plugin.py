@@ -1,4 +1,4 @@
-"""The pytest plugin, in a pytest of its own: what a failure leaves, and that tests share a cluster."""
+"""The pytest plugin, run in a separate pytest process: failure reports, and the cluster that tests share."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ def test_next(kafka_cluster):
 def test_without():
     pass
 """
-"""The second finds the cluster whole; the third has nothing to do with it."""
+"""The second test must find the cluster healthy again. The third test does not use it."""
 
 
 def test_a_failure_brings_the_logs_and_the_recorded_run(tmp_path: Path) -> None:

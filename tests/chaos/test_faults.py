@@ -38,7 +38,7 @@ def cluster_of(node_count: int) -> tuple[Cluster, FakeNetwork]:
     return Cluster("fake", "fake 1", System("fake", nodes, lambda _path: []), network, {}), network
 
 
-def test_a_seed_gives_one_plan_and_another_seed_another() -> None:
+def test_fault_plan_is_determined_by_the_seed() -> None:
     names = faults_named(DEFAULT_FAULTS)
     plan = plan_faults(seed=7, faults=names, time_s=120)
     assert plan == plan_faults(seed=7, faults=names, time_s=120)
@@ -46,7 +46,7 @@ def test_a_seed_gives_one_plan_and_another_seed_another() -> None:
 
 
 @pytest.mark.parametrize("time_s", [4, 60, 600])
-def test_faults_come_one_at_a_time_and_end_before_the_run_does(time_s: int) -> None:
+def test_faults_do_not_overlap_and_end_before_the_run(time_s: int) -> None:
     plan = plan_faults(seed=1, faults=faults_named(DEFAULT_FAULTS), time_s=time_s)
     assert plan
     ends = [planned.at_s + planned.duration_s for planned in plan]
@@ -54,13 +54,13 @@ def test_faults_come_one_at_a_time_and_end_before_the_run_does(time_s: int) -> N
     assert ends[-1] <= time_s
 
 
-def test_every_fault_comes_before_any_comes_again() -> None:
+def test_every_fault_occurs_before_any_repeats() -> None:
     names = faults_named("kill,pause,partition")
     plan = plan_faults(seed=3, faults=names, time_s=600)
     assert all({planned.fault for planned in plan[first : first + 3]} == set(names) for first in range(0, len(plan) - 2, 3))
 
 
-def test_an_unknown_fault_names_the_nearest_one() -> None:
+def test_unknown_fault_suggests_the_closest_name() -> None:
     with pytest.raises(UnknownFault, match=r"no fault 'puase'. Did you mean pause\?"):
         faults_named("kill,puase")
     with pytest.raises(UnknownFault, match="no fault is named"):
@@ -70,14 +70,14 @@ def test_an_unknown_fault_names_the_nearest_one() -> None:
 @pytest.mark.parametrize(
     "wishes", [Wishes(system="redpanda"), Wishes(system="kafka", broken_rules="truncate-by-epoch"), Wishes(time_s=0), Wishes(node_count=0)]
 )
-def test_a_bad_wish_is_refused_before_anything_is_started(wishes: Wishes, tmp_path: Path) -> None:
+def test_invalid_options_are_rejected_before_anything_starts(wishes: Wishes, tmp_path: Path) -> None:
     with pytest.raises(BadWish):
         run_chaos(wishes)
 
 
 @pytest.mark.parametrize("name", ["isolate", "isolate-leader", "bridge", "one-way", "ring", "halves"])
 @pytest.mark.parametrize("node_count", [3, 5])
-def test_every_partition_leaves_somebody_who_reaches_a_majority_both_ways(name: str, node_count: int) -> None:
+def test_every_network_partition_leaves_a_node_connected_to_a_majority(name: str, node_count: int) -> None:
     for seed in range(20):
         cluster, network = cluster_of(node_count)
         begun = FAULTS[name].begin(cluster, Random(seed))

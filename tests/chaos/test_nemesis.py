@@ -34,7 +34,7 @@ def nemesis_of(cluster: Cluster, directory: Path, *plan: Planned) -> tuple[Nemes
     return Nemesis(cluster=cluster, plan=plan, recording=recording, stop=threading.Event()), recording
 
 
-def test_a_fault_is_done_undone_and_written_down(cluster: Cluster, tmp_path: Path) -> None:
+def test_fault_is_injected_undone_and_recorded(cluster: Cluster, tmp_path: Path) -> None:
     before = cluster.pids()
     nemesis, recording = nemesis_of(cluster, tmp_path, Planned(at_s=0.0, duration_s=0.05, fault="kill-all", seed=1))
     nemesis.run()
@@ -47,7 +47,7 @@ def test_a_fault_is_done_undone_and_written_down(cluster: Cluster, tmp_path: Pat
     assert nemesis.crashes == []
 
 
-def test_a_node_that_ended_by_itself_is_reported_and_started_again(cluster: Cluster, tmp_path: Path) -> None:
+def test_node_that_exits_unexpectedly_is_reported_and_restarted(cluster: Cluster, tmp_path: Path) -> None:
     process = cluster.system.node(2).process
     assert process is not None
     process.kill()
@@ -59,7 +59,7 @@ def test_a_node_that_ended_by_itself_is_reported_and_started_again(cluster: Clus
     assert set(cluster.pids()) == {1, 2, 3}
 
 
-def test_healing_undoes_what_is_in_force(cluster: Cluster, tmp_path: Path) -> None:
+def test_heal_removes_active_faults(cluster: Cluster, tmp_path: Path) -> None:
     cluster.shape(cuts={(1, 2)})
     cluster.pause([3])
     nemesis, recording = nemesis_of(cluster, tmp_path)

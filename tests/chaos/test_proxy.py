@@ -48,7 +48,7 @@ def silent(sock: socket.socket) -> bool:
         sock.settimeout(5)
 
 
-def test_bytes_and_the_end_pass_both_ways(wire: tuple[Proxies, socket.socket, socket.socket]) -> None:
+def test_data_and_close_are_forwarded_in_both_directions(wire: tuple[Proxies, socket.socket, socket.socket]) -> None:
     _, one, two = wire
     one.sendall(b"there" * 100_000)
     received = b""
@@ -60,7 +60,7 @@ def test_bytes_and_the_end_pass_both_ways(wire: tuple[Proxies, socket.socket, so
     assert one.recv(10) == b""
 
 
-def test_a_one_way_cut_holds_bytes_back_until_it_ends_and_the_other_way_stays_open(
+def test_one_way_partition_buffers_one_direction_until_it_heals(
     wire: tuple[Proxies, socket.socket, socket.socket],
 ) -> None:
     proxies, one, two = wire
@@ -73,14 +73,14 @@ def test_a_one_way_cut_holds_bytes_back_until_it_ends_and_the_other_way_stays_op
     assert two.recv(10) == b"held"
 
 
-def test_a_cut_of_other_nodes_changes_nothing(wire: tuple[Proxies, socket.socket, socket.socket]) -> None:
+def test_partition_between_other_nodes_has_no_effect(wire: tuple[Proxies, socket.socket, socket.socket]) -> None:
     proxies, one, two = wire
     proxies.shape(cuts={(1, 3), (3, 2)}, delays_ms={})
     one.sendall(b"passes")
     assert two.recv(10) == b"passes"
 
 
-def test_a_delay_makes_bytes_late(wire: tuple[Proxies, socket.socket, socket.socket]) -> None:
+def test_delay_affects_only_its_direction(wire: tuple[Proxies, socket.socket, socket.socket]) -> None:
     proxies, one, two = wire
     proxies.shape(cuts=(), delays_ms={(1, 2): 100})
     began = time.monotonic()
@@ -92,7 +92,7 @@ def test_a_delay_makes_bytes_late(wire: tuple[Proxies, socket.socket, socket.soc
     assert time.monotonic() - began < 0.2
 
 
-def test_a_new_connection_reaches_nobody_while_the_way_is_cut() -> None:
+def test_new_connection_is_not_forwarded_during_a_partition() -> None:
     proxies = Proxies(pids=lambda: {1: os.getpid()})
     with socket.create_server(("127.0.0.1", 0)) as listener:
         port = proxies.add(node_id=2, target_port=listener.getsockname()[1])

@@ -50,7 +50,7 @@ class _Links(HTMLParser):
         assert tag not in ("script", "link")
 
 
-def test_the_page_is_whole_loads_nothing_and_escapes_what_comes_from_the_run(tmp_path: Path) -> None:
+def test_page_is_self_contained_and_escapes_text_from_the_run(tmp_path: Path) -> None:
     begin, end = fault(2.0, 8.0)
     history = history_of(*a_send(0.5, 1.0, 0), begin, *a_send(2.1, 7.0, 1), end, *a_send(9.0, 10.0, 2))
     report = Report(
@@ -120,7 +120,7 @@ def test_a_recording_is_a_history_with_its_times_in_order(tmp_path: Path) -> Non
     assert times == sorted(times)
 
 
-def test_clients_that_wait_until_the_healing_were_not_served_until_then() -> None:
+def test_clients_blocked_until_the_heal_count_as_unavailable() -> None:
     begin, end = fault(2.0, 8.0)
     waits = (1.5, OpType.INVOKE, 1, "send", [["send", "records-0", 9]])
     healing = (8.0, OpType.INFO, "nemesis", "heal", {"fault": "heal", "nodes": [], "phase": "begin"})

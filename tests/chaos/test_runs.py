@@ -69,7 +69,7 @@ def test_a_minute_of_kill_pause_and_partition_leaves_a_valid_history(tmp_path: P
 
 
 @pytest.mark.parametrize("consumers", ["classic", "consumer", "share"])
-def test_members_of_real_groups_are_judged(consumers: str, tmp_path: Path) -> None:
+def test_histories_of_each_group_type_are_valid(consumers: str, tmp_path: Path) -> None:
     done = chaos(tmp_path, "--time", "20", "--faults", "kill,pause", "--consumers", consumers, "--seed", "3")
     assert done.returncode == 0, done.stdout + done.stderr
     operations = read_history(report_folder(tmp_path) / "history.jsonl").operations
@@ -95,7 +95,7 @@ def test_ctrl_c_ends_a_run_with_a_report_and_no_process(tmp_path: Path) -> None:
     assert nodes_of(tmp_path) == []
 
 
-def test_a_running_cluster_is_broken_by_a_script_and_left_whole(tmp_path: Path) -> None:
+def test_script_runs_on_an_existing_cluster_and_leaves_it_healthy(tmp_path: Path) -> None:
     """The user's own producer runs throughout, and none of its records fails."""
     cluster = RealCluster(tmp_path / "clusters")
     try:
@@ -140,7 +140,7 @@ def test_an_unknown_rule_exits_2(tmp_path: Path) -> None:
 
 @pytest.mark.java
 @requires_java
-def test_apache_kafka_is_judged_in_the_same_way(tmp_path: Path) -> None:
+def test_chaos_runs_on_apache_kafka(tmp_path: Path) -> None:
     kafka_home()
     done = chaos(tmp_path, "--system", "kafka", "--time", "30", "--faults", "isolate,kill", "--seed", "2")
     assert done.returncode == 0, done.stdout + done.stderr
@@ -162,7 +162,7 @@ def test_apache_kafka_is_judged_in_the_same_way(tmp_path: Path) -> None:
         ("deduplicate-by-producer-sequence", "one-way", 30, {"duplicate"}),
     ],
 )
-def test_without_a_rule_the_verdict_turns_red(rule: str, faults: str, time_s: int, kinds: set[str], tmp_path: Path) -> None:
+def test_disabling_a_safety_rule_makes_the_history_invalid(rule: str, faults: str, time_s: int, kinds: set[str], tmp_path: Path) -> None:
     """Real processes are not deterministic, and a run on a busy host may miss the critical moment. So up to three seeds are tried."""
     for seed in (1, 2, 3):
         folder = tmp_path / str(seed)

@@ -46,7 +46,7 @@ def step(at_s: float, duration_s: float, fault: str, *nodes: int, amount: int = 
     return Step(at_s=at_s, duration_s=duration_s, fault=fault, nodes=nodes, amount=amount, text=f"{fault} {nodes}")
 
 
-def test_a_node_runs_again_when_no_fault_holds_it_down(cluster: Cluster, tmp_path: Path) -> None:
+def test_node_restarts_when_its_last_overlapping_fault_ends(cluster: Cluster, tmp_path: Path) -> None:
     nemesis, recording = running(cluster, tmp_path, step(0, 0.3, "kill", 2), step(0.1, 0.6, "kill-all"))
     nemesis.start()
     time.sleep(0.5)
@@ -60,7 +60,7 @@ def test_a_node_runs_again_when_no_fault_holds_it_down(cluster: Cluster, tmp_pat
     assert said == [("kill", "begin"), ("kill-all", "begin"), ("kill", "end"), ("kill-all", "end")]
 
 
-def test_the_network_is_what_all_faults_together_make_of_it(cluster: Cluster, network: FakeNetwork, tmp_path: Path) -> None:
+def test_overlapping_network_faults_are_combined(cluster: Cluster, network: FakeNetwork, tmp_path: Path) -> None:
     steps = (step(0, 0.4, "isolate", 1), step(0.1, 0.6, "cut-one-way", 2, 3), step(0.2, 0.1, "slow-network", 3, 2, amount=50))
     nemesis, _ = running(cluster, tmp_path, *steps)
     nemesis.start()
@@ -88,6 +88,6 @@ def test_every_fault_is_one_that_the_simulator_knows() -> None:
 @pytest.mark.parametrize(
     ("wished", "reason"), [(step(0, 1, "power-off", 1), "power-off cannot be done to processes"), (step(0, 1, "kill", 4), "has no node 4")]
 )
-def test_what_cannot_be_done_is_refused_before_anything_begins(wished: Step, reason: str) -> None:
+def test_unsupported_step_is_rejected_before_the_run(wished: Step, reason: str) -> None:
     with pytest.raises(NotOnProcesses, match=reason):
         steps_of([wished], node_ids=NODES)

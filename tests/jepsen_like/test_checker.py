@@ -30,14 +30,14 @@ class TestVerdict:
         assert sent().poll(2, type=FAIL).verdict().outcome is Outcome.UNKNOWN
         assert Script().verdict().outcome is Outcome.UNKNOWN
 
-    def test_polls_that_show_nothing_of_what_was_acknowledged_are_invalid(self) -> None:
+    def test_acknowledged_values_that_are_never_read_are_invalid(self) -> None:
         assert sent().poll(2).kinds() == {"unseen"}
 
-    def test_a_value_sent_twice_cannot_be_judged(self) -> None:
+    def test_value_sent_twice_is_a_history_error(self) -> None:
         with pytest.raises(HistoryError, match="value 10 of x is sent by operations 0 and 2"):
             Script().send(1, (0, 10)).send(1, (1, 10)).verdict()
 
-    def test_an_end_without_a_begin_cannot_be_judged(self) -> None:
+    def test_completion_without_invocation_is_a_history_error(self) -> None:
         script = Script()
         index = script.begin(1, "send", [["send", "x", 1]])
         script.end(index, None, INFO).end(index, None, INFO)
@@ -46,7 +46,7 @@ class TestVerdict:
 
 
 class TestLostWrite:
-    def test_an_acknowledged_value_that_reads_passed_is_lost(self) -> None:
+    def test_acknowledged_value_that_consumers_skip_is_lost(self) -> None:
         verdict = sent().poll(2, (0, 10), (2, 12)).verdict()
         lost = next(each for each in verdict.anomalies if each.kind == "lost-write")
         assert (lost.key, lost.operations) == ("x", (2, 3, 7))
@@ -55,7 +55,7 @@ class TestLostWrite:
     def test_at_the_tail_it_is_unseen_and_not_lost(self) -> None:
         assert sent().poll(2, (0, 10), (1, 11)).kinds() == {"unseen"}
 
-    def test_what_is_not_known_to_be_committed_may_be_missing(self) -> None:
+    def test_value_with_unknown_outcome_may_be_missing(self) -> None:
         script = Script().send(1, (0, 10)).send(2, (None, 11), type=INFO).send(3, (2, 12))
         assert script.poll(4, (0, 10), (2, 12)).verdict().outcome is Outcome.VALID
 
@@ -72,12 +72,12 @@ class TestLostWrite:
         script = Script().send(1, (0, 10), (None, 11), type=INFO).send(2, (1, 12))
         assert "lost-write" in script.poll(3, (1, 12)).kinds()
 
-    def test_with_acks_1_it_is_allowed_and_said(self) -> None:
+    def test_lost_write_is_reported_as_allowed_with_acks_1(self) -> None:
         script = sent(acks="1").poll(2, (0, 10), (2, 12)).poll(2)
         assert "lost-write" in script.allowed()
         assert "lost-write" not in script.kinds()
 
-    def test_with_acks_1_a_lost_value_leaves_its_offset_to_another(self) -> None:
+    def test_offset_of_a_lost_value_may_be_reused_with_acks_1(self) -> None:
         script = Script(acks="1").send(1, (0, 10)).send(2, (0, 11)).send(2, (1, 12)).poll(3, (0, 11), (1, 12))
         assert script.verdict().outcome is Outcome.VALID
         assert "lost-write" in script.allowed()
@@ -87,13 +87,13 @@ class TestReads:
     def test_two_values_at_one_offset(self) -> None:
         assert "inconsistent-offsets" in sent().poll(2, *ALL).poll(3, (0, 10), (1, 12)).kinds()
 
-    def test_also_a_failed_poll_counts(self) -> None:
+    def test_failed_poll_counts_as_evidence(self) -> None:
         assert "inconsistent-offsets" in sent().poll(2, *ALL).poll(3, (1, 12), type=FAIL).kinds()
 
     def test_a_value_at_two_offsets_is_a_duplicate(self) -> None:
         assert sent().poll(2, *ALL, (3, 11)).kinds() == {"duplicate"}
 
-    def test_what_was_sent_again_without_an_answer_may_be_there_once_more_for_each_time(self) -> None:
+    def test_each_retry_allows_one_duplicate(self) -> None:
         def script(times: int) -> Script:
             result = [["send", "x", [1, 11]], *[["resent", "x", 11]] * times]
             return Script().send(1, (0, 10)).op(2, "send", [["send", "x", 11]], result).poll(3, (0, 10), (1, 11), (2, 11), (3, 11))
@@ -102,14 +102,14 @@ class TestReads:
         assert script(2).kinds() == set()
         assert "resent-duplicate" in script(2).allowed()
 
-    def test_a_value_read_twice_at_one_offset_is_none(self) -> None:
+    def test_value_read_twice_at_one_offset_is_not_a_duplicate(self) -> None:
         assert sent().poll(2, *ALL).poll(3, *ALL).kinds() == set()
 
-    def test_a_read_of_what_failed_is_g1a(self) -> None:
+    def test_read_of_a_failed_send_is_g1a(self) -> None:
         assert sent().send(4, (None, 13), type=FAIL).poll(2, *ALL, (3, 13)).kinds() == {"G1a"}
         assert sent().send(4, (None, 13), type=INFO).poll(2, *ALL, (3, 13)).kinds() == set()
 
-    def test_a_read_of_what_nobody_sent(self) -> None:
+    def test_read_of_a_value_that_was_never_sent(self) -> None:
         assert sent().poll(2, *ALL, (3, 99)).kinds() == {"invented-read"}
 
     def test_a_read_before_the_sending_began(self) -> None:
@@ -129,19 +129,19 @@ class TestReads:
 
 
 class TestOrder:
-    def test_a_later_poll_that_leaves_something_out(self) -> None:
+    def test_skip_between_polls(self) -> None:
         bad = sent().poll(3, *ALL).poll(2, (0, 10)).poll(2, (2, 12))
         assert bad.kinds() == {"poll-skip"}
         assert sent().poll(3, *ALL).poll(2, (0, 10)).assign(2).assign(2, "x").poll(2, (2, 12)).kinds() == set()
 
-    def test_keys_that_are_kept_go_on(self) -> None:
+    def test_reassigned_key_keeps_its_position(self) -> None:
         assert sent().poll(3, *ALL).poll(2, (0, 10)).assign(2, "x").poll(2, (2, 12)).kinds() == {"poll-skip"}
 
-    def test_a_later_poll_that_goes_back(self) -> None:
+    def test_rewind_between_polls(self) -> None:
         assert sent().poll(2, *ALL).poll(2, (2, 12)).kinds() == {"nonmonotonic-poll"}
         assert sent().poll(2, (0, 10), (1, 11)).poll(2, (2, 12)).kinds() == set()
 
-    def test_both_are_allowed_in_a_group(self) -> None:
+    def test_skip_and_rewind_are_allowed_in_a_group(self) -> None:
         script = sent(subscribe=True).poll(3, *ALL).poll(2, (0, 10)).poll(2, (2, 12)).poll(2, (1, 11))
         assert script.verdict().outcome is Outcome.VALID
         assert script.allowed() == {"poll-skip", "nonmonotonic-poll"}
@@ -149,13 +149,13 @@ class TestOrder:
     def test_gaps_in_the_offsets_are_no_skips(self) -> None:
         assert Script().send(1, (0, 10)).send(1, (5, 11)).poll(2, (0, 10)).poll(2, (5, 11)).kinds() == set()
 
-    def test_one_poll_that_leaves_something_out(self) -> None:
+    def test_skip_within_a_poll(self) -> None:
         assert sent().poll(3, *ALL).poll(2, (0, 10), (2, 12)).kinds() == {"int-poll-skip"}
 
-    def test_one_poll_that_goes_back(self) -> None:
+    def test_rewind_within_a_poll(self) -> None:
         assert sent().poll(3, *ALL).poll(2, (1, 11), (0, 10)).kinds() == {"int-nonmonotonic-poll"}
 
-    def test_keys_that_changed_hands_within_a_poll_are_left_out(self) -> None:
+    def test_keys_rebalanced_during_a_poll_are_not_checked(self) -> None:
         value = [["rebalance", ["x"]], ["poll", {"x": [[0, 10], [2, 12]]}]]
         assert sent().poll(3, *ALL).op(2, "poll", [["poll"]], value).kinds() == set()
 
@@ -166,11 +166,11 @@ class TestOrder:
     def test_one_operation_in_the_wrong_order(self) -> None:
         assert Script().send(1, (1, 10), (0, 11)).poll(2, (0, 11), (1, 10)).kinds() == {"int-nonmonotonic-send"}
 
-    def test_of_a_value_that_is_there_twice_only_that_is_told(self) -> None:
+    def test_duplicate_is_not_also_reported_as_reordered(self) -> None:
         """The start of the first batch was deleted before any consumer read it."""
         assert Script().send(1, (1, 10), (2, 11)).poll(2, (0, 11), (1, 10), (2, 11)).kinds() == {"duplicate"}
 
-    def test_others_between_the_sends_of_one_operation_are_allowed(self) -> None:
+    def test_interleaving_with_other_producers_is_allowed(self) -> None:
         script = Script().send(1, (0, 10), (2, 12)).send(2, (3, 13)).send(3, (None, 11), type=INFO)
         script.poll(4, (0, 10), (1, 11), (2, 12), (3, 13))
         assert script.kinds() == set()
@@ -204,13 +204,13 @@ class TestRealTime:
         assert rows["kill"].share < 0.01
 
     @pytest.mark.parametrize("waits_ns", [0, 100_000_000, 30_000_000_000])
-    def test_a_system_that_acknowledges_nothing_serves_nothing(self, waits_ns: int) -> None:
+    def test_availability_is_zero_without_acknowledgements(self, waits_ns: int) -> None:
         script = Script().nemesis("kill", "begin").send(1, (0, 10), type=INFO)
         script.now_ns += waits_ns
         rows = script.send(2, (1, 11), type=INFO).nemesis("kill", "end").verdict().availability
         assert {row.fault: row.share for row in rows} == {"whole run": 0.0, "kill": 0.0}
 
-    def test_a_short_fault_in_a_long_silence_is_not_served(self) -> None:
+    def test_short_fault_within_a_long_gap_counts_as_unavailable(self) -> None:
         script = sent()
         script.now_ns += 2_000_000_000
         script.nemesis("cut", "begin")
@@ -226,13 +226,13 @@ class TestGroupOffsets:
         script = sent().poll(2, *ALL)
         return script.op(2, "commit", {"x": 1}, {"x": 1}).op(2, "commit", {"x": 3}, {"x": 3})
 
-    def test_what_was_committed_last_is_said(self) -> None:
+    def test_reading_the_latest_commit_is_valid(self) -> None:
         assert self.commits().op(3, "committed", {}, {"x": 3}).kinds() == set()
 
     def test_an_older_offset_means_that_a_commit_was_lost(self) -> None:
         assert self.commits().op(3, "committed", {}, {"x": 1}).kinds() == {"group-offset-lost"}
 
-    def test_one_that_nobody_committed(self) -> None:
+    def test_offset_that_was_never_committed_is_invented(self) -> None:
         assert self.commits().op(3, "committed", {}, {"x": 2}).kinds() == {"group-offset-invented"}
 
     def test_a_commit_of_unknown_outcome_may_act_late(self) -> None:
@@ -244,7 +244,7 @@ class TestGroupOffsets:
 
 
 class TestDeletedRecords:
-    def test_what_may_have_been_deleted_is_neither_lost_nor_unseen(self) -> None:
+    def test_possibly_deleted_values_are_neither_lost_nor_unseen(self) -> None:
         script = Script().send(1, (0, 10), (1, 11)).send(1, (2, 12))
         assert {"lost-write"} <= script.poll(2, (2, 12)).kinds()
         script = Script().send(1, (0, 10), (1, 11)).op(3, "delete", {"x": 2}, {"x": 2}).send(1, (2, 12))
@@ -254,7 +254,7 @@ class TestDeletedRecords:
         script = Script().send(1, (0, 10)).op(3, "delete", {"x": 1}, {"x": 1}, OpType.FAIL).send(1, (1, 11))
         assert "lost-write" in script.poll(2, (1, 11)).kinds()
 
-    def test_a_deletion_with_unknown_outcome_excuses_what_it_named_and_no_more(self) -> None:
+    def test_deletion_with_unknown_outcome_excuses_only_its_range(self) -> None:
         script = Script().send(1, (0, 10), (1, 11), (2, 12)).op(3, "delete", {"x": 1}, {"x": 1}, OpType.INFO).poll(2, (2, 12))
         lost = [each.text for each in script.verdict().anomalies if each.kind == "lost-write"]
         assert len(lost) == 1 and "value 11" in lost[0]
@@ -269,16 +269,16 @@ class TestDeletedRecords:
         script.op(4, "delete", {"x": 2}, {"x": 2})
         assert "poll-skip" in script.kinds()
 
-    def test_a_reader_whose_place_one_leader_deleted_may_begin_anew_at_the_next(self) -> None:
+    def test_consumer_may_rewind_after_an_unconfirmed_deletion_of_its_position(self) -> None:
         script = Script().send(1, (0, 10), (1, 11), (2, 12)).poll(2, *ALL).poll(3, (0, 10), (1, 11))
         script.op(4, "delete", {"x": 3}, {"x": 3}, OpType.INFO)
         assert script.poll(3, (0, 10)).kinds() == set()
 
-    def test_a_reader_may_not_go_back_over_a_place_that_was_kept(self) -> None:
+    def test_consumer_may_not_rewind_if_its_position_was_not_deleted(self) -> None:
         script = Script().send(1, (0, 10), (1, 11), (2, 12)).poll(2, *ALL).poll(3, (0, 10), (1, 11))
         script.op(4, "delete", {"x": 2}, {"x": 2}, OpType.INFO)
         assert "nonmonotonic-poll" in script.poll(3, (0, 10)).kinds()
 
-    def test_nobody_begins_before_a_confirmed_deletion(self) -> None:
+    def test_consumer_may_not_rewind_below_a_confirmed_deletion(self) -> None:
         script = Script().send(1, (0, 10), (1, 11), (2, 12)).poll(2, *ALL).op(4, "delete", {"x": 3}, {"x": 3})
         assert "nonmonotonic-poll" in script.poll(3, (0, 10), (1, 11)).poll(3, (0, 10)).kinds()

@@ -39,7 +39,7 @@ def test_a_history_is_read_as_it_was_written(tmp_path: Path) -> None:
         (Script(), 3, "UNKNOWN: No send was acknowledged"),
     ],
 )
-def test_exit_codes_and_words(tmp_path: Path, script: Script, code: int, words: str, capsys: pytest.CaptureFixture[str]) -> None:
+def test_exit_codes_and_output(tmp_path: Path, script: Script, code: int, words: str, capsys: pytest.CaptureFixture[str]) -> None:
     path = write(tmp_path / "history.jsonl", script.history())
     assert main(["check", str(path)]) == code
     text = capsys.readouterr().out

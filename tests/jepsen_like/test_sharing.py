@@ -16,16 +16,16 @@ def shared(*values: int, **options: Any) -> Script:
     return script.poll(1, *enumerate(values))
 
 
-def test_all_that_was_sent_and_taken_is_well() -> None:
+def test_delivered_and_accepted_values_are_valid() -> None:
     script = shared(7, 8).op(2, "take", {}, {"x": [[0, 7], [1, 8]]}).op(2, "accept", {"x": [0, 1]}, {"x": [0, 1]})
     assert script.kinds() == set()
 
 
-def test_a_value_that_nobody_was_given_is_missed() -> None:
+def test_undelivered_value_is_not_taken() -> None:
     assert shared(7, 8).op(2, "take", {}, {"x": [[0, 7]]}).kinds() == {"not-taken"}
 
 
-def test_what_was_accepted_may_not_come_again_after_the_time_for_which_it_is_held() -> None:
+def test_accepted_value_may_not_be_redelivered_after_the_lock_duration() -> None:
     script = shared(7).op(2, "take", {}, {"x": [[0, 7]]}).op(2, "accept", {"x": [0]}, {"x": [0]})
     script.op(3, "take", {}, {"x": [[0, 7]]})
     assert script.kinds() == set()  # it may have been in the buffer of process 3
@@ -33,11 +33,11 @@ def test_what_was_accepted_may_not_come_again_after_the_time_for_which_it_is_hel
     assert script.op(3, "take", {}, {"x": [[0, 7]]}).kinds() == {"taken-again"}
 
 
-def test_what_was_not_accepted_may_come_again() -> None:
+def test_unaccepted_value_may_be_redelivered() -> None:
     script = shared(7).op(2, "take", {}, {"x": [[0, 7]]})
     script.now_ns += 200 * MS
     assert script.op(3, "take", {}, {"x": [[0, 7]]}).kinds() == set()
 
 
-def test_without_a_share_group_nothing_is_said_of_it() -> None:
+def test_history_without_a_share_group_has_no_share_anomalies() -> None:
     assert Script().send(0, (0, 7)).poll(1, (0, 7)).kinds() == set()

@@ -22,7 +22,7 @@ INFO, FAIL = OpType.INFO, OpType.FAIL
 
 
 @given(st.integers(0, 2**32))
-def test_what_a_log_with_transactions_shows_is_valid(seed: int) -> None:
+def test_history_of_a_correct_transactional_log_is_valid(seed: int) -> None:
     history = run(Random(seed))
     assert history is not None
     verdict = check(history)
@@ -31,7 +31,7 @@ def test_what_a_log_with_transactions_shows_is_valid(seed: int) -> None:
 
 @pytest.mark.parametrize("damage", Damage)
 @given(seed=st.integers(0, 2**32))
-def test_each_damage_is_found_under_its_name(damage: Damage, seed: int) -> None:
+def test_each_injected_bug_is_reported_as_its_anomaly(damage: Damage, seed: int) -> None:
     history = run(Random(seed), damage=damage)
     if history is not None:
         assert damage.value in {each.kind for each in check(history).anomalies}
@@ -43,7 +43,7 @@ def txn(script: Script, process: int, *sends: tuple[str, int, int], type: OpType
     return script.op(process, "txn", begun, ended, type)
 
 
-def test_a_part_that_was_read_makes_the_whole_of_an_unknown_transaction_due() -> None:
+def test_partly_read_transaction_with_unknown_outcome_is_torn() -> None:
     script = txn(Script(), 1, ("x", 0, 10), ("y", 0, 20), type=INFO).send(2, (1, 11), key="x").send(2, (1, 21), key="y")
     (torn,) = script.poll(3, (0, 10), (1, 11), key="x").poll(3, (1, 21), key="y").verdict().anomalies
     assert torn.kind == "torn-transaction"
@@ -55,7 +55,7 @@ def test_an_unknown_transaction_of_which_nothing_was_read_was_aborted() -> None:
     assert script.poll(3, (3, 12)).verdict().outcome is Outcome.VALID
 
 
-def test_transactions_that_read_each_other_are_a_circle() -> None:
+def test_transactions_that_read_each_other_form_a_cycle() -> None:
     script = Script()
     first, second = script.begin(1, "txn", [["poll"], ["send", "x", 1]]), script.begin(2, "txn", [["poll"], ["send", "y", 2]])
     script.end(first, [["poll", {"y": [[0, 2]]}], ["send", "x", [0, 1]]])
@@ -78,7 +78,7 @@ def consumptions(draw: st.DrawFn) -> History:
 
 
 @given(consumptions())
-def test_what_was_processed_twice_or_never_is_that_of_the_definition(history: History) -> None:
+def test_processing_anomalies_match_the_definition(history: History) -> None:
     observed = observe(history)
     transactions = [each for each in observed.completions if each.f == "txn" and each.type is not FAIL]
     read = {value for each in observed.completions if each.ok for _, value in each.reads.get("y", ())}
@@ -102,7 +102,7 @@ def test_what_was_processed_twice_or_never_is_that_of_the_definition(history: Hi
     assert {int(each.text.split()[-1]) for each in found if each.kind == "not-processed"} == never
 
 
-def test_offsets_that_are_none_are_refused(tmp_path: Path) -> None:
+def test_negative_committed_offset_is_rejected(tmp_path: Path) -> None:
     path = tmp_path / "history.jsonl"
     begin = '{"index": 0, "time": 1, "type": "invoke", "process": 1, "f": "txn", "value": [["poll"]], "error": null}'
     end = '{"index": 1, "time": 2, "type": "ok", "process": 1, "f": "txn", "value": [["offsets", "g", {"x": -1}]], "error": null}'

@@ -61,7 +61,7 @@ def read(bootstrap: str, topic: str, group: str, count: int) -> list[str]:
     return values
 
 
-def test_a_leader_that_is_killed_is_replaced_and_comes_back(kafka: Kafka) -> None:
+def test_killed_leader_is_replaced_and_rejoins_the_isr(kafka: Kafka) -> None:
     cluster, topic = kafka.cluster, kafka.topic("orders", partitions=2)
     assert send(kafka.bootstrap, topic, "a") == [0]
     leader = cluster.leader_of(topic)
@@ -74,7 +74,7 @@ def test_a_leader_that_is_killed_is_replaced_and_comes_back(kafka: Kafka) -> Non
     assert read(kafka.bootstrap, topic, kafka.group(), 2) == ["a", "b"]
 
 
-def test_a_cut_holds_when_the_verb_returns(kafka: Kafka) -> None:
+def test_network_partition_is_in_effect_when_isolate_returns(kafka: Kafka) -> None:
     """With acks=all, the isolated leader cannot acknowledge the record, so the producer must wait for the next leader."""
     cluster, topic = kafka.cluster, kafka.topic(config={"min.insync.replicas": "2"})
     producer = Producer({"bootstrap.servers": kafka.bootstrap, "enable.idempotence": True, "linger.ms": 0, "log_level": 0})
@@ -89,7 +89,7 @@ def test_a_cut_holds_when_the_verb_returns(kafka: Kafka) -> None:
     assert cluster.leader_of(topic) != leader
 
 
-def test_new_producers_begin_while_a_leader_is_cut_off(kafka: Kafka) -> None:
+def test_new_idempotent_producers_start_while_a_leader_is_isolated(kafka: Kafka) -> None:
     """Producer ids come from the controller. A producer that contacts the isolated broker first must be sent to another broker."""
     topic = kafka.topic()
     kafka.cluster.isolate(kafka.cluster.leader_of(topic))
@@ -100,13 +100,13 @@ def test_new_producers_begin_while_a_leader_is_cut_off(kafka: Kafka) -> None:
     assert [producer.flush(8) for producer in producers] == [0] * len(producers)
 
 
-def test_what_was_done_is_undone_before_the_next_test(kafka: Kafka) -> None:
+def test_faults_are_removed_before_the_next_test(kafka: Kafka) -> None:
     """The previous test left a leader isolated."""
     assert not list(kafka.cluster.log_path(1).parents[1].glob("node*/data/faults.json"))
     kafka.cluster.wait_until_healthy(timeout_s=1)
 
 
-def test_a_leader_is_chosen_and_clients_find_it(kafka: Kafka) -> None:
+def test_elected_leader_is_found_by_clients(kafka: Kafka) -> None:
     topic = kafka.topic()
     producer = Producer({"bootstrap.servers": kafka.bootstrap, "linger.ms": 0, "log_level": 0})
     for node_id in (1, 2, 3):
@@ -126,7 +126,7 @@ def test_a_slow_network_delays_acknowledgements(kafka: Kafka) -> None:
     assert time.monotonic() - began > 0.15
 
 
-def test_wrong_wishes_say_what_there_is(kafka: Kafka) -> None:
+def test_invalid_arguments_list_the_valid_choices(kafka: Kafka) -> None:
     with pytest.raises(ClusterError, match=r"has no node 7\. Its nodes are 1, 2, 3"):
         kafka.cluster.kill(7)
     with pytest.raises(ClusterError, match="there is no partition nothing-0"):
@@ -139,7 +139,7 @@ def test_wrong_wishes_say_what_there_is(kafka: Kafka) -> None:
         Cluster().kill(1)
 
 
-async def test_the_verbs_are_awaited_in_trio() -> None:
+async def test_methods_can_be_awaited_in_trio() -> None:
     async with Cluster(nodes=1, settings={"num.partitions": "3"}) as cluster:
         await cluster.create_topic("orders")
         assert await cluster.leader_of("orders") == 1
@@ -150,7 +150,7 @@ async def test_the_verbs_are_awaited_in_trio() -> None:
     assert not directory.exists()
 
 
-def test_the_verbs_are_awaited_in_asyncio() -> None:
+def test_methods_can_be_awaited_in_asyncio() -> None:
     async def work() -> int:
         async with Cluster(nodes=1) as cluster:
             ticks = 0
@@ -193,7 +193,7 @@ def test_the_next_cluster_cleans_up_after_a_supervisor_that_was_killed() -> None
 
 
 @pytest.mark.skipif(not can_fork_brokers(), reason="brokers start as separate programs on this system")
-def test_the_program_is_loaded_once_for_all_nodes_and_each_has_its_own_command_line(kafka: Kafka) -> None:
+def test_nodes_are_forked_from_one_server_and_have_their_own_command_lines(kafka: Kafka) -> None:
     cluster = kafka.cluster
     for node_id in cluster.node_ids:
         process = psutil.Process(pid_of(cluster, node_id))
@@ -202,14 +202,14 @@ def test_the_program_is_loaded_once_for_all_nodes_and_each_has_its_own_command_l
 
 
 @pytest.mark.skipif(not can_fork_brokers(), reason="brokers start as separate programs on this system")
-def test_nodes_start_also_when_what_forks_them_is_gone() -> None:
+def test_nodes_start_after_the_fork_server_has_exited() -> None:
     with Cluster(nodes=1) as cluster:
         psutil.Process(psutil.Process(pid_of(cluster, 1)).ppid()).kill()
         cluster.restart(1)
         assert cluster.controller() == 1
 
 
-def test_the_names_that_people_type_first_are_accepted(kafka: Kafka) -> None:
+def test_alternative_argument_names_are_accepted(kafka: Kafka) -> None:
     assert kafka.bootstrap_servers == kafka.cluster.bootstrap_servers == kafka.bootstrap
     assert kafka.confluent_config() == {"bootstrap.servers": kafka.bootstrap}
     assert kafka.kafka_python_config() == kafka.aiokafka_config() == {"bootstrap_servers": kafka.bootstrap}

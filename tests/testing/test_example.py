@@ -25,7 +25,7 @@ def test_the_example_passes_its_tests() -> None:
     assert "3 passed" in ended.stdout, ended.stdout + ended.stderr
 
 
-def test_the_example_lives_through_commits_that_are_refused_while_its_group_moves(kafka: Kafka, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_example_survives_rejected_commits_while_the_coordinator_moves(kafka: Kafka, monkeypatch: pytest.MonkeyPatch) -> None:
     """Four errors are injected, because librdkafka itself tries three times."""
     monkeypatch.syspath_prepend(EXAMPLE)
     run = importlib.import_module("invoices").run

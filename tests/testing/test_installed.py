@@ -44,7 +44,7 @@ def site(wheel: Path, tmp_path_factory: pytest.TempPathFactory) -> Path:
     return directory
 
 
-def test_nothing_is_installed_under_a_name_that_others_have(wheel: Path) -> None:
+def test_wheel_has_no_generic_top_level_names(wheel: Path) -> None:
     with zipfile.ZipFile(wheel) as contents:
         names = {name.partition("/")[0] for name in contents.namelist()}
     assert {name for name in names if not name.endswith(".dist-info")} == {"raftkafka", "jepsen_like"}
@@ -62,7 +62,7 @@ def test_nothing_is_missing(wheel: Path) -> None:
     assert {name for name in installed if ".dist-info/" not in name} == expected - {"raftkafka/cluster.py"}
 
 
-def test_pytest_leaves_what_is_installed_as_it_is(site: Path, tmp_path: Path) -> None:
+def test_pytest_does_not_rewrite_the_installed_modules(site: Path, tmp_path: Path) -> None:
     """Otherwise pytest would rewrite the assertions of hundreds of modules before the first broker starts."""
     (tmp_path / "test_import.py").write_text(
         "from raftkafka.broker import node\n\n\ndef test_import():\n    assert [type(node.__loader__).__name__] == ['SourceFileLoader']\n"

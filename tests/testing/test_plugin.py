@@ -28,7 +28,7 @@ def test_without():
 """The second test must find the cluster healthy again. The third test does not use it."""
 
 
-def test_a_failure_brings_the_logs_and_the_recorded_run(tmp_path: Path) -> None:
+def test_failure_report_includes_the_logs_and_the_trace(tmp_path: Path) -> None:
     (tmp_path / "test_application.py").write_text(FAILING)
     (tmp_path / "conftest.py").write_text("import pytest\n@pytest.fixture(scope='session')\ndef kafka_nodes():\n    return 2\n")
     command = [sys.executable, "-P", "-m", "pytest", "-q", "-p", "no:cacheprovider", "--kafka-reports", "left", str(tmp_path)]

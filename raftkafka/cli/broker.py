@@ -20,7 +20,7 @@ Usage: raftkafka broker CONFIG.properties [--override KEY=VALUE]...
 """
 
 
-LEASH = "--leash="
+CONTROL_SOCKET_OPTION = "--leash="
 
 
 class UsageError(Exception):
@@ -32,9 +32,9 @@ def run_broker_command(arguments: Sequence[str]) -> int:
     if any(argument in ("-h", "--help") for argument in arguments):
         print(_usage(), end="")
         return 0
-    leash: int | None = None
-    if arguments and arguments[-1].startswith(LEASH):  # `raftkafka.testing` passes its control socket this way
-        leash, arguments = int(arguments[-1].removeprefix(LEASH)), arguments[:-1]
+    control_fd: int | None = None
+    if arguments and arguments[-1].startswith(CONTROL_SOCKET_OPTION):  # `raftkafka.testing` passes its control socket this way
+        control_fd, arguments = int(arguments[-1].removeprefix(CONTROL_SOCKET_OPTION)), arguments[:-1]
     try:
         path, overrides = parse_arguments(arguments)
     except UsageError as error:
@@ -53,7 +53,7 @@ def run_broker_command(arguments: Sequence[str]) -> int:
 
     gc.freeze()  # Otherwise the first collections would scan every imported object.
     gc.enable()
-    return run_broker(config, leash=leash)
+    return run_broker(config, leash=control_fd)
 
 
 def _usage() -> str:

@@ -116,7 +116,7 @@ def chaos(
         workers = STEADY_PRODUCERS if workers is None else workers
     workers = (0 if cluster else 5) if workers is None else workers
     transactional_workers = (0 if cluster else 2) if transactional_workers is None else transactional_workers
-    wishes = Wishes(
+    options = Wishes(
         time_s=time_s or (max(step.at_s + step.duration_s for step in script) + AFTER_THE_LAST_S if script else 120.0),
         cluster=cluster,
         script=script,
@@ -139,7 +139,7 @@ def chaos(
     )
     try:
         rules_named(broken_rules)
-        done = run_chaos(wishes)
+        done = run_chaos(options)
     except (UnknownFault, UnknownRule, BadWish) as error:
         click.echo(str(error), err=True)
         sys.exit(BAD_INPUT)

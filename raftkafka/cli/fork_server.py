@@ -21,7 +21,7 @@ import sys
 from collections.abc import Sequence
 
 from raftkafka.base.program import program
-from raftkafka.cli.broker import LEASH
+from raftkafka.cli.broker import CONTROL_SOCKET_OPTION
 from raftkafka.cli.main import main
 from raftkafka.operating_system import set_command_line
 
@@ -49,8 +49,8 @@ def serve(requests: socket.socket) -> list[str]:
         if not line:
             os._exit(0)  # There is nothing to clean up.
         if os.fork() == 0:
-            log, *leash = descriptors
-            arguments = [*json.loads(line), *(f"{LEASH}{descriptor}" for descriptor in leash)]
+            log, *control_fd = descriptors
+            arguments = [*json.loads(line), *(f"{CONTROL_SOCKET_OPTION}{descriptor}" for descriptor in control_fd)]
             _detach(arguments, log=log)
             requests.sendall(str(os.getpid()).encode())
             requests.close()

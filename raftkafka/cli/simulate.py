@@ -106,21 +106,21 @@ def _write_history(result: Result, path: Path) -> None:
 
 def _write_page(given: RunInput, path: Path, plan_file: str | None) -> None:
     """Repeats the run with a trace recorder, and writes the HTML page."""
-    film, result = _run_with_trace(given)
+    recorder, result = _run_with_trace(given)
     names = [rule.value for rule in given.broken_rules]
-    write_whole(path, page_of(film, result, broken_rules=names, command=given.command(plan_file=plan_file)))
+    write_whole(path, page_of(recorder, result, broken_rules=names, command=given.command(plan_file=plan_file)))
     print(f"page: {path}")
 
 
 def _run_with_trace(given: RunInput) -> tuple[Film, Result]:
-    films: list[Film] = []
+    recorders: list[Film] = []
 
     def watch(world: World) -> Film:
-        films.append(Film(world))
-        return films[0]
+        recorders.append(Film(world))
+        return recorders[0]
 
     result = run(given, watch)
-    return films[0], result
+    return recorders[0], result
 
 
 def failure_text(failure: Failure) -> str:
@@ -154,8 +154,8 @@ def _print_violations(given: RunInput, result: Result, plan_file: str | None) ->
 def _key_events(given: RunInput) -> list[str]:
     """Returns the trace lines that show how the cluster reached the moment of the violation."""
     try:
-        film, result = _run_with_trace(given)
-        content = film.content(result)
+        recorder, result = _run_with_trace(given)
+        content = recorder.content(result)
     except Exception:  # This repeats a failed run, whose failure is already reported.
         return []
     moment = content["moment"]

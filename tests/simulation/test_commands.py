@@ -196,10 +196,10 @@ def test_profiles_take_turns_by_seed_and_are_told_in_a_table() -> None:
     profiles = [("a", Profile(name="a")), ("b", Profile(name="b"))]
     what = sim_many.SeedBatch(first_seed=4, count=3, profiles=profiles)
     assert [what.profile_of(job.seed)[0] for job in what.jobs()] == ["a", "b", "a"]
-    tally = sim_many.Tally(3)
+    stats = sim_many.BatchStats(3)
     for job in what.jobs():
-        tally.add(job.profile.name, sim_jobs.Report(job=job, failure=None, virtual_ms=10_000, faults={"kill": 2}))
-    table = tally.summary(with_table=True).splitlines()[2:]
+        stats.add(job.profile.name, sim_jobs.Report(job=job, failure=None, virtual_ms=10_000, faults={"kill": 2}))
+    table = stats.summary(with_table=True).splitlines()[2:]
     assert [line.split()[:5] for line in table] == [
         ["profile", "seeds", "failed", "virtual", "s"],
         ["a", "2", "0", "20", "4"],

@@ -45,7 +45,7 @@ def apache_cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[systems
             except Exception:
                 return False
 
-        eventually(answers, timeout_s=60, what="Apache Kafka's broker answers")
+        eventually(answers, timeout_s=60, what="Apache Kafka's broker responds")
         yield system
     finally:
         for node in system.nodes:

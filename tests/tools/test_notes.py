@@ -102,7 +102,7 @@ class Terminal:
             except Exception:
                 return False
 
-        eventually(answers, timeout_s=TIMEOUT_S, what=f"the node answers ({log})")
+        eventually(answers, timeout_s=TIMEOUT_S, what=f"the node responds ({log})")
         return log.read_text().splitlines()
 
     def _run_and_interrupt(self, command: PageCommand, arguments: list[str]) -> tuple[str, str]:

@@ -52,11 +52,11 @@ def leave_hanging(bootstrap: str, topic: str) -> int:
     async def write() -> int:
         async with open_cluster(bootstrap) as cluster:
             producer_id = await new_producer_id(cluster)
-            record = Record(0, time.time_ns() // 1_000_000, None, b"nobody will end this")
+            record = Record(0, time.time_ns() // 1_000_000, None, b"a hanging transaction")
             batch = build_batch([record], producer_id=producer_id, producer_epoch=0, base_sequence=0, is_transactional=True)
             partition = PartitionProduceData(index=0, records=batch)
             request = ProduceRequest(
-                transactional_id="nobody-knows",
+                transactional_id="unknown-to-coordinators",
                 acks=-1,
                 timeout_ms=10_000,
                 topic_data=[TopicProduceData(name=topic, partition_data=[partition])],
@@ -71,7 +71,7 @@ def leave_hanging(bootstrap: str, topic: str) -> int:
                 while code == ErrorCode.NOT_ENOUGH_REPLICAS:  # On a busy host a follower may join the ISR late.
                     response = await cluster.send(request, leader_id, max_version=LAST_PRODUCE_BEFORE_TV2)
                     code = response.responses[0].partition_responses[0].error_code
-            assert code == ErrorCode.NONE, f"{TopicPartition(topic, 0)} refuses the batch: {code}"
+            assert code == ErrorCode.NONE, f"{TopicPartition(topic, 0)} rejected the batch: {code}"
             return producer_id
 
     return trio.run(write)

@@ -1,4 +1,4 @@
-"""Answers on purpose, as real clients see them."""
+"""Error injection as real clients see it."""
 
 from __future__ import annotations
 
@@ -34,7 +34,7 @@ def test_injected_errors_do_not_reach_followers(kafka: Kafka) -> None:
 
 
 def test_an_answer_is_lost_after_the_request_was_carried_out(kafka: Kafka) -> None:
-    """What every author of a producer has to think of: without idempotence the record is there twice."""
+    """Without idempotence, the producer's retry duplicates the record."""
     topic = kafka.topic()
     with kafka.cluster.drop_response("Produce", client="careless") as lost:
         send(kafka.bootstrap, topic, "a", client="careless", **{"enable.idempotence": False, "retry.backoff.ms": 10})
@@ -76,7 +76,7 @@ def test_answers_are_late_and_keep_their_order(kafka: Kafka) -> None:
 
 
 def test_a_fetch_session_is_refused_partition_by_partition(kafka: Kafka) -> None:
-    """kafka-python names in a session only what is new; librdkafka has no sessions."""
+    """kafka-python uses incremental fetch sessions, which list only changed partitions. librdkafka does not use sessions."""
     topic = kafka.topic()
     send(kafka.bootstrap, topic, "a")
     consumer = KafkaConsumer(topic, bootstrap_servers=kafka.bootstrap, auto_offset_reset="earliest", consumer_timeout_ms=10_000)
@@ -100,7 +100,6 @@ def test_any_api_can_be_refused(kafka: Kafka) -> None:
 
 
 def test_a_node_without_a_leash_has_nobody_before_it() -> None:
-    """What makes these answers is not even loaded."""
     code = (
         "import sys, raftkafka.server.main; sys.exit('raftkafka.server.orders' in sys.modules or 'raftkafka.server.leash' in sys.modules)"
     )

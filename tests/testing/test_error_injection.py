@@ -15,7 +15,7 @@ from tests.testing.test_cluster import read, send
 pytestmark = pytest.mark.cluster
 
 
-def test_the_next_three_are_refused_whichever_broker_they_come_to(kafka: Kafka) -> None:
+def test_injected_error_affects_the_next_three_requests_of_one_client(kafka: Kafka) -> None:
     topic = kafka.topic()
     with kafka.cluster.inject_error("Produce", "NOT_LEADER_OR_FOLLOWER", client="billing", times=3) as refused:
         assert send(kafka.bootstrap, topic, "a", client="other") == [0]
@@ -33,7 +33,7 @@ def test_injected_errors_do_not_reach_followers(kafka: Kafka) -> None:
         assert refused.count == 0
 
 
-def test_an_answer_is_lost_after_the_request_was_carried_out(kafka: Kafka) -> None:
+def test_response_is_dropped_after_the_request_was_executed(kafka: Kafka) -> None:
     """Without idempotence, the producer's retry duplicates the record."""
     topic = kafka.topic()
     with kafka.cluster.drop_response("Produce", client="careless") as lost:
@@ -45,7 +45,7 @@ def test_an_answer_is_lost_after_the_request_was_carried_out(kafka: Kafka) -> No
     assert read(kafka.bootstrap, topic, kafka.group(), 4) == ["a", "a", "b", "end"]
 
 
-def test_a_request_is_lost_before_it_was_carried_out(kafka: Kafka) -> None:
+def test_request_is_dropped_before_it_was_executed(kafka: Kafka) -> None:
     topic = kafka.topic()
     with kafka.cluster.drop_response("Produce", execute=False) as lost:
         send(kafka.bootstrap, topic, "a", **{"enable.idempotence": False, "retry.backoff.ms": 10})
@@ -54,14 +54,14 @@ def test_a_request_is_lost_before_it_was_carried_out(kafka: Kafka) -> None:
     assert read(kafka.bootstrap, topic, kafka.group(), 2) == ["a", "end"]
 
 
-def test_an_error_may_come_though_the_record_is_there(kafka: Kafka) -> None:
+def test_error_can_be_injected_after_the_record_was_appended(kafka: Kafka) -> None:
     topic = kafka.topic()
     with kafka.cluster.inject_error("Produce", "REQUEST_TIMED_OUT", times=1, execute=True):
         send(kafka.bootstrap, topic, "a", **{"enable.idempotence": False, "retry.backoff.ms": 10})
     assert read(kafka.bootstrap, topic, kafka.group(), 2) == ["a", "a"]
 
 
-def test_answers_are_late_and_keep_their_order(kafka: Kafka) -> None:
+def test_delayed_responses_keep_their_order(kafka: Kafka) -> None:
     topic = kafka.topic()
     send(kafka.bootstrap, topic, "a")
     with kafka.cluster.delay_responses("Produce", ms=200) as late:
@@ -75,7 +75,7 @@ def test_answers_are_late_and_keep_their_order(kafka: Kafka) -> None:
         assert time.monotonic() - began < 0.2
 
 
-def test_a_fetch_session_is_refused_partition_by_partition(kafka: Kafka) -> None:
+def test_injected_error_applies_to_each_partition_of_a_fetch_session(kafka: Kafka) -> None:
     """kafka-python uses incremental fetch sessions, which list only changed partitions. librdkafka does not use sessions."""
     topic = kafka.topic()
     send(kafka.bootstrap, topic, "a")
@@ -91,7 +91,7 @@ def test_a_fetch_session_is_refused_partition_by_partition(kafka: Kafka) -> None
         assert refused.count == 2
 
 
-def test_any_api_can_be_refused(kafka: Kafka) -> None:
+def test_errors_can_be_injected_into_any_api(kafka: Kafka) -> None:
     topic, group = kafka.topic(), kafka.group()
     send(kafka.bootstrap, topic, "a")
     with kafka.cluster.inject_error("FindCoordinator", "COORDINATOR_NOT_AVAILABLE", times=2) as refused:
@@ -99,7 +99,7 @@ def test_any_api_can_be_refused(kafka: Kafka) -> None:
         assert refused.count == 2
 
 
-def test_a_node_without_a_leash_has_nobody_before_it() -> None:
+def test_normal_node_does_not_import_error_injection() -> None:
     code = (
         "import sys, raftkafka.server.main; sys.exit('raftkafka.server.orders' in sys.modules or 'raftkafka.server.leash' in sys.modules)"
     )

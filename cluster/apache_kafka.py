@@ -114,7 +114,7 @@ class ToolResult:
 def missing_reason() -> str | None:
     """Returns the reason why the tools cannot run, or None if they probably can. Downloads nothing."""
     for program in ("java", "mvn"):
-        if shutil.which(program) is None and not (program == "mvn" and _is_whole()):
+        if shutil.which(program) is None and not (program == "mvn" and _is_cached()):
             return f"Apache Kafka's tools need {program}, which is not installed"
     return None
 
@@ -125,8 +125,8 @@ def kafka_home() -> Path:
     reason = missing_reason()
     if reason is not None:
         raise KafkaUnavailable(reason)
-    with _only_one_fetches():
-        if not _is_whole():
+    with _download_lock():
+        if not _is_cached():
             _fetch(_POM, _jars_dir())
     return _home()
 
@@ -137,7 +137,7 @@ def applications_class_path() -> str:
     on first use.
     """
     home = kafka_home()
-    with _only_one_fetches():
+    with _download_lock():
         if not (home / "applications").is_dir():
             _fetch(_APPLICATIONS_POM, home / "applications", only=_APPLICATIONS)
     return f"{home / 'lib'}/*:{home / 'applications'}/*"
@@ -179,13 +179,13 @@ def _jars_dir() -> Path:
     return _home() / "lib"
 
 
-def _is_whole() -> bool:
+def _is_cached() -> bool:
     """Whether the cache has all the jars. Earlier versions did not download MirrorMaker."""
     return any(_jars_dir().glob("connect-mirror-[0-9]*.jar"))
 
 
 @contextmanager
-def _only_one_fetches() -> Iterator[None]:
+def _download_lock() -> Iterator[None]:
     _home().mkdir(parents=True, exist_ok=True)
     with (_home() / ".lock").open("w") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)
@@ -204,8 +204,8 @@ def _fetch(pom: str, directory: Path, *, only: tuple[str, ...] = ()) -> None:
         except subprocess.TimeoutExpired:
             raise KafkaUnavailable(f"Maven did not fetch Apache Kafka {KAFKA_VERSION} within {FETCH_TIMEOUT_S} s") from None
         if done.returncode != 0 or not any(fetched.glob("kafka-*.jar")):
-            said = next((line for line in (done.stdout + done.stderr).splitlines() if "ERROR" in line), "no reason given")
-            raise KafkaUnavailable(f"Maven could not fetch Apache Kafka {KAFKA_VERSION}: {said}")
+            output = next((line for line in (done.stdout + done.stderr).splitlines() if "ERROR" in line), "no reason given")
+            raise KafkaUnavailable(f"Maven could not fetch Apache Kafka {KAFKA_VERSION}: {output}")
         (_home() / "log4j2.properties").write_text(_LOGGING)
         if directory.exists():
             directory.rename(Path(scratch) / "before")

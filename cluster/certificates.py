@@ -16,18 +16,18 @@ from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID
 
 VALID_DAYS = 3_650
-ON_THIS_MACHINE = ("localhost", "127.0.0.1", "::1")
+LOCAL_HOSTS = ("localhost", "127.0.0.1", "::1")
 
 
 @attrs.frozen
-class Authority:
+class CertificateAuthority:
     """The CA's certificate and signing key."""
 
     certificate: x509.Certificate
     key: ec.EllipticCurvePrivateKey = attrs.field(repr=False)
 
     @classmethod
-    def make(cls, name: str) -> Authority:
+    def make(cls, name: str) -> CertificateAuthority:
         key = ec.generate_private_key(ec.SECP256R1())
         subject = _name(name)
         builder = _dated(subject, subject, key.public_key())
@@ -37,7 +37,7 @@ class Authority:
         return cls(builder.sign(key, hashes.SHA256()), key)
 
     @classmethod
-    def load(cls, pem: bytes) -> Authority:
+    def load(cls, pem: bytes) -> CertificateAuthority:
         """Parses the output of `pem`."""
         key = serialization.load_pem_private_key(pem, None)
         assert isinstance(key, ec.EllipticCurvePrivateKey)

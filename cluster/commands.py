@@ -15,13 +15,13 @@ from importlib import metadata
 
 import attrs
 
-from raftkafka.cluster import cuts
+from raftkafka.cluster import network_faults as cuts
 from raftkafka.cluster.advertising import checked_host
 from raftkafka.cluster.console_process import start_console, stop_console
 from raftkafka.cluster.deletion import delete_cluster
 from raftkafka.cluster.environment import environment_notices
+from raftkafka.cluster.extra_ports import with_extra_ports
 from raftkafka.cluster.fork_server import start_together
-from raftkafka.cluster.further_ports import with_further_ports
 from raftkafka.cluster.hints import advise
 from raftkafka.cluster.layout import (
     DEFAULT_NODES,
@@ -29,7 +29,7 @@ from raftkafka.cluster.layout import (
     OWN_HOME,
     ClusterError,
     ClusterLayout,
-    DamagedLayout,
+    CorruptLayout,
     NodeLayout,
     cluster_directory,
     existing_layout,
@@ -42,15 +42,15 @@ from raftkafka.cluster.node_files import write_node_files
 from raftkafka.cluster.ports import free_range, is_free, require_free
 from raftkafka.cluster.process_table import owner_of
 from raftkafka.cluster.processes import (
-    STOP_SILENCE_S,
+    SHUTDOWN_STALL_S,
     ProcessState,
-    ended_while_starting,
     opening_progress,
     pid_of,
     process_state,
     send_signal,
     start_node,
-    wait_until_gone,
+    startup_failure,
+    wait_until_exited,
     wait_until_stopped,
 )
 from raftkafka.cluster.registry import clusters_json, clusters_table, forget, known_clusters, remember
@@ -87,7 +87,7 @@ def up(
     started_at = time.monotonic()
     if stopped:
         require_free(stopped, node_count=layout.node_count)
-        layout = with_further_ports(layout)
+        layout = with_extra_ports(layout)
         save_layout(layout)
         remember(layout.directory)
         stopped = [layout.node(node.node_id) for node in stopped]
@@ -121,7 +121,7 @@ def start(*, name: str, node_id: int) -> None:
     if process_state(node) is not ProcessState.STOPPED:
         raise ClusterError(f"node {node_id} is {process_state(node).value} already.")
     require_free([node], node_count=layout.node_count)
-    layout = with_further_ports(layout)
+    layout = with_extra_ports(layout)
     save_layout(layout)
     node = layout.node(node_id)
     pid = start_node(layout, node)
@@ -154,11 +154,11 @@ def down(*, name: str) -> None:
     stop_console(layout)
     running = [node for node in layout.nodes if process_state(node) is not ProcessState.STOPPED]
     for node in running:
-        _ask_to_stop(node)
+        _request_shutdown(node)
     slow = [node for node in running if not wait_until_stopped(node)]
     for node in slow:
-        _force(node)
-        print(f"node {node.node_id} showed no progress with its stop for {STOP_SILENCE_S:.0f} s and was killed")
+        _force_kill(node)
+        print(f"node {node.node_id} showed no progress with its stop for {SHUTDOWN_STALL_S:.0f} s and was killed")
     again, away = advise(name, "cluster"), advise(name, "cluster-clean")
     print(f"cluster {name} is down; its data is kept. `{again}` starts it again, `{away}` deletes it.")
 
@@ -168,7 +168,7 @@ def clean(*, name: str) -> None:
     directory = cluster_directory(name)
     try:
         layout = load_layout(name)
-    except DamagedLayout:
+    except CorruptLayout:
         nodes = nodes_found(directory)
     else:
         if layout is None:
@@ -179,7 +179,7 @@ def clean(*, name: str) -> None:
         stop_console(layout)
     for node in nodes:
         if process_state(node) is not ProcessState.STOPPED:
-            _force(node)
+            _force_kill(node)
     delete_cluster(directory, nodes)
     if directory.parent.name == OWN_HOME:
         with contextlib.suppress(OSError):  # it holds other clusters
@@ -192,7 +192,7 @@ def kill(*, name: str, node_id: int) -> None:
     """Crashes a node with SIGKILL."""
     node = existing_layout(name).node(node_id)
     pid = send_signal(node, signal.SIGKILL)
-    wait_until_gone(node, timeout_s=KILL_TIMEOUT_S)
+    wait_until_exited(node, timeout_s=KILL_TIMEOUT_S)
     print(f"node {node_id} (pid {pid}) was killed. `{advise(name, 'start', NODE=node_id)}` brings it back.")
 
 
@@ -212,7 +212,7 @@ def stop(*, name: str, node_id: int) -> None:
     """Shuts a node down gracefully with SIGTERM. It hands over its leaderships first."""
     node = existing_layout(name).node(node_id)
     began = time.monotonic()
-    pid = _ask_to_stop(node)
+    pid = _request_shutdown(node)
     if not wait_until_stopped(node):
         raise ClusterError(
             f"node {node_id} (pid {pid}) does not stop. Its log is {node.log_path}; `{advise(name, 'kill', NODE=node_id)}` ends it."
@@ -242,7 +242,7 @@ def _layout_for_start(name: str, node_count: int | None, first_port: int | None)
     layout = load_layout(name)
     if layout is None:
         layout = new_layout(name=name, node_count=node_count or DEFAULT_NODES, first_port=first_port or DEFAULT_PORT)
-        return layout if first_port is not None else _elsewhere_if_unclear(layout)
+        return layout if first_port is not None else _avoid_unknown_port_owner(layout)
     wanted = (node_count or layout.node_count, first_port or layout.first_port)
     if wanted != (layout.node_count, layout.first_port):
         raise ClusterError(
@@ -254,7 +254,7 @@ def _layout_for_start(name: str, node_count: int | None, first_port: int | None)
     return layout
 
 
-def _elsewhere_if_unclear(layout: ClusterLayout) -> ClusterLayout:
+def _avoid_unknown_port_owner(layout: ClusterLayout) -> ClusterLayout:
     """Moves a new cluster off the default ports if an unknown process holds one, because the user could not stop that process."""
     taken = [port for node in layout.nodes for port in (node.port, node.controller_port) if not is_free(port)]
     if not taken or any(map(owner_of, taken)):
@@ -281,7 +281,7 @@ def _wait_ready(layout: ClusterLayout, nodes: Sequence[NodeLayout]) -> None:
     while time.monotonic() < deadline:
         for node in nodes:
             if pid_of(node) is None:
-                raise ended_while_starting(node)
+                raise startup_failure(node)
         if progress != (progress := [opening_progress(node) for node in nodes]):
             deadline = time.monotonic() + START_TIMEOUT_S
         if not majority:
@@ -306,16 +306,16 @@ def _show_welcome(layout: ClusterLayout, *, ready_s: float | None, console: str 
     print(welcome(layout, nodes=nodes, version=metadata.version("raftkafka"), ready_s=ready_s, console=console))
 
 
-def _ask_to_stop(node: NodeLayout) -> int:
+def _request_shutdown(node: NodeLayout) -> int:
     pid = send_signal(node, signal.SIGTERM)
     with contextlib.suppress(ProcessLookupError):
         os.kill(pid, signal.SIGCONT)  # A paused process must be resumed to handle SIGTERM. A running one ignores this.
     return pid
 
 
-def _force(node: NodeLayout) -> None:
+def _force_kill(node: NodeLayout) -> None:
     send_signal(node, signal.SIGKILL)
-    wait_until_gone(node, timeout_s=KILL_TIMEOUT_S)
+    wait_until_exited(node, timeout_s=KILL_TIMEOUT_S)
 
 
 def _joined(node_ids: Sequence[int]) -> str:

@@ -46,7 +46,7 @@ class ConsoleProcess:
 
 def listen(host: str, ports: Sequence[int]) -> socket.socket:
     """Returns a socket that listens on the first free port. Raises `OSError` if none is free."""
-    refused: OSError | None = None
+    rejected: OSError | None = None
     for port in ports:
         listener = socket.socket(socket.AF_INET6 if ":" in host else socket.AF_INET, socket.SOCK_STREAM)
         listener.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
@@ -57,11 +57,11 @@ def listen(host: str, ports: Sequence[int]) -> socket.socket:
             listener.listen(_BACKLOG)
         except OSError as error:
             listener.close()
-            refused = error
+            rejected = error
             continue
         return listener
-    assert refused is not None
-    raise refused
+    assert rejected is not None
+    raise rejected
 
 
 def address_of(listener: socket.socket) -> str:

@@ -18,12 +18,12 @@ from raftkafka import launcher
 from raftkafka.base.program import module, program
 from raftkafka.cluster.environment import development_environment
 from raftkafka.cluster.layout import NodeLayout
-from raftkafka.cluster.processes import launched, start_process
+from raftkafka.cluster.processes import launch_program, start_process
 from raftkafka.operating_system import can_fork_brokers
 
-ROOM_BYTES = 4096
+COMMAND_LINE_BYTES = 4096
 """A forked node overwrites the server's command line with its own, so the server's is padded to this length."""
-_ANSWER_TIMEOUT_S = 60.0
+_RESPONSE_TIMEOUT_S = 60.0
 
 
 class ForkServer:
@@ -31,27 +31,27 @@ class ForkServer:
 
     def __init__(self) -> None:
         self._ours, theirs = socket.socketpair()
-        self._ours.settimeout(_ANSWER_TIMEOUT_S)
+        self._ours.settimeout(_RESPONSE_TIMEOUT_S)
         self._process: subprocess.Popen[bytes] | None = None
         with theirs:
             if can_fork_brokers():
-                command = module("raftkafka.cli.fork_server", str(theirs.fileno()), " " * ROOM_BYTES)
+                command = module("raftkafka.cli.fork_server", str(theirs.fileno()), " " * COMMAND_LINE_BYTES)
                 self._process = launcher.launch(
                     command, output=subprocess.DEVNULL, env=development_environment(), pass_fds=(theirs.fileno(),)
                 )
 
-    def launch(self, command: Sequence[str], /, *, log: int, leash: int | None) -> int:
+    def launch(self, command: Sequence[str], /, *, log: int, control_socket: int | None) -> int:
         """Implements `Launch`. If the fork server has exited, the node starts as a new program and can log the problem itself."""
         own = program()
-        answer = b""
+        response = b""
         if self._process is not None and list(command[: len(own)]) == own:
             order = json.dumps(command[len(own) :]).encode() + b"\n"
             try:
-                socket.send_fds(self._ours, [order], [log] if leash is None else [log, leash])
-                answer = self._ours.recv(32)
+                socket.send_fds(self._ours, [order], [log] if control_socket is None else [log, control_socket])
+                response = self._ours.recv(32)
             except OSError:
                 pass
-        return int(answer) if answer else launched(command, log=log, leash=leash)
+        return int(response) if response else launch_program(command, log=log, control_socket=control_socket)
 
     def close(self) -> None:
         """Stops the fork server. Its nodes keep running."""
@@ -68,7 +68,7 @@ class ForkServer:
         self.close()
 
 
-def load_what_asks() -> None:
+def preload_client() -> None:
     """Imports the client code that polls the nodes. Callers do this while the fork server imports the broker."""
     importlib.import_module("raftkafka.cluster.snapshot")
 
@@ -79,6 +79,6 @@ def start_together(nodes: Sequence[NodeLayout]) -> None:
         start_process(nodes[0])
         return
     with ForkServer() as server:
-        load_what_asks()
+        preload_client()
         for node in nodes:
             start_process(node, launch=server.launch)

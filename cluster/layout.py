@@ -50,7 +50,7 @@ class ClusterError(Exception):
     """A cluster operation failed. The message says why, and what to do next."""
 
 
-class DamagedLayout(ClusterError):
+class CorruptLayout(ClusterError):
     """The cluster exists, but its `cluster.json` cannot be parsed."""
 
 
@@ -209,7 +209,7 @@ def load_layout(name: str, *, home: Path | None = None) -> ClusterLayout | None:
         return None
     except (ValueError, KeyError, TypeError, AttributeError) as error:
         reason = f"{error} is missing" if isinstance(error, KeyError) else error
-        raise DamagedLayout(
+        raise CorruptLayout(
             f"{directory / CLUSTER_FILE} is damaged: {reason}. "
             f"Correct it, or delete the cluster, data included, with `{advise(name, 'cluster-clean')}`."
         ) from None

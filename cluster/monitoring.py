@@ -10,7 +10,7 @@ import json
 from collections.abc import Sequence
 from typing import Any
 
-ANSWERS = "request!='Fetch'"
+NO_FETCH_TOTAL = "request!='Fetch'"
 """Excludes the Fetch total, because fetches are also counted separately for consumers and followers."""
 FAULTS = "UNKNOWN_SERVER_ERROR|KAFKA_STORAGE_ERROR|NOT_ENOUGH_REPLICAS.*|REQUEST_TIMED_OUT"
 
@@ -29,8 +29,8 @@ ALERTS: tuple[tuple[str, str, str, str], ...] = (
     ),
     (
         "KafkaRequestsFail",
-        f"sum(rate(kafka_network_requestmetrics_errors_total{{{ANSWERS},error=~'{FAULTS}'}}[5m]))"
-        f" > 0.01 * sum(rate(kafka_network_requestmetrics_errors_total{{{ANSWERS}}}[5m]))",
+        f"sum(rate(kafka_network_requestmetrics_errors_total{{{NO_FETCH_TOTAL},error=~'{FAULTS}'}}[5m]))"
+        f" > 0.01 * sum(rate(kafka_network_requestmetrics_errors_total{{{NO_FETCH_TOTAL}}}[5m]))",
         "1m",
         "More than one in a hundred requests fails for a reason of the cluster's own.",
     ),
@@ -54,10 +54,10 @@ PANELS: tuple[tuple[str, str, str, str], ...] = (
     ("Bytes out", "sum by (topic) (rate(kafka_server_brokertopicmetrics_bytesout_total{topic!=''}[1m]))", "{{topic}}", "Bps"),
     ("Records that the furthest follower lacks", "kafka_server_replicafetchermanager_maxlag", "{{instance}}", "short"),
     ("Bytes between brokers", "rate(kafka_server_brokertopicmetrics_replicationbytesin_total[1m])", "{{instance}}", "Bps"),
-    ("Requests", f"sum by (request) (rate(kafka_network_requestmetrics_requests_total{{{ANSWERS}}}[1m]))", "{{request}}", "reqps"),
+    ("Requests", f"sum by (request) (rate(kafka_network_requestmetrics_requests_total{{{NO_FETCH_TOTAL}}}[1m]))", "{{request}}", "reqps"),
     (
         "Errors in answers",
-        f"sum by (request, error) (rate(kafka_network_requestmetrics_errors_total{{{ANSWERS},error!='NONE'}}[1m]))",
+        f"sum by (request, error) (rate(kafka_network_requestmetrics_errors_total{{{NO_FETCH_TOTAL},error!='NONE'}}[1m]))",
         "{{request}} {{error}}",
         "reqps",
     ),

@@ -100,7 +100,7 @@ def write_node_files(layout: ClusterLayout, node: NodeLayout) -> None:
         return  # the broker will report the problem
     followed = with_value(before, _SERVERS_KEY, lambda _: _servers(layout))
     followed = with_value(
-        followed, _LOG_DIRS_KEY, lambda value: path_value(str(node.data_dir)) if _are_left_behind(_paths_of(value), node) else value
+        followed, _LOG_DIRS_KEY, lambda value: path_value(str(node.data_dir)) if _is_previous_data_dir(_paths_of(value), node) else value
     )
     if is_secured(layout.directory):
         followed = with_value(followed, "ssl.keystore.location", lambda value: _in_this_folder(value, node.directory))
@@ -112,7 +112,7 @@ def write_node_files(layout: ClusterLayout, node: NodeLayout) -> None:
 def log_directories(node: NodeLayout) -> tuple[Path, ...]:
     """Returns the log directories in a node's config, or none if the config is unreadable."""
     paths = tuple(map(Path, split_paths(settings_of(node).get(_LOG_DIRS_KEY, ""))))
-    return (node.data_dir,) if _are_left_behind(paths, node) else paths
+    return (node.data_dir,) if _is_previous_data_dir(paths, node) else paths
 
 
 def http_address(node: NodeLayout) -> str:
@@ -153,7 +153,7 @@ def _in_this_folder(value: str, directory: Path) -> str:
     return value
 
 
-def _are_left_behind(paths: Sequence[Path], node: NodeLayout) -> bool:
+def _is_previous_data_dir(paths: Sequence[Path], node: NodeLayout) -> bool:
     """Whether `paths` is the node's data directory at the cluster's previous location."""
     here = node.data_dir
     if len(paths) != 1 or paths[0] == here or paths[0].parts[-3:] != here.parts[-3:]:
@@ -167,7 +167,7 @@ def _format(layout: ClusterLayout, node: NodeLayout) -> None:
     voters = _first_voters(layout) if not layout.formed and not node.properties_path.exists() else {}
     voter = voters.get(NodeId(node.node_id))
     directory_id = voter.directory_id if voter is not None else None
-    if node.is_controller and not _names_voters(node):
+    if node.is_controller and not _has_static_voters(node):
         directory = node.data_dir / METADATA_DIRECTORY
         directory.mkdir(exist_ok=True)
         write_whole(directory / INITIAL_VOTERS_FILE, encode_initial_voters(voters))
@@ -191,6 +191,6 @@ def _first_voters(layout: ClusterLayout) -> VoterSet:
     }
 
 
-def _names_voters(node: NodeLayout) -> bool:
+def _has_static_voters(node: NodeLayout) -> bool:
     """Whether the node's config has a static voter set, as in older clusters."""
     return "controller.quorum.voters" in settings_of(node)

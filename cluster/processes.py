@@ -24,7 +24,7 @@ from raftkafka.cluster.layout import ClusterError, ClusterLayout, NodeLayout
 from raftkafka.cluster.node_files import HTTP_LISTENER_KEY, http_address, settings_of, write_node_files
 from raftkafka.cluster.process_table import command_line_of, is_paused, writes_output_to
 
-STOP_SILENCE_S = 30.0
+SHUTDOWN_STALL_S = 30.0
 """A stopping node that logs nothing for this long counts as stuck. A node that logs progress has no time limit."""
 PROGRESS_BYTES = 16_384
 """The number of bytes at the end of a log that are searched for a progress line."""
@@ -49,13 +49,13 @@ def broker_command(node: NodeLayout) -> list[str]:
     because it may change. Values in the user's file take precedence over both.
     """
     settings = settings_of(node)
-    told = listener_settings(node.advertised, settings)
+    overrides = listener_settings(node.advertised, settings)
     if node.http_port and HTTP_LISTENER_KEY not in settings:
-        told[HTTP_LISTENER_KEY] = http_address(node)
-    return program("broker", str(node.properties_path), *(word for key in told for word in ("--override", f"{key}={told[key]}")))
+        overrides[HTTP_LISTENER_KEY] = http_address(node)
+    return program("broker", str(node.properties_path), *(word for key in overrides for word in ("--override", f"{key}={overrides[key]}")))
 
 
-def ended_while_starting(node: NodeLayout) -> ClusterError:
+def startup_failure(node: NodeLayout) -> ClusterError:
     """Returns the error for a node that exited during startup. It shows the end of the log, and reports a full disk, which
     the log cannot.
     """
@@ -72,28 +72,30 @@ class Launch(Protocol):
     The node of a test cluster also inherits its control socket, whose descriptor is passed as a command line option.
     """
 
-    def __call__(self, command: Sequence[str], /, *, log: int, leash: int | None) -> int: ...
+    def __call__(self, command: Sequence[str], /, *, log: int, control_socket: int | None) -> int: ...
 
 
-def launched(command: Sequence[str], /, *, log: int, leash: int | None) -> int:
+def launch_program(command: Sequence[str], /, *, log: int, control_socket: int | None) -> int:
     """Implements `Launch` by starting a new program."""
-    command = [*command, *([] if leash is None else [f"--leash={leash}"])]
-    return launcher.detach(launcher.launch(command, output=log, env=development_environment(), pass_fds=() if leash is None else (leash,)))
+    command = [*command, *([] if control_socket is None else [f"--leash={control_socket}"])]
+    return launcher.detach(
+        launcher.launch(command, output=log, env=development_environment(), pass_fds=() if control_socket is None else (control_socket,))
+    )
 
 
-def start_node(layout: ClusterLayout, node: NodeLayout, *, leash: int | None = None, launch: Launch = launched) -> int:
+def start_node(layout: ClusterLayout, node: NodeLayout, *, control_socket: int | None = None, launch: Launch = launch_program) -> int:
     """Creates the node's missing files, starts its process and returns the pid. The options are those of `start_process`."""
     write_node_files(layout, node)
-    return start_process(node, leash=leash, launch=launch)
+    return start_process(node, control_socket=control_socket, launch=launch)
 
 
-def start_process(node: NodeLayout, *, leash: int | None = None, launch: Launch = launched) -> int:
+def start_process(node: NodeLayout, *, control_socket: int | None = None, launch: Launch = launch_program) -> int:
     """Starts a node's process in the background, appends its output to its log file, and returns the pid.
 
     A node that is given a control socket exits when the other end of that socket closes.
     """
     with node.log_path.open("ab") as log:
-        pid = launch(broker_command(node), log=log.fileno(), leash=leash)
+        pid = launch(broker_command(node), log=log.fileno(), control_socket=control_socket)
     try:
         write_whole(node.pid_path, f"{pid}\n")
     except OSError as error:
@@ -145,7 +147,7 @@ def send_signal(node: NodeLayout, number: signal.Signals) -> int:
     return pid
 
 
-def wait_until_gone(node: NodeLayout, *, timeout_s: float) -> bool:
+def wait_until_exited(node: NodeLayout, *, timeout_s: float) -> bool:
     """Waits until a node's process exits. Returns false on timeout."""
     deadline = time.monotonic() + timeout_s
     while pid_of(node) is not None:
@@ -157,11 +159,11 @@ def wait_until_gone(node: NodeLayout, *, timeout_s: float) -> bool:
 
 
 def wait_until_stopped(node: NodeLayout) -> bool:
-    """Waits for a graceful shutdown to finish. Returns false if the node's log does not grow for `STOP_SILENCE_S`."""
-    said = -1
-    while (says := _log_bytes(node)) != said:
-        said = says
-        if wait_until_gone(node, timeout_s=STOP_SILENCE_S):
+    """Waits for a graceful shutdown to finish. Returns false if the node's log does not grow for `SHUTDOWN_STALL_S`."""
+    output = -1
+    while (says := _log_bytes(node)) != output:
+        output = says
+        if wait_until_exited(node, timeout_s=SHUTDOWN_STALL_S):
             return True
     return False
 

@@ -16,14 +16,14 @@ from pathlib import Path
 import attrs
 
 from raftkafka.base.whole_files import write_whole
-from raftkafka.cluster.layout import CLUSTER_FILE, OWN_HOME, ClusterLayout, DamagedLayout, clusters_home, load_layout
+from raftkafka.cluster.layout import CLUSTER_FILE, OWN_HOME, ClusterLayout, CorruptLayout, clusters_home, load_layout
 from raftkafka.cluster.process_table import own_command_lines
 from raftkafka.cluster.processes import ProcessState, process_state
 from raftkafka.cluster.table import table
 
 
 @attrs.frozen(kw_only=True)
-class Known:
+class KnownCluster:
     """A cluster and the number of its running nodes. `layout` is None if its `cluster.json` is corrupt."""
 
     directory: Path
@@ -48,14 +48,14 @@ def forget(directory: Path) -> None:
             (notes / _note_name(directory)).unlink(missing_ok=True)
 
 
-def known_clusters() -> list[Known]:
+def known_clusters() -> list[KnownCluster]:
     """Returns the clusters that are registered, running or in the working directory. Unregisters those that no longer exist."""
-    found: list[Known] = []
+    found: list[KnownCluster] = []
     for directory in sorted({*_noted(), *_running(), *(path.parent.absolute() for path in clusters_home().glob(f"*/{CLUSTER_FILE}"))}):
         try:
             layout = load_layout(directory.name, home=directory.parent)
-        except DamagedLayout:
-            found.append(Known(directory=directory, layout=None, running=0))
+        except CorruptLayout:
+            found.append(KnownCluster(directory=directory, layout=None, running=0))
             continue
         except OSError:
             continue
@@ -63,11 +63,11 @@ def known_clusters() -> list[Known]:
             forget(directory)
         else:
             running = sum(process_state(node) is not ProcessState.STOPPED for node in layout.nodes)
-            found.append(Known(directory=directory, layout=layout, running=running))
+            found.append(KnownCluster(directory=directory, layout=layout, running=running))
     return found
 
 
-def clusters_table(known: list[Known]) -> str:
+def clusters_table(known: list[KnownCluster]) -> str:
     """Returns a row for each cluster, and a hint on how to address clusters in other directories."""
     if not known:
         return "there is no cluster of yours on this machine."
@@ -79,7 +79,7 @@ def clusters_table(known: list[Known]) -> str:
     return f"{table(rows)}\n\nThe commands work on the clusters of the folder they are called in; RAFTKAFKA_HOME names another one."
 
 
-def clusters_json(known: list[Known]) -> str:
+def clusters_json(known: list[KnownCluster]) -> str:
     """Returns the list as JSON."""
     return json.dumps(
         [

@@ -11,7 +11,7 @@ from raftkafka.cluster.layout import ClusterLayout, NodeLayout, NodeState
 from raftkafka.cluster.node_files import http_address, settings_of
 from raftkafka.cluster.processes import ProcessState
 from raftkafka.cluster.securing import how_to_connect, is_secured
-from raftkafka.cluster.snapshot import NodeView, best_view
+from raftkafka.cluster.snapshot import ClusterView, best_view
 from raftkafka.cluster.table import table
 
 
@@ -20,7 +20,7 @@ def nodes_table(
     *,
     states: Mapping[int, ProcessState],
     pids: Mapping[int, int | None],
-    views: Mapping[int, NodeView | None],
+    views: Mapping[int, ClusterView | None],
 ) -> str:
     """Returns a row for each node with its roles, state, addresses and pid."""
     view = best_view(views)
@@ -68,15 +68,15 @@ def welcome(layout: ClusterLayout, *, nodes: str, version: str, ready_s: float |
 def _advertised(layout: ClusterLayout) -> Iterator[str]:
     """Yields the addresses for remote clients with a security warning, and a hint if running nodes still use the old address."""
     if layout.advertised_host:
-        told = [node for node in layout.nodes if node.advertised_host == layout.advertised_host]
-        listed = ",".join(advertised_address(node.advertised, settings_of(node)) for node in told)
+        updated = [node for node in layout.nodes if node.advertised_host == layout.advertised_host]
+        listed = ",".join(advertised_address(node.advertised, settings_of(node)) for node in updated)
         warning = "" if is_secured(layout.directory) else "   (whoever reaches this can read and change everything)"
         yield f"elsewhere  {listed or layout.advertised_host}{warning}"
     if any(node.advertised_host != layout.advertised_host for node in layout.nodes):
         yield f"           the nodes that run do as before until they are restarted: {advise(layout.name, 'roll')}"
 
 
-def quorum_line(view: NodeView) -> str:
+def quorum_line(view: ClusterView) -> str:
     """The metadata quorum in one line."""
     quorum = view.quorum
     leader = f"leader {quorum.leader_id}" if quorum.leader_id >= 0 else "no leader"
@@ -84,7 +84,7 @@ def quorum_line(view: NodeView) -> str:
     return f"quorum: {leader} in epoch {quorum.leader_epoch}, high watermark {quorum.high_watermark}{'; ' + offsets if offsets else ''}"
 
 
-def failures_report(layout: ClusterLayout, views: Mapping[int, NodeView | None]) -> str:
+def failures_report(layout: ClusterLayout, views: Mapping[int, ClusterView | None]) -> str:
     """Returns a line for each node that has contained unexpected errors, or an empty string."""
     return "\n".join(
         f"node {node.node_id}: {view.failure_count} x failed at something unforeseen ({view.last_failure}); "
@@ -94,13 +94,13 @@ def failures_report(layout: ClusterLayout, views: Mapping[int, NodeView | None])
     )
 
 
-def _node_state(node: NodeLayout, process: ProcessState, own: NodeView | None, best: NodeView | None) -> str:
+def _node_state(node: NodeLayout, process: ProcessState, own: ClusterView | None, best: ClusterView | None) -> str:
     """Returns the node's state, and whether it is joining or leaving."""
     state = _process_state(node, process, own, best)
     return state if node.state is NodeState.MEMBER else f"{state}, {node.state.value}"
 
 
-def _process_state(node: NodeLayout, process: ProcessState, own: NodeView | None, best: NodeView | None) -> str:
+def _process_state(node: NodeLayout, process: ProcessState, own: ClusterView | None, best: ClusterView | None) -> str:
     if process is not ProcessState.RUNNING:
         return str(process.value)
     fenced = best.fenced.get(node.node_id) if best is not None else None
@@ -109,7 +109,7 @@ def _process_state(node: NodeLayout, process: ProcessState, own: NodeView | None
     return "fenced" if fenced else "unfenced"
 
 
-def _quorum_role(node: NodeLayout, process: ProcessState, view: NodeView | None) -> str:
+def _quorum_role(node: NodeLayout, process: ProcessState, view: ClusterView | None) -> str:
     if view is None or process is ProcessState.STOPPED:
         return "-"
     if view.quorum.leader_id == node.node_id:

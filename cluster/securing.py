@@ -30,9 +30,9 @@ if TYPE_CHECKING:
 FOLDER = "security"
 AUTHORITY, TRUSTED, ADMIN, USER = "authority.pem", "ca.pem", "admin.properties", "client.properties"
 NODE_FILE = "node.pem"
-OPEN_TOO_FILE = "open-too.json"
+MIGRATION_FILE = "open-too.json"
 """Exists while a cluster migrates to TLS and still has plaintext listeners. It holds the ports of the secured listeners."""
-FILES = (AUTHORITY, TRUSTED, ADMIN, USER, OPEN_TOO_FILE)
+FILES = (AUTHORITY, TRUSTED, ADMIN, USER, MIGRATION_FILE)
 """All files in the security directory."""
 NODE, ADMIN_NAME, USER_NAME = "node", "admin", "alice"
 LISTENER = "SASL_SSL"
@@ -42,21 +42,21 @@ _JAAS = "sasl.jaas.config"
 
 def is_secured(directory: Path) -> bool:
     """Whether the cluster in this directory has only secured listeners."""
-    return (directory / FOLDER / ADMIN).exists() and not is_open_too(directory)
+    return (directory / FOLDER / ADMIN).exists() and not is_migrating(directory)
 
 
-def is_open_too(directory: Path) -> bool:
+def is_migrating(directory: Path) -> bool:
     """Whether the cluster is migrating, and has both plaintext and secured listeners."""
-    return (directory / FOLDER / OPEN_TOO_FILE).exists()
+    return (directory / FOLDER / MIGRATION_FILE).exists()
 
 
 def secure(layout: ClusterLayout) -> None:
     """Creates the CA and the client credentials of a secured cluster."""
-    from raftkafka.cluster.certificates import Authority
+    from raftkafka.cluster.certificates import CertificateAuthority
 
     folder = layout.directory / FOLDER
     folder.mkdir(parents=True, exist_ok=True)
-    authority = Authority.make(f"raftkafka {layout.name}")
+    authority = CertificateAuthority.make(f"raftkafka {layout.name}")
     _write_secret(folder / AUTHORITY, authority.pem())
     (folder / TRUSTED).write_bytes(authority.trusted())
     for name, file in ((USER_NAME, USER), (ADMIN_NAME, ADMIN)):
@@ -69,10 +69,10 @@ def write_certificate(layout: ClusterLayout, node: NodeLayout) -> None:
     path = node.directory / NODE_FILE
     if path.exists():
         return
-    from raftkafka.cluster.certificates import ON_THIS_MACHINE, Authority
+    from raftkafka.cluster.certificates import LOCAL_HOSTS, CertificateAuthority
 
-    hosts = [*ON_THIS_MACHINE, *([layout.advertised_host] if layout.advertised_host else [])]
-    authority = Authority.load((layout.directory / FOLDER / AUTHORITY).read_bytes())
+    hosts = [*LOCAL_HOSTS, *([layout.advertised_host] if layout.advertised_host else [])]
+    authority = CertificateAuthority.load((layout.directory / FOLDER / AUTHORITY).read_bytes())
     _write_secret(path, authority.issue(NODE, hosts=list(dict.fromkeys(hosts))))
 
 
@@ -107,7 +107,7 @@ def security_of(directory: Path) -> ClientSecurity:
     return ClientSecurity.of(_settings(directory / FOLDER / ADMIN)) if is_secured(directory) else PLAINTEXT_SECURITY
 
 
-def administrators_file(directory: Path) -> str:
+def admin_properties_file(directory: Path) -> str:
     """Returns the path of the administrator's client properties, or an empty string for a plaintext cluster."""
     return str(directory / FOLDER / ADMIN) if is_secured(directory) else ""
 

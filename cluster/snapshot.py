@@ -38,7 +38,7 @@ from raftkafka.protocol.messages.metadata import MetadataRequest, MetadataRespon
 
 METADATA_TOPIC = "__cluster_metadata"
 _READY_POLL_S = 0.02
-_ANSWER_TIMEOUT_S = 3.0
+_RESPONSE_TIMEOUT_S = 3.0
 
 _NOT_IN_JSON = {"json": False}
 """The attrs metadata of a field that `cluster status --json` leaves out."""
@@ -103,7 +103,7 @@ class PartitionView:
 
 
 @attrs.frozen(kw_only=True)
-class NodeView:
+class ClusterView:
     """A snapshot of the cluster: which brokers are fenced, the quorum and, if they were requested, the partitions."""
 
     fenced: Mapping[int, bool]
@@ -139,7 +139,7 @@ def is_in_json(field: attrs.Attribute[Any]) -> bool:
     return bool(field.metadata.get("json", True))
 
 
-async def view_of(node: NodeLayout, *, with_partitions: bool, timeout_s: float = _ANSWER_TIMEOUT_S) -> NodeView | None:
+async def view_of(node: NodeLayout, *, with_partitions: bool, timeout_s: float = _RESPONSE_TIMEOUT_S) -> ClusterView | None:
     """Returns one node's view of the cluster, or None if it does not respond."""
     try:
         with trio.move_on_after(timeout_s):
@@ -153,16 +153,16 @@ async def view_of(node: NodeLayout, *, with_partitions: bool, timeout_s: float =
     return None
 
 
-async def view_over(connection: BrokerConnection, *, with_partitions: bool) -> NodeView:
+async def view_over(connection: BrokerConnection, *, with_partitions: bool) -> ClusterView:
     """Returns the view of the connected node. The quorum is read first, so the rest is at least as new as its high watermark."""
     quorum = await quorum_over(connection)
     fenced = await _fenced(connection)
-    return NodeView(fenced=fenced, quorum=quorum, partitions=await _partitions(connection) if with_partitions else ())
+    return ClusterView(fenced=fenced, quorum=quorum, partitions=await _partitions(connection) if with_partitions else ())
 
 
-async def all_views(nodes: Sequence[NodeLayout], *, with_partitions: bool = True) -> dict[int, NodeView | None]:
+async def all_views(nodes: Sequence[NodeLayout], *, with_partitions: bool = True) -> dict[int, ClusterView | None]:
     """Queries all nodes concurrently, and returns their views by node id."""
-    views: dict[int, NodeView | None] = {}
+    views: dict[int, ClusterView | None] = {}
 
     async def ask(node: NodeLayout) -> None:
         views[node.node_id] = await view_of(node, with_partitions=with_partitions)
@@ -173,7 +173,7 @@ async def all_views(nodes: Sequence[NodeLayout], *, with_partitions: bool = True
     return dict(sorted(views.items()))
 
 
-def best_view(views: Mapping[int, NodeView | None]) -> NodeView | None:
+def best_view(views: Mapping[int, ClusterView | None]) -> ClusterView | None:
     """Returns the view with the highest epoch. It prefers the leader's view, because only that has the followers' offsets."""
     answered = [(node_id, view) for node_id, view in views.items() if view is not None]
     if not answered:
@@ -202,7 +202,7 @@ async def wait_until_ready(layout: ClusterLayout, nodes: Sequence[NodeLayout], *
 async def _brokers_only(node: NodeLayout) -> dict[int, bool] | None:
     try:
         async with connect(
-            HOST, node.port, client_id="raftkafka-cluster", timeout_s=_ANSWER_TIMEOUT_S, security=security_of(node.directory.parent)
+            HOST, node.port, client_id="raftkafka-cluster", timeout_s=_RESPONSE_TIMEOUT_S, security=security_of(node.directory.parent)
         ) as connection:
             return await _fenced(connection)
     except (RequestFailed, PeerError):
@@ -238,7 +238,7 @@ def parse_quorum(response: DescribeQuorumResponse) -> QuorumView:
     return QuorumView(leader_id=-1, leader_epoch=-1, high_watermark=-1, end_offsets={})
 
 
-async def _with_failures(view: NodeView, connection: BrokerConnection) -> NodeView:
+async def _with_failures(view: ClusterView, connection: BrokerConnection) -> ClusterView:
     """Adds the node's failure count. An older node does not support DescribeFailures and closes the connection."""
     try:
         response: DescribeFailuresResponse = await connection.request(DescribeFailuresRequest())
@@ -271,10 +271,10 @@ async def _partitions(connection: BrokerConnection) -> tuple[PartitionView, ...]
     if not offline:
         return partitions
     eligible = await _eligible(connection, offline)
-    nobody: _Eligible = ((), ())
+    empty: _Eligible = ((), ())
     with_eligible = []
     for each in partitions:
-        elr, last_known_elr = eligible.get((each.topic, each.partition), nobody)
+        elr, last_known_elr = eligible.get((each.topic, each.partition), empty)
         with_eligible.append(attrs.evolve(each, elr=elr, last_known_elr=last_known_elr))
     return tuple(with_eligible)
 

@@ -16,7 +16,7 @@ from raftkafka.cluster.hints import advise
 from raftkafka.cluster.layout import ClusterLayout, existing_layout
 from raftkafka.cluster.processes import ProcessState, pid_of, process_state
 from raftkafka.cluster.screen import failures_report, nodes_table, quorum_line
-from raftkafka.cluster.snapshot import NodeView, all_views, best_view
+from raftkafka.cluster.snapshot import ClusterView, all_views, best_view
 from raftkafka.cluster.topics_screen import partitions_report, waiting_report
 
 
@@ -46,11 +46,11 @@ def status_of(layout: ClusterLayout) -> Status:
         waiting = waiting_report(layout, view.partitions, fenced=view.fenced, running=[node.node_id for node in answering])
         paragraphs += [quorum_line(view), partitions_report(view.partitions), waiting]
     paragraphs.append(failures_report(layout, views))
-    well = view is not None and view.all_unfenced([node.node_id for node in layout.nodes]) and all(p.healthy for p in view.partitions)
+    is_healthy = view is not None and view.all_unfenced([node.node_id for node in layout.nodes]) and all(p.healthy for p in view.partitions)
     return Status(
         answered=view is not None,
         text="\n\n".join(filter(None, paragraphs)),
-        line=json.dumps({"cluster": layout.name, "well": well, "view": view.as_json() if view else None}),
+        line=json.dumps({"cluster": layout.name, "well": is_healthy, "view": view.as_json() if view else None}),
     )
 
 
@@ -66,7 +66,7 @@ def watch(name: str, *, every_s: float, as_json: bool) -> None:
         pass
 
 
-def nodes_now(layout: ClusterLayout, *, views: Mapping[int, NodeView | None]) -> str:
+def nodes_now(layout: ClusterLayout, *, views: Mapping[int, ClusterView | None]) -> str:
     """Returns the table of nodes with the current state of their processes."""
     states = {node.node_id: process_state(node) for node in layout.nodes}
     pids = {node.node_id: pid_of(node) for node in layout.nodes}

@@ -22,7 +22,7 @@ def partitions_report(partitions: Sequence[PartitionView]) -> str:
     topics: dict[str, list[PartitionView]] = {}
     for partition in sorted(partitions, key=lambda each: (each.topic.startswith("__"), each.topic, each.partition)):
         topics.setdefault(partition.topic, []).append(partition)
-    sick = [each for of_topic in topics.values() for each in of_topic if not each.healthy]
+    unhealthy = [each for of_topic in topics.values() for each in of_topic if not each.healthy]
     one_by_one = sum(len(each) for name, each in topics.items() if not name.startswith("__")) <= MAX_LINES
     rows = [HEADING]
     for number, (name, of_topic) in enumerate(topics.items()):
@@ -33,7 +33,7 @@ def partitions_report(partitions: Sequence[PartitionView]) -> str:
     lines = [table(rows)]
     if len(topics) > MAX_LINES and not one_by_one:
         lines.append(f"... and {len(topics) - MAX_LINES} more topics")
-    unseen = [each for each in sick if not one_by_one or each.topic.startswith("__")]
+    unseen = [each for each in unhealthy if not one_by_one or each.topic.startswith("__")]
     if unseen:
         lines += ["", table([HEADING, *map(_row, unseen[:MAX_LINES])])]
         if len(unseen) > MAX_LINES:
@@ -41,7 +41,7 @@ def partitions_report(partitions: Sequence[PartitionView]) -> str:
     leaders = Counter(each.leader_id for each in partitions if each.leader_id >= 0)
     spread = ", ".join(f"node {node_id} leads {count}" for node_id, count in sorted(leaders.items()))
     lines += ["", f"{_count(len(topics), 'topic')}, {_count(len(partitions), 'partition')}: {spread or 'nobody leads'}"]
-    lines.append(f"{_count(len(sick), 'partition')} without all replicas in sync" if sick else "every replica is in sync")
+    lines.append(f"{_count(len(unhealthy), 'partition')} without all replicas in sync" if unhealthy else "every replica is in sync")
     return "\n".join(lines)
 
 
@@ -64,7 +64,7 @@ def waiting_report(
         what = f"{first} has no leader and waits" if len(each) == 1 else f"{len(each)} partitions, such as {first}, have no leader and wait"
         nodes = " or ".join(f"node {node_id}" for node_id in awaited)
         why = "alone surely has" if len(awaited) == 1 else "surely have"
-        ways = [_way_back(layout, node_id, running) for node_id in awaited]
+        ways = [_recovery_hint(layout, node_id, running) for node_id in awaited]
         paragraphs.append("\n".join([f"{what} for {nodes}, which {why} all their records:", *(f"  {way}" for way in ways)]))
     if any(fenced.get(replica) is False for each in waiting.values() for partition in each for replica in partition.replicas):
         live = ",".join(node.address for node in layout.nodes if fenced.get(node.node_id) is False)
@@ -75,7 +75,7 @@ def waiting_report(
     return "\n".join(paragraphs)
 
 
-def _way_back(layout: ClusterLayout, node_id: int, running: Collection[int]) -> str:
+def _recovery_hint(layout: ClusterLayout, node_id: int, running: Collection[int]) -> str:
     node = next((node for node in layout.nodes if node.node_id == node_id), None)
     if node is None:
         return f"node {node_id} is no part of cluster {layout.name} any more"
@@ -86,22 +86,22 @@ def _way_back(layout: ClusterLayout, node_id: int, running: Collection[int]) -> 
 
 def _row(partition: PartitionView) -> list[str]:
     leader = str(partition.leader_id) if partition.leader_id >= 0 else "none"
-    complaint = "" if partition.healthy else _complaint(partition)
-    return [partition.topic, str(partition.partition), leader, _ids(partition.replicas), _ids(partition.isr), complaint]
+    problem = "" if partition.healthy else _problem(partition)
+    return [partition.topic, str(partition.partition), leader, _ids(partition.replicas), _ids(partition.isr), problem]
 
 
 def _summary(partitions: Sequence[PartitionView]) -> list[str]:
     """Summarizes a topic in one row."""
-    sick = [each for each in partitions if not each.healthy]
+    unhealthy = [each for each in partitions if not each.healthy]
     leaders = sorted({each.leader_id for each in partitions if each.leader_id >= 0})
     replicas = sorted({replica for each in partitions for replica in each.replicas})
     in_sync = [replica for replica in replicas if all(replica in each.isr for each in partitions if replica in each.replicas)]
     numbers = "0" if len(partitions) == 1 else f"0-{len(partitions) - 1}"
-    complaint = f"{len(sick)} in trouble" if sick else ""
-    return [partitions[0].topic, numbers, _ids(leaders) or "none", _ids(replicas), _ids(in_sync), complaint]
+    problem = f"{len(unhealthy)} in trouble" if unhealthy else ""
+    return [partitions[0].topic, numbers, _ids(leaders) or "none", _ids(replicas), _ids(in_sync), problem]
 
 
-def _complaint(partition: PartitionView) -> str:
+def _problem(partition: PartitionView) -> str:
     if partition.leader_id < 0:
         return "offline"
     return f"{_ids([node_id for node_id in partition.replicas if node_id not in partition.isr])} behind"

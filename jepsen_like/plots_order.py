@@ -14,7 +14,7 @@ from collections.abc import Callable, Sequence
 import attrs
 
 from jepsen_like import svg
-from jepsen_like.checker.operations import Completion, observe
+from jepsen_like.checker.operations import Completion, index_history
 from jepsen_like.checker.values import Anomaly
 from jepsen_like.checker.version_orders import VersionOrder, version_orders
 from jepsen_like.history import History
@@ -39,13 +39,13 @@ class _Row:
 
 def order_svg(history: History, key: str, *, anomalies: Sequence[Anomaly] = ()) -> str:
     """Returns the order plot of a key. If it is too large, the key's `anomalies` select the region to draw."""
-    observed = observe(history)
-    order = version_orders(observed).get(key)
+    indexed = index_history(history)
+    order = version_orders(indexed).get(key)
     if order is None or not order.offsets:
         return svg.document(60, f"Order of {key}: no offset is known", [])
-    rows = [row for row in map(_row_maker(key), observed.completions) if row.sent or row.read]
+    rows = [row for row in map(_row_maker(key), indexed.completions) if row.sent or row.read]
     rows.sort(key=lambda row: row.completion.index)
-    missing = {value for value in observed.committed.get(key, {}) if value not in observed.ok_read.get(key, {})}
+    missing = {value for value in indexed.committed.get(key, {}) if value not in indexed.ok_read.get(key, {})}
     offsets = _columns(order, rows, anomalies, missing)
     shown = set(offsets)
     rows = [row for row in rows if any(offset in shown for offset, _ in (*row.sent, *row.read))]

@@ -7,7 +7,7 @@ from collections.abc import Callable, Sequence
 
 from jepsen_like import svg
 from jepsen_like.checker.availability import FaultSpan, fault_spans
-from jepsen_like.checker.operations import NEVER_NS, Completion, completions_of, observe
+from jepsen_like.checker.operations import NEVER_NS, Completion, completions_of, index_history
 from jepsen_like.checker.unseen import unseen_over_time
 from jepsen_like.history import History, OpType
 from jepsen_like.svg import Frame, Legend
@@ -36,7 +36,7 @@ _LATENCIES = (
 
 def unseen_svg(history: History) -> str:
     """Plots the number of acknowledged values that no consumer had read yet."""
-    points = unseen_over_time(observe(history))
+    points = unseen_over_time(index_history(history))
     top = max((count for _, count in points), default=0)
     high = max(1.0, float(top)) * 1.05
     frame = _frame(history, svg.linear(0, high, svg.TOP + HEIGHT, svg.TOP))

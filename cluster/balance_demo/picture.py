@@ -26,7 +26,7 @@ from jepsen_like.svg import (
     text,
     ticks,
 )
-from raftkafka.cluster.balance_demo.scales import SAMPLE_S, Sample
+from raftkafka.cluster.balance_demo.sampler import SAMPLE_S, Sample
 
 COLOURS = (BLUE, VERMILION, GREEN, PURPLE, SKY, YELLOW)
 _HEIGHT, _BOTTOM = 420, 330

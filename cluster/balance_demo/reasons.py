@@ -13,7 +13,7 @@ from raftkafka.tools.balance.queries import request_balance
 _TIMEOUT_S = 5.0
 
 
-def ask(bootstrap: str) -> BalanceClusterResponse:
+def fetch_balance(bootstrap: str) -> BalanceClusterResponse:
     """Returns the controller's own view of the load distribution."""
 
     async def work() -> BalanceClusterResponse:
@@ -28,17 +28,17 @@ class Reasons:
 
     def __init__(self, bootstrap: str) -> None:
         self._bootstrap = bootstrap
-        self._told: dict[tuple[int, str, int, int, int], None] = {}
+        self._reported: dict[tuple[int, str, int, int, int], None] = {}
 
     def new_ones(self) -> list[str]:
         """Returns a line for each move since the last call, oldest first."""
-        response = ask(self._bootstrap)
+        response = fetch_balance(self._bootstrap)
         now_s = time.monotonic()
         lines = []
         for move in reversed(response.recent):
             identity = (move.partition, move.kind, move.source, move.target, round(now_s - move.age_ms / 1_000))
             near = [(*identity[:4], identity[4] + distance) for distance in (-1, 0, 1)]
-            if not any(each in self._told for each in near):
+            if not any(each in self._reported for each in near):
                 lines.append(f"{move.topic}-{move.partition}: {move.kind} {move.source} to {move.target}: {move.reason}")
-            self._told[identity] = None
+            self._reported[identity] = None
         return lines

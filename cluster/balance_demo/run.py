@@ -20,7 +20,7 @@ from raftkafka.cluster import systems
 from raftkafka.cluster.balance_demo.load import SkewedLoad, zipf
 from raftkafka.cluster.balance_demo.picture import picture
 from raftkafka.cluster.balance_demo.reasons import Reasons
-from raftkafka.cluster.balance_demo.scales import SAMPLE_S, Sample, Scales, balanced_after_s, peak_to_mean
+from raftkafka.cluster.balance_demo.sampler import SAMPLE_S, LoadSampler, Sample, balanced_after_s, peak_to_mean
 from raftkafka.cluster.bench import measures
 
 TOPIC = "orders"
@@ -32,7 +32,9 @@ LIMIT = 1.3
 _MEAN_WIDTH = 10
 
 
-def one_leads_all(bootstrap: str, *, topic: str = TOPIC, partitions: int = PARTITIONS, replicas: Sequence[int] = BROKERS) -> None:
+def create_topic_with_one_leader(
+    bootstrap: str, *, topic: str = TOPIC, partitions: int = PARTITIONS, replicas: Sequence[int] = BROKERS
+) -> None:
     """Creates a topic whose partitions all have the first broker as their leader and preferred leader."""
     admin = AdminClient({"bootstrap.servers": bootstrap, "log_level": 0})
     config = {"min.insync.replicas": str(len(replicas) // 2 + 1)}
@@ -63,37 +65,37 @@ def demonstrate(*, seconds: float, picture_path: Path | None) -> int:
 
 
 def _show(bootstrap: str, *, seconds: float, picture_path: Path | None) -> int:
-    one_leads_all(bootstrap)
+    create_topic_with_one_leader(bootstrap)
     first = 100 * zipf(PARTITIONS)[0]
     print(f"{len(BROKERS)} brokers, topic {TOPIC} with {PARTITIONS} partitions; broker 1 leads them all.")
     print(f"{BYTES_PER_SECOND / 1e6:.0f} MB/s, read by one consumer; {first:.0f} % for partition 0, ever less for the others.")
     print(f"Shown is what goes through each broker, in MB/s; | is {LIMIT} times the mean.\n")
     load = SkewedLoad(bootstrap, TOPIC, zipf(PARTITIONS), bytes_per_second=BYTES_PER_SECOND)
-    scales, reasons = Scales(bootstrap, TOPIC, load), Reasons(bootstrap)
+    sampler, reasons = LoadSampler(bootstrap, TOPIC, load), Reasons(bootstrap)
     try:
-        _watch(scales, reasons, until_s=seconds / 2)
-        shift_s = scales.now_s
-        load.shares = shifted(load.shares, scales.leaders)
+        _watch(sampler, reasons, until_s=seconds / 2)
+        shift_s = sampler.now_s
+        load.shares = shifted(load.shares, sampler.leaders)
         print("\nThe load shifts: the partitions of the broker that leads the most are the busiest now.\n")
-        _watch(scales, reasons, until_s=seconds)
+        _watch(sampler, reasons, until_s=seconds)
     finally:
-        scales.stop()
+        sampler.stop()
         load.stop()
     if picture_path is not None:
         title = f"{PARTITIONS} partitions that one broker leads, and a load that shifts"
-        write_whole(picture_path, picture(scales.samples, title=title, events=[(0.0, "all on broker 1"), (shift_s, "the load shifts")]))
+        write_whole(picture_path, picture(sampler.samples, title=title, events=[(0.0, "all on broker 1"), (shift_s, "the load shifts")]))
         print(f"\nThe picture is {picture_path}.")
-    return _conclude(load, scales, shift_s)
+    return _conclude(load, sampler, shift_s)
 
 
-def _watch(scales: Scales, reasons: Reasons, *, until_s: float) -> None:
+def _watch(sampler: LoadSampler, reasons: Reasons, *, until_s: float) -> None:
     """Prints a line for each second and for each leadership move."""
-    shown = len(scales.samples)
-    while scales.now_s < until_s:
+    shown = len(sampler.samples)
+    while sampler.now_s < until_s:
         time.sleep(0.05)
-        if len(scales.samples) >= shown + round(1 / SAMPLE_S):
-            print(_line(scales.samples[shown:]), flush=True)
-            shown = len(scales.samples)
+        if len(sampler.samples) >= shown + round(1 / SAMPLE_S):
+            print(_line(sampler.samples[shown:]), flush=True)
+            shown = len(sampler.samples)
             for reason in reasons.new_ones():
                 print(f"         {reason}", flush=True)
 
@@ -113,9 +115,9 @@ def _bar(ratio: float) -> str:
     return "".join("#" if place < filled else "|" if place == limit else "." for place in range(width))
 
 
-def _conclude(load: SkewedLoad, scales: Scales, shift_s: float) -> int:
+def _conclude(load: SkewedLoad, sampler: LoadSampler, shift_s: float) -> int:
     is_good = True
-    for what, window in (("at the beginning", scales.between(0.0, shift_s)), ("after the shift", scales.between(shift_s))):
+    for what, window in (("at the beginning", sampler.between(0.0, shift_s)), ("after the shift", sampler.between(shift_s))):
         began_s = window[0].at_s - SAMPLE_S
         moves = [(sample.at_s - began_s, len(sample.moved)) for sample in window if sample.moved]
         last = f", the last after {moves[-1][0]:.1f} s" if moves else ""

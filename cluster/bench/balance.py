@@ -19,8 +19,8 @@ import attrs
 from confluent_kafka import Producer
 
 from raftkafka.cluster.balance_demo.load import SkewedLoad, zipf
-from raftkafka.cluster.balance_demo.run import one_leads_all
-from raftkafka.cluster.balance_demo.scales import Scales, balanced_after_s, peak_to_mean
+from raftkafka.cluster.balance_demo.run import create_topic_with_one_leader
+from raftkafka.cluster.balance_demo.sampler import LoadSampler, balanced_after_s, peak_to_mean
 from raftkafka.cluster.bench.leaders import elect_preferred, leaders_of, prefer, replica_order
 from raftkafka.cluster.bench.measures import READY_TIMEOUT_S, active_controller, admin, delete_topic, in_sync, new_topic, ready
 from raftkafka.cluster.systems import Node, System, wait_until
@@ -166,16 +166,16 @@ def skewed_load(system: System, *, seconds: float) -> SkewedRun:
     A broker's load is its network traffic, measured from the client side (`raftkafka.cluster.balance_demo.sampler`).
     """
     topic = f"skewed-{time.monotonic_ns()}"
-    one_leads_all(system.bootstrap, topic=topic, partitions=SKEWED_PARTITIONS)
+    create_topic_with_one_leader(system.bootstrap, topic=topic, partitions=SKEWED_PARTITIONS)
     load = SkewedLoad(system.bootstrap, topic, zipf(SKEWED_PARTITIONS), bytes_per_second=SKEWED_BYTES_PER_S)
-    scales = Scales(system.bootstrap, topic, load)
+    sampler = LoadSampler(system.bootstrap, topic, load)
     try:
         time.sleep(seconds)
     finally:
-        scales.stop()
+        sampler.stop()
         load.stop()
         delete_topic(system, topic)
     return SkewedRun(
-        balanced_after_s=balanced_after_s(scales.samples, limit=BALANCED),
-        ratio=peak_to_mean(scales.samples[-LAST_SAMPLES:]),
+        balanced_after_s=balanced_after_s(sampler.samples, limit=BALANCED),
+        ratio=peak_to_mean(sampler.samples[-LAST_SAMPLES:]),
     )

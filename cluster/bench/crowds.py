@@ -31,7 +31,7 @@ SETTINGS = {"group.share.max.size": 1_000}
 
 
 @attrs.frozen(kw_only=True)
-class Crowd:
+class RebalanceStorm:
     """A set of members that start together. With `groups`, each member has its own group. Share consumers do not report assignments."""
 
     members: int
@@ -42,15 +42,15 @@ class Crowd:
 
 
 CROWDS = {
-    "500 consumers, classic": Crowd(members=500, partitions=1_000, client={"group.protocol": "classic"}),
-    "500 consumers, new protocol": Crowd(members=500, partitions=1_000, client={"group.protocol": "consumer"}),
-    "500 share consumers": Crowd(members=500, partitions=1_000, client={}, share=True),
-    "1,000 groups": Crowd(members=1_000, partitions=2, client={"group.protocol": "consumer"}, groups=True),
+    "500 consumers, classic": RebalanceStorm(members=500, partitions=1_000, client={"group.protocol": "classic"}),
+    "500 consumers, new protocol": RebalanceStorm(members=500, partitions=1_000, client={"group.protocol": "consumer"}),
+    "500 share consumers": RebalanceStorm(members=500, partitions=1_000, client={}, share=True),
+    "1,000 groups": RebalanceStorm(members=1_000, partitions=2, client={"group.protocol": "consumer"}, groups=True),
 }
 
 
 @attrs.frozen(kw_only=True)
-class Felt:
+class StormLatency:
     """Produce latencies. `settled_s` is the time until every member had partitions, or None for a share group."""
 
     p50_ms: float
@@ -58,7 +58,7 @@ class Felt:
     settled_s: float | None
 
 
-def felt(system: System, name: str) -> Felt:
+def measure_storm(system: System, name: str) -> StormLatency:
     """Starts the members of a scenario, and measures produce latency while they join."""
     crowd = CROWDS[name]
     topic, written = new_topic(system, partitions=crowd.partitions), new_topic(system, partitions=3)
@@ -70,7 +70,7 @@ def felt(system: System, name: str) -> Felt:
             if time.monotonic() - begun > _SETTLED_TIMEOUT_S:
                 raise TimeoutError(f"{name}: not all had partitions within {_SETTLED_TIMEOUT_S} s")
             time.sleep(_ROUND_S)
-    return Felt(p50_ms=p50, p99_ms=p99, settled_s=None if crowd.share else max(settled) - begun)
+    return StormLatency(p50_ms=p50, p99_ms=p99, settled_s=None if crowd.share else max(settled) - begun)
 
 
 @contextmanager
@@ -114,13 +114,13 @@ def main(arguments: Sequence[str]) -> None:
     members = [Consumer({**client, "group.id": group[number]}) for number in numbers]
     for number, member in enumerate(members):
         member.subscribe([topic], on_assign=partial(_assigned, have, number))
-    is_told = False
+    has_reported = False
     while True:
         for member in members:
             member.poll(0.0)
-        if len(have) == len(members) and not is_told:
+        if len(have) == len(members) and not has_reported:
             print(time.monotonic(), flush=True)
-            is_told = True
+            has_reported = True
         time.sleep(_ROUND_S)
 
 

@@ -34,7 +34,7 @@ _TIMEOUT_S = 60
 
 
 @attrs.frozen(kw_only=True)
-class Handover:
+class RebalanceTimes:
     """`joined_s` is the time from the second consumer's start until both consumers receive records. `taken_over_s` is the time from its
     crash until the first consumer receives records of all partitions.
     """
@@ -43,7 +43,7 @@ class Handover:
     taken_over_s: float
 
 
-def hand_over(system: System, protocol: str) -> Handover:
+def measure_rebalance(system: System, protocol: str) -> RebalanceTimes:
     """Starts a second consumer, lets it consume, kills it, and returns both rebalance times."""
     topic = new_topic(system, partitions=PARTITIONS)
     with _written(system, topic), _consumer(system.bootstrap, topic, protocol) as first:
@@ -51,17 +51,17 @@ def hand_over(system: System, protocol: str) -> Handover:
         command = [sys.executable, "-P", "-m", "raftkafka.cluster.bench.groups", system.bootstrap, topic, protocol]
         with subprocess.Popen(command, stdout=subprocess.PIPE, text=True) as second:
             try:
-                said: list[float] = []
-                threading.Thread(target=_listen, args=(second, said), daemon=True).start()
+                output: list[float] = []
+                threading.Thread(target=_listen, args=(second, output), daemon=True).start()
                 share = PARTITIONS // 2
-                _poll_until(first, lambda seen: len(said) == 2 and len(first.assignment()) == share and bool(seen), what="both consume")
-                joined_s = max(said[1], time.monotonic()) - said[0]
+                _poll_until(first, lambda seen: len(output) == 2 and len(first.assignment()) == share and bool(seen), what="both consume")
+                joined_s = max(output[1], time.monotonic()) - output[0]
                 _poll_until(first, lambda seen: len(seen) == share, what="the first consumes its part")
             finally:
                 second.send_signal(signal.SIGKILL)
             died = time.monotonic()
             _poll_until(first, lambda seen: len(seen) == PARTITIONS, what="the first has all partitions again")
-            return Handover(joined_s=joined_s, taken_over_s=time.monotonic() - died)
+            return RebalanceTimes(joined_s=joined_s, taken_over_s=time.monotonic() - died)
 
 
 def _poll_until(consumer: Consumer, enough: Callable[[set[int]], bool], *, what: str) -> None:

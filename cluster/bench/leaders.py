@@ -39,9 +39,9 @@ def prefer(system: System, client: AdminClient, topic: str, orders: Mapping[int,
 
     async def ask(cluster: ClusterClient) -> None:
         response = await cluster.send_to_controller(request)
-        refused = [each for part in response.responses for each in part.partitions if each.error_code]
-        if response.error_code or refused:
-            raise TimeoutError(f"{system.name} refuses the order: {response.error_message or refused[0].error_message}")
+        rejected = [each for part in response.responses for each in part.partitions if each.error_code]
+        if response.error_code or rejected:
+            raise TimeoutError(f"{system.name} refuses the order: {response.error_message or rejected[0].error_message}")
 
     _with_cluster(system, ask)
 

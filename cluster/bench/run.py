@@ -27,7 +27,7 @@ from raftkafka.base.whole_files import write_whole
 from raftkafka.cluster import systems
 from raftkafka.cluster.apache_kafka import KAFKA_VERSION, KafkaUnavailable, kafka_home
 from raftkafka.cluster.bench import balance, crowds, groups, measures, transactions
-from raftkafka.cluster.bench.encrypted import connections_a_second, encrypted
+from raftkafka.cluster.bench.tls import connections_per_second, encrypted
 from raftkafka.cluster.systems import System
 from raftkafka.operating_system import cpu_model, raise_open_file_limit
 
@@ -105,19 +105,19 @@ class Table:
             yield
         except (KafkaException, TimeoutError, subprocess.SubprocessError, psutil.Error) as error:
             self.failures += 1
-            _say(f"{what}: failed: {error}")
+            _log(f"{what}: failed: {error}")
 
     def note(self, row: str, system: System, text: str) -> None:
         """Records a text instead of a value."""
         self.rows.setdefault(row, {})
         self.units.setdefault(row, "")
         self.notes[row, system.name] = text
-        _say(f"{system.name:13} {row}: {text}")
+        _log(f"{system.name:13} {row}: {text}")
 
     def add(self, row: str, unit: str, system: System, value: float) -> None:
         self.rows.setdefault(row, {}).setdefault(system.name, []).append(value)
         self.units[row] = unit
-        _say(f"{system.name:13} {row}: {_number(value)} {unit}")
+        _log(f"{system.name:13} {row}: {_number(value)} {unit}")
 
     def markdown(self, names: list[str]) -> str:
         """Returns a table of medians. A cell with several values also shows their range."""
@@ -145,7 +145,7 @@ def main(*, quick: bool, output: Path | None, only: Collection[str] = ()) -> int
         kafka_home()
         makers.append(systems.apache_kafka)
     except KafkaUnavailable as error:
-        _say(f"raftkafka alone: {error}")
+        _log(f"raftkafka alone: {error}")
     with tempfile.TemporaryDirectory(prefix="raftkafka-bench-") as scratch:
         if whole:
             _start_times(table, plan, makers, Path(scratch))
@@ -262,7 +262,7 @@ def _single_requests(table: Table, plan: Plan, cluster: System) -> None:
 def _transactions(table: Table, plan: Plan, clusters: list[System]) -> None:
     for cluster in _turns(clusters, plan, plan.rounds):
         with table.attempt(f"{cluster.name:13} {TRANSACTIONS}, librdkafka"):
-            a_second = transactions.transactions_a_second(cluster, seconds=plan.transactions_s)
+            a_second = transactions.transactions_per_second(cluster, seconds=plan.transactions_s)
             table.add(f"{TRANSACTIONS}, librdkafka", "a second", cluster, a_second)
         with table.attempt(f"{cluster.name:13} {COMMIT}, librdkafka"):
             table.add(f"{COMMIT}, librdkafka", "ms", cluster, transactions.commit_to_reader_ms(cluster, count=plan.commits))
@@ -278,7 +278,7 @@ def _groups(table: Table, plan: Plan, clusters: list[System]) -> None:
     for cluster in _turns(clusters, plan, plan.group_rounds):
         for protocol in groups.PROTOCOLS:
             with table.attempt(f"{cluster.name:13} {protocol} group"):
-                measured = groups.hand_over(cluster, protocol)
+                measured = groups.measure_rebalance(cluster, protocol)
                 table.add(f"{protocol} group: second consumer started, until both consume", "s", cluster, measured.joined_s)
                 row = f"{protocol} group: consumer killed, until the other has its partitions (session of {session})"
                 table.add(row, "s", cluster, measured.taken_over_s)
@@ -294,11 +294,11 @@ def _crowds(table: Table, plan: Plan, clusters: list[System]) -> None:
             table.add("nobody else: produce p99", "ms", cluster, p99)
         for name in crowds.CROWDS:
             with _running(cluster, plan), table.attempt(f"{cluster.name:13} {name}"):
-                felt = crowds.felt(cluster, name)
-                table.add(f"{name} start together: produce p50 meanwhile", "ms", cluster, felt.p50_ms)
-                table.add(f"{name} start together: produce p99 meanwhile", "ms", cluster, felt.p99_ms)
-                if felt.settled_s is not None:
-                    table.add(f"{name} start together, until each has its partitions", "s", cluster, felt.settled_s)
+                latency = crowds.felt(cluster, name)
+                table.add(f"{name} start together: produce p50 meanwhile", "ms", cluster, latency.p50_ms)
+                table.add(f"{name} start together: produce p99 meanwhile", "ms", cluster, latency.p99_ms)
+                if latency.settled_s is not None:
+                    table.add(f"{name} start together, until each has its partitions", "s", cluster, latency.settled_s)
 
 
 def _encrypted(table: Table, plan: Plan, clusters: list[System]) -> None:
@@ -312,7 +312,7 @@ def _encrypted(table: Table, plan: Plan, clusters: list[System]) -> None:
                 rate = measures.consume_throughput(cluster, topic, partitions=PARTITIONS, count=plan.records_1k)
             table.add("over TLS: consume 1 KiB, librdkafka", "MB/s", cluster, rate * 1024 / 1e6)
             measures.delete_topic(cluster, topic)
-            table.add("over TLS: new connections", "a second", cluster, connections_a_second(cluster, seconds=plan.transactions_s))
+            table.add("over TLS: new connections", "a second", cluster, connections_per_second(cluster, seconds=plan.transactions_s))
 
 
 @contextmanager
@@ -384,6 +384,6 @@ def _number(value: float) -> str:
     return f"{value:.0f}" if value >= 100 else f"{value:.1f}" if value >= 10 else f"{value:.2f}"
 
 
-def _say(text: str) -> None:
+def _log(text: str) -> None:
     sys.stderr.write(f"{text}\n")
     sys.stderr.flush()

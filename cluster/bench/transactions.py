@@ -26,7 +26,7 @@ WARM_UP = 50
 _TIMEOUT_S = 30
 
 
-def transactions_a_second(system: System, *, seconds: float) -> float:
+def transactions_per_second(system: System, *, seconds: float) -> float:
     """Returns the rate of sequential transactions of one producer."""
     topic = new_topic(system, partitions=PARTITIONS)
     producer = _producer(system, topic)
@@ -58,22 +58,22 @@ def commit_to_reader_ms(system: System, *, count: int) -> float:
 
     thread = threading.Thread(target=read)
     thread.start()
-    asked = []
+    requested = []
     try:
         for number in range(WARM_UP + count):
             _write(producer, topic, value=b"%d" % number)
             producer.flush(_TIMEOUT_S)
-            asked.append(time.monotonic())
+            requested.append(time.monotonic())
             producer.commit_transaction(_TIMEOUT_S)
             while number not in arrived:
-                if time.monotonic() > asked[-1] + _TIMEOUT_S:
+                if time.monotonic() > requested[-1] + _TIMEOUT_S:
                     raise TimeoutError(f"no reader saw a committed record of {system.name}")
                 time.sleep(0.0005)
     finally:
         done.set()
         thread.join()
         reader.close()
-    return 1000 * statistics.median(arrived[number] - asked[number] for number in range(WARM_UP, WARM_UP + count))
+    return 1000 * statistics.median(arrived[number] - requested[number] for number in range(WARM_UP, WARM_UP + count))
 
 
 def with_java(system: System, *, seconds: float, count: int) -> tuple[float, float]:

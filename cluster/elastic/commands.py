@@ -8,22 +8,22 @@ import trio
 
 from raftkafka.client.connection import RequestFailed
 from raftkafka.cluster.console_process import console_of, start_console, stop_console
-from raftkafka.cluster.elastic.closing import add_closed_listeners, remove_open_listeners
-from raftkafka.cluster.elastic.moving import DEFAULT_THROTTLE
+from raftkafka.cluster.elastic.enable_security import add_secured_listeners, remove_plaintext_listeners
+from raftkafka.cluster.elastic.reassignment import DEFAULT_THROTTLE
 from raftkafka.cluster.elastic.rolling import roll as roll_nodes
 from raftkafka.cluster.elastic.scaling import scale_in as remove_node
 from raftkafka.cluster.elastic.scaling import scale_out as add_node
 from raftkafka.cluster.elastic.wiping import wipe as wipe_node
-from raftkafka.cluster.further_ports import with_further_ports
+from raftkafka.cluster.extra_ports import with_extra_ports
 from raftkafka.cluster.hints import advise
 from raftkafka.cluster.layout import BROKER, ClusterError, existing_layout, save_layout
-from raftkafka.cluster.securing import is_open_too
+from raftkafka.cluster.securing import is_migrating
 
 
 def scale_out(*, name: str, roles: Sequence[str] = (BROKER,), bytes_per_second: int = DEFAULT_THROTTLE) -> None:
     """Adds a node to a running cluster and moves a fair share of replicas to it."""
     layout = existing_layout(name)
-    if is_open_too(layout.directory):
+    if is_migrating(layout.directory):
         raise ClusterError(f"cluster {name} is being closed. Finish that first: {advise(name, 'secure', ONLY=1)}")
     _run(lambda: add_node(layout, roles=roles, bytes_per_second=bytes_per_second))
 
@@ -42,16 +42,16 @@ def wipe(*, name: str, node_id: int, kill: bool = False, force: bool = False) ->
 
 def roll(*, name: str) -> None:
     """Restarts the nodes one by one."""
-    layout = with_further_ports(existing_layout(name))
+    layout = with_extra_ports(existing_layout(name))
     save_layout(layout)
     _run(lambda: roll_nodes(layout))
 
 
 def secure(*, name: str, only: bool = False) -> None:
     """Adds secured listeners to a plaintext cluster. With `only`, removes the plaintext listeners afterwards."""
-    layout = with_further_ports(existing_layout(name))
+    layout = with_extra_ports(existing_layout(name))
     save_layout(layout)
-    _run(lambda: remove_open_listeners(layout) if only else add_closed_listeners(layout))
+    _run(lambda: remove_plaintext_listeners(layout) if only else add_secured_listeners(layout))
     if only and console_of(layout) is not None:  # the console connected without credentials
         stop_console(layout)
         print(f"console    {start_console(existing_layout(name))}")

@@ -18,7 +18,7 @@ from raftkafka.cluster.hints import advise
 from raftkafka.cluster.layout import ClusterError, ClusterLayout
 from raftkafka.cluster.processes import ProcessState, process_state
 from raftkafka.cluster.securing import security_of
-from raftkafka.cluster.snapshot import NodeView, PartitionView, QuorumView, parse_partitions, parse_quorum, quorum_request
+from raftkafka.cluster.snapshot import ClusterView, PartitionView, QuorumView, parse_partitions, parse_quorum, quorum_request
 from raftkafka.controller.replica_plan import PlacedBroker, PlacedPartition
 from raftkafka.protocol.messages.describe_cluster import DescribeClusterRequest, DescribeClusterResponse
 from raftkafka.protocol.messages.describe_log_dirs import DescribeLogDirsRequest, DescribeLogDirsResponse
@@ -28,7 +28,7 @@ CLIENT_TIMEOUT_S = 20.0
 _DISKS_TIMEOUT_S = 3.0
 
 
-def placed_brokers(view: NodeView, *, leaving: Sequence[int] = ()) -> list[PlacedBroker]:
+def placed_brokers(view: ClusterView, *, leaving: Sequence[int] = ()) -> list[PlacedBroker]:
     """Returns the brokers as input for a replica planner. Leaving and cordoned brokers accept no new replicas."""
     return [
         PlacedBroker(
@@ -41,7 +41,7 @@ def placed_brokers(view: NodeView, *, leaving: Sequence[int] = ()) -> list[Place
     ]
 
 
-def placed_partitions(view: NodeView) -> list[PlacedPartition]:
+def placed_partitions(view: ClusterView) -> list[PlacedPartition]:
     """Returns the partitions as input for a replica planner, as they will be after the ongoing reassignments."""
     return [
         PlacedPartition(
@@ -71,13 +71,13 @@ async def client_of(layout: ClusterLayout) -> AsyncIterator[ClusterClient]:
         raise ClusterError(f"{error} `{advise(layout.name, 'cluster-status')}` shows the nodes.") from None
 
 
-async def describe_cluster(client: ClusterClient, *, with_sizes: bool = False) -> NodeView:
+async def describe_cluster(client: ClusterClient, *, with_sizes: bool = False) -> ClusterView:
     """Returns a snapshot of the cluster. `with_sizes` adds the replica sizes and the cordoned brokers."""
     described: DescribeClusterResponse = await client.send(DescribeClusterRequest(include_fenced_brokers=True))
     raise_on_error(described.error_code, described.error_message)
     live = sorted(each.broker_id for each in described.brokers if not each.is_fenced)
     disks = await describe_log_dirs(client, live) if with_sizes else Disks()
-    return NodeView(
+    return ClusterView(
         fenced={each.broker_id: each.is_fenced for each in described.brokers},
         racks={each.broker_id: each.rack for each in described.brokers},
         cordoned=disks.cordoned,

@@ -14,18 +14,18 @@ from raftkafka.cluster.layout import ClusterError, ClusterLayout, NodeLayout
 from raftkafka.cluster.ports import require_free
 from raftkafka.cluster.processes import (
     ProcessState,
-    ended_while_starting,
     pid_of,
     process_state,
     send_signal,
     start_node,
+    startup_failure,
     wait_until_stopped,
 )
-from raftkafka.cluster.snapshot import NodeView
+from raftkafka.cluster.snapshot import ClusterView
 
 START_TIMEOUT_S = 60.0
 FENCE_TIMEOUT_S = 30.0
-WHOLE_TIMEOUT_S = 600.0
+IN_SYNC_TIMEOUT_S = 600.0
 _POLL_S = 0.05
 
 
@@ -42,7 +42,7 @@ async def wait_until_unfenced(client: ClusterClient, node: NodeLayout) -> None:
     deadline = time.monotonic() + START_TIMEOUT_S
     while node.node_id not in (await describe_cluster(client)).live:
         if pid_of(node) is None:
-            raise ended_while_starting(node)
+            raise startup_failure(node)
         if time.monotonic() >= deadline:
             raise ClusterError(f"node {node.node_id} is not unfenced after {START_TIMEOUT_S:.0f} s; its log is {node.log_path}.")
         await trio.sleep(_POLL_S)
@@ -70,14 +70,16 @@ async def stop(node: NodeLayout, *, number: signal.Signals = signal.SIGTERM) -> 
         raise ClusterError(f"node {node.node_id} does not stop. Its log is {node.log_path}; `{kill}` ends it.")
 
 
-async def wait_until_whole(client: ClusterClient) -> NodeView:
+async def wait_until_in_sync(client: ClusterClient) -> ClusterView:
     """Waits until every replica of every partition is in sync."""
-    deadline = time.monotonic() + WHOLE_TIMEOUT_S
+    deadline = time.monotonic() + IN_SYNC_TIMEOUT_S
     while True:
         view = await describe_cluster(client)
-        behind = [partition for partition in view.partitions if not partition.healthy]
-        if not behind:
+        lagging = [partition for partition in view.partitions if not partition.healthy]
+        if not lagging:
             return view
         if time.monotonic() >= deadline:
-            raise ClusterError(f"{len(behind)} partitions lack a replica in sync after {WHOLE_TIMEOUT_S:.0f} s, such as {behind[0].id}.")
+            raise ClusterError(
+                f"{len(lagging)} partitions lack a replica in sync after {IN_SYNC_TIMEOUT_S:.0f} s, such as {lagging[0].id}."
+            )
         await trio.sleep(_POLL_S)

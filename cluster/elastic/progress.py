@@ -9,32 +9,32 @@ from contextlib import contextmanager
 
 PLAIN_LINES_EVERY_S = 2.0
 
-Tell = Callable[[float, str], None]
+ReportProgress = Callable[[float, str], None]
 """A callback that takes the completed fraction (0 to 1) and a description."""
 
 
 @contextmanager
-def progress(what: str, *, lines_every_s: float = PLAIN_LINES_EVERY_S) -> Iterator[Tell]:
+def progress(what: str, *, lines_every_s: float = PLAIN_LINES_EVERY_S) -> Iterator[ReportProgress]:
     """Yields a progress callback. Without a terminal, it prints at most one line per `lines_every_s`."""
     if sys.stdout.isatty():
-        with _bar(what) as tell:
-            yield tell
+        with _bar(what) as report:
+            yield report
         return
     shown = [""]
     next_at = [0.0]
 
-    def tell_plainly(share: float, words: str) -> None:
+    def report_as_lines(share: float, words: str) -> None:
         line = f"{what}: {100 * share:.0f} %, {words}"
         if line != shown[0] and (time.monotonic() >= next_at[0] or share >= 1):
             print(line, flush=True)
             shown[0] = line
             next_at[0] = time.monotonic() + lines_every_s
 
-    yield tell_plainly
+    yield report_as_lines
 
 
 @contextmanager
-def _bar(what: str) -> Iterator[Tell]:
+def _bar(what: str) -> Iterator[ReportProgress]:
     from rich.progress import BarColumn, Progress, TaskProgressColumn, TextColumn, TimeElapsedColumn
 
     columns = (

@@ -11,7 +11,7 @@ from raftkafka.client.cluster import ClusterClient
 from raftkafka.cluster.elastic.describe import describe_cluster, raise_on_error
 from raftkafka.cluster.hints import advise
 from raftkafka.cluster.layout import ClusterError, NodeLayout
-from raftkafka.cluster.snapshot import NodeView
+from raftkafka.cluster.snapshot import ClusterView
 from raftkafka.protocol.messages.add_raft_voter import AddRaftVoterRequest, Listener
 from raftkafka.protocol.messages.remove_raft_voter import RemoveRaftVoterRequest
 from raftkafka.tools.controller_file import read_controller_file
@@ -21,7 +21,7 @@ VOTE_TIMEOUT_S = 30.0
 _POLL_S = 0.1
 
 
-async def let_vote(client: ClusterClient, node: NodeLayout) -> None:
+async def add_voter(client: ClusterClient, node: NodeLayout) -> None:
     """Promotes an observing controller to a voter, unless it has already joined automatically."""
     controller = read_controller_file(read_properties(str(node.properties_path)))
     view = await describe_cluster(client)
@@ -42,7 +42,7 @@ async def let_vote(client: ClusterClient, node: NodeLayout) -> None:
         raise_on_error(response.error_code, response.error_message)
 
 
-async def take_vote(client: ClusterClient, node_id: int) -> bool:
+async def remove_voter(client: ClusterClient, node_id: int) -> bool:
     """Removes a controller from the voters, and returns whether it was one. If it was the leader, waits for a new leader."""
     directory_id = (await describe_cluster(client)).quorum.voters.get(node_id)
     if directory_id is None:
@@ -70,7 +70,7 @@ async def wait_until_voter(client: ClusterClient, node: NodeLayout, *, timeout_s
     raise ClusterError(f"node {node.node_id} is no voter that has caught up, after {timeout_s:.0f} s. `{status}` shows the quorum.")
 
 
-def require_quorum_without(view: NodeView, node: NodeLayout, alive: Sequence[int]) -> None:
+def require_quorum_without(view: ClusterView, node: NodeLayout, alive: Sequence[int]) -> None:
     """Raises `ClusterError` if the remaining voters would have no live majority without this node."""
     node_id = node.node_id
     if node_id not in view.quorum.voters:

@@ -38,31 +38,31 @@ async def roll(layout: ClusterLayout) -> None:
         if process_state(node) is ProcessState.STOPPED:
             print(f"node {node.node_id} does not run: starting it first")
             nodes.start(layout, node)
-    with progress("rolling", lines_every_s=0) as tell:
+    with progress("rolling", lines_every_s=0) as report:
         count = layout.node_count
         while left := [node for node in layout.nodes if node.node_id not in done.node_ids]:
             node = await _next(layout, left)
-            tell((count - len(left)) / count, f"restarting node {node.node_id}")
+            report((count - len(left)) / count, f"restarting node {node.node_id}")
             await _restart(layout, node)
             done.add(node)
-        await _wait_until_well(layout)
-        tell(1.0, f"{count} nodes restarted")
+        await _wait_until_healthy(layout)
+        report(1.0, f"{count} nodes restarted")
     done.clear()
     print(f"cluster {layout.name} was restarted node by node in {time.monotonic() - began:.1f} s; every replica is in sync")
 
 
 async def _next(layout: ClusterLayout, left: list[NodeLayout]) -> NodeLayout:
     """Waits until the cluster is healthy, and returns the next node to restart. The quorum leader comes last."""
-    leader = await _wait_until_well(layout)
+    leader = await _wait_until_healthy(layout)
     return next((node for node in left if node.node_id != leader), left[0])
 
 
-async def _wait_until_well(layout: ClusterLayout) -> int:
+async def _wait_until_healthy(layout: ClusterLayout) -> int:
     """Waits until every broker is unfenced, every replica is in sync and every voter has caught up. Returns the quorum leader."""
     async with client_of(layout) as client:
         for each in layout.nodes:
             await nodes.wait_until_unfenced(client, each)
-        view = await nodes.wait_until_whole(client)
+        view = await nodes.wait_until_in_sync(client)
         for each in layout.nodes:
             if each.node_id in view.quorum.voters:
                 await wait_until_voter(client, each)

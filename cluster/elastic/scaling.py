@@ -19,12 +19,12 @@ from raftkafka.client.cluster import ClusterClient
 from raftkafka.cluster.deletion import delete_node
 from raftkafka.cluster.elastic import nodes
 from raftkafka.cluster.elastic.describe import client_of, describe_cluster, placed_brokers, placed_partitions, raise_on_error
-from raftkafka.cluster.elastic.moving import Target, carry_out
 from raftkafka.cluster.elastic.progress import progress
-from raftkafka.cluster.elastic.quorum import let_vote, require_quorum_without, take_vote
+from raftkafka.cluster.elastic.quorum import add_voter, remove_voter, require_quorum_without
+from raftkafka.cluster.elastic.reassignment import Target, execute_plan
 from raftkafka.cluster.elastic.shares import shares_table
 from raftkafka.cluster.elastic.throttle import Throttle
-from raftkafka.cluster.further_ports import with_further_ports
+from raftkafka.cluster.extra_ports import with_extra_ports
 from raftkafka.cluster.hints import advise
 from raftkafka.cluster.layout import (
     BROKER,
@@ -39,7 +39,7 @@ from raftkafka.cluster.layout import (
 )
 from raftkafka.cluster.ports import is_free
 from raftkafka.cluster.processes import ProcessState, process_state
-from raftkafka.cluster.snapshot import NodeView
+from raftkafka.cluster.snapshot import ClusterView
 from raftkafka.controller.replica_balance import drain, fair_share
 from raftkafka.controller.replica_plan import ReplicaPlan
 from raftkafka.protocol.messages.incremental_alter_configs import AlterableConfig, AlterConfigsResource, IncrementalAlterConfigsRequest
@@ -65,14 +65,14 @@ async def scale_out(layout: ClusterLayout, *, roles: Sequence[str], bytes_per_se
             print(f"node {node.node_id} is on its way in: going on with it")
         else:
             added = next_node(layout, roles)
-            layout = with_further_ports(layout.with_node(added))
+            layout = with_extra_ports(layout.with_node(added))
             save_layout(layout)
             node = layout.node(added.node_id)
         nodes.start(layout, node)
         await nodes.wait_until_unfenced(client, node)
         print(f"node {node.node_id} runs on {node.address} as {' and '.join(node.roles)}", flush=True)
         if node.is_controller:
-            await let_vote(client, node)
+            await add_voter(client, node)
             print(f"node {node.node_id} votes on the metadata", flush=True)
         before = await describe_cluster(client, with_sizes=True)
         plan = fair_share(placed_brokers(before, leaving=leaving), placed_partitions(before))
@@ -115,7 +115,7 @@ async def scale_in(layout: ClusterLayout, *, node_id: int, bytes_per_second: int
         await _drain(layout, client, node, bytes_per_second=bytes_per_second)
         view = await describe_cluster(client)
         require_quorum_without(view, node, view.live)
-        if await take_vote(client, node_id):
+        if await remove_voter(client, node_id):
             print(f"node {node_id} votes no more; node {(await describe_cluster(client)).quorum.leader_id} leads the quorum", flush=True)
         await nodes.stop(node)
         # A topic that was created during the drain may have a replica on this node, if the cordon took effect too late.
@@ -136,7 +136,7 @@ def _others(layout: ClusterLayout, node: NodeLayout) -> ClusterLayout:
     return layout.without_node(node.node_id) if layout.node_count > 1 else layout
 
 
-def _require_removable(view: NodeView, layout: ClusterLayout, node: NodeLayout) -> None:
+def _require_removable(view: ClusterView, layout: ClusterLayout, node: NodeLayout) -> None:
     """Raises `ClusterError` if the removal would leave too few brokers for a topic, lose data, or cost the quorum its majority."""
     if layout.node_count == 1:
         raise ClusterError(f"node {node.node_id} is the only one. `{advise(layout.name, 'cluster-clean')}` deletes the cluster.")
@@ -155,7 +155,7 @@ def _require_removable(view: NodeView, layout: ClusterLayout, node: NodeLayout) 
             )
 
 
-def _plan_drain(view: NodeView, node: NodeLayout) -> ReplicaPlan:
+def _plan_drain(view: ClusterView, node: NodeLayout) -> ReplicaPlan:
     try:
         return drain(NodeId(node.node_id), placed_brokers(view, leaving=[node.node_id]), placed_partitions(view))
     except ApiError as refusal:
@@ -175,7 +175,7 @@ async def _drain(layout: ClusterLayout, client: ClusterClient, node: NodeLayout,
     raise ClusterError(f"node {node_id} gets new replicas as fast as they are moved off it. Stop creating topics, and call this again.")
 
 
-async def _cordon(client: ClusterClient, view: NodeView, node_id: int) -> None:
+async def _cordon(client: ClusterClient, view: ClusterView, node_id: int) -> None:
     """Stops new replicas from being placed on a broker. This is possible only while the broker is live."""
     if node_id in view.live:
         await _configure_broker(client, node_id, AlterableConfig(name="cordoned.log.dirs", config_operation=_SET, value="*"))
@@ -203,7 +203,7 @@ async def _configure_broker(client: ClusterClient, node_id: int, config: Alterab
 
 
 async def _move(
-    layout: ClusterLayout, client: ClusterClient, view: NodeView, plan: ReplicaPlan, *, what: str, bytes_per_second: int
+    layout: ClusterLayout, client: ClusterClient, view: ClusterView, plan: ReplicaPlan, *, what: str, bytes_per_second: int
 ) -> None:
     """Executes a plan and waits for earlier reassignments too. If this is interrupted, the reassignments continue with their throttle."""
     planned = {move.key: move.new_replicas for move in plan.moves}
@@ -214,6 +214,6 @@ async def _move(
     ]
     throttle = Throttle(layout, client)
     if targets:
-        with progress(what) as tell:
-            await carry_out(client, throttle, targets, tell, bytes_per_second=bytes_per_second)
+        with progress(what) as report:
+            await execute_plan(client, throttle, targets, report, bytes_per_second=bytes_per_second)
     await throttle.lift((await describe_cluster(client)).live)

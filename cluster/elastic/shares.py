@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 from raftkafka.cluster.elastic.progress import bytes_text
-from raftkafka.cluster.snapshot import NodeView
+from raftkafka.cluster.snapshot import ClusterView
 from raftkafka.cluster.table import table
 
 
-def shares_table(before: NodeView, after: NodeView) -> str:
+def shares_table(before: ClusterView, after: ClusterView) -> str:
     """Returns a row of replicas, leaderships and bytes for each broker in either view. An arrow marks a change."""
     rows = [["NODE", "REPLICAS", "LEADERS", "SIZE", "VOTES"]]
     for node_id in sorted({*before.fenced, *after.fenced}):
@@ -16,7 +16,7 @@ def shares_table(before: NodeView, after: NodeView) -> str:
     return table(rows)
 
 
-def _share(view: NodeView, node_id: int) -> tuple[str, ...]:
+def _share(view: ClusterView, node_id: int) -> tuple[str, ...]:
     if node_id not in view.fenced:
         return ("-", "-", "-", "-")
     held = view.on(node_id)

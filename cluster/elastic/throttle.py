@@ -70,7 +70,7 @@ class Throttle:
         fresh = [node_id for node_id in taking_part if node_id in self._rates or not await self._has_rate(node_id)]
         self._rates = sorted({*self._rates, *fresh})
         added: dict[str, dict[str, list[str]]] = {}
-        throttled = await self._wholly_throttled({copy.partition.topic for copy in copies})
+        throttled = await self._fully_throttled({copy.partition.topic for copy in copies})
         for copy in copies:
             if copy.partition.topic in throttled:
                 continue
@@ -81,7 +81,7 @@ class Throttle:
             known = self._replicas.setdefault(name, {_LEADERS: [], _FOLLOWERS: []})
             for key, entries in lists.items():
                 known[key] = sorted({*known[key], *entries})
-        self._write_down()
+        self._save()
         await self._change_topics(added, _APPEND)
         rate = str(bytes_per_second)
         for node_id in fresh:
@@ -99,14 +99,14 @@ class Throttle:
             else:
                 left.append(node_id)
         self._rates = left
-        self._write_down()
+        self._save()
 
     def forget(self, node_id: int) -> None:
         """Forgets the throttle of a broker that has been removed permanently."""
         self._rates = [each for each in self._rates if each != node_id]
-        self._write_down()
+        self._save()
 
-    def _write_down(self) -> None:
+    def _save(self) -> None:
         if self._rates or self._replicas:
             write_whole(self._path, json.dumps({"version": FORMAT_VERSION, "brokers": self._rates, "topics": self._replicas}) + "\n")
         else:
@@ -119,20 +119,20 @@ class Throttle:
         response = await self._client.send(DescribeConfigsRequest(resources=[resource]), node_id)
         return any(each.config_source == _DYNAMIC_BROKER for result in response.results for each in result.configs)
 
-    async def _wholly_throttled(self, topics: Collection[str]) -> list[str]:
+    async def _fully_throttled(self, topics: Collection[str]) -> list[str]:
         return [name for name, lists in (await self._lists(topics)).items() if "*" in lists.values()]
 
     async def _delete_empty_lists(self) -> None:
         """Deletes the replica lists that are now empty. First waits until the responding broker has seen the removal of our entries."""
         lists = await self._lists(self._replicas)
         with trio.move_on_after(_KNOWN_WITHIN_S):
-            while any(self._names_ours(name, found) for name, found in lists.items()):
+            while any(self._contains_our_entries(name, found) for name, found in lists.items()):
                 await trio.sleep(_POLL_S)
                 lists = await self._lists(self._replicas)
         empty = {name: [key for key, value in found.items() if value == ""] for name, found in lists.items()}
         await self._change_topics({name: dict.fromkeys(keys, ()) for name, keys in empty.items() if keys}, _DELETE)
 
-    def _names_ours(self, topic: str, lists: Mapping[str, str]) -> bool:
+    def _contains_our_entries(self, topic: str, lists: Mapping[str, str]) -> bool:
         return any(entry in self._replicas[topic][key] for key, value in lists.items() for entry in value.split(","))
 
     async def _lists(self, topics: Collection[str]) -> dict[str, dict[str, str]]:

@@ -13,7 +13,7 @@ from raftkafka.cluster.elastic.describe import client_of, describe_cluster
 from raftkafka.cluster.elastic.quorum import require_quorum_without
 from raftkafka.cluster.hints import advise
 from raftkafka.cluster.layout import ClusterError, ClusterLayout, NodeLayout
-from raftkafka.cluster.snapshot import NodeView
+from raftkafka.cluster.snapshot import ClusterView
 
 
 async def wipe(layout: ClusterLayout, *, node_id: int, kill: bool, force: bool) -> None:
@@ -33,7 +33,7 @@ async def wipe(layout: ClusterLayout, *, node_id: int, kill: bool, force: bool) 
     print(f"node {node_id} {how}, and its data is deleted. `{start}` brings it back empty, and the others refill it.")
 
 
-def _require_copies(view: NodeView, node: NodeLayout) -> None:
+def _require_copies(view: ClusterView, node: NodeLayout) -> None:
     """Raises `ClusterError` unless the quorum survives and every partition on this node has another live in-sync replica."""
     require_quorum_without(view, node, view.live)
     alone = [

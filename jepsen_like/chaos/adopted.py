@@ -15,11 +15,11 @@ from importlib import metadata
 
 import attrs
 
-from jepsen_like.chaos.systems import Cluster, OwnFaults
+from jepsen_like.chaos.systems import Cluster, NodeFaultFiles
 from raftkafka.cluster.hints import advise
 from raftkafka.cluster.layout import ClusterError, ClusterLayout, NodeLayout, existing_layout
 from raftkafka.cluster.processes import pid_of, send_signal, start_node
-from raftkafka.cluster.securing import administrators_file
+from raftkafka.cluster.securing import admin_properties_file
 from raftkafka.cluster.systems import Node, System
 from raftkafka.tools.properties_file import librdkafka_settings, read_properties
 
@@ -62,7 +62,7 @@ class AdoptedNodes(System):
     @property
     def client(self) -> dict[str, str]:
         """The base client config. In a secured cluster, the clients authenticate as the administrator."""
-        client_file = administrators_file(self.layout.directory)
+        client_file = admin_properties_file(self.layout.directory)
         return {**(librdkafka_settings(read_properties(client_file)) if client_file else {}), "bootstrap.servers": self.bootstrap}
 
     def _launch(self, node: Node) -> AdoptedProcess:
@@ -87,8 +87,8 @@ def adopted(name: str) -> Cluster:
         name="raftkafka",
         version=f"raftkafka {metadata.version('raftkafka')}",
         system=system,
-        network=OwnFaults(system),
+        network=NodeFaultFiles(system),
         settings={},
         log_name="broker.log",
-        stays=True,
+        is_adopted=True,
     )

@@ -29,7 +29,7 @@ class UnknownFault(ValueError):
 
 
 @attrs.frozen(kw_only=True)
-class InForce:
+class ActiveFault:
     """An injected fault: the affected nodes, a description, and the function that ends it."""
 
     nodes: Sequence[int]
@@ -37,7 +37,7 @@ class InForce:
     undo: Callable[[], None]
 
 
-Begin = Callable[[Cluster, Random], InForce]
+Begin = Callable[[Cluster, Random], ActiveFault]
 
 
 @attrs.frozen
@@ -86,30 +86,30 @@ def _victim(cluster: Cluster, rng: Random) -> tuple[int, str]:
 # --- processes
 
 
-def _kill(cluster: Cluster, rng: Random) -> InForce:
+def _kill(cluster: Cluster, rng: Random) -> ActiveFault:
     node_id, what = _victim(cluster, rng)
     cluster.kill([node_id])
-    return InForce(nodes=[node_id], text=f"kill {what}", undo=lambda: cluster.start([node_id]))
+    return ActiveFault(nodes=[node_id], text=f"kill {what}", undo=lambda: cluster.start([node_id]))
 
 
-def _kill_all(cluster: Cluster, _rng: Random) -> InForce:
+def _kill_all(cluster: Cluster, _rng: Random) -> ActiveFault:
     cluster.kill(cluster.node_ids)
-    return InForce(nodes=cluster.node_ids, text="kill all nodes at once", undo=lambda: cluster.start(cluster.node_ids))
+    return ActiveFault(nodes=cluster.node_ids, text="kill all nodes at once", undo=lambda: cluster.start(cluster.node_ids))
 
 
-def _pause(cluster: Cluster, rng: Random) -> InForce:
+def _pause(cluster: Cluster, rng: Random) -> ActiveFault:
     node_id, what = _victim(cluster, rng)
     cluster.pause([node_id])
-    return InForce(nodes=[node_id], text=f"freeze {what}", undo=lambda: cluster.resume([node_id]))
+    return ActiveFault(nodes=[node_id], text=f"freeze {what}", undo=lambda: cluster.resume([node_id]))
 
 
-def _stop(cluster: Cluster, rng: Random) -> InForce:
+def _stop(cluster: Cluster, rng: Random) -> ActiveFault:
     node_id, what = _victim(cluster, rng)
     cluster.stop([node_id])
-    return InForce(nodes=[node_id], text=f"stop {what}, cleanly", undo=lambda: cluster.start([node_id]))
+    return ActiveFault(nodes=[node_id], text=f"stop {what}, cleanly", undo=lambda: cluster.start([node_id]))
 
 
-def _rolling(cluster: Cluster, rng: Random) -> InForce:
+def _rolling(cluster: Cluster, rng: Random) -> ActiveFault:
     """Stops the first node. The undo function starts it again, and then restarts the other nodes one at a time."""
     order = rng.sample(cluster.node_ids, len(cluster.node_ids))
     cluster.stop(order[:1])
@@ -121,33 +121,33 @@ def _rolling(cluster: Cluster, rng: Random) -> InForce:
             cluster.stop([node_id])
             cluster.start([node_id])
 
-    return InForce(nodes=order, text=f"restart nodes {_list(order)} one after the other", undo=undo)
+    return ActiveFault(nodes=order, text=f"restart nodes {_list(order)} one after the other", undo=undo)
 
 
 def _wait_unfenced(cluster: Cluster) -> None:
     from jepsen_like.chaos.systems import wait_until
 
-    wait_until(cluster.is_well, timeout_s=30)
+    wait_until(cluster.is_healthy, timeout_s=30)
 
 
 # --- the network
 
 
-def _cut(cluster: Cluster, pairs: Sequence[Pair], nodes: Sequence[int], text: str) -> InForce:
+def _cut(cluster: Cluster, pairs: Sequence[Pair], nodes: Sequence[int], text: str) -> ActiveFault:
     cluster.shape(cuts=pairs)
-    return InForce(nodes=nodes, text=text, undo=cluster.shape)
+    return ActiveFault(nodes=nodes, text=text, undo=cluster.shape)
 
 
 def _both(a: int, others: Sequence[int]) -> list[Pair]:
     return [pair for b in others if b != a for pair in ((a, b), (b, a))]
 
 
-def _isolate(cluster: Cluster, rng: Random) -> InForce:
+def _isolate(cluster: Cluster, rng: Random) -> ActiveFault:
     node_id, what = _victim(cluster, rng)
     return _cut(cluster, _both(node_id, cluster.node_ids), [node_id], f"cut {what}, off from all others")
 
 
-def _isolate_leader(cluster: Cluster, rng: Random) -> InForce:
+def _isolate_leader(cluster: Cluster, rng: Random) -> ActiveFault:
     anyone = rng.choice(cluster.node_ids)
     place = rng.random()
     view = cluster.view()
@@ -156,12 +156,12 @@ def _isolate_leader(cluster: Cluster, rng: Random) -> InForce:
     return _cut(cluster, _both(node_id, cluster.node_ids), [node_id], f"cut node {node_id}, a leader, off from all others")
 
 
-def _pair(cluster: Cluster, rng: Random) -> InForce:
+def _pair(cluster: Cluster, rng: Random) -> ActiveFault:
     a, b = rng.sample(cluster.node_ids, 2) if len(cluster.node_ids) > 1 else (1, 1)
     return _cut(cluster, _both(a, [b]), [a, b], f"cut nodes {a} and {b} off from each other: the others still reach both (a bridge)")
 
 
-def _one_way(cluster: Cluster, rng: Random) -> InForce:
+def _one_way(cluster: Cluster, rng: Random) -> ActiveFault:
     node_id, what = _victim(cluster, rng)
     others = [each for each in cluster.node_ids if each != node_id]
     if rng.random() < 0.5:
@@ -173,7 +173,7 @@ def _one_way(cluster: Cluster, rng: Random) -> InForce:
     return _cut(cluster, pairs, [node_id, *others], text)
 
 
-def _ring(cluster: Cluster, rng: Random) -> InForce:
+def _ring(cluster: Cluster, rng: Random) -> ActiveFault:
     """Lets each node reach a different majority. With three nodes one link is dropped. With five, each node reaches its two neighbours."""
     order = rng.sample(cluster.node_ids, len(cluster.node_ids))
     count = len(order)
@@ -186,7 +186,7 @@ def _ring(cluster: Cluster, rng: Random) -> InForce:
     return _cut(cluster, pairs, order, f"a ring of majorities: {_list(order)}, each reaches its neighbours only")
 
 
-def _halves(cluster: Cluster, rng: Random) -> InForce:
+def _halves(cluster: Cluster, rng: Random) -> ActiveFault:
     order = rng.sample(cluster.node_ids, len(cluster.node_ids))
     minority = sorted(order[: (len(order) - 1) // 2])
     majority = [each for each in cluster.node_ids if each not in minority]
@@ -197,18 +197,18 @@ def _halves(cluster: Cluster, rng: Random) -> InForce:
 _PARTITIONS: tuple[Begin, ...] = (_isolate, _isolate_leader, _pair, _one_way, _ring, _halves)
 
 
-def _any_partition(cluster: Cluster, rng: Random) -> InForce:
+def _any_partition(cluster: Cluster, rng: Random) -> ActiveFault:
     return rng.choice(_PARTITIONS)(cluster, rng)
 
 
-def _delay(cluster: Cluster, rng: Random) -> InForce:
+def _delay(cluster: Cluster, rng: Random) -> ActiveFault:
     node_id, what = _victim(cluster, rng)
     delays: dict[Pair, int] = {}
     for pair in _both(node_id, cluster.node_ids):
         delays[pair] = rng.randint(10, MAX_DELAY_MS)
     cluster.shape(delays_ms=delays)
     longest = max(delays.values(), default=0)
-    return InForce(nodes=[node_id], text=f"frames of {what}, from and to others, take up to {longest} ms longer", undo=cluster.shape)
+    return ActiveFault(nodes=[node_id], text=f"frames of {what}, from and to others, take up to {longest} ms longer", undo=cluster.shape)
 
 
 def _list(node_ids: Sequence[int]) -> str:

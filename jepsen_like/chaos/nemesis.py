@@ -14,7 +14,7 @@ from random import Random
 
 import attrs
 
-from jepsen_like.chaos.faults import FAULTS, InForce
+from jepsen_like.chaos.faults import FAULTS, ActiveFault
 from jepsen_like.chaos.recording import Recording
 from jepsen_like.chaos.systems import Cluster
 
@@ -24,7 +24,7 @@ QUIET_AT_THE_END_S = 3.0
 
 
 @attrs.frozen(kw_only=True)
-class Planned:
+class PlannedFault:
     """A fault that starts `at_s` after the start of the run and lasts `duration_s`. `seed` selects its target."""
 
     at_s: float
@@ -33,13 +33,13 @@ class Planned:
     seed: int
 
 
-def plan_faults(*, seed: int, faults: Sequence[str], time_s: float, interval_s: float | None = None) -> tuple[Planned, ...]:
+def plan_faults(*, seed: int, faults: Sequence[str], time_s: float, interval_s: float | None = None) -> tuple[PlannedFault, ...]:
     """Returns the faults for a run of `time_s` seconds, in order of time. A very short run still gets one shortened fault.
 
     With `interval_s`, a fault begins in the middle of each interval and ends within it.
     """
     rng = Random(f"nemesis {seed}")
-    planned: list[Planned] = []
+    planned: list[PlannedFault] = []
     bag: list[str] = []
     at_s = min(FIRST_AFTER_S, time_s / 4) if interval_s is None else min(interval_s, time_s) / 2
     end_s = time_s - min(QUIET_AT_THE_END_S, time_s / 4)
@@ -50,7 +50,7 @@ def plan_faults(*, seed: int, faults: Sequence[str], time_s: float, interval_s: 
         duration_s = min(rng.uniform(*FAULTS[fault].duration_s), end_s - at_s)
         if interval_s is not None:
             duration_s = min(duration_s, interval_s / 2)
-        planned.append(Planned(at_s=round(at_s, 1), duration_s=round(duration_s, 1), fault=fault, seed=rng.randrange(1 << 32)))
+        planned.append(PlannedFault(at_s=round(at_s, 1), duration_s=round(duration_s, 1), fault=fault, seed=rng.randrange(1 << 32)))
         at_s += duration_s + rng.uniform(*QUIET_S) if interval_s is None else interval_s
     return tuple(planned)
 
@@ -62,9 +62,9 @@ class Nemesis(threading.Thread):
     unexpectedly, which the history does not show.
     """
 
-    def __init__(self, *, cluster: Cluster, plan: Sequence[Planned], recording: Recording, stop: threading.Event) -> None:
+    def __init__(self, *, cluster: Cluster, plan: Sequence[PlannedFault], recording: Recording, stop: threading.Event) -> None:
         super().__init__(name="nemesis", daemon=True)
-        self.in_force = ""
+        self.active_fault = ""
         self.log: list[str] = []
         self.crashes: list[str] = []
         self.error: BaseException | None = None
@@ -88,27 +88,27 @@ class Nemesis(threading.Thread):
 
     def heal(self) -> None:
         """Removes all faults and starts all nodes. Call it at the end of a run, after the thread has finished."""
-        self.revive()
+        self.restart_crashed()
         self._cluster.shape()
         self._cluster.resume(self._cluster.node_ids)
         self._cluster.start(self._cluster.node_ids)
-        self.in_force = ""
+        self.active_fault = ""
         self.note("heal: every node runs and reaches every other")
         self._recording.nemesis("heal", {"fault": "heal", "nodes": self._cluster.node_ids, "phase": "end"})
 
-    def _one(self, planned: Planned) -> None:
-        self.revive()
+    def _one(self, planned: PlannedFault) -> None:
+        self.restart_crashed()
         fault = FAULTS[planned.fault]
-        self.in_force = planned.fault
+        self.active_fault = planned.fault
         # The start is recorded before the injection, so that any delay it causes is attributed to this fault.
         self._recording.nemesis(planned.fault, {"fault": planned.fault, "nodes": [], "phase": "begin"})
         begun = fault.begin(self._cluster, Random(planned.seed))
-        self.in_force = begun.text
+        self.active_fault = begun.text
         self.note(f"{planned.fault}: {begun.text}")
         self._stop_event.wait(planned.duration_s)
         self._end(planned, begun)
 
-    def revive(self) -> None:
+    def restart_crashed(self) -> None:
         """Reports and restarts nodes that exited unexpectedly. Between faults, every node should be running."""
         for node_id in self._cluster.dead():
             self.crashes.append(
@@ -117,12 +117,12 @@ class Nemesis(threading.Thread):
             self.note(f"node {node_id} has ended by itself; it is started again")
             self._cluster.start([node_id])
 
-    def _end(self, planned: Planned, begun: InForce) -> None:
+    def _end(self, planned: PlannedFault, begun: ActiveFault) -> None:
         begun.undo()
         self.note(f"{planned.fault}: over")
         value = {"fault": planned.fault, "nodes": list(begun.nodes), "phase": "end", "text": begun.text}
         self._recording.nemesis(planned.fault, value)
-        self.in_force = ""
+        self.active_fault = ""
 
     def _wait_until(self, at_s: float) -> bool:
         """Waits until this time of the run. Returns true if the run was stopped first."""

@@ -29,19 +29,19 @@ Pair = tuple[int, int]
 """A directed link: the ids of the sending and the receiving node."""
 
 _CHUNK_BYTES = 64 * 1024
-_CHUNKS_UNDER_WAY = 256
+_MAX_BUFFERED_CHUNKS = 256
 _BACKLOG = 128
 
 
 @attrs.frozen(kw_only=True)
-class Shape:
+class NetworkFaults:
     """The current network faults: the blocked links, and the delay of each slow link."""
 
     cuts: frozenset[Pair] = frozenset()
     delays_ms: Mapping[Pair, int] = attrs.field(factory=dict)
 
 
-def node_behind(*, peer_port: int, local_port: int, pids: Mapping[int, int]) -> int | None:
+def node_of_connection(*, peer_port: int, local_port: int, pids: Mapping[int, int]) -> int | None:
     """The id of the node whose process has a connection from `peer_port` to `local_port`, if any. `pids` maps node ids to process ids."""
     return next((node_id for node_id, pid in pids.items() if has_connection(pid, from_port=peer_port, to_port=local_port)), None)
 
@@ -51,7 +51,7 @@ class Proxies:
 
     def __init__(self, *, pids: Callable[[], Mapping[int, int]]) -> None:
         self._pids = pids
-        self._shape = Shape()
+        self._shape = NetworkFaults()
         self._identified: set[int] = set()
         self._ready = threading.Event()
         self._thread = threading.Thread(target=trio.run, args=(self._serve,), name="proxies", daemon=True)
@@ -64,7 +64,7 @@ class Proxies:
 
     def shape(self, *, cuts: Iterable[Pair], delays_ms: Mapping[Pair, int]) -> None:
         """Replaces the network faults. `cuts` are the blocked (from, to) links, and `delays_ms` the added latencies."""
-        shape = Shape(cuts=frozenset(cuts), delays_ms=dict(delays_ms))
+        shape = NetworkFaults(cuts=frozenset(cuts), delays_ms=dict(delays_ms))
         trio.from_thread.run_sync(self._set, shape, trio_token=self._token)
 
     def unidentified(self) -> list[int]:
@@ -84,7 +84,7 @@ class Proxies:
             self._nursery.start_soon(trio.sleep, math.inf)
             self._ready.set()
 
-    def _set(self, shape: Shape) -> None:
+    def _set(self, shape: NetworkFaults) -> None:
         self._shape = shape
         self._changed.set()
         self._changed = trio.Event()
@@ -99,7 +99,7 @@ class Proxies:
             except OSError:  # the node has reset the connection already, for example because it was killed
                 await stream.aclose()
                 return
-            from_id = node_behind(peer_port=peer_port, local_port=port, pids=self._pids())
+            from_id = node_of_connection(peer_port=peer_port, local_port=port, pids=self._pids())
             if from_id is not None:
                 self._identified.add(from_id)
             await self._carry(stream, target_port, there=(from_id or -1, node_id))
@@ -127,7 +127,7 @@ class Proxies:
 
     async def _pump(self, source: trio.SocketStream, target: trio.SocketStream, pair: Pair) -> None:
         """Forwards bytes in one direction. Returns when the stream has ended and all its bytes are forwarded."""
-        put, take = trio.open_memory_channel[tuple[float, bytes]](_CHUNKS_UNDER_WAY)
+        put, take = trio.open_memory_channel[tuple[float, bytes]](_MAX_BUFFERED_CHUNKS)
 
         async def receive() -> None:
             async with put:

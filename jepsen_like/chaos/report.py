@@ -16,10 +16,10 @@ from urllib.parse import quote
 
 import attrs
 
+from jepsen_like.chaos.availability_monitor import Sample, fault_impacts
 from jepsen_like.chaos.charts import acknowledged_chart
 from jepsen_like.chaos.grouping import Group, grouped
 from jepsen_like.chaos.node_events import NodeEvent
-from jepsen_like.chaos.onlooker import Look, hardships
 from jepsen_like.checker import Anomaly, Availability, Outcome, Verdict
 from jepsen_like.checker.availability import fault_spans
 from jepsen_like.history import History, Op, op_as_json
@@ -45,7 +45,7 @@ summary{cursor:pointer}svg{max-width:100%;height:auto}.kind{font-weight:600}.qui
 class Report:
     """The facts about a run that are not in its history. `notes` and `fault_log` grow during the run."""
 
-    wishes: Mapping[str, str]
+    options: Mapping[str, str]
     version: str
     settings: Mapping[str, str]
     notes: list[str]
@@ -55,9 +55,9 @@ class Report:
     command: str = ""
     """The command that repeats the run."""
     has_own_clients: bool = True
-    is_well: bool = True
+    is_healthy: bool = True
     """Whether the cluster became healthy again after the last fault."""
-    looks: list[Look] = attrs.field(factory=list)
+    samples: list[Sample] = attrs.field(factory=list)
     """The partition samples of an existing cluster."""
     unprovoked_fencings: list[NodeEvent] = attrs.field(factory=list)
     """The fencings after the warm-up of a run without faults."""
@@ -72,9 +72,9 @@ def write_report(directory: Path, report: Report, history: History, verdict: Ver
 
 def report_text(report: Report, history: History, verdict: Verdict, *, files: Sequence[str] = ()) -> str:
     """Returns the plain text report."""
-    outcome, reason = judgement(report, verdict)
+    outcome, reason = overall_outcome(report, verdict)
     lines = [f"{report.version}: {outcome.value}. {reason}", ""]
-    lines += [f"  {name:<14}{value}" for name, value in report.wishes.items()]
+    lines += [f"  {name:<14}{value}" for name, value in report.options.items()]
     if verdict.availability:
         lines += ["", "  under                 times   seconds     acked    per s   served   longest gap"]
     for row in verdict.availability:
@@ -82,10 +82,10 @@ def report_text(report: Report, history: History, verdict: Verdict, *, files: Se
             f"  {row.fault:<20}{row.times:>7}{row.seconds:>10.1f}{row.acknowledged:>10}{rate(row):>9.0f}{row.share:>9.1%}"
             f"{row.longest_gap_s:>12.1f} s"
         )
-    if report.looks:
+    if report.samples:
         lines += ["", "  under                 times   some without leader   some without replicas"]
-    for hardship in hardships(report.looks, fault_spans(history)) if report.looks else ():
-        lines.append(f"  {hardship.fault:<20}{hardship.times:>7}{hardship.leaderless_s:>20.1f} s{hardship.incomplete_s:>22.1f} s")
+    for impact in fault_impacts(report.samples, fault_spans(history)) if report.samples else ():
+        lines.append(f"  {impact.fault:<20}{impact.times:>7}{impact.offline_s:>20.1f} s{impact.under_replicated_s:>22.1f} s")
     lines += ["", *(f"  {note}" for note in (*report.crashes, *report.notes))]
     operations = {op.index: op for op in history.operations}
     for group in grouped(verdict.anomalies, history):
@@ -98,21 +98,21 @@ def report_text(report: Report, history: History, verdict: Verdict, *, files: Se
     return "\n".join(lines).rstrip() + "\n"
 
 
-def judgement(report: Report, verdict: Verdict) -> tuple[Outcome, str]:
+def overall_outcome(report: Report, verdict: Verdict) -> tuple[Outcome, str]:
     """Returns the outcome and its reason: the checker's verdict or, in a run without our clients, whether the cluster recovered."""
     if report.unprovoked_fencings and verdict.outcome is not Outcome.INVALID:
         return Outcome.INVALID, f"A broker was fenced at {report.unprovoked_fencings[0].at_s:.0f} s although no fault was injected."
     if report.has_own_clients:
         return verdict.outcome, verdict.reason
-    if report.is_well and not report.crashes:
+    if report.is_healthy and not report.crashes:
         return Outcome.VALID, "Every partition came to have its leader and all its replicas again. What your clients saw, they must say."
-    return Outcome.INVALID, "The cluster did not come to itself." if not report.is_well else "A node ended by itself."
+    return Outcome.INVALID, "The cluster did not come to itself." if not report.is_healthy else "A node ended by itself."
 
 
 def report_page(report: Report, history: History, verdict: Verdict, *, files: Iterable[str] = ()) -> str:
     """Returns the HTML report."""
     made = time.strftime("%Y-%m-%d %H:%M:%S")
-    outcome, reason = judgement(report, verdict)
+    outcome, reason = overall_outcome(report, verdict)
     plots = [
         "<h2>Acknowledged sends a second, with the faults in force</h2>" + acknowledged_chart(history),
         *(f"<h2>{_text(title)}</h2>{svg}" for title, svg in all_plots(history, verdict)),
@@ -123,14 +123,14 @@ def report_page(report: Report, history: History, verdict: Verdict, *, files: It
         "".join(f"<p><b>{_text(crash)}</b></p>" for crash in report.crashes) + "".join(f"<p>{_text(note)}</p>" for note in report.notes),
         f"<p>Repeat it with</p><pre>{_text(report.command)}</pre>" if report.command else "",
         "<p>" + " · ".join(f'<a href="{_text(quote(name))}">{_text(name)}</a>' for name in files) + "</p>",
-        "<h2>Partitions</h2>" + _hardships(report, history) if report.looks else "",
+        "<h2>Partitions</h2>" + _fault_impacts(report, history) if report.samples else "",
         "<h2>Availability</h2>" + _availability(verdict.availability) if report.has_own_clients else "",
         "<h2>Anomalies</h2>" + _anomalies(verdict.anomalies, history, none="None.") if report.has_own_clients else "",
         *(plots if report.has_own_clients else ()),
         _allowed(verdict, history),
         "<h2>What was done to the cluster</h2><pre>" + _text("\n".join(report.fault_log) or "Nothing.") + "</pre>",
         "<h2>Operations</h2>" + _operations_table(history) if report.has_own_clients else "",
-        "<h2>The run</h2>" + _table(report.wishes),
+        "<h2>The run</h2>" + _table(report.options),
         "<h2>Settings of the nodes, beside their defaults</h2>" + _table(report.settings) if report.settings else "",
     ]
     title = f"Chaos: {report.version} {outcome.value}"
@@ -158,12 +158,12 @@ def _availability(rows: Iterable[Availability]) -> str:
     return f"<table><thead>{head}</thead><tbody>{body}</tbody></table>{note}"
 
 
-def _hardships(report: Report, history: History) -> str:
+def _fault_impacts(report: Report, history: History) -> str:
     """Returns the table of offline and under-replicated periods of the user's partitions."""
     head = "<tr><th>under<th class=n>times<th class=n>some had no leader<th class=n>some lacked replicas"
     body = "".join(
-        f"<tr><td>{_text(row.fault)}<td class=n>{row.times}<td class=n>{row.leaderless_s:.1f} s<td class=n>{row.incomplete_s:.1f} s"
-        for row in hardships(report.looks, fault_spans(history))
+        f"<tr><td>{_text(row.fault)}<td class=n>{row.times}<td class=n>{row.offline_s:.1f} s<td class=n>{row.under_replicated_s:.1f} s"
+        for row in fault_impacts(report.samples, fault_spans(history))
     )
     return f"<table><thead>{head}</thead><tbody>{body}</tbody></table><p class=quiet>The longest times, until the next fault came.</p>"
 

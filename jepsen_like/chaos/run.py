@@ -28,21 +28,21 @@ from confluent_kafka import KafkaException
 from confluent_kafka.admin import AdminClient
 from confluent_kafka.cimpl import NewTopic
 
+from jepsen_like.chaos.availability_monitor import AvailabilityMonitor
 from jepsen_like.chaos.busy_loops import busy_loops
 from jepsen_like.chaos.faults import DEFAULT_FAULTS, faults_named
-from jepsen_like.chaos.nemesis import Nemesis, Planned, plan_faults
+from jepsen_like.chaos.nemesis import Nemesis, PlannedFault, plan_faults
 from jepsen_like.chaos.node_events import event_counts, late_fencings, node_events
-from jepsen_like.chaos.onlooker import Onlooker
 from jepsen_like.chaos.progress import ProgressLine
 from jepsen_like.chaos.recording import Recording
 from jepsen_like.chaos.report import Report, write_report
-from jepsen_like.chaos.scripted import NotOnProcesses, Scripted, Step, steps_of
+from jepsen_like.chaos.scripted import ScriptedNemesis, Step, UnsupportedFault, steps_of
 from jepsen_like.chaos.session import TOPIC, copies_of
-from jepsen_like.chaos.share_worker import HELD_MS, MEMBERS, ShareWorker, begin_at_the_first_record, take_the_rest
+from jepsen_like.chaos.share_worker import MEMBERS, RECORD_LOCK_MS, ShareWorker, drain_share_group, reset_share_group_to_earliest
 from jepsen_like.chaos.steady import SteadyLoad, history_options, record_counts
 from jepsen_like.chaos.systems import SYSTEMS, Cluster, KafkaUnavailable, make_cluster, wait_until
 from jepsen_like.chaos.transactional_worker import COPY_KEYS, TransactionalWorker, end_transactions
-from jepsen_like.chaos.worker import Consumers, Known, Worker, WorkloadSettings, Workplace
+from jepsen_like.chaos.worker import Consumers, SharedState, Worker, WorkerContext, WorkloadSettings
 from jepsen_like.chaos.workload import PlainWorker, final_reads
 from jepsen_like.checker import Outcome, check
 from jepsen_like.history import read_history
@@ -52,7 +52,7 @@ from raftkafka.launcher import fault_signal_ignored
 from raftkafka.operating_system import raise_open_file_limit
 
 READY_TIMEOUT_S = 90.0
-WELL_TIMEOUT_S = 90.0
+HEALTHY_TIMEOUT_S = 90.0
 WORKERS_END_S = 25.0
 EXIT_CODES = {Outcome.VALID: 0, Outcome.INVALID: 1, Outcome.UNKNOWN: 3}
 
@@ -61,12 +61,12 @@ class ChaosError(Exception):
     """The run could not be completed. The message gives the reason."""
 
 
-class BadWish(ChaosError):
+class InvalidOptions(ChaosError):
     """The options of the run are invalid. Nothing was started."""
 
 
 @attrs.frozen(kw_only=True)
-class Wishes:
+class Options:
     """The options of a chaos run."""
 
     time_s: float = 120.0
@@ -91,7 +91,7 @@ class Wishes:
 
 
 @attrs.frozen(kw_only=True)
-class Done:
+class RunResult:
     """The result of a run. An unexpected node exit makes the exit code 1 even if the history is valid."""
 
     outcome: Outcome
@@ -100,12 +100,12 @@ class Done:
 
     @property
     def exit_code(self) -> int:
-        if self.report.crashes or not self.report.is_well or self.report.unprovoked_fencings:
+        if self.report.crashes or not self.report.is_healthy or self.report.unprovoked_fencings:
             return 1
         return EXIT_CODES[self.outcome] if self.report.has_own_clients else 0
 
 
-def run_chaos(wishes: Wishes) -> Done:
+def run_chaos(wishes: Options) -> RunResult:
     """Executes a run. Raises `ChaosError` if the options are invalid or the cluster does not start."""
     raise_open_file_limit()  # the clients and proxies need more than the 256 descriptors that macOS allows by default
     running = _running(wishes)
@@ -118,7 +118,7 @@ def run_chaos(wishes: Wishes) -> Done:
             cluster = running or _make(wishes, scratch)
             log_starts = {node_id: path.stat().st_size for node_id, path in cluster.log_paths().items() if path.exists()}
             report = Report(
-                wishes=_wishes_as_text(wishes, len(cluster.node_ids)),
+                wishes=_options_as_text(wishes, len(cluster.node_ids)),
                 version=cluster.version,
                 settings=dict(cluster.settings),
                 notes=[],
@@ -130,58 +130,58 @@ def run_chaos(wishes: Wishes) -> Done:
             )
             try:
                 with _interrupts():
-                    _play(wishes, nemesis, cluster, directory, report, line)
+                    _run_workload(wishes, nemesis, cluster, directory, report, line)
             finally:
-                line.say("Leaving the cluster as it was." if cluster.stays else "Ending the nodes.")
+                line.say("Leaving the cluster as it was." if cluster.is_adopted else "Ending the nodes.")
                 _keep_logs(cluster, directory, log_starts)
                 cluster.close()
                 _keep_logs(cluster, directory, log_starts)
         finally:
             shutil.rmtree(scratch, ignore_errors=True)
         line.say("Checking the history.")
-    return _judge(wishes, directory, report)
+    return _check_and_report(wishes, directory, report)
 
 
-def _running(wishes: Wishes) -> Cluster | None:
+def _running(wishes: Options) -> Cluster | None:
     """Returns the existing cluster that the options name, if any."""
     if not wishes.cluster:
         return None
     if wishes.system != "raftkafka" or wishes.broken_rules:
-        raise BadWish("a cluster that runs is one of ours, with the rules that it has.")
+        raise InvalidOptions("a cluster that runs is one of ours, with the rules that it has.")
     from jepsen_like.chaos.adopted import adopted
 
     try:
         return adopted(wishes.cluster)
     except ClusterError as error:
-        raise BadWish(str(error)) from None
+        raise InvalidOptions(str(error)) from None
 
 
-MakeNemesis = Callable[[Cluster, Recording, threading.Event], Nemesis | Scripted]
+MakeNemesis = Callable[[Cluster, Recording, threading.Event], Nemesis | ScriptedNemesis]
 
 
-def _nemesis(wishes: Wishes, node_ids: Sequence[int]) -> MakeNemesis:
+def _nemesis(wishes: Options, node_ids: Sequence[int]) -> MakeNemesis:
     """Returns a factory for the fault injector, which follows the script or else a random plan from the seed."""
     if not wishes.script:
         plan = _plan(wishes)
         return lambda cluster, recording, stop: Nemesis(cluster=cluster, plan=plan, recording=recording, stop=stop)
     try:
         steps = steps_of(wishes.script, node_ids=node_ids)
-    except NotOnProcesses as error:
-        raise BadWish(str(error)) from None
-    return lambda cluster, recording, stop: Scripted(cluster=cluster, steps=steps, recording=recording, stop=stop)
+    except UnsupportedFault as error:
+        raise InvalidOptions(str(error)) from None
+    return lambda cluster, recording, stop: ScriptedNemesis(cluster=cluster, steps=steps, recording=recording, stop=stop)
 
 
-def _plan(wishes: Wishes) -> tuple[Planned, ...]:
+def _plan(wishes: Options) -> tuple[PlannedFault, ...]:
     if wishes.system not in SYSTEMS:
-        raise BadWish(f"there is no system {wishes.system!r}. Those there are: {', '.join(SYSTEMS)}.")
+        raise InvalidOptions(f"there is no system {wishes.system!r}. Those there are: {', '.join(SYSTEMS)}.")
     if wishes.broken_rules and wishes.system != "raftkafka":
-        raise BadWish("rules can be broken in raftkafka only.")
+        raise InvalidOptions("rules can be broken in raftkafka only.")
     if wishes.node_count < 1 or wishes.time_s <= 0:
-        raise BadWish("a run needs at least one node and some time.")
+        raise InvalidOptions("a run needs at least one node and some time.")
     return plan_faults(seed=wishes.seed, faults=faults_named(wishes.faults), time_s=wishes.time_s, interval_s=wishes.fault_interval_s)
 
 
-def _report_directory(wishes: Wishes) -> Path:
+def _report_directory(wishes: Options) -> Path:
     stem = f"{time.strftime('%Y%m%d-%H%M%S')}-{wishes.system}"
     for suffix in ("", *(f"-{number}" for number in range(2, 100))):
         directory = wishes.directory / (stem + suffix)
@@ -191,33 +191,35 @@ def _report_directory(wishes: Wishes) -> Path:
     raise ChaosError(f"no room for one more report in {wishes.directory}.")
 
 
-def _make(wishes: Wishes, scratch: Path) -> Cluster:
+def _make(wishes: Options, scratch: Path) -> Cluster:
     try:
         return make_cluster(
             wishes.system, scratch, wishes.node_count, broken_rules=wishes.broken_rules, default_settings=wishes.workload.is_steady
         )
     except KafkaUnavailable as error:
-        raise BadWish(str(error)) from None
+        raise InvalidOptions(str(error)) from None
 
 
-def _play(wishes: Wishes, make_nemesis: MakeNemesis, cluster: Cluster, directory: Path, report: Report, line: ProgressLine) -> None:
+def _run_workload(
+    wishes: Options, make_nemesis: MakeNemesis, cluster: Cluster, directory: Path, report: Report, line: ProgressLine
+) -> None:
     """Runs the workload and the faults, heals, and reads everything back. Ctrl-C skips ahead, so that the report is still written."""
-    if cluster.stays:
+    if cluster.is_adopted:
         line.say(f"Breaking the cluster {wishes.cluster} of {cluster.version}: {cluster.bootstrap}")
     else:
         line.say(f"Starting {wishes.node_count} nodes of {cluster.version}.")
         cluster.start(cluster.node_ids)
-    if not wait_until(cluster.is_well, timeout_s=READY_TIMEOUT_S):
+    if not wait_until(cluster.is_healthy, timeout_s=READY_TIMEOUT_S):
         raise ChaosError(f"the cluster was not well within {READY_TIMEOUT_S:.0f} s; the logs are in {directory}.")
     _require_network_control(cluster)
-    topic = f"chaos-{directory.name}" if cluster.stays else TOPIC
+    topic = f"chaos-{directory.name}" if cluster.is_adopted else TOPIC
     if report.has_own_clients:
         _create_topic(cluster, wishes, topic)
     shares = wishes.workload.consumers is Consumers.SHARE
     options = {
         "acks": "all",
         "subscribe": wishes.workload.consumers.subscribe,
-        **({"shared": wishes.workload.keys, "held_ms": HELD_MS} if shares else {}),
+        **({"shared": wishes.workload.keys, "held_ms": RECORD_LOCK_MS} if shares else {}),
         **(history_options(wishes.workload) if wishes.workload.is_steady else {}),
         "transactions": False,
         "system": cluster.version,
@@ -228,10 +230,10 @@ def _play(wishes: Wishes, make_nemesis: MakeNemesis, cluster: Cluster, directory
     }
     recording = Recording(directory / "history.jsonl", options)
     stop = threading.Event()
-    known = Known()
+    known = SharedState()
     nemesis = make_nemesis(cluster, recording, stop)
-    onlooker = Onlooker(cluster=cluster, recording=recording, stop=stop)
-    place = Workplace(
+    monitor = AvailabilityMonitor(cluster=cluster, recording=recording, stop=stop)
+    place = WorkerContext(
         seed=wishes.seed,
         client=cluster.client,
         topic=topic,
@@ -250,7 +252,7 @@ def _play(wishes: Wishes, make_nemesis: MakeNemesis, cluster: Cluster, directory
     try:
         # The loops end with the load, so that a slow recovery or a slow final read is not mistaken for a loss.
         with busy_loops(wishes.busy_loops) as loops:
-            for thread in (*workers, nemesis, *([onlooker] if cluster.stays else [])):
+            for thread in (*workers, nemesis, *([monitor] if cluster.is_adopted else [])):
                 thread.start()
             try:
                 _watch(wishes, nemesis, workers, recording, line)
@@ -268,7 +270,7 @@ def _play(wishes: Wishes, make_nemesis: MakeNemesis, cluster: Cluster, directory
             for worker in workers:
                 worker.join(WORKERS_END_S)
             _read_back(wishes, cluster, topic, known, recording, report, line)
-        if workers and cluster.stays:
+        if workers and cluster.is_adopted:
             _delete_topics(cluster, topic)
     except KeyboardInterrupt:
         report.notes.append("Interrupted again before everything was read back.")
@@ -280,7 +282,7 @@ def _play(wishes: Wishes, make_nemesis: MakeNemesis, cluster: Cluster, directory
             _note_events(wishes, cluster, directory, recording, report)
         report.fault_log.extend(nemesis.log)
         report.crashes.extend(nemesis.crashes)
-        report.looks.extend(onlooker.looks)
+        report.samples.extend(monitor.samples)
         recording.close()
 
 
@@ -294,8 +296,8 @@ def _require_network_control(cluster: Cluster) -> None:
 
 
 def _watch(
-    wishes: Wishes,
-    nemesis: Nemesis | Scripted,
+    wishes: Options,
+    nemesis: Nemesis | ScriptedNemesis,
     workers: Sequence[Worker],
     recording: Recording,
     line: ProgressLine,
@@ -310,12 +312,12 @@ def _watch(
         acked = progress.acknowledged
         rate = (acked - before) / max(0.001, now_s - before_s)
         before, before_s = acked, now_s
-        in_force = nemesis.in_force or "no fault"
+        active_fault = nemesis.active_fault or "no fault"
         clients = (
             f"  acked {acked} ({rate:.0f}/s)  read {progress.read}  failed {progress.failed}  unknown {progress.unknown}"
             f"  longest gap {progress.gap_s(now_s):.1f} s"
         )
-        line.show(now_s, f"{now_s:4.0f} of {wishes.time_s:.0f} s{clients if workers else ''}  | {in_force}")
+        line.show(now_s, f"{now_s:4.0f} of {wishes.time_s:.0f} s{clients if workers else ''}  | {active_fault}")
         for text in nemesis.log[noted:]:
             line.say(text)
         noted = len(nemesis.log)
@@ -324,7 +326,7 @@ def _watch(
                 raise ChaosError(f"{name} ended with {error!r}") from error
 
 
-def _note_events(wishes: Wishes, cluster: Cluster, directory: Path, recording: Recording, report: Report) -> None:
+def _note_events(wishes: Options, cluster: Cluster, directory: Path, recording: Recording, report: Report) -> None:
     """Collects the events before the nodes are stopped, because a graceful shutdown fences them too."""
     logs = [path.read_text(errors="replace") for path in cluster.log_paths().values() if path.exists()]
     events = node_events((line for log in logs for line in log.splitlines()), start_epoch_s=recording.start_epoch_s)
@@ -334,28 +336,28 @@ def _note_events(wishes: Wishes, cluster: Cluster, directory: Path, recording: R
         report.unprovoked_fencings.extend(late_fencings(events))
 
 
-def _heal(cluster: Cluster, nemesis: Nemesis | Scripted, report: Report, line: ProgressLine) -> None:
+def _heal(cluster: Cluster, nemesis: Nemesis | ScriptedNemesis, report: Report, line: ProgressLine) -> None:
     """Ends every fault, and waits until the cluster is healthy."""
     nemesis.join()
     nemesis.heal()
     line.say("Healed. Waiting until every partition has all its replicas.")
     begin = time.monotonic()
-    report.is_well = wait_until(cluster.is_well, timeout_s=WELL_TIMEOUT_S)
-    if report.is_well:
+    report.is_healthy = wait_until(cluster.is_healthy, timeout_s=HEALTHY_TIMEOUT_S)
+    if report.is_healthy:
         report.notes.append(f"Well {time.monotonic() - begin:.1f} s after the healing.")
     else:
-        report.notes.append(f"Not well within {WELL_TIMEOUT_S:.0f} s after the healing: {cluster.view()}")
+        report.notes.append(f"Not well within {HEALTHY_TIMEOUT_S:.0f} s after the healing: {cluster.view()}")
 
 
 def _read_back(
-    wishes: Wishes, cluster: Cluster, topic: str, known: Known, recording: Recording, report: Report, line: ProgressLine
+    wishes: Options, cluster: Cluster, topic: str, known: SharedState, recording: Recording, report: Report, line: ProgressLine
 ) -> None:
     transactional = wishes.workload.transactional_workers
     for left in end_transactions(count=transactional, known=known, client=cluster.client, topic=topic, recording=recording):
         report.notes.append(f"The last transaction of {left} could not be ended.")
     if wishes.workload.consumers is Consumers.SHARE:
         line.say("Letting the share group take the rest.")
-        if not take_the_rest(known=known, client=cluster.client, topic=topic, recording=recording):
+        if not drain_share_group(known=known, client=cluster.client, topic=topic, recording=recording):
             report.notes.append("The share group did not come to the end of what was written.")
     line.say("Reading everything back.")
     whole = final_reads(
@@ -370,7 +372,7 @@ def _read_back(
         report.notes.append("The final reads did not get past every known offset.")
 
 
-def _create_topic(cluster: Cluster, wishes: Wishes, name: str) -> None:
+def _create_topic(cluster: Cluster, wishes: Options, name: str) -> None:
     admin = AdminClient({**cluster.client, "log_level": 0})
     replicas = min(3, len(cluster.node_ids))
     config = {"min.insync.replicas": str(replicas // 2 + 1)}
@@ -379,10 +381,10 @@ def _create_topic(cluster: Cluster, wishes: Wishes, name: str) -> None:
         for made in admin.create_topics([NewTopic(each, count, replicas, config=config) for each, count in counts.items()]).values():
             made.result(30)
         if wishes.workload.consumers is Consumers.SHARE or wishes.workload.is_steady:
-            begin_at_the_first_record(cluster.client, name)
+            reset_share_group_to_earliest(cluster.client, name)
     except KafkaException as error:
         raise ChaosError(f"the topics could not be prepared: {error}") from None
-    if not wait_until(cluster.is_well, timeout_s=READY_TIMEOUT_S):
+    if not wait_until(cluster.is_healthy, timeout_s=READY_TIMEOUT_S):
         raise ChaosError("the new topic has no leaders.")
 
 
@@ -403,7 +405,7 @@ def _keep_logs(cluster: Cluster, directory: Path, log_starts: Mapping[int, int])
                 shutil.copyfileobj(log, kept)
 
 
-def _wishes_as_text(wishes: Wishes, node_count: int) -> dict[str, str]:
+def _options_as_text(wishes: Options, node_count: int) -> dict[str, str]:
     clients = {
         "partitions": str(wishes.workload.partitions),
         "consumers": wishes.workload.consumers.sentence,
@@ -426,14 +428,14 @@ def _wishes_as_text(wishes: Wishes, node_count: int) -> dict[str, str]:
     }
 
 
-def _judge(wishes: Wishes, directory: Path, report: Report) -> Done:
+def _check_and_report(wishes: Options, directory: Path, report: Report) -> RunResult:
     write_whole(directory / "faults.txt", "".join(f"{line}\n" for line in report.fault_log))
     history = read_history(directory / "history.jsonl")
     verdict = check(history)
     if wishes.workload.is_steady:
         report.notes.extend(record_counts(history))
     write_report(directory, report, history, verdict)
-    return Done(outcome=verdict.outcome, directory=directory, report=report)
+    return RunResult(outcome=verdict.outcome, directory=directory, report=report)
 
 
 @contextlib.contextmanager

@@ -26,7 +26,7 @@ AFTER_THE_LAST_S = 5.0
 """A scripted run continues for this long after its last fault."""
 
 
-class NotOnProcesses(ValueError):
+class UnsupportedFault(ValueError):
     """A fault in the script cannot be injected into real processes."""
 
 
@@ -112,7 +112,7 @@ def _both_ways(pairs: Sequence[Pair]) -> frozenset[Pair]:
     return frozenset(pair for one, other in pairs for pair in ((one, other), (other, one)))
 
 
-DOES: Mapping[str, Callable[[Cluster, Step], Effect]] = {
+SCRIPTED_FAULTS: Mapping[str, Callable[[Cluster, Step], Effect]] = {
     "kill": _kill,
     "kill-all": _kill,
     "stop": _stop,
@@ -138,14 +138,14 @@ def steps_of(script: Sequence[Step], *, node_ids: Sequence[int]) -> tuple[Step, 
     for step in script:
         missing = [node_id for node_id in step.nodes if node_id not in node_ids]
         if missing:
-            raise NotOnProcesses(f"{step.text!r}: the cluster has no node {missing[0]}. Its nodes are {', '.join(map(str, node_ids))}.")
+            raise UnsupportedFault(f"{step.text!r}: the cluster has no node {missing[0]}. Its nodes are {', '.join(map(str, node_ids))}.")
         if step.fault == "rolling-restart":
             steps += _rolling(step, node_ids)
-        elif step.fault in DOES:
+        elif step.fault in SCRIPTED_FAULTS:
             steps.append(step)
         else:
-            raise NotOnProcesses(
-                f"{step.text!r}: {step.fault} cannot be done to processes, only simulated. There are {', '.join(DOES)} and rolling-restart."
+            raise UnsupportedFault(
+                f"{step.text!r}: {step.fault} cannot be done to processes, only simulated. There are {', '.join(SCRIPTED_FAULTS)} and rolling-restart."
             )
     return tuple(sorted(steps, key=lambda step: step.at_s))
 
@@ -160,7 +160,7 @@ def _rolling(step: Step, node_ids: Sequence[int]) -> Iterator[Step]:
             yield attrs.evolve(step, at_s=step.at_s + after_s, duration_s=duration_s, fault="stop", nodes=(node_id,))
 
 
-class Scripted(threading.Thread):
+class ScriptedNemesis(threading.Thread):
     """Executes a script. It has the same interface as `Nemesis`."""
 
     def __init__(self, *, cluster: Cluster, steps: Sequence[Step], recording: Recording, stop: threading.Event) -> None:
@@ -171,14 +171,14 @@ class Scripted(threading.Thread):
         self._steps = steps
         self._recording = recording
         self._stop_event = stop
-        self._in_force: dict[int, tuple[Step, Effect]] = {}
+        self._active: dict[int, tuple[Step, Effect]] = {}
         self.heal = self._nemesis.heal
         self.log = self._nemesis.log
         self.crashes = self._nemesis.crashes
 
     @property
-    def in_force(self) -> str:
-        return ", ".join(step.text for step, _ in list(self._in_force.values()))
+    def active_fault(self) -> str:
+        return ", ".join(step.text for step, _ in list(self._active.values()))
 
     def run(self) -> None:
         """Starts and ends each step at its time, until all steps are complete or the run ends."""
@@ -199,16 +199,16 @@ class Scripted(threading.Thread):
 
     def _begin(self, number: int) -> None:
         step = self._steps[number]
-        if not any(effect.down for _, effect in self._in_force.values()):
-            self._nemesis.revive()
+        if not any(effect.down for _, effect in self._active.values()):
+            self._nemesis.restart_crashed()
         self._recording.nemesis(step.fault, {"fault": step.fault, "nodes": list(step.nodes), "phase": "begin"})
-        self._in_force[number] = (step, DOES[step.fault](self._cluster, step))
+        self._active[number] = (step, SCRIPTED_FAULTS[step.fault](self._cluster, step))
         self._shape()
         self._nemesis.note(step.text)
 
     def _end(self, number: int) -> None:
-        step, effect = self._in_force.pop(number)
-        held = [other for _, other in self._in_force.values()]
+        step, effect = self._active.pop(number)
+        held = [other for _, other in self._active.values()]
         self._cluster.resume(sorted(effect.paused.difference(*(other.paused for other in held))))
         self._cluster.start(sorted(effect.down.difference(*(other.down for other in held))))
         self._shape()
@@ -218,7 +218,7 @@ class Scripted(threading.Thread):
 
     def _shape(self) -> None:
         """Applies the combined network faults of all active steps."""
-        effects = [effect for _, effect in self._in_force.values()]
+        effects = [effect for _, effect in self._active.values()]
         delays: dict[Pair, int] = {}
         for effect in effects:
             delays.update(effect.delays_ms)

@@ -167,10 +167,10 @@ class Session:
     def subscribe(self, keys: Sequence[str]) -> None:
         """Subscribes to the topic as a group member. The group assigns the keys."""
         self._recording.invoke(self.process, "subscribe", list(keys))
-        self._consumer.subscribe([self._topic], on_assign=self._moved, on_revoke=self._moved, on_lost=self._moved)
+        self._consumer.subscribe([self._topic], on_assign=self._on_rebalance, on_revoke=self._on_rebalance, on_lost=self._on_rebalance)
         self._recording.complete(OpType.OK, self.process, "subscribe", list(keys))
 
-    def _moved(self, _consumer: Consumer, partitions: Sequence[TopicPartition]) -> None:
+    def _on_rebalance(self, _consumer: Consumer, partitions: Sequence[TopicPartition]) -> None:
         """Notes that a rebalance during a poll has assigned or revoked keys. The group's offsets now determine their positions."""
         for partition in partitions:
             key = key_of(partition.partition)
@@ -187,9 +187,9 @@ class Session:
         kind = OpType.OK
         try:
             offsets = [TopicPartition(self._topic, partition_of(key), offset) for key, offset in sorted(positions.items())]
-            for answer in self._consumer.commit(offsets=offsets, asynchronous=False) or ():
-                if answer.error is not None:
-                    kind, error = OpType.INFO, answer.error.name()
+            for response in self._consumer.commit(offsets=offsets, asynchronous=False) or ():
+                if response.error is not None:
+                    kind, error = OpType.INFO, response.error.name()
         except KafkaException as failed:
             kind, error = class_of(failed.args[0].code()), failed.args[0].name()
         self._recording.complete(kind, self.process, "commit", positions, error)
@@ -198,13 +198,13 @@ class Session:
         """Returns the group's committed offsets, or an empty result if the coordinator does not respond."""
         self._recording.invoke(self.process, "committed", {})
         try:
-            asked = [TopicPartition(self._topic, partition_of(key)) for key in keys]
-            answers = self._consumer.committed(asked, timeout=COMMIT_TIMEOUT_S)
+            requested = [TopicPartition(self._topic, partition_of(key)) for key in keys]
+            answers = self._consumer.committed(requested, timeout=COMMIT_TIMEOUT_S)
         except KafkaException as failed:
             self._recording.complete(OpType.FAIL, self.process, "committed", {}, failed.args[0].name())
             return {}
-        answered = [answer for answer in answers if answer.error is None]
-        found = {key_of(answer.partition): answer.offset if answer.offset >= 0 else None for answer in answered}
+        answered = [response for response in answers if response.error is None]
+        found = {key_of(response.partition): response.offset if response.offset >= 0 else None for response in answered}
         self._recording.complete(OpType.OK, self.process, "committed", found)
         return {key: offset for key, offset in found.items() if offset is not None}
 

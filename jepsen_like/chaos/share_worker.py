@@ -22,12 +22,12 @@ from confluent_kafka.admin import (  # type: ignore[attr-defined]
 from jepsen_like.chaos.recording import Recording
 from jepsen_like.chaos.session import SILENT, key_of, record_of
 from jepsen_like.chaos.tuning import SHORT_TIMEOUTS, Tuning
-from jepsen_like.chaos.worker import Known, Worker
+from jepsen_like.chaos.worker import SharedState, Worker
 from jepsen_like.history import OpType
 
 MEMBERS = 3
 CRASH_EVERY_S = 20.0
-HELD_MS = 10_000
+RECORD_LOCK_MS = 10_000
 """The acquisition lock duration of a record (`group.share.record.lock.duration.ms`)."""
 _TAKE_S = 0.2
 _REST_S = 120.0
@@ -75,18 +75,18 @@ class ShareSession:
     def _accept(self, offsets: dict[str, list[int]]) -> None:
         self._recording.invoke(self.process, "accept", offsets)
         accepted: dict[str, list[int]] = {}
-        refused: list[str] = []
+        rejected: list[str] = []
         try:
             for partition, failed in self._consumer.commit_sync(self._accept_timeout_s).items():
                 key = key_of(partition.partition)
                 if failed is None and key in offsets:
                     accepted[key] = offsets[key]
                 elif failed is not None:
-                    refused.append(failed.args[0].name())
+                    rejected.append(failed.args[0].name())
         except KafkaException as failed:
-            refused.append(failed.args[0].name())
+            rejected.append(failed.args[0].name())
         kind = OpType.OK if accepted else OpType.INFO
-        self._recording.complete(kind, self.process, "accept", accepted or offsets, ", ".join(sorted(set(refused))) or None)
+        self._recording.complete(kind, self.process, "accept", accepted or offsets, ", ".join(sorted(set(rejected))) or None)
 
 
 class ShareWorker(Worker):
@@ -107,7 +107,7 @@ class ShareWorker(Worker):
             session.close()
 
 
-def take_the_rest(*, known: Known, client: Mapping[str, str], topic: str, recording: Recording) -> bool:
+def drain_share_group(*, known: SharedState, client: Mapping[str, str], topic: str, recording: Recording) -> bool:
     """Consumes the remaining records with a new member, until none arrives for longer than the lock duration. Returns false on timeout."""
     session = _new_session(known, client, topic, recording)
     deadline = silent_since = time.monotonic()
@@ -116,14 +116,14 @@ def take_the_rest(*, known: Known, client: Mapping[str, str], topic: str, record
         while time.monotonic() < deadline:
             if session.take():
                 silent_since = time.monotonic()
-            elif time.monotonic() - silent_since > 1.2 * HELD_MS / 1000:
+            elif time.monotonic() - silent_since > 1.2 * RECORD_LOCK_MS / 1000:
                 return True
         return False
     finally:
         session.close()
 
 
-def begin_at_the_first_record(client: Mapping[str, str], topic: str) -> None:
+def reset_share_group_to_earliest(client: Mapping[str, str], topic: str) -> None:
     """Sets the share group's `share.auto.offset.reset` to earliest, so that it gets all records. Raises `KafkaException`."""
     entry = ConfigEntry("share.auto.offset.reset", "earliest", incremental_operation=AlterConfigOpType.SET)
     resource = ConfigResource(ResourceType.GROUP, group_of(topic), incremental_configs=[entry])
@@ -138,6 +138,6 @@ def group_of(topic: str) -> str:
 
 
 def _new_session(
-    known: Known, client: Mapping[str, str], topic: str, recording: Recording, tuning: Tuning = SHORT_TIMEOUTS
+    known: SharedState, client: Mapping[str, str], topic: str, recording: Recording, tuning: Tuning = SHORT_TIMEOUTS
 ) -> ShareSession:
     return ShareSession(process=next(known.processes), client=client, topic=topic, recording=recording, tuning=tuning)

@@ -23,10 +23,10 @@ from jepsen_like.chaos.session import SILENT, Session, partition_of
 from jepsen_like.chaos.share_worker import MEMBERS, ShareWorker
 from jepsen_like.chaos.systems import wait_until
 from jepsen_like.chaos.transactional_worker import COPY_KEYS, TransactionalWorker, end_transactions
-from jepsen_like.chaos.worker import Worker, WorkloadSettings, Workplace
+from jepsen_like.chaos.worker import Worker, WorkerContext, WorkloadSettings
 from jepsen_like.chaos.workload import FINAL_GROUP, final_reads
 from jepsen_like.checker.group_reads import group_reads
-from jepsen_like.checker.operations import observe
+from jepsen_like.checker.operations import index_history
 from jepsen_like.checker.version_orders import version_orders
 from jepsen_like.history import History
 
@@ -45,7 +45,7 @@ _MEMBERS_PER_GROUP = 2
 class SteadyLoad:
     """The clients. The producers run until `place.stop` is set, and the groups until `finish` or `stop`."""
 
-    def __init__(self, place: Workplace) -> None:
+    def __init__(self, place: WorkerContext) -> None:
         settings = attrs.evolve(place.settings, operations_per_s=OPERATIONS_PER_S)
         self._place = attrs.evolve(place, settings=settings)
         self._stop_groups = threading.Event()
@@ -98,25 +98,25 @@ def history_options(settings: WorkloadSettings) -> Mapping[str, object]:
 
 def record_counts(history: History) -> list[str]:
     """Returns sentences for the report: how many records were written, lost and duplicated, and what each group has read."""
-    observed = observe(history)
-    groups = group_reads(observed)
+    indexed = index_history(history)
+    groups = group_reads(indexed)
     final = groups.pop(FINAL_GROUP, None)
     if final is None:
         return ["The log was not read back, so lost and duplicated records were not counted."]
-    transactions = [each for each in observed.completions if each.f == "txn" and each.ok and each.sends]
-    duplicated = sum(len(order.repeated) for order in version_orders(observed).values())
+    transactions = [each for each in indexed.completions if each.f == "txn" and each.ok and each.sends]
+    duplicated = sum(len(order.repeated) for order in version_orders(indexed).values())
     return [
-        f"Records: {sum(map(len, observed.committed.values()))} committed"
+        f"Records: {sum(map(len, indexed.committed.values()))} committed"
         f" ({sum(len(each.sends) for each in transactions)} in {len(transactions)} transactions),"
-        f" {len(final.missed(observed))} lost, {duplicated} duplicated.",
+        f" {len(final.missed(indexed))} lost, {duplicated} duplicated.",
         *(
-            f"Group {name}: {len(group.counts)} records read, {len(group.missed(observed))} missed, {group.redelivered} redelivered."
+            f"Group {name}: {len(group.counts)} records read, {len(group.missed(indexed))} missed, {group.redelivered} redelivered."
             for name, group in sorted(groups.items())
         ),
     ]
 
 
-def _workers(kind: type[Worker], count: int, place: Workplace) -> list[Worker]:
+def _workers(kind: type[Worker], count: int, place: WorkerContext) -> list[Worker]:
     return [kind(number, place) for number in range(1, count + 1)]
 
 
@@ -199,7 +199,7 @@ class ConsumerMember(Worker):
         _consume(self._place, protocol="consumer")
 
 
-def _consume(place: Workplace, *, protocol: str) -> None:
+def _consume(place: WorkerContext, *, protocol: str) -> None:
     group = f"{place.topic}-{protocol}"
     session = Session(
         process=next(place.known.processes),

@@ -25,7 +25,7 @@ from raftkafka.cluster import systems
 from raftkafka.cluster.apache_kafka import KAFKA_VERSION, KafkaUnavailable, kafka_home
 from raftkafka.cluster.layout import NodeLayout
 from raftkafka.cluster.ports import unused_ports
-from raftkafka.cluster.snapshot import NodeView, all_views, best_view
+from raftkafka.cluster.snapshot import ClusterView, all_views, best_view
 from raftkafka.cluster.systems import Node, System
 
 STOP_TIMEOUT_S = 60.0
@@ -49,7 +49,7 @@ class Network(Protocol):
 
 @attrs.define(eq=False)
 class Cluster:
-    """A cluster under test. `version` and `settings` are for the report. If `stays` is set, the cluster existed before and
+    """A cluster under test. `version` and `settings` are for the report. If `is_adopted` is set, the cluster existed before and
     keeps running.
     """
 
@@ -61,7 +61,7 @@ class Cluster:
     cuts: frozenset[Pair] = frozenset()
     delays_ms: Mapping[Pair, int] = attrs.field(factory=dict)
     log_name: str = "log"
-    stays: bool = False
+    is_adopted: bool = False
 
     @property
     def node_ids(self) -> list[int]:
@@ -121,10 +121,10 @@ class Cluster:
         return {node.node_id: node.pid for node in self.system.nodes if _runs(node)}
 
     def close(self) -> None:
-        """Stops every node, including paused and isolated ones. If the cluster `stays`, it leaves every node running and
+        """Stops every node, including paused and isolated ones. If the cluster `is_adopted`, it leaves every node running and
         connected instead.
         """
-        if self.stays:
+        if self.is_adopted:
             self.shape()
             self.resume(self.node_ids)
             self.start(self.node_ids)
@@ -142,12 +142,12 @@ class Cluster:
 
     # --- state
 
-    def view(self) -> NodeView | None:
+    def view(self) -> ClusterView | None:
         """Returns the most up-to-date node's view of the cluster, or None if no node responds."""
         layouts = [_layout(node) for node in self.system.nodes if _runs(node)]
         return best_view(trio.run(lambda: all_views(layouts)))
 
-    def is_well(self) -> bool:
+    def is_healthy(self) -> bool:
         """Whether every node is unfenced, and every partition has a leader and all its replicas in sync."""
         view = self.view()
         return view is not None and view.all_unfenced(self.node_ids) and all(each.healthy for each in view.partitions)
@@ -164,7 +164,7 @@ class Cluster:
             self.system.signal(node, number)
 
 
-class OwnFaults:
+class NodeFaultFiles:
     """Network faults for raftkafka, whose nodes drop and delay frames themselves. Each node reloads its faults.json on SIGUSR1."""
 
     def __init__(self, system: System) -> None:
@@ -196,7 +196,7 @@ def raftkafka(directory: Path, node_count: int, *, broken_rules: str = "", defau
     system = systems.raftkafka(directory, node_count, lambda *_: settings)
     from importlib import metadata
 
-    return Cluster("raftkafka", f"raftkafka {metadata.version('raftkafka')}", system, OwnFaults(system), settings)
+    return Cluster("raftkafka", f"raftkafka {metadata.version('raftkafka')}", system, NodeFaultFiles(system), settings)
 
 
 def apache_kafka(directory: Path, node_count: int, *, default_settings: bool = False) -> Cluster:

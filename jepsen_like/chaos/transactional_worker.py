@@ -12,7 +12,7 @@ from collections.abc import Mapping, Sequence
 from jepsen_like.chaos.recording import Recording
 from jepsen_like.chaos.session import COPIES
 from jepsen_like.chaos.transactions import TransactionalSession
-from jepsen_like.chaos.worker import Known, Worker, Workplace
+from jepsen_like.chaos.worker import SharedState, Worker, WorkerContext
 
 CRASH_EVERY_S = 20.0
 COPY_KEYS = tuple(f"{COPIES}-{partition}" for partition in range(2))
@@ -25,14 +25,14 @@ class TransactionalWorker(Worker):
 
     kind = "transactional worker"
 
-    def __init__(self, number: int, place: Workplace) -> None:
+    def __init__(self, number: int, place: WorkerContext) -> None:
         super().__init__(number, place)
         self._transactional_id = transactional_id_of(place.topic, number)
 
     def _work(self) -> None:
         session = self._session()
         while not self._place.stop.is_set():
-            self._live(session)
+            self._run_session(session)
             successor = None if session.broken or self._place.stop.is_set() else self._leave_a_zombie(session)
             self._place.known.note(session.seen)
             session.crash()
@@ -55,7 +55,7 @@ class TransactionalWorker(Worker):
                 return session
             session.crash()
 
-    def _live(self, session: TransactionalSession) -> None:
+    def _run_session(self, session: TransactionalSession) -> None:
         end_s = time.monotonic() + self._rng.uniform(0.5, 1.5) * CRASH_EVERY_S
         interval_s = 1 / self._place.settings.operations_per_s
         while not self._place.stop.is_set() and not session.broken and time.monotonic() < end_s:
@@ -87,7 +87,7 @@ def transactional_id_of(topic: str, number: int) -> str:
     return f"{topic}-{number}"
 
 
-def end_transactions(*, count: int, known: Known, client: Mapping[str, str], topic: str, recording: Recording) -> list[str]:
+def end_transactions(*, count: int, known: SharedState, client: Mapping[str, str], topic: str, recording: Recording) -> list[str]:
     """Initializes every worker's transactional id, which completes any open transaction. Returns the ids for which that failed."""
     failed = []
     for number in range(1, count + 1):

@@ -80,7 +80,7 @@ class TransactionalSession:
             },
             logger=SILENT,
         )
-        self._consumer.subscribe([topic], on_assign=self._moved, on_revoke=self._moved, on_lost=self._moved)
+        self._consumer.subscribe([topic], on_assign=self._on_rebalance, on_revoke=self._on_rebalance, on_lost=self._on_rebalance)
 
     def open(self) -> bool:
         """Initializes the transactional id, which completes the previous session's open transaction. Returns whether that succeeded."""
@@ -102,7 +102,7 @@ class TransactionalSession:
                 before_end()
             kind, error = self._end(aborts=aborts)
         except KafkaException as failed:
-            kind, error = self._give_up(failed)
+            kind, error = self._abort_after_error(failed)
             done = [["send", key, [None, value]] for key, value in sends]
         self._complete(kind, done, error)
 
@@ -123,9 +123,9 @@ class TransactionalSession:
             self._producer.send_offsets_to_transaction(positions, self._consumer.consumer_group_metadata(), self._tuning.attempt_timeout_s)
             kind, error = self._end(aborts=aborts)
         except KafkaException as failed:
-            kind, error = self._give_up(failed)
+            kind, error = self._abort_after_error(failed)
         if kind is not OpType.OK:
-            self._go_back()
+            self._rewind()
         self._complete(kind, [["poll", read], *done, ["offsets", GROUP, offsets], *rebalanced], error)
 
     def crash(self) -> None:
@@ -151,8 +151,8 @@ class TransactionalSession:
             offsets[place] = None if error is not None else message.offset()
 
         for place, (key, value) in enumerate(sends):
-            answer = functools.partial(delivered, place)
-            self._producer.produce(topic_of(key, self._topic), value=str(value), partition=partition_of(key), on_delivery=answer)
+            response = functools.partial(delivered, place)
+            self._producer.produce(topic_of(key, self._topic), value=str(value), partition=partition_of(key), on_delivery=response)
         self._producer.flush(self._tuning.call_timeout_s)
         return [["send", key, [offsets.get(place), value]] for place, (key, value) in enumerate(sends)]
 
@@ -174,7 +174,7 @@ class TransactionalSession:
             else:
                 return OpType.OK, None
 
-    def _give_up(self, failed: KafkaException) -> tuple[OpType, str]:
+    def _abort_after_error(self, failed: KafkaException) -> tuple[OpType, str]:
         """Aborts after an error. No commit was requested, so the transaction has definitely failed."""
         self.broken |= not self._abort()
         return OpType.FAIL, failed.args[0].name()
@@ -195,7 +195,7 @@ class TransactionalSession:
                     read.setdefault(key, []).append([offset, value])
         return read
 
-    def _go_back(self) -> None:
+    def _rewind(self) -> None:
         """Rewinds to the group's committed offsets by reassigning. `seek` would block forever on a partition that is being rebalanced."""
         with contextlib.suppress(KafkaException):
             keys = [TopicPartition(each.topic, each.partition) for each in self._consumer.assignment()]
@@ -205,7 +205,7 @@ class TransactionalSession:
             else:
                 self._consumer.assign(keys)
 
-    def _moved(self, _consumer: Consumer, partitions: Sequence[TopicPartition]) -> None:
+    def _on_rebalance(self, _consumer: Consumer, partitions: Sequence[TopicPartition]) -> None:
         self._rebalanced.update(key_of(partition.partition) for partition in partitions)
 
     def _close(self) -> None:

@@ -80,7 +80,7 @@ class WorkloadSettings:
 
 
 @attrs.define(eq=False)
-class Known:
+class SharedState:
     """The state that all workers share: the next value, the next process number, and the highest known end offset of each key."""
 
     values: Iterator[int] = attrs.field(factory=lambda: itertools.count(1))
@@ -96,7 +96,7 @@ class Known:
 
 
 @attrs.frozen(kw_only=True)
-class Workplace:
+class WorkerContext:
     """Everything that the workers of a run need."""
 
     seed: int
@@ -104,7 +104,7 @@ class Workplace:
     """The base librdkafka config for the cluster."""
     topic: str
     settings: WorkloadSettings
-    known: Known
+    known: SharedState
     recording: Recording
     stop: threading.Event
 
@@ -114,7 +114,7 @@ class Worker(threading.Thread):
 
     kind: ClassVar[str]
 
-    def __init__(self, number: int, place: Workplace) -> None:
+    def __init__(self, number: int, place: WorkerContext) -> None:
         super().__init__(name=f"{self.kind}-{number}".replace(" ", "-"), daemon=True)
         self.error: BaseException | None = None
         self._place = place

@@ -17,7 +17,7 @@ from collections.abc import Mapping, Sequence
 
 from jepsen_like.chaos.recording import Recording
 from jepsen_like.chaos.session import Session
-from jepsen_like.chaos.worker import Known, Worker
+from jepsen_like.chaos.worker import SharedState, Worker
 
 ASSIGN_ONE_IN = 64
 CRASH_EVERY_S = 30.0
@@ -36,7 +36,7 @@ class PlainWorker(Worker):
     def _work(self) -> None:
         while not self._place.stop.is_set():
             session = self._session()
-            self._live(session)
+            self._run_session(session)
             self._place.known.note(session.seen)
             session.crash()
 
@@ -57,7 +57,7 @@ class PlainWorker(Worker):
             session.assign({key: committed.get(key, 0) for key in self._some_keys()})
         return session
 
-    def _live(self, session: Session) -> None:
+    def _run_session(self, session: Session) -> None:
         """Runs operations until the session breaks, its random lifetime is over, or the run ends."""
         rng = self._rng
         end_s = time.monotonic() + rng.uniform(0.5, 1.5) * CRASH_EVERY_S
@@ -98,7 +98,7 @@ class PlainWorker(Worker):
 
 
 def new_session(
-    *, known: Known, client: Mapping[str, str], topic: str, group: str, recording: Recording, protocol: str = "classic"
+    *, known: SharedState, client: Mapping[str, str], topic: str, group: str, recording: Recording, protocol: str = "classic"
 ) -> Session:
     """Returns a session with a new process number."""
     process = next(known.processes)
@@ -107,7 +107,7 @@ def new_session(
 
 def final_reads(
     *,
-    known: Known,
+    known: SharedState,
     client: Mapping[str, str],
     topic: str,
     keys: Sequence[str],

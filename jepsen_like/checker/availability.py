@@ -11,11 +11,11 @@ import json
 
 import attrs
 
-from jepsen_like.checker.operations import Observed
+from jepsen_like.checker.operations import HistoryIndex
 from jepsen_like.checker.values import Availability
 from jepsen_like.history import NEMESIS, History
 
-NOTICED_NS = 1_000_000_000
+MIN_OUTAGE_NS = 1_000_000_000
 """A shorter gap between acknowledgements does not count as unavailability."""
 
 
@@ -58,10 +58,10 @@ def _nodes(value: dict[str, object]) -> str:
     return ", ".join(map(str, nodes)) if isinstance(nodes, list) else nodes if isinstance(nodes, str) else json.dumps(nodes)
 
 
-def availability(history: History, observed: Observed) -> tuple[Availability, ...]:
+def availability(history: History, indexed: HistoryIndex) -> tuple[Availability, ...]:
     """Returns a row for the whole run, followed by a row for each fault name."""
-    acks = sorted((each.end_ns, len(each.sends)) for each in observed.completions if each.ok and each.sends)
-    sends = [each for each in observed.completions if each.sends]
+    acks = sorted((each.end_ns, len(each.sends)) for each in indexed.completions if each.ok and each.sends)
+    sends = [each for each in indexed.completions if each.sends]
     if not sends:
         return ()
     begin_ns, end_ns = min(each.invoke_ns for each in sends), max(each.invoke_ns for each in sends)
@@ -96,7 +96,7 @@ def _availability(fault: str, spans: list[tuple[int, int]], acks: list[tuple[int
         for before, after in itertools.pairwise(moments):
             inside = min(after, end) - max(before, begin)
             longest = max(longest, inside)
-            if after - before >= NOTICED_NS or not acks:
+            if after - before >= MIN_OUTAGE_NS or not acks:
                 unserved += inside
     return Availability(
         fault=fault,

@@ -7,15 +7,15 @@ from __future__ import annotations
 
 from collections import Counter
 
-from jepsen_like.checker.operations import Observed
+from jepsen_like.checker.operations import HistoryIndex
 
 
-def consume_counts(observed: Observed) -> dict[int, int]:
+def consume_counts(indexed: HistoryIndex) -> dict[int, int]:
     """Returns how many values one process consumed once, twice, and so on. The result is empty without the "subscribe" option."""
-    if not observed.option("subscribe"):
+    if not indexed.option("subscribe"):
         return {}
     consumed: Counter[tuple[int | str, str, int]] = Counter()
-    for each in observed.completions:
+    for each in indexed.completions:
         if each.ok:
             for key, records in each.reads.items():
                 consumed.update((each.process, key, record[1]) for record in records)

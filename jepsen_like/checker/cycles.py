@@ -21,7 +21,7 @@ from collections.abc import Iterator, Sequence
 
 import attrs
 
-from jepsen_like.checker.operations import Completion, Observed
+from jepsen_like.checker.operations import Completion, HistoryIndex
 from jepsen_like.checker.values import Anomaly
 from jepsen_like.checker.version_orders import VersionOrder
 from jepsen_like.history import Process
@@ -50,25 +50,25 @@ class Graph:
     edges: dict[str, Edges]
 
 
-def cycles(observed: Observed, orders: dict[str, VersionOrder]) -> Iterator[Anomaly]:
+def cycles(indexed: HistoryIndex, orders: dict[str, VersionOrder]) -> Iterator[Anomaly]:
     """Yields a shortest cycle of each strongly connected component."""
-    if not observed.option("ww_deps") and cannot_have_cycles(observed):
+    if not indexed.option("ww_deps") and cannot_have_cycles(indexed):
         return
-    graph = dependency_graph(observed, orders)
+    graph = dependency_graph(indexed, orders)
     all_edges = [[target for kind in graph.edges.values() for target in kind[node]] for node in range(len(graph.nodes))]
     for component in strongly_connected(all_edges):
         if len(component) > 1:
             yield _cycle_of(graph, component)
 
 
-def cannot_have_cycles(observed: Observed) -> bool:
+def cannot_have_cycles(indexed: HistoryIndex) -> bool:
     """Whether the history cannot contain a cycle. The module docstring has the argument."""
-    for each in observed.completions:
+    for each in indexed.completions:
         if each.reads and each.known:
             if each.sends:
                 return False
             for key, records in each.reads.items():
-                writers = observed.writer_of.get(key, {})
+                writers = indexed.writer_of.get(key, {})
                 for record in records:
                     writer = writers.get(record[1])
                     if writer is not None and each.index < writer.invoke_index:
@@ -76,25 +76,25 @@ def cannot_have_cycles(observed: Observed) -> bool:
     return True
 
 
-def dependency_graph(observed: Observed, orders: dict[str, VersionOrder]) -> Graph:
+def dependency_graph(indexed: HistoryIndex, orders: dict[str, VersionOrder]) -> Graph:
     """Returns the graph of all operations that may have happened and that wrote or read something."""
-    nodes = [each for each in observed.completions if each.known and (each.sends or each.reads)]
+    nodes = [each for each in indexed.completions if each.known and (each.sends or each.reads)]
     number = {each.index: i for i, each in enumerate(nodes)}
     return Graph(
         nodes=nodes,
         edges={
-            "ww": _ww(observed, orders, number) if observed.option("ww_deps") else [[] for _ in nodes],
-            "wr": _wr(observed, nodes, number),
+            "ww": _ww(indexed, orders, number) if indexed.option("ww_deps") else [[] for _ in nodes],
+            "wr": _wr(indexed, nodes, number),
             "process": _process(nodes),
             "realtime": _realtime(nodes),
         },
     )
 
 
-def _ww(observed: Observed, orders: dict[str, VersionOrder], number: dict[int, int]) -> Edges:
+def _ww(indexed: HistoryIndex, orders: dict[str, VersionOrder], number: dict[int, int]) -> Edges:
     edges: Edges = [[] for _ in number]
     for key, order in orders.items():
-        writers = observed.writer_of.get(key, {})
+        writers = indexed.writer_of.get(key, {})
         before: int | None = None
         for value in order.by_index:
             now = number.get(writers[value].index) if value in writers else None
@@ -104,12 +104,12 @@ def _ww(observed: Observed, orders: dict[str, VersionOrder], number: dict[int, i
     return edges
 
 
-def _wr(observed: Observed, nodes: Sequence[Completion], number: dict[int, int]) -> Edges:
+def _wr(indexed: HistoryIndex, nodes: Sequence[Completion], number: dict[int, int]) -> Edges:
     edges: Edges = [[] for _ in nodes]
     for reader, each in enumerate(nodes):
         writers: set[int] = set()
         for key, records in each.reads.items():
-            of_key = observed.writer_of.get(key, {})
+            of_key = indexed.writer_of.get(key, {})
             for record in records:
                 writer = of_key.get(record[1])
                 found = number.get(writer.index) if writer is not None else None

@@ -11,7 +11,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from jepsen_like.checker.operations import Completion, Observed
+from jepsen_like.checker.operations import Completion, HistoryIndex
 from jepsen_like.checker.values import Anomaly
 from jepsen_like.checker.version_orders import VersionOrder
 from jepsen_like.history import Process
@@ -19,10 +19,10 @@ from jepsen_like.history import Process
 SHOWN = 10
 
 
-def external_polls(observed: Observed, orders: dict[str, VersionOrder]) -> Iterator[Anomaly]:
+def external_polls(indexed: HistoryIndex, orders: dict[str, VersionOrder]) -> Iterator[Anomaly]:
     """Finds poll-skip and nonmonotonic-poll anomalies."""
     last_of: dict[Process, dict[str, Completion]] = {}
-    for each in observed.completions:
+    for each in indexed.completions:
         if not each.ok:
             continue
         if each.f in ("assign", "subscribe"):
@@ -36,18 +36,18 @@ def external_polls(observed: Observed, orders: dict[str, VersionOrder]) -> Itera
             for key in each.reads:
                 before = last.get(key)
                 if before is not None:
-                    yield from _poll(observed, orders[key], before, each)
+                    yield from _poll(indexed, orders[key], before, each)
                 last[key] = each
 
 
-def _poll(observed: Observed, order: VersionOrder, before: Completion, now: Completion) -> Iterator[Anomaly]:
+def _poll(indexed: HistoryIndex, order: VersionOrder, before: Completion, now: Completion) -> Iterator[Anomaly]:
     last_offset, last_value = before.reads[order.key][-1]
     offset, value = now.reads[order.key][0]
     index = order.index_of_offset
     delta = index[offset] - index[last_offset]
-    if delta == 1 or (delta > 1 and order.offsets[index[offset] - 1] < observed.deleted_before(order.key, operation=now.index)):
+    if delta == 1 or (delta > 1 and order.offsets[index[offset] - 1] < indexed.deleted_before(order.key, operation=now.index)):
         return
-    if delta < 1 and observed.may_restart(order.key, position=last_offset + 1, since=before.index, until=now.index):
+    if delta < 1 and indexed.may_restart(order.key, position=last_offset + 1, since=before.index, until=now.index):
         return
     operations = (before.index, now.index)
     who = f"process {now.process}"
@@ -62,10 +62,10 @@ def _poll(observed: Observed, order: VersionOrder, before: Completion, now: Comp
         yield Anomaly(kind="nonmonotonic-poll", key=order.key, text=text, operations=operations)
 
 
-def external_sends(observed: Observed, orders: dict[str, VersionOrder]) -> Iterator[Anomaly]:
+def external_sends(indexed: HistoryIndex, orders: dict[str, VersionOrder]) -> Iterator[Anomaly]:
     """Finds nonmonotonic-send anomalies: a process's later send precedes its earlier send in the log."""
     last_of: dict[tuple[Process, str], tuple[int, int, Completion]] = {}
-    for each in observed.completions:
+    for each in indexed.completions:
         if not each.sends or not each.known:
             continue
         ends: dict[str, tuple[int, int]] = {}

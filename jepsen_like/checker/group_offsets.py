@@ -14,7 +14,7 @@ from collections.abc import Iterator
 
 import attrs
 
-from jepsen_like.checker.operations import NEVER_NS, Completion, Observed
+from jepsen_like.checker.operations import NEVER_NS, Completion, HistoryIndex
 from jepsen_like.checker.values import Anomaly
 
 
@@ -26,10 +26,10 @@ class _Register:
     reads: list[tuple[int | None, Completion]] = attrs.field(factory=list)
 
 
-def group_offset_anomalies(observed: Observed) -> Iterator[Anomaly]:
+def group_offset_anomalies(indexed: HistoryIndex) -> Iterator[Anomaly]:
     """Yields the offset reads that violate the register semantics."""
     registers: dict[str, _Register] = {}
-    for each in observed.completions:
+    for each in indexed.completions:
         if each.f == "commit" and each.known:
             for key, offset in (each.value or {}).items():
                 registers.setdefault(key, _Register()).commits.append((offset, each))
@@ -37,10 +37,10 @@ def group_offset_anomalies(observed: Observed) -> Iterator[Anomaly]:
             for key, offset in (each.value or {}).items():
                 registers.setdefault(key, _Register()).reads.append((offset, each))
     for key, register in sorted(registers.items()):
-        yield from _judge(key, register)
+        yield from _check_register(key, register)
 
 
-def _judge(key: str, register: _Register) -> Iterator[Anomaly]:
+def _check_register(key: str, register: _Register) -> Iterator[Anomaly]:
     certain = sorted(
         [(each.index, each.invoke_index, offset, each) for offset, each in register.commits if each.ok]
         + [(each.index, each.invoke_index, offset, each) for offset, each in register.reads],

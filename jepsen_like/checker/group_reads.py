@@ -13,7 +13,7 @@ from collections.abc import Iterator
 
 import attrs
 
-from jepsen_like.checker.operations import Observed
+from jepsen_like.checker.operations import HistoryIndex
 from jepsen_like.checker.values import Anomaly
 from jepsen_like.history import Process
 
@@ -33,16 +33,16 @@ class GroupReads:
         """The number of values that were delivered more than once."""
         return sum(count > 1 for count in self.counts.values())
 
-    def missed(self, observed: Observed) -> list[tuple[str, int]]:
+    def missed(self, indexed: HistoryIndex) -> list[tuple[str, int]]:
         """Returns the committed (key, value) pairs that no member has read."""
-        return [(key, value) for key in sorted(self.keys) for value in observed.committed.get(key, ()) if (key, value) not in self.counts]
+        return [(key, value) for key in sorted(self.keys) for value in indexed.committed.get(key, ()) if (key, value) not in self.counts]
 
 
-def group_reads(observed: Observed) -> dict[str, GroupReads]:
+def group_reads(indexed: HistoryIndex) -> dict[str, GroupReads]:
     """Returns the reads of every group that a process has joined, by group name."""
     groups: dict[str, GroupReads] = {}
     group_of: dict[Process, GroupReads] = {}
-    for each in observed.completions:
+    for each in indexed.completions:
         if not each.ok:
             continue
         match each.f, each.value:
@@ -57,12 +57,12 @@ def group_reads(observed: Observed) -> dict[str, GroupReads]:
     return groups
 
 
-def not_consumed(observed: Observed) -> Iterator[Anomaly]:
+def not_consumed(indexed: HistoryIndex) -> Iterator[Anomaly]:
     """Yields an anomaly for each group that has missed values. For a share group, `sharing` reports them as not-taken."""
-    for name, group in sorted(group_reads(observed).items()):
-        missed = group.missed(observed)
+    for name, group in sorted(group_reads(indexed).items()):
+        missed = group.missed(indexed)
         if missed and not group.is_share_group:
             shown = ", ".join(f"{value} of {key}" for key, value in missed[:SHOWN])
-            writers = dict.fromkeys(observed.writer_of[key][value].index for key, value in missed[:SHOWN])
+            writers = dict.fromkeys(indexed.writer_of[key][value].index for key, value in missed[:SHOWN])
             text = f"group {name} did not read {len(missed)} of the committed values, starting with {shown}"
             yield Anomaly(kind="not-consumed", key=missed[0][0], text=text, operations=tuple(writers))

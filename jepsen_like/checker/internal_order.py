@@ -9,21 +9,21 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from jepsen_like.checker.operations import Completion, Observed
+from jepsen_like.checker.operations import Completion, HistoryIndex
 from jepsen_like.checker.values import Anomaly
 from jepsen_like.checker.version_orders import VersionOrder
 
 
-def internal_polls(observed: Observed, orders: dict[str, VersionOrder]) -> Iterator[Anomaly]:
+def internal_polls(indexed: HistoryIndex, orders: dict[str, VersionOrder]) -> Iterator[Anomaly]:
     """Finds int-poll-skip and int-nonmonotonic-poll anomalies."""
-    for each in observed.completions:
+    for each in indexed.completions:
         for key, records in each.reads.items():
             if len(records) < 2 or key in each.rebalanced:
                 continue
             index = orders[key].index_of_offset
             first, last = index[records[0][0]], index[records[-1][0]]
             places = [index[record[0]] for record in records]
-            deleted = observed.deleted_before(key, operation=each.index)
+            deleted = indexed.deleted_before(key, operation=each.index)
             if last - first == len(records) - 1 and places == list(range(first, last + 1)):
                 continue
             for i in range(1, len(places)):
@@ -40,9 +40,9 @@ def _poll(each: Completion, order: VersionOrder, before: list[int], now: list[in
     return Anomaly(kind=kind, key=order.key, text=text, operations=each.operations)
 
 
-def internal_sends(observed: Observed, orders: dict[str, VersionOrder]) -> Iterator[Anomaly]:
+def internal_sends(indexed: HistoryIndex, orders: dict[str, VersionOrder]) -> Iterator[Anomaly]:
     """Finds int-send-skip and int-nonmonotonic-send anomalies."""
-    for each in observed.completions:
+    for each in indexed.completions:
         if len(each.sends) < 2 or not each.known:
             continue
         last: dict[str, tuple[int, int]] = {}

@@ -10,31 +10,31 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from jepsen_like.checker.operations import Observed
+from jepsen_like.checker.operations import HistoryIndex
 from jepsen_like.checker.values import Anomaly
 from jepsen_like.checker.version_orders import VersionOrder
 
 
-def lost_writes(observed: Observed, orders: dict[str, VersionOrder]) -> Iterator[Anomaly]:
+def lost_writes(indexed: HistoryIndex, orders: dict[str, VersionOrder]) -> Iterator[Anomaly]:
     """Yields the lost writes of each key, in log order."""
     for key, order in orders.items():
-        read = observed.ok_read.get(key, {})
-        committed = observed.committed.get(key, {})
+        read = indexed.ok_read.get(key, {})
+        committed = indexed.committed.get(key, {})
         places = order.by_value
         bound_value = max((value for value in read if value in places), key=places.__getitem__, default=None)
         if bound_value is None:
             continue
         bound = places[bound_value]
         reader = read[bound_value]
-        deleted = observed.deleted_before(key)
+        deleted = indexed.deleted_before(key)
         for value in lost_values(order, bound=bound, read=read, committed=committed):
             if order.offsets[places[value]] < deleted:
                 continue
-            yield _anomaly(observed, order, value, bound_value, reader.index)
-        if not observed.acks_all:
+            yield _anomaly(indexed, order, value, bound_value, reader.index)
+        if not indexed.acks_all:
             for value, offset in committed.items():
                 if offset is not None and value not in places and value not in read and deleted <= offset <= order.offsets[bound]:
-                    yield _anomaly(observed, order, value, bound_value, reader.index)
+                    yield _anomaly(indexed, order, value, bound_value, reader.index)
 
 
 def lost_values(order: VersionOrder, *, bound: int, read: object, committed: object) -> Iterator[int]:
@@ -47,9 +47,9 @@ def lost_values(order: VersionOrder, *, bound: int, read: object, committed: obj
                     yield value
 
 
-def _anomaly(observed: Observed, order: VersionOrder, value: int, bound_value: int, reader: int) -> Anomaly:
-    writer = observed.writer_of[order.key][value]
-    offset = observed.committed[order.key][value]
+def _anomaly(indexed: HistoryIndex, order: VersionOrder, value: int, bound_value: int, reader: int) -> Anomaly:
+    writer = indexed.writer_of[order.key][value]
+    offset = indexed.committed[order.key][value]
     where = f" at offset {offset}" if offset is not None else ""
     last = order.offsets[order.by_value[bound_value]]
     return Anomaly(

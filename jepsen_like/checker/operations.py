@@ -135,7 +135,7 @@ class Deletion(NamedTuple):
 
 
 @attrs.define(eq=False)
-class Observed:
+class HistoryIndex:
     """The indexes over all operations of a history."""
 
     options: Mapping[str, Any]
@@ -174,7 +174,7 @@ class Observed:
         return str(self.options.get("acks", "all")) in ("all", "-1")
 
 
-def observe(history: History) -> Observed:
+def index_history(history: History) -> HistoryIndex:
     """Builds the indexes that all checks share."""
     completions = completions_of(history)
     writer_of: dict[str, dict[int, Completion]] = {}
@@ -193,29 +193,29 @@ def observe(history: History) -> Observed:
                     value = record[1]
                     if value not in seen:
                         seen[value] = each
-    observed = Observed(options=history.options, completions=completions, writer_of=writer_of, ok_read=ok_read, committed={})
+    indexed = HistoryIndex(options=history.options, completions=completions, writer_of=writer_of, ok_read=ok_read, committed={})
     for each in completions:
         if each.f == "delete" and each.known:
             for key, offset in (each.value or {}).items():
                 deletion = Deletion(begun=each.invoke_index, confirmed=each.index if each.ok else math.inf, offset=offset)
-                observed.deletions.setdefault(key, []).append(deletion)
-    _find_committed(observed)
-    return observed
+                indexed.deletions.setdefault(key, []).append(deletion)
+    _find_committed(indexed)
+    return indexed
 
 
-def _find_committed(observed: Observed) -> None:
+def _find_committed(indexed: HistoryIndex) -> None:
     """Finds the values that must have been committed (Jepsen's mustHaveCommitted).
 
     A transaction is atomic, so one value that was read proves all of them. Plain sends count individually: a send with a known offset was
     acknowledged, even if another send of the same operation was not.
     """
-    for each in observed.completions:
+    for each in indexed.completions:
         if not each.sends or each.type is OpType.FAIL:
             continue
         whole = each.ok
-        atomic = observed.is_atomic(each)
+        atomic = indexed.is_atomic(each)
         if not whole and atomic:
-            whole = any(value in observed.ok_read.get(key, ()) for key, _, value in each.sends)
+            whole = any(value in indexed.ok_read.get(key, ()) for key, _, value in each.sends)
         for key, offset, value in each.sends:
-            if whole or (not atomic and (offset is not None or value in observed.ok_read.get(key, ()))):
-                observed.committed.setdefault(key, {})[value] = offset
+            if whole or (not atomic and (offset is not None or value in indexed.ok_read.get(key, ()))):
+                indexed.committed.setdefault(key, {})[value] = offset

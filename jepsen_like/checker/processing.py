@@ -16,7 +16,7 @@ from collections.abc import Iterator
 
 import attrs
 
-from jepsen_like.checker.operations import Completion, Observed
+from jepsen_like.checker.operations import Completion, HistoryIndex
 from jepsen_like.checker.values import Anomaly
 from jepsen_like.checker.version_orders import VersionOrder
 
@@ -35,34 +35,34 @@ class _Input:
     """The highest offset that was definitely committed, and the transaction that committed it."""
 
 
-def processing_anomalies(observed: Observed, orders: dict[str, VersionOrder]) -> Iterator[Anomaly]:
+def processing_anomalies(indexed: HistoryIndex, orders: dict[str, VersionOrder]) -> Iterator[Anomaly]:
     """Yields the values that were processed twice or never, by group and key."""
     inputs: dict[tuple[str, str], _Input] = {}
-    read_until = _read_until(observed)
-    for each in observed.completions:
+    read_until = _read_until(indexed)
+    for each in indexed.completions:
         if each.consumed:
-            _take(inputs, each, committed=_was_committed(observed, each, read_until))
+            _take(inputs, each, committed=_was_committed(indexed, each, read_until))
     for (group, key), found in sorted(inputs.items()):
         yield from _twice(group, key, found)
         if key in orders:
-            yield from _never(observed, group, orders[key], found)
+            yield from _never(indexed, group, orders[key], found)
 
 
-def _read_until(observed: Observed) -> dict[str, int]:
+def _read_until(indexed: HistoryIndex) -> dict[str, int]:
     """Returns the highest offset of each key at which a successful read ended."""
     until: dict[str, int] = {}
-    for each in observed.completions:
+    for each in indexed.completions:
         if each.ok:
             for key, records in each.reads.items():
                 until[key] = max(until.get(key, -1), records[-1][0])
     return until
 
 
-def _was_committed(observed: Observed, each: Completion, read_until: dict[str, int]) -> bool | None:
+def _was_committed(indexed: HistoryIndex, each: Completion, read_until: dict[str, int]) -> bool | None:
     """Returns whether a transaction committed, or None if the history does not show it."""
     if each.ok or not each.known:
         return each.ok
-    if any(value in observed.committed.get(key, ()) for key, _, value in each.sends):
+    if any(value in indexed.committed.get(key, ()) for key, _, value in each.sends):
         return True
     passed = any(offset is not None and offset < read_until.get(key, -1) for key, offset, _ in each.sends)
     return False if passed else None
@@ -91,13 +91,13 @@ def _twice(group: str, key: str, found: _Input) -> Iterator[Anomaly]:
             yield Anomaly(kind="processed-twice", key=key, text=text, operations=operations)
 
 
-def _never(observed: Observed, group: str, order: VersionOrder, found: _Input) -> Iterator[Anomaly]:
+def _never(indexed: HistoryIndex, group: str, order: VersionOrder, found: _Input) -> Iterator[Anomaly]:
     if found.furthest is None or found.begin is None:
         return
     (end, last), begin = found.furthest, found.begin
-    readable = observed.ok_read.get(order.key, {})
+    readable = indexed.ok_read.get(order.key, {})
     for offset, value in zip(order.offsets, order.by_index, strict=True):
-        is_input = begin <= offset < end and value in readable and offset >= observed.deleted_before(order.key)
+        is_input = begin <= offset < end and value in readable and offset >= indexed.deleted_before(order.key)
         if is_input and offset not in found.sure and offset not in found.possible:
             text = (
                 f"group {group} is past offset {end} of {order.key}, and none of its transactions has processed value {value} at {offset}"

@@ -7,15 +7,15 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from jepsen_like.checker.operations import Completion, Observed
+from jepsen_like.checker.operations import Completion, HistoryIndex
 from jepsen_like.checker.values import Anomaly
 from jepsen_like.history import OpType
 
 
-def aborted_reads(observed: Observed) -> Iterator[Anomaly]:
+def aborted_reads(indexed: HistoryIndex) -> Iterator[Anomaly]:
     """Finds G1a anomalies: an ok operation read a value whose send definitely failed."""
-    for key, seen in observed.ok_read.items():
-        writers = observed.writer_of.get(key, {})
+    for key, seen in indexed.ok_read.items():
+        writers = indexed.writer_of.get(key, {})
         for value, reader in seen.items():
             writer = writers.get(value)
             if writer is not None and writer.type is OpType.FAIL:
@@ -23,10 +23,10 @@ def aborted_reads(observed: Observed) -> Iterator[Anomaly]:
                 yield Anomaly(kind="G1a", key=key, text=text, operations=(*writer.operations, reader.index))
 
 
-def invented_reads(observed: Observed) -> Iterator[Anomaly]:
+def invented_reads(indexed: HistoryIndex) -> Iterator[Anomaly]:
     """Finds reads of a value that was never sent, or whose send had not begun yet."""
-    for key, seen in observed.ok_read.items():
-        writers = observed.writer_of.get(key, {})
+    for key, seen in indexed.ok_read.items():
+        writers = indexed.writer_of.get(key, {})
         for value, reader in seen.items():
             writer = writers.get(value)
             if writer is None:
@@ -37,9 +37,9 @@ def invented_reads(observed: Observed) -> Iterator[Anomaly]:
                 yield Anomaly(kind="invented-read", key=key, text=text, operations=(reader.index, writer.invoke_index))
 
 
-def precommitted_reads(observed: Observed) -> Iterator[Anomaly]:
+def precommitted_reads(indexed: HistoryIndex) -> Iterator[Anomaly]:
     """Finds operations that read their own writes, which are not committed until the operation completes."""
-    for each in observed.completions:
+    for each in indexed.completions:
         if each.sends and each.reads and each.type is not OpType.INVOKE:
             yield from _precommitted(each)
 

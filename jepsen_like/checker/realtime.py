@@ -10,16 +10,16 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from jepsen_like.checker.operations import NEVER_NS, Completion, Observed
+from jepsen_like.checker.operations import NEVER_NS, Completion, HistoryIndex
 from jepsen_like.checker.values import Anomaly, Lag
 from jepsen_like.checker.version_orders import VersionOrder
 from jepsen_like.history import Process
 
 
-def nonmonotonic_realtime(observed: Observed) -> Iterator[Anomaly]:
+def nonmonotonic_realtime(indexed: HistoryIndex) -> Iterator[Anomaly]:
     """Acknowledged sends whose offsets contradict their order in time."""
     moments: list[tuple[int, Completion]] = []
-    for each in observed.completions:
+    for each in indexed.completions:
         if each.ok and each.sends:
             moments.append((each.invoke_index, each))
             moments.append((each.index, each))
@@ -42,12 +42,12 @@ def nonmonotonic_realtime(observed: Observed) -> Iterator[Anomaly]:
                 newest[key] = (offset, each)
 
 
-def realtime_lags(observed: Observed, orders: dict[str, VersionOrder]) -> tuple[Lag, ...]:
+def realtime_lags(indexed: HistoryIndex, orders: dict[str, VersionOrder]) -> tuple[Lag, ...]:
     """The worst lag of each key."""
-    known = _known_since(observed, orders)
+    known = _known_since(indexed, orders)
     position: dict[Process, dict[str, int]] = {}
     worst: dict[str, Lag] = {}
-    for each in observed.completions:
+    for each in indexed.completions:
         if not each.ok:
             continue
         places = position.setdefault(each.process, {})
@@ -65,10 +65,10 @@ def realtime_lags(observed: Observed, orders: dict[str, VersionOrder]) -> tuple[
     return tuple(worst[key] for key in sorted(worst))
 
 
-def _known_since(observed: Observed, orders: dict[str, VersionOrder]) -> dict[str, list[int]]:
+def _known_since(indexed: HistoryIndex, orders: dict[str, VersionOrder]) -> dict[str, list[int]]:
     """Returns, by key and position, the earliest time at which any client knew that the log had reached that position."""
     known = {key: [NEVER_NS] * len(order.offsets) for key, order in orders.items()}
-    for each in observed.completions:
+    for each in indexed.completions:
         if not each.ok:
             continue
         for key, offset, _ in each.sends:

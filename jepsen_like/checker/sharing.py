@@ -11,20 +11,20 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from jepsen_like.checker.operations import Completion, Observed
+from jepsen_like.checker.operations import Completion, HistoryIndex
 from jepsen_like.checker.values import Anomaly
 
 SHOWN = 10
 _NS_PER_MS = 1_000_000
 
 
-def sharing_anomalies(observed: Observed) -> Iterator[Anomaly]:
+def sharing_anomalies(indexed: HistoryIndex) -> Iterator[Anomaly]:
     """Yields the share group's anomalies by key. A history without a share group has none."""
-    keys = observed.options.get("shared") or ()
+    keys = indexed.options.get("shared") or ()
     taken: dict[str, set[int]] = {key: set() for key in keys}
     accepted: dict[tuple[str, int], Completion] = {}
-    held_ns = int(observed.options.get("held_ms", 0)) * _NS_PER_MS
-    for each in observed.completions:
+    held_ns = int(indexed.options.get("held_ms", 0)) * _NS_PER_MS
+    for each in indexed.completions:
         if not each.ok:
             continue
         if each.f == "accept":
@@ -36,7 +36,7 @@ def sharing_anomalies(observed: Observed) -> Iterator[Anomaly]:
                 taken.setdefault(key, set()).update(value for _, value in records)
                 yield from _again(key, records, each, accepted, held_ns)
     for key in keys:
-        yield from _never(observed, key, taken[key])
+        yield from _never(indexed, key, taken[key])
 
 
 def _again(
@@ -49,10 +49,10 @@ def _again(
             yield Anomaly(kind="taken-again", key=key, text=text, operations=(*before.operations, *take.operations))
 
 
-def _never(observed: Observed, key: str, taken: set[int]) -> Iterator[Anomaly]:
-    left = [value for value in observed.committed.get(key, {}) if value not in taken]
+def _never(indexed: HistoryIndex, key: str, taken: set[int]) -> Iterator[Anomaly]:
+    left = [value for value in indexed.committed.get(key, {}) if value not in taken]
     if left:
         shown = ", ".join(map(str, left[:SHOWN])) + (f" and {len(left) - SHOWN} more" if len(left) > SHOWN else "")
-        writers = dict.fromkeys(observed.writer_of[key][value].index for value in left[:SHOWN])
+        writers = dict.fromkeys(indexed.writer_of[key][value].index for value in left[:SHOWN])
         text = f"no member of the share group was given these acknowledged values of {key}: {shown}"
         yield Anomaly(kind="not-taken", key=key, text=text, operations=tuple(writers))

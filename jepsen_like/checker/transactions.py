@@ -12,15 +12,15 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
 
-from jepsen_like.checker.operations import Completion, Observed
+from jepsen_like.checker.operations import Completion, HistoryIndex
 from jepsen_like.checker.values import Anomaly
 
 SHOWN = 5
 
 
-def by_transaction(observed: Observed, lost: Iterable[Anomaly]) -> Iterator[Anomaly]:
+def by_transaction(indexed: HistoryIndex, lost: Iterable[Anomaly]) -> Iterator[Anomaly]:
     """Merges the lost writes of each transaction into one anomaly. The first operation of a lost write is its writer's invocation."""
-    writers = {each.invoke_index: each for each in observed.completions if each.sends and observed.is_atomic(each)}
+    writers = {each.invoke_index: each for each in indexed.completions if each.sends and indexed.is_atomic(each)}
     of_writer: dict[int, list[Anomaly]] = {}
     for each in lost:
         if each.operations[0] in writers:
@@ -28,11 +28,11 @@ def by_transaction(observed: Observed, lost: Iterable[Anomaly]) -> Iterator[Anom
         else:
             yield each
     for begun, found in of_writer.items():
-        yield _anomaly(observed, writers[begun], found)
+        yield _anomaly(indexed, writers[begun], found)
 
 
-def _anomaly(observed: Observed, writer: Completion, lost: list[Anomaly]) -> Anomaly:
-    read = [(key, value) for key, _, value in writer.sends if value in observed.ok_read.get(key, ())]
+def _anomaly(indexed: HistoryIndex, writer: Completion, lost: list[Anomaly]) -> Anomaly:
+    read = [(key, value) for key, _, value in writer.sends if value in indexed.ok_read.get(key, ())]
     missing = [(key, value) for key, _, value in writer.sends if (key, value) not in read]
     operations = tuple(dict.fromkeys(index for each in lost for index in each.operations))
     if read:

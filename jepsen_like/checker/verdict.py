@@ -21,7 +21,7 @@ from jepsen_like.checker.group_offsets import group_offset_anomalies
 from jepsen_like.checker.group_reads import not_consumed
 from jepsen_like.checker.internal_order import internal_polls, internal_sends
 from jepsen_like.checker.lost_writes import lost_writes
-from jepsen_like.checker.operations import Observed, observe
+from jepsen_like.checker.operations import HistoryIndex, index_history
 from jepsen_like.checker.processing import processing_anomalies
 from jepsen_like.checker.read_values import aborted_reads, invented_reads, precommitted_reads
 from jepsen_like.checker.realtime import nonmonotonic_realtime, realtime_lags
@@ -41,10 +41,10 @@ ALLOWED_WITHOUT_ACKS_ALL = ("lost-write", "unseen", "nonmonotonic-send", "int-no
 
 def check(history: History) -> Verdict:
     """Checks a history. Raises `HistoryError` if it is malformed, for example with a completion without a start, or a value sent twice."""
-    observed = observe(history)
-    orders = version_orders(observed)
-    counts = _counts(history, observed)
-    anomalies, allowed = _findings(observed, orders, counts)
+    indexed = index_history(history)
+    orders = version_orders(indexed)
+    counts = _counts(history, indexed)
+    anomalies, allowed = _findings(indexed, orders, counts)
     outcome, reason = _outcome(counts, anomalies)
     return Verdict(
         outcome=outcome,
@@ -52,10 +52,10 @@ def check(history: History) -> Verdict:
         anomalies=anomalies,
         allowed=allowed,
         counts=counts,
-        availability=availability(history, observed),
-        unseen=unseen_over_time(observed),
-        lags=realtime_lags(observed, orders),
-        consume_counts=consume_counts(observed),
+        availability=availability(history, indexed),
+        unseen=unseen_over_time(indexed),
+        lags=realtime_lags(indexed, orders),
+        consume_counts=consume_counts(indexed),
     )
 
 
@@ -68,61 +68,59 @@ class Findings(NamedTuple):
 
 def findings(history: History) -> Findings:
     """Returns the anomalies that `check` finds, without computing the statistics for a report."""
-    observed = observe(history)
-    return _findings(observed, version_orders(observed), _counts(history, observed))
+    indexed = index_history(history)
+    return _findings(indexed, version_orders(indexed), _counts(history, indexed))
 
 
-def _findings(observed: Observed, orders: dict[str, VersionOrder], counts: dict[str, int]) -> Findings:
-    found = list(_anomalies(observed, orders)) if counts["sent ok"] and counts["polls ok"] else list(_without_reads(observed))
-    allowed_kinds = allowed_of(observed)
+def _findings(indexed: HistoryIndex, orders: dict[str, VersionOrder], counts: dict[str, int]) -> Findings:
+    found = list(_anomalies(indexed, orders)) if counts["sent ok"] and counts["polls ok"] else list(_without_reads(indexed))
+    allowed_kinds = allowed_of(indexed)
     return Findings(
         anomalies=tuple(each for each in found if each.kind not in allowed_kinds),
         allowed=tuple(each for each in found if each.kind in allowed_kinds),
     )
 
 
-def allowed_of(observed: Observed) -> frozenset[str]:
+def allowed_of(indexed: HistoryIndex) -> frozenset[str]:
     """The kinds of anomalies that the workload of a history allows."""
     kinds = [*ALWAYS_ALLOWED]
-    if observed.option("subscribe"):
+    if indexed.option("subscribe"):
         kinds += ALLOWED_WITH_SUBSCRIBE
-    if observed.option("ww_deps"):
+    if indexed.option("ww_deps"):
         kinds += ALLOWED_WITH_WW_DEPS
-    if not observed.acks_all:
+    if not indexed.acks_all:
         kinds += ALLOWED_WITHOUT_ACKS_ALL
     return frozenset(kinds)
 
 
-def _anomalies(observed: Observed, orders: dict[str, VersionOrder]) -> Iterable[Anomaly]:
+def _anomalies(indexed: HistoryIndex, orders: dict[str, VersionOrder]) -> Iterable[Anomaly]:
     """Runs every check, the most serious first."""
-    lost = list(lost_writes(observed, orders))
+    lost = list(lost_writes(indexed, orders))
     reported: set[tuple[str | None, int]] = {(each.key, each.operations[0]) for each in lost}
     return itertools.chain(
-        by_transaction(observed, lost),
-        inconsistent_offsets(observed, orders),
-        duplicates(observed, orders),
-        aborted_reads(observed),
-        invented_reads(observed),
-        precommitted_reads(observed),
-        unseen(observed, reported),
-        external_polls(observed, orders),
-        internal_polls(observed, orders),
-        external_sends(observed, orders),
-        internal_sends(observed, orders),
-        nonmonotonic_realtime(observed),
-        cycles(observed, orders),
-        processing_anomalies(observed, orders),
-        sharing_anomalies(observed),
-        not_consumed(observed),
-        group_offset_anomalies(observed),
+        by_transaction(indexed, lost),
+        inconsistent_offsets(indexed, orders),
+        duplicates(indexed, orders),
+        aborted_reads(indexed),
+        invented_reads(indexed),
+        precommitted_reads(indexed),
+        unseen(indexed, reported),
+        external_polls(indexed, orders),
+        internal_polls(indexed, orders),
+        external_sends(indexed, orders),
+        internal_sends(indexed, orders),
+        nonmonotonic_realtime(indexed),
+        cycles(indexed, orders),
+        processing_anomalies(indexed, orders),
+        sharing_anomalies(indexed),
+        not_consumed(indexed),
+        group_offset_anomalies(indexed),
     )
 
 
-def _without_reads(observed: Observed) -> Iterable[Anomaly]:
+def _without_reads(indexed: HistoryIndex) -> Iterable[Anomaly]:
     """Runs the checks that are meaningful even if no send or no poll succeeded."""
-    return itertools.chain(
-        aborted_reads(observed), invented_reads(observed), nonmonotonic_realtime(observed), group_offset_anomalies(observed)
-    )
+    return itertools.chain(aborted_reads(indexed), invented_reads(indexed), nonmonotonic_realtime(indexed), group_offset_anomalies(indexed))
 
 
 def _outcome(counts: dict[str, int], anomalies: tuple[Anomaly, ...]) -> tuple[Outcome, str]:
@@ -140,23 +138,23 @@ def _s(count: int, one: str, many: str) -> str:
     return one if count == 1 else many
 
 
-def _counts(history: History, observed: Observed) -> dict[str, int]:
+def _counts(history: History, indexed: HistoryIndex) -> dict[str, int]:
     sent = {OpType.OK: 0, OpType.FAIL: 0, OpType.INFO: 0}
     polls = read = 0
-    for each in observed.completions:
+    for each in indexed.completions:
         sent[each.type] += len(each.sends)
         if each.ok and each.f in ("poll", "txn"):
             polls += each.f == "poll" or bool(each.reads)
             read += sum(map(len, each.reads.values()))
     return {
-        "operations": len(observed.completions),
+        "operations": len(indexed.completions),
         "sent ok": sent[OpType.OK],
         "sent fail": sent[OpType.FAIL],
         "sent info": sent[OpType.INFO],
         "polls ok": polls,
         "values read": read,
-        "distinct values read": sum(map(len, observed.ok_read.values())),
-        "keys": len(observed.writer_of.keys() | observed.ok_read.keys()),
-        "processes": len({each.process for each in observed.completions}),
+        "distinct values read": sum(map(len, indexed.ok_read.values())),
+        "keys": len(indexed.writer_of.keys() | indexed.ok_read.keys()),
+        "processes": len({each.process for each in indexed.completions}),
         "seconds": round(history.operations[-1].time_ns / 1e9) if history.operations else 0,
     }

@@ -14,7 +14,7 @@ from collections.abc import Iterator
 
 import attrs
 
-from jepsen_like.checker.operations import Observed
+from jepsen_like.checker.operations import HistoryIndex
 from jepsen_like.checker.values import Anomaly
 
 
@@ -39,10 +39,10 @@ class VersionOrder:
         return found if isinstance(found, list) else [found]
 
 
-def version_orders(observed: Observed) -> dict[str, VersionOrder]:
+def version_orders(indexed: HistoryIndex) -> dict[str, VersionOrder]:
     """The version order of each key."""
     orders: dict[str, VersionOrder] = {}
-    for each in observed.completions:
+    for each in indexed.completions:
         for key, records in each.reads.items():
             order = orders.get(key)
             if order is None:
@@ -51,10 +51,10 @@ def version_orders(observed: Observed) -> dict[str, VersionOrder]:
             for offset, value in records:
                 if values_at.setdefault(offset, value) != value:
                     _contradict(values_at, offset, value)
-    for key, committed in observed.committed.items():
+    for key, committed in indexed.committed.items():
         order = orders.setdefault(key, VersionOrder(key=key, values_at={}))
         for value, offset in committed.items():
-            if offset is not None and order.values_at.setdefault(offset, value) != value and observed.acks_all:
+            if offset is not None and order.values_at.setdefault(offset, value) != value and indexed.acks_all:
                 _contradict(order.values_at, offset, value)
     for order in orders.values():
         _compress(order)
@@ -80,29 +80,29 @@ def _compress(order: VersionOrder) -> None:
                 order.repeated.setdefault(value, [order.offsets[order.by_value[value]]]).append(offset)
 
 
-def inconsistent_offsets(observed: Observed, orders: dict[str, VersionOrder]) -> Iterator[Anomaly]:
+def inconsistent_offsets(indexed: HistoryIndex, orders: dict[str, VersionOrder]) -> Iterator[Anomaly]:
     """Finds offsets at which different values were seen."""
     for key, order in orders.items():
         wrong = {offset: found for offset, found in order.values_at.items() if isinstance(found, list)}
         if not wrong:
             continue
-        witnesses = _witnesses(observed, key, wrong.keys())
+        witnesses = _witnesses(indexed, key, wrong.keys())
         for offset, values in sorted(wrong.items()):
             text = f"{key} has {len(values)} values at offset {offset}: {_list(values)}"
             yield Anomaly(kind="inconsistent-offsets", key=key, text=text, operations=tuple(witnesses[offset, value] for value in values))
 
 
-def duplicates(observed: Observed, orders: dict[str, VersionOrder]) -> Iterator[Anomaly]:
+def duplicates(indexed: HistoryIndex, orders: dict[str, VersionOrder]) -> Iterator[Anomaly]:
     """Finds values at several offsets. The kind is resent-duplicate if the client's retries explain all of them, and
     otherwise duplicate.
     """
-    resent = Counter(each for completion in observed.completions for each in completion.resent)
+    resent = Counter(each for completion in indexed.completions for each in completion.resent)
     for key, order in orders.items():
         if not order.repeated:
             continue
-        witnesses = _witnesses(observed, key, {offset for offsets in order.repeated.values() for offset in offsets})
+        witnesses = _witnesses(indexed, key, {offset for offsets in order.repeated.values() for offset in offsets})
         for value, offsets in order.repeated.items():
-            operations = [observed.writer_of[key][value].invoke_index] if value in observed.writer_of.get(key, ()) else []
+            operations = [indexed.writer_of[key][value].invoke_index] if value in indexed.writer_of.get(key, ()) else []
             operations += [witnesses[offset, value] for offset in offsets]
             times = 1 + resent[key, value]
             sent = "once" if times == 1 else f"{times} times for want of an answer"
@@ -111,10 +111,10 @@ def duplicates(observed: Observed, orders: dict[str, VersionOrder]) -> Iterator[
             yield Anomaly(kind=kind, key=key, text=text, operations=tuple(dict.fromkeys(operations)), offsets=tuple(offsets))
 
 
-def _witnesses(observed: Observed, key: str, offsets: object) -> dict[tuple[int, int], int]:
+def _witnesses(indexed: HistoryIndex, key: str, offsets: object) -> dict[tuple[int, int], int]:
     """Returns the first operation that observed each (offset, value) pair at these offsets."""
     found: dict[tuple[int, int], int] = {}
-    for each in observed.completions:
+    for each in indexed.completions:
         for offset, value in each.reads.get(key, ()):
             if offset in offsets:  # type: ignore[operator]
                 found.setdefault((offset, value), each.index)

@@ -105,7 +105,7 @@ def _cluster_of(name: str, *, was_named: bool) -> tuple[str, str]:
     """
     from raftkafka.cluster.hints import unusable
     from raftkafka.cluster.layout import ClusterError, existing_layout, load_layout
-    from raftkafka.cluster.securing import administrators_file
+    from raftkafka.cluster.securing import admin_properties_file
     from raftkafka.tools.errors import ToolError
 
     try:
@@ -114,7 +114,7 @@ def _cluster_of(name: str, *, was_named: bool) -> tuple[str, str]:
         raise ToolError(str(error)) from None
     except OSError as error:
         raise ToolError(unusable(error)) from None
-    return (DEFAULT_BOOTSTRAP, "") if layout is None else (layout.bootstrap, administrators_file(layout.directory))
+    return (DEFAULT_BOOTSTRAP, "") if layout is None else (layout.bootstrap, admin_properties_file(layout.directory))
 
 
 def _run(

@@ -99,7 +99,7 @@ def chaos(
         )
         sys.exit(BAD_INPUT)
     from jepsen_like.chaos.faults import DEFAULT_FAULTS, FAULTS, UnknownFault
-    from jepsen_like.chaos.run import BadWish, ChaosError, Wishes, run_chaos
+    from jepsen_like.chaos.run import ChaosError, InvalidOptions, Options, run_chaos
     from jepsen_like.chaos.scripted import AFTER_THE_LAST_S
     from jepsen_like.chaos.worker import Consumers, WorkloadSettings
     from raftkafka.base.rules import UnknownRule, rules_named
@@ -116,7 +116,7 @@ def chaos(
         workers = STEADY_PRODUCERS if workers is None else workers
     workers = (0 if cluster else 5) if workers is None else workers
     transactional_workers = (0 if cluster else 2) if transactional_workers is None else transactional_workers
-    options = Wishes(
+    options = Options(
         time_s=time_s or (max(step.at_s + step.duration_s for step in script) + AFTER_THE_LAST_S if script else 120.0),
         cluster=cluster,
         script=script,
@@ -140,7 +140,7 @@ def chaos(
     try:
         rules_named(broken_rules)
         done = run_chaos(options)
-    except (UnknownFault, UnknownRule, BadWish) as error:
+    except (UnknownFault, UnknownRule, InvalidOptions) as error:
         click.echo(str(error), err=True)
         sys.exit(BAD_INPUT)
     except ChaosError as error:

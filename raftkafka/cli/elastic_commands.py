@@ -5,7 +5,7 @@ from __future__ import annotations
 import click
 
 from raftkafka.cli.cluster_commands import name_option, node_option, reports_errors
-from raftkafka.cluster.elastic.moving import DEFAULT_THROTTLE
+from raftkafka.cluster.elastic.reassignment import DEFAULT_THROTTLE
 
 _throttle = click.option(
     "--throttle",

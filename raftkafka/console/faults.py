@@ -17,7 +17,7 @@ from raftkafka.base.ids import TopicPartition
 from raftkafka.base.program import program
 from raftkafka.client.cluster import ClusterClient
 from raftkafka.cluster.layout import ClusterError
-from raftkafka.cluster.leading import make_leader
+from raftkafka.cluster.leadership import make_leader
 from raftkafka.console.answers import Refused, answering, body_of, number_in, text_in
 from raftkafka.console.console import Console
 

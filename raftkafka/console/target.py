@@ -12,7 +12,7 @@ from raftkafka.client.cluster import ClusterClient, open_cluster
 from raftkafka.client.security import PLAINTEXT_SECURITY, ClientSecurity
 from raftkafka.cluster.layout import ClusterError, ClusterLayout, load_layout
 from raftkafka.cluster.processes import ProcessState, process_state
-from raftkafka.cluster.securing import administrators_file, http_password, security_of
+from raftkafka.cluster.securing import admin_properties_file, http_password, security_of
 
 CLIENT_ID = "raftkafka-console"
 ANSWER_TIMEOUT_S = 5.0
@@ -60,7 +60,7 @@ class Target:
     def client_file(self) -> str:
         """The properties with which other clients get in as the console does; empty where everybody gets in."""
         layout = self.layout()
-        return self.given_file if layout is None else administrators_file(layout.directory)
+        return self.given_file if layout is None else admin_properties_file(layout.directory)
 
     def password(self) -> str | None:
         """The password that the console requires now. It is None only while the console connects to the cluster in plaintext and

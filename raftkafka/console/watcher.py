@@ -18,7 +18,7 @@ from raftkafka.base.errors import PeerError
 from raftkafka.client.connection import BrokerConnection, RequestFailed, connect
 from raftkafka.cluster.layout import HOST, ClusterError, NodeLayout, read_state
 from raftkafka.cluster.processes import ProcessState, process_state
-from raftkafka.cluster.snapshot import NodeView, PartitionView, QuorumView, best_view, quorum_over, view_over
+from raftkafka.cluster.snapshot import ClusterView, PartitionView, QuorumView, best_view, quorum_over, view_over
 from raftkafka.console.target import CLIENT_ID, Target
 
 INTERVAL_S = 0.25
@@ -79,7 +79,7 @@ class Watcher:
         self.picture: Picture | None = None
         self._target = target
         self._see = see
-        self._views: dict[int, NodeView | None] = {}
+        self._views: dict[int, ClusterView | None] = {}
         self.partitions: tuple[PartitionView, ...] = ()
         """As the node that knows best has told them last."""
         self._followed: set[tuple[int, str, int]] = set()
@@ -120,7 +120,7 @@ class Watcher:
                 self.picture = self._picture(nodes, view)
             elif nodes:
                 away = QuorumView(leader_id=-1, leader_epoch=-1, high_watermark=-1, end_offsets={})
-                self.picture = self._picture(nodes, NodeView(fenced={}, quorum=away))
+                self.picture = self._picture(nodes, ClusterView(fenced={}, quorum=away))
             if self.picture is not None:
                 self._see(self.picture)
             await trio.sleep(_LEAST_S)
@@ -128,7 +128,7 @@ class Watcher:
             with trio.move_on_after(INTERVAL_S):
                 await self._fresh.wait()
 
-    def _picture(self, nodes: list[NodePicture], view: NodeView) -> Picture:
+    def _picture(self, nodes: list[NodePicture], view: ClusterView) -> Picture:
         return Picture(
             at_ms=time.time_ns() // 1_000_000,
             nodes=tuple(
@@ -204,11 +204,11 @@ class Known:
 
     def __init__(self, connection: BrokerConnection) -> None:
         self._connection = connection
-        self._view: NodeView | None = None
+        self._view: ClusterView | None = None
         self._has_partitions = False
         self._asked_at = self._moved_at = 0.0
 
-    async def view(self, *, with_partitions: bool) -> NodeView:
+    async def view(self, *, with_partitions: bool) -> ClusterView:
         """What it says now."""
         now, before = trio.current_time(), self._view
         is_settled = self._asked_at - self._moved_at > _SETTLED_S and now - self._asked_at < _LOOK_AGAIN_S

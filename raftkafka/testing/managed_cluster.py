@@ -18,16 +18,16 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any, TypeVar
 
 from raftkafka.base.errors import ErrorCode
-from raftkafka.cluster import cuts
-from raftkafka.cluster.fork_server import load_what_asks
+from raftkafka.cluster import network_faults as cuts
+from raftkafka.cluster.fork_server import preload_client
 from raftkafka.cluster.layout import ClusterError, NodeLayout
-from raftkafka.cluster.processes import ProcessState, ended_while_starting, process_state
+from raftkafka.cluster.processes import ProcessState, process_state, startup_failure
 from raftkafka.cluster.securing import allow_user, is_secured
 from raftkafka.testing.nodes import Nodes
 from raftkafka.testing.scratch import sweep
 
 if TYPE_CHECKING:  # These are imported while the brokers start.
-    from raftkafka.cluster.snapshot import NodeView, PartitionView
+    from raftkafka.cluster.snapshot import ClusterView, PartitionView
     from raftkafka.testing.recording import Recording
 
 T = TypeVar("T")
@@ -55,7 +55,7 @@ class ManagedCluster:
         sweep()
         with self._lock:
             nodes = self._nodes = Nodes(node_count=node_count, settings=settings, secure=secure)
-            load_what_asks()
+            preload_client()
             nodes.start(nodes.node_ids)
         self._wait_until_ready()
         if is_secured(nodes.layout.directory):
@@ -156,7 +156,7 @@ class ManagedCluster:
 
     def restore(self) -> None:
         with self._lock:
-            self._open_nodes.withdraw_all()
+            self._open_nodes.remove_all_rules()
         nodes = self._open_nodes.layout.nodes
         if not self._needs_restore and len(self._open_nodes.running()) == len(nodes):
             return
@@ -190,7 +190,7 @@ class ManagedCluster:
     def write_trace(self, *, path: str, title: str, since_s: float) -> None:
         if self._recording is None:
             raise ClusterError("nothing was recorded: write Cluster(record=True).")
-        time.sleep(self._recording.behind_s)
+        time.sleep(self._recording.trace_delay_s)
         self._recording.write(Path(path), title=title, since_s=since_s)
 
     # --- internals
@@ -200,7 +200,7 @@ class ManagedCluster:
         assert self._nodes is not None
         return self._nodes
 
-    def _view(self) -> NodeView | None:
+    def _view(self) -> ClusterView | None:
         from raftkafka.cluster.snapshot import all_views, best_view
 
         return best_view(_run(all_views, self._open_nodes.running()))
@@ -258,7 +258,7 @@ def _eventually(probe: Callable[[], T | None], *, what: str, timeout_s: float = 
 def _require_alive(nodes: Sequence[NodeLayout]) -> None:
     for node in nodes:
         if process_state(node) is ProcessState.STOPPED:
-            raise ended_while_starting(node)
+            raise startup_failure(node)
 
 
 def _api_key(name: str) -> int:

@@ -26,14 +26,14 @@ from raftkafka.cluster.processes import (
     process_state,
     send_signal,
     start_node,
-    wait_until_gone,
+    wait_until_exited,
     wait_until_stopped,
 )
 from raftkafka.testing.node_settings import SECOND_PORT_OFFSET, write_cluster_files
 from raftkafka.testing.scratch import NAME, Scratch
 
 KILL_TIMEOUT_S = 5.0
-ANSWER_TIMEOUT_S = 5.0
+RESPONSE_TIMEOUT_S = 5.0
 _FIRST_PORTS = range(13_000, 22_000, 50)
 
 
@@ -43,11 +43,11 @@ class Nodes:
     def __init__(self, *, node_count: int, settings: Mapping[str, str], secure: bool) -> None:
         self._server = ForkServer()  # started first, so that it imports the broker while the files are written
         self._scratch = Scratch()
-        self._leashes: dict[int, socket.socket] = {}
-        self._orders: dict[int, dict[str, Any]] = {}
+        self._control_sockets: dict[int, socket.socket] = {}
+        self._fault_rules: dict[int, dict[str, Any]] = {}
         home = self._scratch.path
         try:
-            layout = new_layout(name=NAME, node_count=node_count, first_port=room_for(node_count), home=home)
+            layout = new_layout(name=NAME, node_count=node_count, first_port=free_port_range(node_count), home=home)
             nodes = tuple(attrs.evolve(node, http_port=node.port + SECOND_PORT_OFFSET) for node in layout.nodes)
             self.layout: ClusterLayout = attrs.evolve(layout, nodes=nodes)
             save_layout(self.layout)
@@ -71,12 +71,12 @@ class Nodes:
             if process_state(node) is ProcessState.STOPPED:
                 ours, theirs = socket.socketpair()
                 with theirs:
-                    start_node(self.layout, node, leash=theirs.fileno(), launch=self._server.launch)
-                ours.settimeout(ANSWER_TIMEOUT_S)
-                self._let_go(node.node_id)
-                self._leashes[node.node_id] = ours
-                for number, order in self._orders.items():
-                    self._tell(node.node_id, {"order": number, **order})
+                    start_node(self.layout, node, control_socket=theirs.fileno(), launch=self._server.launch)
+                ours.settimeout(RESPONSE_TIMEOUT_S)
+                self._close_control_socket(node.node_id)
+                self._control_sockets[node.node_id] = ours
+                for number, order in self._fault_rules.items():
+                    self._send_command(node.node_id, {"order": number, **order})
 
     def signal(self, node_id: int, number: signal.Signals) -> None:
         send_signal(self.layout.node(node_id), number)
@@ -87,8 +87,8 @@ class Nodes:
         for node in nodes:
             send_signal(node, signal.SIGKILL)
         for node in nodes:
-            wait_until_gone(node, timeout_s=KILL_TIMEOUT_S)
-            self._let_go(node.node_id)
+            wait_until_exited(node, timeout_s=KILL_TIMEOUT_S)
+            self._close_control_socket(node.node_id)
 
     def stop(self, node_id: int) -> None:
         """Shuts a node down gracefully with SIGTERM, and waits for it to exit."""
@@ -98,7 +98,7 @@ class Nodes:
             send_signal(node, signal.SIGCONT)  # a paused process must be resumed to handle SIGTERM
         if not wait_until_stopped(node):
             raise ClusterError(f"node {node_id} does not stop. The end of its log:\n{node.log_path.read_text(errors='replace')[-2000:]}")
-        self._let_go(node_id)
+        self._close_control_socket(node_id)
 
     def formed(self) -> None:
         """Records that the cluster has started once. After that, only the quorum changes the voter set."""
@@ -110,46 +110,46 @@ class Nodes:
     def reread_faults(self) -> None:
         """Makes every running node reload its network faults, and waits until it has. A paused node reloads them when it resumes."""
         for node in self.running():
-            self._tell(node.node_id, {"reload": True})
+            self._send_command(node.node_id, {"reload": True})
 
     def order(self, number: int, order: dict[str, Any]) -> None:
         """Installs a fault rule on every node, including nodes that start later."""
-        self._orders[number] = order
+        self._fault_rules[number] = order
         for node in self.running():
-            self._tell(node.node_id, {"order": number, **order})
+            self._send_command(node.node_id, {"order": number, **order})
 
     def withdraw(self, number: int) -> None:
         """Removes a fault rule from every node."""
-        if self._orders.pop(number, None) is not None:
+        if self._fault_rules.pop(number, None) is not None:
             for node in self.running():
-                self._tell(node.node_id, {"withdraw": number})
+                self._send_command(node.node_id, {"withdraw": number})
 
-    def withdraw_all(self) -> None:
-        for number in list(self._orders):
+    def remove_all_rules(self) -> None:
+        for number in list(self._fault_rules):
             self.withdraw(number)
 
-    def _tell(self, node_id: int, said: dict[str, Any]) -> None:
-        leash = self._leashes[node_id]
+    def _send_command(self, node_id: int, said: dict[str, Any]) -> None:
+        control_socket = self._control_sockets[node_id]
         try:
-            leash.sendall(json.dumps(said).encode() + b"\n")
-            answer = b""
-            while not answer.endswith(b"\n"):
-                piece = leash.recv(4096)
+            control_socket.sendall(json.dumps(said).encode() + b"\n")
+            response = b""
+            while not response.endswith(b"\n"):
+                piece = control_socket.recv(4096)
                 if not piece:
                     return  # the node has exited in the meantime
-                answer += piece
+                response += piece
         except TimeoutError:
             raise ClusterError(f"node {node_id} does not hear what it is told.") from None
         except OSError:
             return
-        refused = json.loads(answer).get("refused")
-        if refused:
-            raise ClusterError(f"node {node_id}: {refused}")
+        rejected = json.loads(response).get("refused")
+        if rejected:
+            raise ClusterError(f"node {node_id}: {rejected}")
 
-    def _let_go(self, node_id: int) -> None:
-        leash = self._leashes.pop(node_id, None)
-        if leash is not None:
-            leash.close()
+    def _close_control_socket(self, node_id: int) -> None:
+        control_socket = self._control_sockets.pop(node_id, None)
+        if control_socket is not None:
+            control_socket.close()
 
     def close(self) -> None:
         """Kills every process and deletes the directory."""
@@ -158,7 +158,7 @@ class Nodes:
             self.kill(self.node_ids)
         finally:
             for node_id in self.node_ids:
-                self._let_go(node_id)
+                self._close_control_socket(node_id)
             self._server.close()
             for pid in pids:
                 with contextlib.suppress(OSError):
@@ -166,7 +166,7 @@ class Nodes:
             self._scratch.close()
 
 
-def room_for(node_count: int) -> int:
+def free_port_range(node_count: int) -> int:
     """Returns the first port of a free range for a cluster. The search order is random, so that concurrent test suites rarely collide."""
     choices = list(_FIRST_PORTS)
     random.SystemRandom().shuffle(choices)

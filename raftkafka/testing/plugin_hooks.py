@@ -71,8 +71,8 @@ class ClusterHooks:
                 (folder / f"node{node_id}.log").write_bytes(log)
                 lines = _without_repeats(log.decode(errors="replace").splitlines())
                 shown += [f"node {node_id}: {'the last lines of its log' if lines else 'nothing in its log'}", *lines[-LINES_SHOWN:]]
-            film = self._cluster.write_trace(folder / "film.html", title=item.nodeid, since_s=self._began_s)
-            shown += ["", f"The recorded run: {film.as_uri()}", f"The whole logs:   {folder}"]
+            trace = self._cluster.write_trace(folder / "film.html", title=item.nodeid, since_s=self._began_s)
+            shown += ["", f"The recorded run: {trace.as_uri()}", f"The whole logs:   {folder}"]
         except Exception as error:  # An error here must not hide the test's own failure.
             shown.append(f"The brokers' logs could not be saved: {error!r}")
         return "\n".join(shown)

@@ -19,17 +19,17 @@ from raftkafka.cluster.layout import ClusterLayout
 from raftkafka.cluster.node_files import http_address, settings_of
 from raftkafka.film.page import page
 from raftkafka.security.basic import authorization
-from raftkafka.testing.film import Fault, Joined
+from raftkafka.testing.merged_trace import Fault, MergedTrace
 
 KEPT_S = 300.0
 KEPT_BYTES = 64 << 20
-AGAIN_S = 0.1
+RECONNECT_S = 0.1
 
 
 class Recording:
     """Collects the nodes' traces (`follow`) and the injected faults, and writes them as a web page."""
 
-    behind_s = 0.25
+    trace_delay_s = 0.25
     """The delay with which an event appears in the nodes' trace streams."""
 
     def __init__(self, layout: ClusterLayout) -> None:
@@ -62,7 +62,7 @@ class Recording:
         """Writes the page for the buffered trace since the Unix time `since_s`."""
         lines = list(self._lines)
         since_us = int(max(since_s, lines[0][0] if lines else 0.0) * 1e6)
-        joined = Joined([_name(node.node_id) for node in self._layout.nodes], since_us=since_us)
+        joined = MergedTrace([_name(node.node_id) for node in self._layout.nodes], since_us=since_us)
         for _, line in lines:
             joined.take(json.loads(line))
         path.parent.mkdir(parents=True, exist_ok=True)
@@ -87,7 +87,7 @@ class Recording:
                                 self._keep(bytes(line))
             except (OSError, trio.BrokenResourceError):
                 pass
-            await trio.sleep(AGAIN_S)
+            await trio.sleep(RECONNECT_S)
 
     def _keep(self, line: bytes) -> None:
         now_s = time.time()

@@ -14,7 +14,7 @@ import tempfile
 from pathlib import Path
 
 from raftkafka.cluster.layout import ClusterError, load_layout
-from raftkafka.cluster.processes import ProcessState, process_state, send_signal, wait_until_gone
+from raftkafka.cluster.processes import ProcessState, process_state, send_signal, wait_until_exited
 
 PREFIX = "raftkafka-test-"
 NAME = "test"
@@ -61,4 +61,4 @@ def _end_nodes(home: Path) -> None:
     for node in layout.nodes if layout is not None else ():
         if process_state(node) is not ProcessState.STOPPED:
             send_signal(node, signal.SIGKILL)
-            wait_until_gone(node, timeout_s=5)
+            wait_until_exited(node, timeout_s=5)

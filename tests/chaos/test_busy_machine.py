@@ -15,8 +15,8 @@ from jepsen_like.chaos.busy_loops import busy_loops
 from jepsen_like.chaos.faults import faults_named
 from jepsen_like.chaos.nemesis import plan_faults
 from jepsen_like.chaos.node_events import event_counts, late_fencings, node_events
-from jepsen_like.chaos.report import Report, judgement
-from jepsen_like.chaos.run import Done, Wishes, run_chaos
+from jepsen_like.chaos.report import Report, overall_outcome
+from jepsen_like.chaos.run import Options, RunResult, run_chaos
 from jepsen_like.chaos.worker import WorkloadSettings
 from jepsen_like.checker import Outcome, check
 from raftkafka.cli.chaos_commands import chaos
@@ -69,10 +69,10 @@ def test_events_since_the_start_are_listed_in_order_of_time() -> None:
 
 def test_a_fencing_after_the_warm_up_fails_a_run_with_a_valid_history(tmp_path: Path) -> None:
     verdict = check(Script().send(0, (0, 7)).poll(1, (0, 7)).history())
-    report = Report(wishes={}, version="", settings={}, notes=[], fault_log=[], crashes=[], seed=1)
+    report = Report(options={}, version="", settings={}, notes=[], fault_log=[], crashes=[], seed=1)
     report.unprovoked_fencings = late_fencings(node_events(LOG, start_epoch_s=START_S))
-    assert judgement(report, verdict) == (Outcome.INVALID, "A broker was fenced at 90 s although no fault was injected.")
-    assert Done(outcome=verdict.outcome, directory=tmp_path, report=report).exit_code == 1
+    assert overall_outcome(report, verdict) == (Outcome.INVALID, "A broker was fenced at 90 s although no fault was injected.")
+    assert RunResult(outcome=verdict.outcome, directory=tmp_path, report=report).exit_code == 1
 
 
 @pytest.mark.slow
@@ -87,7 +87,7 @@ def test_options_that_a_steady_load_would_ignore_are_rejected(options: list[str]
 @pytest.mark.cluster
 def test_a_steady_run_reports_its_records_and_the_fencing_of_a_killed_node(tmp_path: Path) -> None:
     workload = WorkloadSettings(workers=2, steady_records_per_s=300)
-    done = run_chaos(Wishes(time_s=4, faults="kill", workload=workload, directory=tmp_path))
+    done = run_chaos(Options(time_s=4, faults="kill", workload=workload, directory=tmp_path))
     report = (done.directory / "report.txt").read_text()
     assert done.exit_code == 0, report
     assert " 0 lost, 0 duplicated." in report

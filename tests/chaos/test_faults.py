@@ -10,7 +10,7 @@ import pytest
 
 from jepsen_like.chaos.faults import DEFAULT_FAULTS, FAULTS, UnknownFault, faults_named
 from jepsen_like.chaos.nemesis import plan_faults
-from jepsen_like.chaos.run import BadWish, Wishes, run_chaos
+from jepsen_like.chaos.run import InvalidOptions, Options, run_chaos
 from jepsen_like.chaos.systems import Cluster
 from raftkafka.cluster.systems import Node, System
 
@@ -68,11 +68,12 @@ def test_unknown_fault_suggests_the_closest_name() -> None:
 
 
 @pytest.mark.parametrize(
-    "wishes", [Wishes(system="redpanda"), Wishes(system="kafka", broken_rules="truncate-by-epoch"), Wishes(time_s=0), Wishes(node_count=0)]
+    "wishes",
+    [Options(system="redpanda"), Options(system="kafka", broken_rules="truncate-by-epoch"), Options(time_s=0), Options(node_count=0)],
 )
-def test_invalid_options_are_rejected_before_anything_starts(wishes: Wishes, tmp_path: Path) -> None:
-    with pytest.raises(BadWish):
-        run_chaos(wishes)
+def test_invalid_options_are_rejected_before_anything_starts(options: Options, tmp_path: Path) -> None:
+    with pytest.raises(InvalidOptions):
+        run_chaos(options)
 
 
 @pytest.mark.parametrize("name", ["isolate", "isolate-leader", "bridge", "one-way", "ring", "halves"])

@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from jepsen_like.chaos.nemesis import Nemesis, Planned
+from jepsen_like.chaos.nemesis import Nemesis, PlannedFault
 from jepsen_like.chaos.recording import Recording
 from jepsen_like.chaos.systems import Cluster
 from jepsen_like.history import read_history
@@ -29,14 +29,14 @@ def cluster(tmp_path: Path) -> Iterator[Cluster]:
     cluster.kill([1, 2, 3])
 
 
-def nemesis_of(cluster: Cluster, directory: Path, *plan: Planned) -> tuple[Nemesis, Recording]:
+def nemesis_of(cluster: Cluster, directory: Path, *plan: PlannedFault) -> tuple[Nemesis, Recording]:
     recording = Recording(directory / "history.jsonl", {})
     return Nemesis(cluster=cluster, plan=plan, recording=recording, stop=threading.Event()), recording
 
 
 def test_fault_is_injected_undone_and_recorded(cluster: Cluster, tmp_path: Path) -> None:
     before = cluster.pids()
-    nemesis, recording = nemesis_of(cluster, tmp_path, Planned(at_s=0.0, duration_s=0.05, fault="kill-all", seed=1))
+    nemesis, recording = nemesis_of(cluster, tmp_path, PlannedFault(at_s=0.0, duration_s=0.05, fault="kill-all", seed=1))
     nemesis.run()
     recording.close()
     assert nemesis.error is None

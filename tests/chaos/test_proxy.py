@@ -15,7 +15,7 @@ from pathlib import Path
 import pytest
 
 from jepsen_like.chaos import run
-from jepsen_like.chaos.proxy import Proxies, node_behind
+from jepsen_like.chaos.proxy import Proxies, node_of_connection
 from jepsen_like.chaos.systems import Cluster
 from raftkafka.cluster.systems import System
 
@@ -136,8 +136,8 @@ def test_the_node_behind_a_connection_is_found_by_its_process() -> None:
         with subprocess.Popen([sys.executable, "-c", program], stdin=subprocess.PIPE) as other:
             accepted, (_, peer_port) = listener.accept()
             pids = {1: os.getpid(), 2: other.pid}
-            assert node_behind(peer_port=peer_port, local_port=port, pids=pids) == 2
-            assert node_behind(peer_port=peer_port, local_port=port, pids={1: os.getpid()}) is None
+            assert node_of_connection(peer_port=peer_port, local_port=port, pids=pids) == 2
+            assert node_of_connection(peer_port=peer_port, local_port=port, pids={1: os.getpid()}) is None
             accepted.close()
             other.communicate()
 
@@ -156,4 +156,4 @@ def test_run_fails_when_the_proxies_cannot_identify_a_node(monkeypatch: pytest.M
             listener.accept()[0],
             pytest.raises(run.ChaosError, match="cannot inject network faults: the connections of node 2 were not found"),
         ):
-            run.run_chaos(run.Wishes(system="kafka", directory=tmp_path))
+            run.run_chaos(run.Options(system="kafka", directory=tmp_path))

@@ -54,7 +54,7 @@ def test_page_is_self_contained_and_escapes_text_from_the_run(tmp_path: Path) ->
     begin, end = fault(2.0, 8.0)
     history = history_of(*a_send(0.5, 1.0, 0), begin, *a_send(2.1, 7.0, 1), end, *a_send(9.0, 10.0, 2))
     report = Report(
-        wishes={"faults": "pause"},
+        options={"faults": "pause"},
         version="raftkafka 1",
         settings={"key": "<b>"},
         notes=["a <note>"],
@@ -83,7 +83,7 @@ def test_anomalies_are_shown_with_their_operations(tmp_path: Path) -> None:
         (2.2, OpType.OK, 1, "poll", [["poll", {"records-0": [[1, 1]]}]]),
     )
     verdict = check(history)
-    report = Report(wishes={}, version="raftkafka 1", settings={}, notes=[], fault_log=[], crashes=[], seed=1)
+    report = Report(options={}, version="raftkafka 1", settings={}, notes=[], fault_log=[], crashes=[], seed=1)
     write_report(tmp_path, report, history, verdict)
     assert verdict.outcome.value == "invalid"
     page = (tmp_path / "report.html").read_text()

@@ -80,8 +80,8 @@ def test_histories_of_each_group_type_are_valid(consumers: str, tmp_path: Path) 
 
 @pytest.mark.usefixtures("interruptible")
 def test_ctrl_c_ends_a_run_with_a_report_and_no_process(tmp_path: Path) -> None:
-    wished = command(tmp_path, "--time", "120", "--faults", "pause")
-    with subprocess.Popen(wished, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, env=environment(tmp_path)) as run:
+    arguments = command(tmp_path, "--time", "120", "--faults", "pause")
+    with subprocess.Popen(arguments, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, env=environment(tmp_path)) as run:
         deadline = time.monotonic() + 60
         while time.monotonic() < deadline and not list(tmp_path.glob("reports/*/history.jsonl")):
             time.sleep(0.2)
@@ -104,22 +104,24 @@ def test_script_runs_on_an_existing_cluster_and_leaves_it_healthy(tmp_path: Path
         script = tmp_path / "my.plan"
         script.write_text("500 ms +1000 kill n2\n1000 ms +1500 isolate n3  # while node 2 comes back\n")
         pids = {node.node_id: pid_of(node) for node in cluster.layout.nodes}
-        wished = command(tmp_path, "--name", "test", "--plan", str(script), "--time", "4")
-        run = subprocess.Popen(wished, stdout=subprocess.PIPE, text=True, env=os.environ | {"RAFTKAFKA_HOME": str(tmp_path / "clusters")})
+        arguments = command(tmp_path, "--name", "test", "--plan", str(script), "--time", "4")
+        run = subprocess.Popen(
+            arguments, stdout=subprocess.PIPE, text=True, env=os.environ | {"RAFTKAFKA_HOME": str(tmp_path / "clusters")}
+        )
         producer = Producer({"bootstrap.servers": cluster.bootstrap, "enable.idempotence": True, "log_level": 0})
-        refused: list[object] = []
+        rejected: list[object] = []
         while run.poll() is None:
-            producer.produce("orders", value="x", on_delivery=lambda error, _: refused.append(error) if error else None)
+            producer.produce("orders", value="x", on_delivery=lambda error, _: rejected.append(error) if error else None)
             producer.poll(0.01)
         assert producer.flush(30) == 0
-        said = run.stdout.read() if run.stdout is not None else ""
-        assert run.returncode == 0, said
-        assert refused == []
+        output = run.stdout.read() if run.stdout is not None else ""
+        assert run.returncode == 0, output
+        assert rejected == []
         cluster.wait_healed(timeout_s=1)
         after = {node.node_id: pid_of(node) for node in cluster.layout.nodes}
         assert [node_id for node_id in pids if pids[node_id] != after[node_id]] == [2]
-        assert re.search(r"(?m)^  kill +1 ", said)
-        assert f"--name test --plan {script}" in said
+        assert re.search(r"(?m)^  kill +1 ", output)
+        assert f"--name test --plan {script}" in output
         assert (report_folder(tmp_path) / "node2.log").exists()
     finally:
         cluster.close()

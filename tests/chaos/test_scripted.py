@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 from jepsen_like.chaos.recording import Recording
-from jepsen_like.chaos.scripted import DOES, NotOnProcesses, Scripted, Step, steps_of
+from jepsen_like.chaos.scripted import SCRIPTED_FAULTS, ScriptedNemesis, Step, UnsupportedFault, steps_of
 from jepsen_like.chaos.systems import Cluster
 from jepsen_like.history import read_history
 from raftkafka.cluster.systems import Node, System
@@ -36,10 +36,10 @@ def cluster(tmp_path: Path, network: FakeNetwork) -> Iterator[Cluster]:
     cluster.kill(NODES)
 
 
-def running(cluster: Cluster, directory: Path, *script: Step) -> tuple[Scripted, Recording]:
+def running(cluster: Cluster, directory: Path, *script: Step) -> tuple[ScriptedNemesis, Recording]:
     recording = Recording(directory / "history.jsonl", {})
     steps = steps_of(script, node_ids=NODES)
-    return Scripted(cluster=cluster, steps=steps, recording=recording, stop=threading.Event()), recording
+    return ScriptedNemesis(cluster=cluster, steps=steps, recording=recording, stop=threading.Event()), recording
 
 
 def step(at_s: float, duration_s: float, fault: str, *nodes: int, amount: int = 0) -> Step:
@@ -56,8 +56,8 @@ def test_node_restarts_when_its_last_overlapping_fault_ends(cluster: Cluster, tm
     assert sorted(cluster.pids()) == NODES
     assert nemesis.crashes == []
     recording.close()
-    said = [(op.value["fault"], op.value["phase"]) for op in read_history(tmp_path / "history.jsonl").operations]
-    assert said == [("kill", "begin"), ("kill-all", "begin"), ("kill", "end"), ("kill-all", "end")]
+    output = [(op.value["fault"], op.value["phase"]) for op in read_history(tmp_path / "history.jsonl").operations]
+    assert output == [("kill", "begin"), ("kill-all", "begin"), ("kill", "end"), ("kill-all", "end")]
 
 
 def test_overlapping_network_faults_are_combined(cluster: Cluster, network: FakeNetwork, tmp_path: Path) -> None:
@@ -82,12 +82,12 @@ def test_a_rolling_restart_is_a_stop_for_each_node() -> None:
 
 
 def test_every_fault_is_one_that_the_simulator_knows() -> None:
-    assert set(DOES) <= {kind.value for kind in FaultKind}
+    assert set(SCRIPTED_FAULTS) <= {kind.value for kind in FaultKind}
 
 
 @pytest.mark.parametrize(
     ("wished", "reason"), [(step(0, 1, "power-off", 1), "power-off cannot be done to processes"), (step(0, 1, "kill", 4), "has no node 4")]
 )
 def test_unsupported_step_is_rejected_before_the_run(wished: Step, reason: str) -> None:
-    with pytest.raises(NotOnProcesses, match=reason):
+    with pytest.raises(UnsupportedFault, match=reason):
         steps_of([wished], node_ids=NODES)

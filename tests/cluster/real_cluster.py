@@ -27,9 +27,9 @@ from raftkafka.cluster.fork_server import start_together
 from raftkafka.cluster.layout import ClusterLayout, NodeLayout, controller_port_of, existing_layout, new_layout, save_layout
 from raftkafka.cluster.node_files import write_node_files
 from raftkafka.cluster.ports import is_free
-from raftkafka.cluster.processes import ProcessState, process_state, send_signal, start_process, wait_until_gone
+from raftkafka.cluster.processes import ProcessState, process_state, send_signal, start_process, wait_until_exited
 from raftkafka.cluster.securing import secure, security_of
-from raftkafka.cluster.snapshot import NodeView, PartitionView, all_views, best_view, wait_until_ready
+from raftkafka.cluster.snapshot import ClusterView, PartitionView, all_views, best_view, wait_until_ready
 from raftkafka.protocol.messages.describe_cluster import DescribeClusterRequest
 
 READY_TIMEOUT_S = 30.0
@@ -121,14 +121,14 @@ class RealCluster:
         for node_id in node_ids:
             send_signal(self.node(node_id), signal.SIGKILL)
         for node_id in node_ids:
-            assert wait_until_gone(self.node(node_id), timeout_s=5)
+            assert wait_until_exited(self.node(node_id), timeout_s=5)
 
     def stop(self, *node_ids: int) -> None:
         """Sends SIGTERM to all of these nodes, then waits for them to exit."""
         for node_id in node_ids:
             send_signal(self.node(node_id), signal.SIGTERM)
         for node_id in node_ids:
-            assert wait_until_gone(self.node(node_id), timeout_s=20), f"node {node_id} did not stop:\n{self.log_of(node_id)[-2000:]}"
+            assert wait_until_exited(self.node(node_id), timeout_s=20), f"node {node_id} did not stop:\n{self.log_of(node_id)[-2000:]}"
 
     def pause(self, node_id: int) -> None:
         send_signal(self.node(node_id), signal.SIGSTOP)
@@ -190,7 +190,7 @@ class RealCluster:
         for node in left:
             send_signal(node, signal.SIGKILL)
         for node in left:
-            wait_until_gone(node, timeout_s=5)
+            wait_until_exited(node, timeout_s=5)
 
     def create_topic(self, name: str, *, partitions: int = 1, replicas: int = 1, config: Mapping[str, str] | None = None) -> None:
         """Creates a topic; it can be used at once."""
@@ -208,7 +208,7 @@ class RealCluster:
             self.log_of(node.node_id)[-1500:] for node in self.layout.nodes
         )
 
-    def view(self) -> NodeView | None:
+    def view(self) -> ClusterView | None:
         """What the cluster says, taken from the node that knows best; None when nobody answers."""
         running = self.running()
         return best_view(trio.run(lambda: all_views(running)))

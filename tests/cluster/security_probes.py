@@ -28,7 +28,7 @@ from raftkafka.base.ids import DirectoryId, NodeId
 from raftkafka.base.program import program
 from raftkafka.broker.config.environment import variable_of
 from raftkafka.client.connection import api_of
-from raftkafka.cluster.certificates import Authority
+from raftkafka.cluster.certificates import CertificateAuthority
 from raftkafka.cluster.environment import isolated_environment
 from raftkafka.cluster.systems import wait_until
 from raftkafka.protocol.framing import (
@@ -46,7 +46,7 @@ from raftkafka.storage.meta_properties import META_PROPERTIES_FILE, MetaProperti
 
 TIMEOUT_S = 60
 PASSWORD = "store-password"
-AUTHORITIES = {name: Authority.make(name) for name in ("ours", "theirs")}
+AUTHORITIES = {name: CertificateAuthority.make(name) for name in ("ours", "theirs")}
 SERVERS = {name: AUTHORITIES["ours"].issue(name, hosts=["127.0.0.1"]) for name in ("first", "second")}
 ISSUERS = {name: ec.generate_private_key(ec.SECP256R1()) for name in ("staff", "partners")}
 

@@ -10,7 +10,7 @@ from confluent_kafka.admin import AdminClient
 
 from raftkafka.cluster import commands
 from raftkafka.cluster.layout import existing_layout
-from raftkafka.testing.nodes import room_for
+from raftkafka.testing.nodes import free_port_range
 
 pytestmark = pytest.mark.cluster
 
@@ -19,7 +19,7 @@ pytestmark = pytest.mark.cluster
 def test_a_client_is_served_by_the_advertised_host_alone(host: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("RAFTKAFKA_HOME", str(tmp_path))
     try:
-        commands.up(name="dev", node_count=2, first_port=room_for(2), advertised_host=host)
+        commands.up(name="dev", node_count=2, first_port=free_port_range(2), advertised_host=host)
         advertised = [node.advertised for node in existing_layout("dev").nodes]
         assert [each.rpartition(":")[0] for each in advertised] == [host, host]
         bootstrap = {"bootstrap.servers": advertised[0]}

@@ -12,8 +12,8 @@ from confluent_kafka.admin import AdminClient, ConfigResource
 
 from raftkafka.cluster.balance_demo.load import SkewedLoad, zipf
 from raftkafka.cluster.balance_demo.reasons import ask
-from raftkafka.cluster.balance_demo.run import BYTES_PER_SECOND, LIMIT, PARTITIONS, TOPIC, one_leads_all, shifted
-from raftkafka.cluster.balance_demo.scales import Scales, balanced_after_s, peak_to_mean
+from raftkafka.cluster.balance_demo.run import BYTES_PER_SECOND, LIMIT, PARTITIONS, TOPIC, create_topic_with_one_leader, shifted
+from raftkafka.cluster.balance_demo.sampler import LoadSampler, balanced_after_s, peak_to_mean
 from raftkafka.protocol.messages.balance_cluster import BalanceClusterResponse
 from tests.cluster.real_cluster import RealCluster, eventually
 
@@ -29,21 +29,21 @@ REPLICAS_S = 60.0
 def test_a_skewed_load_is_spread_and_followed_without_oscillating(own_cluster: Callable[..., RealCluster]) -> None:
     """24 partitions, all led by broker 1, two of them with 40 % of the load; then it shifts to what one broker leads."""
     cluster = own_cluster()
-    one_leads_all(cluster.bootstrap)
+    create_topic_with_one_leader(cluster.bootstrap)
     load = SkewedLoad(cluster.bootstrap, TOPIC, zipf(PARTITIONS), bytes_per_second=BYTES_PER_SECOND)
-    scales = Scales(cluster.bootstrap, TOPIC, load)
+    sampler = LoadSampler(cluster.bootstrap, TOPIC, load)
     try:
-        _wait_until(scales, BALANCED_S + 2)
-        shift_s = scales.now_s
-        load.shares = shifted(load.shares, scales.leaders)
-        _wait_until(scales, shift_s + BALANCED_S)
+        _wait_until(sampler, BALANCED_S + 2)
+        shift_s = sampler.now_s
+        load.shares = shifted(load.shares, sampler.leaders)
+        _wait_until(sampler, shift_s + BALANCED_S)
         balance = eventually(lambda: _at_rest(cluster), timeout_s=REST_S, what=f"{STEADY_S} s without a move because of load")
-        since_shift_ms = 1_000 * (scales.now_s - shift_s)
+        since_shift_ms = 1_000 * (sampler.now_s - shift_s)
     finally:
-        scales.stop()
+        sampler.stop()
         load.stop()
     assert load.verdict() == []
-    for window in (scales.between(0.0, shift_s), scales.between(shift_s)):
+    for window in (sampler.between(0.0, shift_s), sampler.between(shift_s)):
         assert peak_to_mean(window[:3]) > LIMIT, "there was nothing to balance"
         balanced_s = balanced_after_s(window, limit=LIMIT)
         assert balanced_s is not None and balanced_s <= BALANCED_S, [(sample.at_s, sample.loads, sample.moved) for sample in window]
@@ -51,7 +51,7 @@ def test_a_skewed_load_is_spread_and_followed_without_oscillating(own_cluster: C
     assert max(followed.values()) == 1, f"moved to and fro: {balance.recent}"
     loads = [each.load for each in balance.brokers]
     assert max(loads) <= LIMIT * sum(loads) / len(loads), "the controller's own account"
-    seen = Counter(partition for sample in scales.samples for partition in sample.moved)
+    seen = Counter(partition for sample in sampler.samples for partition in sample.moved)
     told = Counter(move.partition for move in balance.recent if move.topic == TOPIC)
     assert told == seen == _in_logs(cluster), "every move is told with its reason"
     assert all("MB/s" in move.reason for move in balance.recent)
@@ -60,21 +60,23 @@ def test_a_skewed_load_is_spread_and_followed_without_oscillating(own_cluster: C
 def test_replicas_move_where_leaders_cannot(own_cluster: Callable[..., RealCluster]) -> None:
     """Each partition has one replica, all on broker 1: copies are made, throttled, one at a time, and nothing of the throttle is left."""
     cluster = own_cluster()
-    one_leads_all(cluster.bootstrap, partitions=12, replicas=[1])
+    create_topic_with_one_leader(cluster.bootstrap, partitions=12, replicas=[1])
     load = SkewedLoad(cluster.bootstrap, TOPIC, zipf(12), bytes_per_second=2 * BYTES_PER_SECOND)
-    scales = Scales(cluster.bootstrap, TOPIC, load)
+    sampler = LoadSampler(cluster.bootstrap, TOPIC, load)
     try:
         eventually(
-            lambda: len(scales.samples) > 6 and peak_to_mean(scales.samples[-6:]) < LIMIT, timeout_s=REPLICAS_S, what="balanced by replicas"
+            lambda: len(sampler.samples) > 6 and peak_to_mean(sampler.samples[-6:]) < LIMIT,
+            timeout_s=REPLICAS_S,
+            what="balanced by replicas",
         )
         eventually(lambda: not _throttles(cluster), what="no throttle is left")
         balance = ask(cluster.bootstrap)
     finally:
-        scales.stop()
+        sampler.stop()
         load.stop()
     assert load.verdict() == []
     assert {move.kind for move in balance.recent if move.topic == TOPIC} == {"replica"}
-    print(f"balanced after {scales.samples[-1].at_s:.1f} s by {len(balance.recent)} moves")
+    print(f"balanced after {sampler.samples[-1].at_s:.1f} s by {len(balance.recent)} moves")
 
 
 def test_leaders_go_home_when_their_broker_is_back(own_cluster: Callable[..., RealCluster]) -> None:
@@ -102,8 +104,8 @@ def _goes_home(reason: str) -> bool:
     return "preferred leader" in reason
 
 
-def _wait_until(scales: Scales, at_s: float) -> None:
-    time.sleep(max(0.0, at_s - scales.now_s))
+def _wait_until(sampler: LoadSampler, at_s: float) -> None:
+    time.sleep(max(0.0, at_s - sampler.now_s))
 
 
 def _throttles(cluster: RealCluster) -> list[str]:

@@ -14,7 +14,7 @@ from raftkafka.base.program import program
 from raftkafka.cluster import systems
 from raftkafka.cluster.layout import load_layout
 from raftkafka.cluster.processes import pid_of
-from raftkafka.testing.nodes import room_for
+from raftkafka.testing.nodes import free_port_range
 
 pytestmark = pytest.mark.cluster
 
@@ -32,7 +32,7 @@ def test_a_development_cluster_takes_settings_but_not_its_topology_from_the_envi
         return subprocess.run(program("cluster", *arguments), env=environment, capture_output=True, text=True, timeout=120)
 
     try:
-        started = run("up", "--nodes", "1", "--port", str(room_for(1)), "--no-console")
+        started = run("up", "--nodes", "1", "--port", str(free_port_range(1)), "--no-console")
         assert started.returncode == 0, started.stderr
         assert "ignoring KAFKA_NODE_ID, KAFKA_ZOOKEEPER_CONNECT" in started.stderr and "KAFKA_NUM_PARTITIONS" in started.stderr
         layout = load_layout("dev", home=tmp_path)

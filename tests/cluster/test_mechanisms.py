@@ -23,7 +23,7 @@ from kafka import KafkaProducer
 from kafka.net.sasl.oauth import AbstractTokenProvider as KafkaPythonTokens
 
 from raftkafka.cluster import systems
-from raftkafka.cluster.certificates import Authority
+from raftkafka.cluster.certificates import CertificateAuthority
 from raftkafka.cluster.ports import free_range
 from tests.cluster import closed_system
 from tests.cluster.closed_system import ADMIN, PASSWORDS
@@ -61,7 +61,7 @@ def doors(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Mapping[str, Doo
     public = json.loads(jwt.algorithms.ECAlgorithm.to_jwk(KEY.public_key()))
     (folder / "keys.json").write_text(json.dumps({"keys": [{**public, "kid": "one", "alg": "ES256"}]}))
     (folder / "token.jwt").write_text(_token())
-    authority = Authority.make("mechanisms")
+    authority = CertificateAuthority.make("mechanisms")
     (folder / "ca.pem").write_bytes(authority.trusted())
     (folder / "node.pem").write_bytes(authority.issue("node", hosts=["127.0.0.1", "localhost"]))
     over_tls = f"SASL_SSL://127.0.0.1:{free_range(1)}"

@@ -24,8 +24,8 @@ from kafka import KafkaConsumer, KafkaProducer
 
 from raftkafka.base.program import program
 from raftkafka.client.cluster import open_cluster
-from raftkafka.cluster.certificates import ON_THIS_MACHINE, Authority
-from raftkafka.cluster.further_ports import with_further_ports
+from raftkafka.cluster.certificates import LOCAL_HOSTS, CertificateAuthority
+from raftkafka.cluster.extra_ports import with_extra_ports
 from raftkafka.cluster.node_files import http_address
 from raftkafka.cluster.securing import (
     ADMIN,
@@ -67,7 +67,7 @@ def closed(tmp_path_factory: pytest.TempPathFactory) -> Iterator[RealCluster]:
     """Three brokers, a topic, and bob, who logs in with SCRAM and may write to the topic and read it as `bobs`."""
     cluster = RealCluster(tmp_path_factory.mktemp("closed"), secured=True)
     try:
-        cluster.layout = with_further_ports(cluster.layout)
+        cluster.layout = with_extra_ports(cluster.layout)
         cluster.up()
         trio.run(_prepare, cluster)
         yield cluster
@@ -319,13 +319,13 @@ def test_all_nodes_stop_and_start_and_know_each_other_again(own_cluster: Callabl
 def test_each_node_may_have_a_name_of_its_own_on_both_listeners(tmp_path: Path) -> None:
     cluster = RealCluster(tmp_path, secured=True, settings={"min.insync.replicas": "3"})
     directory = cluster.layout.directory
-    authority = Authority.load((directory / FOLDER / AUTHORITY).read_bytes())
+    authority = CertificateAuthority.load((directory / FOLDER / AUTHORITY).read_bytes())
     passwords = {f"n{each}": f"secret{each}" for each in cluster.node_ids}
     users = " ".join(f'user_{name}="{password}"' for name, password in passwords.items())
     supers = ";".join(f"User:{each};User:CN={each}" for each in passwords)
     for node in cluster.layout.nodes:
         name = f"n{node.node_id}"
-        (node.directory / NODE_FILE).write_bytes(authority.issue(name, hosts=ON_THIS_MACHINE))
+        (node.directory / NODE_FILE).write_bytes(authority.issue(name, hosts=LOCAL_HOSTS))
         text = re.sub(
             'username=.* user_node="[^"]*"', f'username="{name}" password="{passwords[name]}" {users}', node.properties_path.read_text()
         )

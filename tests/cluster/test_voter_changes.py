@@ -15,7 +15,7 @@ from confluent_kafka.admin import AdminClient, AlterConfigOpType, ConfigEntry, C
 
 from raftkafka.cluster.layout import NodeLayout
 from raftkafka.cluster.ports import unused_ports
-from raftkafka.cluster.processes import send_signal, start_process, wait_until_gone
+from raftkafka.cluster.processes import send_signal, start_process, wait_until_exited
 from raftkafka.tools.run import run_tool
 from tests.cluster.real_cluster import RealCluster, eventually
 from tests.cluster.workload import load_on
@@ -45,7 +45,7 @@ def joining_node(cluster: RealCluster, directory: Path, node_id: int, *, joins: 
         yield node
     finally:
         send_signal(node, signal.SIGKILL)
-        wait_until_gone(node, timeout_s=5)
+        wait_until_exited(node, timeout_s=5)
 
 
 @contextmanager
@@ -174,7 +174,7 @@ def test_a_leader_loses_its_disk_and_a_node_joins_and_moves_by_itself_under_load
             eventually(lambda: quorum.voters() == [1, 2, 3, 4], what="node 4 has a vote")
             moved = unused_ports(1)[0]
             send_signal(node, signal.SIGTERM)
-            assert wait_until_gone(node, timeout_s=20)
+            assert wait_until_exited(node, timeout_s=20)
             text = node.properties_path.read_text()
             node.properties_path.write_text(
                 text.replace(f"CONTROLLER://127.0.0.1:{node.controller_port}", f"CONTROLLER://127.0.0.1:{moved}")

@@ -15,7 +15,7 @@ import click
 import jepsen_like.checker
 import raftkafka.testing
 from raftkafka.cli.commands import commands
-from raftkafka.cluster.snapshot import NodeView, PartitionView, QuorumView, is_in_json
+from raftkafka.cluster.snapshot import ClusterView, PartitionView, QuorumView, is_in_json
 from raftkafka.protocol.messages import balance_cluster
 from raftkafka.protocol.schema import field_specs
 from raftkafka.testing import Cluster, plugin
@@ -41,7 +41,7 @@ OF_THE_MAKEFILE_ALONE = {
 }
 FIXTURES = sorted(name for name in vars(plugin) if name.startswith(("kafka", "secure_kafka")))
 JSON_OF = {
-    "cluster status --json": (("cluster", "well", "view"), NodeView, QuorumView, PartitionView),
+    "cluster status --json": (("cluster", "well", "view"), ClusterView, QuorumView, PartitionView),
     "cluster list --json": (("bootstrap", "home", "name", "nodes", "running"),),
     "balance --json": (
         ("served",),

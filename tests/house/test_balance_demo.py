@@ -9,7 +9,7 @@ import pytest
 from raftkafka.cluster.balance_demo.load import zipf
 from raftkafka.cluster.balance_demo.picture import picture
 from raftkafka.cluster.balance_demo.run import shifted
-from raftkafka.cluster.balance_demo.scales import SAMPLE_S, Sample, balanced_after_s, peak_to_mean
+from raftkafka.cluster.balance_demo.sampler import SAMPLE_S, Sample, balanced_after_s, peak_to_mean
 
 
 def samples(*ratios: float) -> list[Sample]:

@@ -24,7 +24,7 @@ from raftkafka.cli.main import main
 from raftkafka.cluster import commands, processes
 from raftkafka.cluster.advertising import advertised_address, checked_host, listening_host
 from raftkafka.cluster.elastic import commands as elastic
-from raftkafka.cluster.further_ports import with_further_ports
+from raftkafka.cluster.extra_ports import with_extra_ports
 from raftkafka.cluster.hints import advise
 from raftkafka.cluster.layout import (
     ClusterError,
@@ -43,7 +43,7 @@ from raftkafka.cluster.ports import free_range, require_free
 from raftkafka.cluster.processes import ProcessState, process_state, start_process
 from raftkafka.cluster.registry import remember
 from raftkafka.cluster.screen import nodes_table
-from raftkafka.cluster.snapshot import NodeView, QuorumView, best_view
+from raftkafka.cluster.snapshot import ClusterView, QuorumView, best_view
 from raftkafka.cluster.table import table
 from raftkafka.operating_system import ephemeral_ports
 from raftkafka.raft.store import RaftStore
@@ -409,16 +409,16 @@ def test_layout_of_a_newer_version_is_refused_by_name(layout: ClusterLayout, com
 
 def test_http_doors_have_ports_that_no_other_cluster_has(layout: ClusterLayout) -> None:
     assert [node.http_port for node in layout.nodes] == [0, 0, 0]
-    first = with_further_ports(layout)
+    first = with_extra_ports(layout)
     save_layout(first)
-    second = with_further_ports(new_layout(name="second", node_count=3, first_port=free_range(3)))
+    second = with_extra_ports(new_layout(name="second", node_count=3, first_port=free_range(3)))
     assert len({node.http_port for node in (*first.nodes, *second.nodes)} - {0}) == 6
-    assert with_further_ports(first) == first
+    assert with_extra_ports(first) == first
     with socket.socket() as holder:
         holder.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)  # its last user may have been a test
         holder.bind(("127.0.0.1", first.nodes[0].http_port))
         holder.listen()
-        moved = with_further_ports(first)
+        moved = with_extra_ports(first)
     assert moved.nodes[0].http_port not in {0, *(node.http_port for node in first.nodes)}
     assert moved.nodes[1:] == first.nodes[1:]
 
@@ -474,7 +474,7 @@ def test_node_that_ends_while_starting_shows_the_end_of_its_log(layout: ClusterL
 def test_node_that_ends_on_a_full_disk_says_so_where_its_log_cannot(layout: ClusterLayout, monkeypatch: pytest.MonkeyPatch) -> None:
     node = layout.nodes[0]
     monkeypatch.setattr(processes.shutil, "disk_usage", lambda path: SimpleNamespace(free=4096))
-    assert "Its disk is full: 4 KB are left" in str(processes.ended_while_starting(node))
+    assert "Its disk is full: 4 KB are left" in str(processes.startup_failure(node))
 
 
 def test_killed_node_is_stopped_and_says_how_to_return(running: ClusterLayout, capsys: pytest.CaptureFixture[str]) -> None:
@@ -610,8 +610,8 @@ def test_without_a_cluster_the_way_to_one_is_shown(tmp_path: Path, monkeypatch: 
         commands.down(name="dev")
 
 
-def view(*, epoch: int, leader: int, fenced: dict[int, bool] | None = None) -> NodeView:
-    return NodeView(fenced=fenced or {}, quorum=QuorumView(leader_id=leader, leader_epoch=epoch, high_watermark=1, end_offsets={}))
+def view(*, epoch: int, leader: int, fenced: dict[int, bool] | None = None) -> ClusterView:
+    return ClusterView(fenced=fenced or {}, quorum=QuorumView(leader_id=leader, leader_epoch=epoch, high_watermark=1, end_offsets={}))
 
 
 def test_view_of_the_highest_epoch_counts_and_the_leaders_before_others() -> None:
@@ -654,7 +654,7 @@ def test_every_cluster_of_a_user_is_listed(
 
 @pytest.mark.linux("macOS has one loopback address")
 def test_an_advertised_cluster_listens_for_others_beside_its_own_address(layout: ClusterLayout) -> None:
-    node = with_further_ports(attrs.evolve(layout, advertised_host="127.0.0.2")).nodes[0]
+    node = with_extra_ports(attrs.evolve(layout, advertised_host="127.0.0.2")).nodes[0]
     usual = next(port for port in range(node.port + 20_000, 1 << 16) if port not in ephemeral_ports())
     assert node.advertised == f"127.0.0.2:{usual}"
     write_node_files(layout, node)

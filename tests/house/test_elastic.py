@@ -11,16 +11,16 @@ import attrs
 import pytest
 
 from raftkafka.client.cluster import ClusterClient
-from raftkafka.cluster.elastic.moving import BATCH_BYTES, BATCH_PARTITIONS, Target, batches
 from raftkafka.cluster.elastic.progress import bytes_text, progress
 from raftkafka.cluster.elastic.quorum import require_quorum_without
+from raftkafka.cluster.elastic.reassignment import BATCH_BYTES, BATCH_PARTITIONS, Target, batches
 from raftkafka.cluster.elastic.rolling import FORGET_AFTER_S, Restarted
 from raftkafka.cluster.elastic.scaling import next_node
 from raftkafka.cluster.elastic.shares import shares_table
 from raftkafka.cluster.elastic.throttle import Throttle
 from raftkafka.cluster.layout import ClusterError, ClusterLayout, NodeLayout, new_layout
 from raftkafka.cluster.ports import free_range
-from raftkafka.cluster.snapshot import NodeView, PartitionView, QuorumView
+from raftkafka.cluster.snapshot import ClusterView, PartitionView, QuorumView
 
 NOBODY = ClusterClient([], client_id="test", timeout_s=0, request_timeout_s=0)
 ONE = NodeLayout(node_id=1, port=0, controller_port=0, directory=Path("other", "node1"))
@@ -37,8 +37,8 @@ def partition(number: int, replicas: tuple[int, ...], *, size: int = 1_000_000, 
     )
 
 
-def view(*partitions: PartitionView, brokers: tuple[int, ...] = (1, 2, 3), voters: tuple[int, ...] = (1, 2, 3)) -> NodeView:
-    return NodeView(
+def view(*partitions: PartitionView, brokers: tuple[int, ...] = (1, 2, 3), voters: tuple[int, ...] = (1, 2, 3)) -> ClusterView:
+    return ClusterView(
         fenced=dict.fromkeys(brokers, False),
         partitions=partitions,
         quorum=QuorumView(

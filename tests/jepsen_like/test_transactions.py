@@ -11,7 +11,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from jepsen_like.checker import Outcome, check
-from jepsen_like.checker.operations import observe
+from jepsen_like.checker.operations import index_history
 from jepsen_like.checker.processing import processing_anomalies
 from jepsen_like.checker.version_orders import version_orders
 from jepsen_like.history import History, HistoryError, OpType, read_history
@@ -79,9 +79,9 @@ def consumptions(draw: st.DrawFn) -> History:
 
 @given(consumptions())
 def test_processing_anomalies_match_the_definition(history: History) -> None:
-    observed = observe(history)
-    transactions = [each for each in observed.completions if each.f == "txn" and each.type is not FAIL]
-    read = {value for each in observed.completions if each.ok for _, value in each.reads.get("y", ())}
+    indexed = index_history(history)
+    transactions = [each for each in indexed.completions if each.f == "txn" and each.type is not FAIL]
+    read = {value for each in indexed.completions if each.ok for _, value in each.reads.get("y", ())}
     sure = [each for each in transactions if each.ok or each.sends[0][2] in read]
     taken = {id(each): {offset for offset, _ in each.reads.get("x", ()) if offset < each.consumed["g"]["x"]} for each in transactions}
     times = Counter(offset for each in sure for offset in taken[id(each)])
@@ -89,7 +89,7 @@ def test_processing_anomalies_match_the_definition(history: History) -> None:
     never = set()
     all_taken = [
         offset
-        for each in observed.completions
+        for each in indexed.completions
         for offset, _ in each.reads.get("x", ())
         if each.f == "txn" and offset < each.consumed["g"]["x"]
     ]
@@ -97,7 +97,7 @@ def test_processing_anomalies_match_the_definition(history: History) -> None:
         passed = range(min(all_taken), max(each.consumed["g"]["x"] for each in sure))
         unsure = [each for each in transactions if each not in sure and each.sends[0][1] > max((value - 100 for value in read), default=-1)]
         never = set(passed) - {offset for each in (*sure, *unsure) for offset in taken[id(each)]}
-    found = list(processing_anomalies(observed, version_orders(observed)))
+    found = list(processing_anomalies(indexed, version_orders(indexed)))
     assert {int(each.text.split()[4]) for each in found if each.kind == "processed-twice"} == twice
     assert {int(each.text.split()[-1]) for each in found if each.kind == "not-processed"} == never
 

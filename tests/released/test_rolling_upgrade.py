@@ -15,10 +15,10 @@ import pytest
 
 from jepsen_like.chaos.recording import Recording
 from jepsen_like.chaos.session import TOPIC, copies_of
-from jepsen_like.chaos.share_worker import begin_at_the_first_record
+from jepsen_like.chaos.share_worker import reset_share_group_to_earliest
 from jepsen_like.chaos.steady import SteadyLoad, history_options
 from jepsen_like.chaos.transactional_worker import COPY_KEYS
-from jepsen_like.chaos.worker import Known, WorkloadSettings, Workplace
+from jepsen_like.chaos.worker import SharedState, WorkerContext, WorkloadSettings
 from jepsen_like.checker import Outcome, check
 from jepsen_like.history import read_history
 from raftkafka.cluster.layout import NodeLayout
@@ -68,18 +68,20 @@ def upgrade(cluster: RealCluster, wait_for_progress: Callable[[], None]) -> None
         wait_for_progress()
 
 
-def steady_workplace(cluster: RealCluster, history_path: Path) -> Workplace:
+def steady_workplace(cluster: RealCluster, history_path: Path) -> WorkerContext:
     """Creates the topics of a steady load and opens its history."""
     settings = WorkloadSettings(workers=2, steady_records_per_s=300)
     client = {"bootstrap.servers": cluster.bootstrap}
     for topic, partitions in ((TOPIC, settings.partitions), (copies_of(TOPIC), len(COPY_KEYS))):
         cluster.create_topic(topic, partitions=partitions, replicas=3, config={"min.insync.replicas": "2"})
-    begin_at_the_first_record(client, TOPIC)
+    reset_share_group_to_earliest(client, TOPIC)
     recording = Recording(history_path, history_options(settings))
-    return Workplace(seed=1, client=client, topic=TOPIC, settings=settings, known=Known(), recording=recording, stop=threading.Event())
+    return WorkerContext(
+        seed=1, client=client, topic=TOPIC, settings=settings, known=SharedState(), recording=recording, stop=threading.Event()
+    )
 
 
-def wait_for_every_client(place: Workplace) -> None:
+def wait_for_every_client(place: WorkerContext) -> None:
     """Waits until a transaction has been committed and each of the three groups has read new records."""
     recording = place.recording
 

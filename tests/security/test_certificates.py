@@ -12,13 +12,13 @@ from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.hazmat.primitives.serialization import pkcs12
 from cryptography.x509.oid import NameOID
 
-from raftkafka.cluster.certificates import ON_THIS_MACHINE, Authority
+from raftkafka.cluster.certificates import LOCAL_HOSTS, CertificateAuthority
 from raftkafka.security.certificate_names import subject_of
 from raftkafka.security.principal_rules import PrincipalRules, RuleError
 from raftkafka.security.tls import TlsError, client_context, server_context, tls_settings
 
-AUTHORITY = Authority.make("tests")
-PEM = AUTHORITY.issue("n1", hosts=ON_THIS_MACHINE)
+AUTHORITY = CertificateAuthority.make("tests")
+PEM = AUTHORITY.issue("n1", hosts=LOCAL_HOSTS)
 KEY = serialization.load_pem_private_key(PEM, None)
 CERTIFICATE = x509.load_pem_x509_certificate(PEM)
 

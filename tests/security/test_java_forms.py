@@ -12,7 +12,7 @@ from cryptography import x509
 from cryptography.x509.oid import NameOID
 
 from raftkafka.broker.bootstrap.initial_users import BadUser, parse_user
-from raftkafka.cluster.certificates import ON_THIS_MACHINE, Authority
+from raftkafka.cluster.certificates import LOCAL_HOSTS, CertificateAuthority
 from raftkafka.security.certificate_names import format_name
 from raftkafka.security.jaas import JaasError, module_of, parse_jaas
 from raftkafka.security.java_regex import compile_java_regex
@@ -21,8 +21,8 @@ from raftkafka.security.tls import TlsError, client_context, server_context, tls
 from raftkafka.security.tls_versions import TLS_1_3_SUITES
 
 PLAIN = f"{module_of('PLAIN')} required"
-AUTHORITY = Authority.make("forms")
-KEY, _, CHAIN = AUTHORITY.issue("n1", hosts=ON_THIS_MACHINE).decode().partition("-----BEGIN CERTIFICATE")
+AUTHORITY = CertificateAuthority.make("forms")
+KEY, _, CHAIN = AUTHORITY.issue("n1", hosts=LOCAL_HOSTS).decode().partition("-----BEGIN CERTIFICATE")
 STORES = {
     "ssl.keystore.type": "PEM",
     "ssl.keystore.key": KEY.replace("\n", "\\n"),

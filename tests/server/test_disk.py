@@ -58,7 +58,7 @@ def test_append_finishes_a_short_write(disk: PosixDisk, monkeypatch: pytest.Monk
 
 
 @contextlib.contextmanager
-def room_for(size_bytes: int) -> Iterator[None]:
+def free_port_range(size_bytes: int) -> Iterator[None]:
     """Files may not grow over this size: the kernel writes what still fits, as on a disk that is nearly full."""
     soft, hard = resource.getrlimit(resource.RLIMIT_FSIZE)
     resource.setrlimit(resource.RLIMIT_FSIZE, (size_bytes, hard))
@@ -77,7 +77,7 @@ def test_a_file_keeps_its_content_when_there_is_no_room_for_the_new_one(disk: Po
             disk.replace_file("snapshot", data)
 
     write(b"old")
-    with room_for(4096), pytest.raises(DiskError, match="snapshot"):
+    with free_port_range(4096), pytest.raises(DiskError, match="snapshot"):
         write(b"new" * 4096)
     assert disk.read_file("snapshot") == b"old"
     assert os.listdir(tmp_path) == ["snapshot"], "what was begun takes up space"
@@ -99,7 +99,7 @@ def test_a_replaced_file_is_written_whole_however_little_the_kernel_takes_at_a_t
 def test_what_a_failed_append_has_written_is_never_read(disk: PosixDisk, tmp_path: Path, buffers: list[bytes]) -> None:
     file = disk.open("log", create=True)
     file.append([b"before"])
-    with room_for(4096), pytest.raises(DiskError, match="log"):
+    with free_port_range(4096), pytest.raises(DiskError, match="log"):
         file.append(buffers)
     assert file.read(0, 10_000) == b"before"
     assert (tmp_path / "log").read_bytes() == b"before", "the next process would take it for records"
@@ -114,7 +114,7 @@ def test_what_a_failed_append_has_written_is_hidden_until_it_can_be_cut_off(disk
     file = disk.open("log", create=True)
     with monkeypatch.context() as patched:
         patched.setattr(disk_module.os, "ftruncate", refuse)
-        with room_for(4096), pytest.raises(DiskError):
+        with free_port_range(4096), pytest.raises(DiskError):
             file.append([b"x" * 8192])
         assert file.read(0, 10_000) == b""
         with pytest.raises(DiskError):

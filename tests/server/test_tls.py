@@ -14,7 +14,7 @@ import pytest
 import trio
 
 from raftkafka.broker.effects import CloseLink, LinkId, OpenLink, SendOnLink
-from raftkafka.cluster.certificates import ON_THIS_MACHINE, Authority
+from raftkafka.cluster.certificates import LOCAL_HOSTS, CertificateAuthority
 from raftkafka.security.listener_keys import keys_of_listener
 from raftkafka.security.tls import TlsError, TlsSettings, tls_settings
 from raftkafka.server.log import ServerLog
@@ -23,13 +23,13 @@ from raftkafka.server.tls import ListenerTls, TlsSocket, _joined
 from .harness import Client, Served, eventually, framed, served
 
 LISTENER = "PLAINTEXT"  # the harness's only one: a name is a name
-AUTHORITY = Authority.make("tests")
+AUTHORITY = CertificateAuthority.make("tests")
 
 
 @pytest.fixture
 def keys(tmp_path: Path) -> dict[str, str]:
     """The `ssl.` keys of a listener; its files lie in `tmp_path`."""
-    (tmp_path / "server.pem").write_bytes(AUTHORITY.issue("n1", hosts=ON_THIS_MACHINE))
+    (tmp_path / "server.pem").write_bytes(AUTHORITY.issue("n1", hosts=LOCAL_HOSTS))
     (tmp_path / "ca.pem").write_bytes(AUTHORITY.trusted())
     return {
         "ssl.keystore.type": "PEM",
@@ -130,7 +130,7 @@ async def test_a_certificate_says_whose_connection_it_is(tmp_path: Path, keys: d
     ("certificate", "reason"),
     [
         (None, "it showed no certificate, and ssl.client.auth=required asks for one"),
-        (Authority.make("others").issue("alice"), "its certificate is not accepted"),
+        (CertificateAuthority.make("others").issue("alice"), "its certificate is not accepted"),
         (AUTHORITY.issue("alice", valid_days=-1), "certificate has expired"),
     ],
 )
@@ -176,8 +176,8 @@ async def test_a_renewed_certificate_counts_for_new_connections_and_a_broken_fil
 ) -> None:
     async with served(tmp_path, tls=tls(keys)) as server:
         old = await greeted(server, tmp_path=tmp_path)
-        successor = Authority.make("successor")
-        (tmp_path / "server.pem").write_bytes(successor.issue("n1", hosts=ON_THIS_MACHINE))
+        successor = CertificateAuthority.make("successor")
+        (tmp_path / "server.pem").write_bytes(successor.issue("n1", hosts=LOCAL_HOSTS))
         new = await greeted(server, tmp_path=tmp_path, trusted=successor.trusted())
         (tmp_path / "server.pem").write_bytes(b"nonsense")
         third = await greeted(server, tmp_path=tmp_path, trusted=successor.trusted())
@@ -187,8 +187,8 @@ async def test_a_renewed_certificate_counts_for_new_connections_and_a_broken_fil
 
 def test_dynamic_settings_are_tried_before_they_count(tmp_path: Path, keys: dict[str, str]) -> None:
     secured, prefix = tls(keys), f"listener.name.{LISTENER.lower()}."
-    (tmp_path / "renewed.pem").write_bytes(AUTHORITY.issue("n1", hosts=ON_THIS_MACHINE))
-    (tmp_path / "foreign.pem").write_bytes(Authority.make("others").issue("n1", hosts=ON_THIS_MACHINE))
+    (tmp_path / "renewed.pem").write_bytes(AUTHORITY.issue("n1", hosts=LOCAL_HOSTS))
+    (tmp_path / "foreign.pem").write_bytes(CertificateAuthority.make("others").issue("n1", hosts=LOCAL_HOSTS))
     (tmp_path / "nonsense.pem").write_bytes(b"nonsense")
 
     def check(name: str, value: str) -> None:

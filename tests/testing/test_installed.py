@@ -12,7 +12,7 @@ from pathlib import Path
 
 import pytest
 
-from raftkafka.testing.nodes import room_for
+from raftkafka.testing.nodes import free_port_range
 
 pytestmark = [pytest.mark.slow, pytest.mark.cluster]
 
@@ -85,10 +85,10 @@ def test_everything_works_from_the_wheel_in_any_folder(site: Path, tmp_path: Pat
         assert done.returncode == 0, f"{arguments}: {done.stdout}{done.stderr}"
         return done.stdout
 
-    port = room_for(3)
+    port = free_port_range(3)
     try:
-        said = run("cluster", "up", "--port", str(port), "--no-console")
-        assert "make " not in said, "there is no Makefile here"
+        output = run("cluster", "up", "--port", str(port), "--no-console")
+        assert "make " not in output, "there is no Makefile here"
         run("topics", "--bootstrap-server", f"localhost:{port}", "--create", "--topic", "orders", "--partitions", "2")
         assert json.loads(run("cluster", "status", "--json"))["well"]
         assert str(folder) in run("cluster", "list")

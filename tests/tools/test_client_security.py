@@ -26,7 +26,7 @@ from cryptography.hazmat.primitives.serialization import pkcs12
 from raftkafka.client.oauth_tokens import TokenError, TokenSource
 from raftkafka.client.security import ClientSecurity, SecurityError
 from raftkafka.cluster import systems
-from raftkafka.cluster.certificates import ON_THIS_MACHINE, Authority
+from raftkafka.cluster.certificates import LOCAL_HOSTS, CertificateAuthority
 from raftkafka.cluster.ports import free_range
 from raftkafka.security.jaas import module_of
 from raftkafka.tools.errors import ToolError
@@ -35,8 +35,8 @@ from tests.cluster import closed_system
 from tests.cluster.closed_system import ADMIN, PASSWORDS
 from tests.tools.compare import run_ours
 
-AUTHORITY = Authority.make("clients")
-NODE_PEM = AUTHORITY.issue("node", hosts=ON_THIS_MACHINE)
+AUTHORITY = CertificateAuthority.make("clients")
+NODE_PEM = AUTHORITY.issue("node", hosts=LOCAL_HOSTS)
 SIGNING_KEY = ec.generate_private_key(ec.SECP256R1())
 OAUTH = f"{module_of('OAUTHBEARER')} required"
 URL_KEY = "sasl.oauthbearer.token.endpoint.url"

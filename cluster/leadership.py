@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from raftkafka.base.ids import TopicPartition
 from raftkafka.client.cluster import ClusterClient
-from raftkafka.cluster.elastic.moving import elect_preferred
+from raftkafka.cluster.elastic.reassignment import elect_preferred
 from raftkafka.cluster.layout import ClusterError
 from raftkafka.protocol.messages.alter_partition_reassignments import (
     AlterPartitionReassignmentsRequest,

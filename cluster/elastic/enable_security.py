@@ -31,7 +31,7 @@ from raftkafka.cluster.securing import (
     AUTHORITY,
     FOLDER,
     LISTENER,
-    OPEN_TOO_FILE,
+    MIGRATION_FILE,
     allow_user,
     how_to_connect,
     is_secured,
@@ -40,21 +40,21 @@ from raftkafka.cluster.securing import (
     write_certificate,
 )
 
-OPEN = "PLAINTEXT"
-_BOTH = "controller.listener.tls.optional=true\n"
-_AMONG_NODES = f"inter.broker.listener.name={LISTENER}\n"
-_FOR_ALL = "allow.everyone.if.no.acl.found=true\n"
-_LATER = ("authorizer.class.name=", "http.listener.password=")
+PLAINTEXT = "PLAINTEXT"
+_TLS_OPTIONAL = "controller.listener.tls.optional=true\n"
+_INTER_BROKER = f"inter.broker.listener.name={LISTENER}\n"
+_ALLOW_EVERYONE = "allow.everyone.if.no.acl.found=true\n"
+_STEP_2_KEYS = ("authorizer.class.name=", "http.listener.password=")
 """The configs that are added only in step 2, when all nodes can authenticate each other."""
 _OWN_KEYS = ("ssl.", "sasl.", "listener.name.", "listener.security.protocol.map", "authorizer.", "inter.broker.listener.name")
 
-Text = Callable[[bytes, NodeLayout], bytes]
+Rewrite = Callable[[bytes, NodeLayout], bytes]
 """A function that rewrites a node's `server.properties`."""
 
 
-async def add_closed_listeners(layout: ClusterLayout) -> None:
+async def add_secured_listeners(layout: ClusterLayout) -> None:
     """Runs steps 1 and 2."""
-    state = layout.directory / FOLDER / OPEN_TOO_FILE
+    state = layout.directory / FOLDER / MIGRATION_FILE
     if is_secured(layout.directory):
         raise ClusterError(f"cluster {layout.name} is a closed one already.")
     if not state.exists():
@@ -66,54 +66,56 @@ async def add_closed_listeners(layout: ClusterLayout) -> None:
         write_whole(state, json.dumps({"version": FORMAT_VERSION, "ports": ports}) + "\n")
     if not (layout.directory / FOLDER / AUTHORITY).exists():
         secure(layout)
-    closed = _with_closed_ports(layout)
+    secured = _with_secured_ports(layout)
 
     def with_listener(text: bytes, node: NodeLayout) -> bytes:
-        if _BOTH.encode() in text or _AMONG_NODES.encode() in text:
+        if _TLS_OPTIONAL.encode() in text or _INTER_BROKER.encode() in text:
             return text
-        listener = f",{LISTENER}://{HOST}:{closed.node(node.node_id).port}"
+        listener = f",{LISTENER}://{HOST}:{secured.node(node.node_id).port}"
         for key in ("listeners", "advertised.listeners"):
             text = with_value(text, key, lambda value: value + listener)
-        protocols = f"listener.security.protocol.map={OPEN}:{OPEN},{LISTENER}:{LISTENER},{CONTROLLER_LISTENER}:SSL\n"
-        settings = "".join(line for line in node_settings(layout, node).splitlines(keepends=True) if not line.startswith(_LATER))
-        return text + (settings + protocols + _BOTH).encode()
+        protocols = f"listener.security.protocol.map={PLAINTEXT}:{PLAINTEXT},{LISTENER}:{LISTENER},{CONTROLLER_LISTENER}:SSL\n"
+        settings = "".join(line for line in node_settings(layout, node).splitlines(keepends=True) if not line.startswith(_STEP_2_KEYS))
+        return text + (settings + protocols + _TLS_OPTIONAL).encode()
 
-    def among_nodes(text: bytes, node: NodeLayout) -> bytes:
-        rights = "".join(line for line in node_settings(layout, node).splitlines(keepends=True) if line.startswith(_LATER))
-        return text.replace(_BOTH.encode(), (_AMONG_NODES + rights + _FOR_ALL).encode())
+    def with_authorizer(text: bytes, node: NodeLayout) -> bytes:
+        authorizer = "".join(line for line in node_settings(layout, node).splitlines(keepends=True) if line.startswith(_STEP_2_KEYS))
+        return text.replace(_TLS_OPTIONAL.encode(), (_INTER_BROKER + authorizer + _ALLOW_EVERYONE).encode())
 
     for node in layout.nodes:
         write_certificate(layout, node)
-    if any(_AMONG_NODES.encode() not in node.properties_path.read_bytes() for node in layout.nodes):
+    if any(_INTER_BROKER.encode() not in node.properties_path.read_bytes() for node in layout.nodes):
         await _restart_with(layout, with_listener)
-    await _restart_with(layout, among_nodes)
-    print(f"closed     {closed.bootstrap}", *how_to_connect(layout), sep="\n")
+    await _restart_with(layout, with_authorizer)
+    print(f"closed     {secured.bootstrap}", *how_to_connect(layout), sep="\n")
     print(f"Everybody still gets in through {layout.bootstrap}. When all clients have moved: {advise(layout.name, 'secure', ONLY=1)}")
 
 
-async def remove_open_listeners(layout: ClusterLayout) -> None:
+async def remove_plaintext_listeners(layout: ClusterLayout) -> None:
     """Runs step 3."""
-    state = layout.directory / FOLDER / OPEN_TOO_FILE
+    state = layout.directory / FOLDER / MIGRATION_FILE
     if state.exists():
-        if any(_AMONG_NODES.encode() not in node.properties_path.read_bytes() for node in layout.nodes):
+        if any(_INTER_BROKER.encode() not in node.properties_path.read_bytes() for node in layout.nodes):
             raise ClusterError(f"not every node has a closed listener yet: {advise(layout.name, 'secure')}")
-        layout = _with_closed_ports(layout)
+        layout = _with_secured_ports(layout)
         save_layout(layout)
         state.unlink()
         await allow_user(layout)
     elif not is_secured(layout.directory):
         raise ClusterError(f"cluster {layout.name} has open listeners only. First: {advise(layout.name, 'secure')}")
 
-    def without_open(text: bytes, _: NodeLayout) -> bytes:
+    def without_plaintext(text: bytes, _: NodeLayout) -> bytes:
         for key in ("listeners", "advertised.listeners"):
-            text = with_value(text, key, lambda value: ",".join(each for each in value.split(",") if not each.startswith(f"{OPEN}://")))
-        return text.replace(_FOR_ALL.encode(), b"")
+            text = with_value(
+                text, key, lambda value: ",".join(each for each in value.split(",") if not each.startswith(f"{PLAINTEXT}://"))
+            )
+        return text.replace(_ALLOW_EVERYONE.encode(), b"")
 
-    await _restart_with(layout, without_open)
+    await _restart_with(layout, without_plaintext)
     print(f"closed     {layout.bootstrap}", *how_to_connect(layout), sep="\n")
 
 
-async def _restart_with(layout: ClusterLayout, change: Text) -> None:
+async def _restart_with(layout: ClusterLayout, change: Rewrite) -> None:
     """Rewrites every node's config, and restarts the nodes that have not been restarted since the change."""
     changed = False
     for node in layout.nodes:
@@ -128,9 +130,9 @@ async def _restart_with(layout: ClusterLayout, change: Text) -> None:
         await roll(layout)
 
 
-def _with_closed_ports(layout: ClusterLayout) -> ClusterLayout:
+def _with_secured_ports(layout: ClusterLayout) -> ClusterLayout:
     """Returns the layout in which each node's port is that of its secured listener."""
-    ports: Mapping[str, int] = read_state(layout.directory / FOLDER / OPEN_TOO_FILE)["ports"]
+    ports: Mapping[str, int] = read_state(layout.directory / FOLDER / MIGRATION_FILE)["ports"]
     return attrs.evolve(layout, nodes=tuple(attrs.evolve(node, port=ports[str(node.node_id)]) for node in layout.nodes))
 
 
@@ -138,7 +140,7 @@ def _require_plain(node: NodeLayout) -> None:
     """Raises `ClusterError` if the user has customized the node's listeners or security, which this command would overwrite."""
     settings = settings_of(node)
     own = next((key for key in settings if key.startswith(_OWN_KEYS)), None)
-    if own is not None or not settings.get("listeners", "").startswith(f"{OPEN}://"):
+    if own is not None or not settings.get("listeners", "").startswith(f"{PLAINTEXT}://"):
         raise ClusterError(
             f"{node.properties_path} has listeners or security of its own{f' ({own})' if own else ''}. "
             "docs/security.md tells how to close such a cluster by hand."

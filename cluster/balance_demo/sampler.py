@@ -29,7 +29,7 @@ class Sample:
     moved: tuple[int, ...]
 
 
-class Scales:
+class LoadSampler:
     """Takes samples in a thread until `stop`."""
 
     def __init__(self, bootstrap: str, topic: str, load: SkewedLoad) -> None:
@@ -61,7 +61,7 @@ class Scales:
         before_s = self.now_s
         while not self._is_over.wait(max(0.0, before_s + SAMPLE_S - self.now_s)):
             counts, now_s = self._counts(), self.now_s
-            live, replicas, moved = self._look()
+            live, replicas, moved = self._read_leaders()
             loads = dict.fromkeys(live, 0.0)
             for partition, brokers in replicas.items():
                 bytes_in = (counts[0][partition] - before[0][partition]) / (now_s - before_s)
@@ -74,7 +74,7 @@ class Scales:
     def _counts(self) -> tuple[list[int], list[int]]:
         return list(self._load.acked_bytes), list(self._load.consumed_bytes)
 
-    def _look(self) -> tuple[list[int], dict[int, list[int]], tuple[int, ...]]:
+    def _read_leaders(self) -> tuple[list[int], dict[int, list[int]], tuple[int, ...]]:
         """Returns the live brokers, the replicas of each partition, and the partitions whose leader changed since the last call."""
         metadata = self._admin.list_topics(self._topic, timeout=10)
         found = metadata.topics[self._topic].partitions

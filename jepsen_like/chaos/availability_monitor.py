@@ -11,12 +11,12 @@ from jepsen_like.chaos.recording import Recording
 from jepsen_like.chaos.systems import Cluster
 from jepsen_like.checker.availability import FaultSpan
 
-LOOK_EVERY_S = 0.1
+SAMPLE_INTERVAL_S = 0.1
 WHOLE_RUN = "whole run"
 
 
 @attrs.frozen(kw_only=True)
-class Look:
+class Sample:
     """The numbers of offline and of under-replicated partitions at one moment. Both are None if no node responded."""
 
     at_s: float
@@ -25,21 +25,21 @@ class Look:
 
 
 @attrs.frozen(kw_only=True)
-class Hardship:
+class FaultImpact:
     """The impact of one kind of fault: its number of occurrences, and the longest offline and under-replicated periods."""
 
     fault: str
     times: int
-    leaderless_s: float
-    incomplete_s: float
+    offline_s: float
+    under_replicated_s: float
 
 
-class Onlooker(threading.Thread):
+class AvailabilityMonitor(threading.Thread):
     """Samples the partition states until the run ends."""
 
     def __init__(self, *, cluster: Cluster, recording: Recording, stop: threading.Event) -> None:
         super().__init__(name="onlooker", daemon=True)
-        self.looks: list[Look] = []
+        self.samples: list[Sample] = []
         self.error: BaseException | None = None
         self._cluster = cluster
         self._recording = recording
@@ -47,51 +47,53 @@ class Onlooker(threading.Thread):
 
     def run(self) -> None:
         try:
-            while not self._stop_event.wait(LOOK_EVERY_S):
-                self.look()
+            while not self._stop_event.wait(SAMPLE_INTERVAL_S):
+                self.sample()
         except BaseException as error:
             self.error = error
 
-    def look(self) -> None:
+    def sample(self) -> None:
         """Records one sample."""
         at_s = self._recording.elapsed_s()
         view = self._cluster.view()
         if view is None:
-            self.looks.append(Look(at_s=at_s, leaderless=None, incomplete=None))
+            self.samples.append(Sample(at_s=at_s, leaderless=None, incomplete=None))
             return
         leaderless = sum(each.leader_id < 0 for each in view.partitions)
-        self.looks.append(Look(at_s=at_s, leaderless=leaderless, incomplete=sum(not each.healthy for each in view.partitions)))
+        self.samples.append(Sample(at_s=at_s, leaderless=leaderless, incomplete=sum(not each.healthy for each in view.partitions)))
 
 
-def hardships(looks: Sequence[Look], spans: Iterable[FaultSpan]) -> list[Hardship]:
+def fault_impacts(samples: Sequence[Sample], spans: Iterable[FaultSpan]) -> list[FaultImpact]:
     """Returns the impact of the whole run and of each fault. The recovery after a fault counts towards it until the next fault begins."""
     ordered = sorted(spans, key=lambda span: span.begin_ns)
-    end_s = looks[-1].at_s if looks else 0.0
-    rows = [Hardship(fault=WHOLE_RUN, times=1, leaderless_s=_longest(looks, "leaderless"), incomplete_s=_longest(looks, "incomplete"))]
+    end_s = samples[-1].at_s if samples else 0.0
+    rows = [
+        FaultImpact(fault=WHOLE_RUN, times=1, offline_s=_longest(samples, "leaderless"), under_replicated_s=_longest(samples, "incomplete"))
+    ]
     periods: dict[str, list[tuple[float, float]]] = {}
     for span, following in zip(ordered, [*ordered[1:], None], strict=True):
         until_s = end_s if following is None else following.begin_ns / 1e9
         periods.setdefault(span.fault, []).append((span.begin_ns / 1e9, max(until_s, span.end_ns / 1e9)))
     for fault, times in sorted(periods.items()):
-        during = [[look for look in looks if begin_s <= look.at_s <= until_s] for begin_s, until_s in times]
+        during = [[sample for sample in samples if begin_s <= sample.at_s <= until_s] for begin_s, until_s in times]
         rows.append(
-            Hardship(
+            FaultImpact(
                 fault=fault,
                 times=len(times),
-                leaderless_s=max(_longest(each, "leaderless") for each in during),
-                incomplete_s=max(_longest(each, "incomplete") for each in during),
+                offline_s=max(_longest(each, "leaderless") for each in during),
+                under_replicated_s=max(_longest(each, "incomplete") for each in during),
             )
         )
     return rows
 
 
-def _longest(looks: Sequence[Look], what: str) -> float:
+def _longest(samples: Sequence[Sample], what: str) -> float:
     """Returns the longest period in which this count was never zero. A sample without a response counts as nonzero."""
     longest, since_s = 0.0, None
-    for look in looks:
-        if getattr(look, what) == 0:
+    for sample in samples:
+        if getattr(sample, what) == 0:
             since_s = None
         else:
-            since_s = look.at_s if since_s is None else since_s
-            longest = max(longest, look.at_s - since_s + LOOK_EVERY_S)
+            since_s = sample.at_s if since_s is None else since_s
+            longest = max(longest, sample.at_s - since_s + SAMPLE_INTERVAL_S)
     return longest

@@ -13,7 +13,7 @@ from pathlib import Path
 
 import attrs
 
-from raftkafka.cluster.certificates import ON_THIS_MACHINE, Authority
+from raftkafka.cluster.certificates import LOCAL_HOSTS, CertificateAuthority
 from raftkafka.cluster.ports import unused_ports
 from raftkafka.cluster.systems import System
 from raftkafka.protocol.framing import encode_request
@@ -25,9 +25,9 @@ _API_VERSIONS = encode_request(18, 3, 1, "bench", ApiVersionsRequest(client_soft
 def encrypted(make: Callable[..., System], directory: Path, node_count: int) -> System:
     """Returns a cluster whose client listener uses TLS with a P-256 key."""
     directory.mkdir(parents=True)
-    authority = Authority.make("bench")
+    authority = CertificateAuthority.make("bench")
     (directory / "ca.pem").write_bytes(authority.trusted())
-    (directory / "node.pem").write_bytes(authority.issue("node", hosts=ON_THIS_MACHINE))
+    (directory / "node.pem").write_bytes(authority.issue("node", hosts=LOCAL_HOSTS))
     between = dict(zip(range(1, node_count + 1), unused_ports(node_count), strict=True))
 
     def settings(number: int, port: int, controller_port: int) -> Mapping[str, object]:
@@ -45,7 +45,7 @@ def encrypted(make: Callable[..., System], directory: Path, node_count: int) -> 
     return attrs.evolve(system, security={"security.protocol": "SSL", "ssl.ca.location": str(directory / "ca.pem")})
 
 
-def connections_a_second(system: System, *, seconds: float) -> float:
+def connections_per_second(system: System, *, seconds: float) -> float:
     """Returns the rate of sequential connections, each of which completes a TLS handshake and an ApiVersions request."""
     context = ssl.create_default_context(cafile=system.security["ssl.ca.location"])
     port, count, begin = system.nodes[0].port, 0, time.monotonic()

@@ -25,7 +25,7 @@ class Fault:
     text: str
 
 
-class Joined:
+class MergedTrace:
     """The merged trace. It starts at `since_us`, with the state that each replica had at that time."""
 
     def __init__(self, nodes: Sequence[str], *, since_us: int) -> None:

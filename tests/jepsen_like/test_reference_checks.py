@@ -9,7 +9,7 @@ from hypothesis import strategies as st
 
 from jepsen_like.checker.cycles import LEVELS, cannot_have_cycles, cycles, dependency_graph, strongly_connected
 from jepsen_like.checker.lost_writes import lost_writes
-from jepsen_like.checker.operations import observe
+from jepsen_like.checker.operations import index_history
 from jepsen_like.checker.version_orders import duplicates, version_orders
 from jepsen_like.history import History, OpType
 from tests.jepsen_like.build import Script
@@ -42,12 +42,12 @@ def histories(draw: st.DrawFn) -> History:
 
 @given(histories())
 def test_lost_writes_and_duplicates_are_those_of_the_definition(history: History) -> None:
-    observed = observe(history)
-    pairs = {(record[0], record[1]) for each in observed.completions for record in each.reads.get("x", ())}
-    committed = observed.committed.get("x", {})
+    indexed = index_history(history)
+    pairs = {(record[0], record[1]) for each in indexed.completions for record in each.reads.get("x", ())}
+    committed = indexed.committed.get("x", {})
     pairs |= {(offset, value) for value, offset in committed.items() if offset is not None}
     places = sorted({offset for offset, _ in pairs})
-    read = {value for each in observed.completions if each.ok for _, value in each.reads.get("x", ())}
+    read = {value for each in indexed.completions if each.ok for _, value in each.reads.get("x", ())}
     firsts = [min(places.index(offset) for offset, value in pairs if value == each) for each in read]
     lost = {
         value
@@ -56,16 +56,16 @@ def test_lost_writes_and_duplicates_are_those_of_the_definition(history: History
         if max(places.index(offset) for offset, each in pairs if each == value) <= max(firsts)
     }
     twice = {value for _, value in pairs if sum(each == value for _, each in pairs) > 1}
-    orders = version_orders(observed)
-    assert {int(each.text.split()[1]) for each in lost_writes(observed, orders)} == lost
-    assert {int(each.text.split()[1]) for each in duplicates(observed, orders)} == twice
+    orders = version_orders(indexed)
+    assert {int(each.text.split()[1]) for each in lost_writes(indexed, orders)} == lost
+    assert {int(each.text.split()[1]) for each in duplicates(indexed, orders)} == twice
 
 
 @given(histories())
 def test_a_cycle_is_named_by_the_smallest_graph_that_has_it(history: History) -> None:
-    observed = observe(history)
-    orders = version_orders(observed)
-    graph = dependency_graph(observed, orders)
+    indexed = index_history(history)
+    orders = version_orders(indexed)
+    graph = dependency_graph(indexed, orders)
     nodes = graph.nodes
     all_realtime = [[b for b, y in enumerate(nodes) if x.ok and x.index < y.invoke_index] for x in nodes]
     edges = {**graph.edges, "realtime": all_realtime}
@@ -77,11 +77,11 @@ def test_a_cycle_is_named_by_the_smallest_graph_that_has_it(history: History) ->
                 reached[node] |= reached[middle]
         return any(node in targets for node, targets in enumerate(reached))
 
-    found = {each.kind for each in cycles(observed, orders)}
+    found = {each.kind for each in cycles(indexed, orders)}
     first = next((name for name, kinds in LEVELS if has_cycle(kinds)), None)
     names = [name for name, _ in LEVELS]
     assert min(found, key=names.index, default=None) == first
-    if cannot_have_cycles(observed) and not observed.option("ww_deps"):
+    if cannot_have_cycles(indexed) and not indexed.option("ww_deps"):
         assert first is None
 
 

@@ -34,9 +34,9 @@ def shape(layout: ClusterLayout, *, from_ids: Sequence[int], to_ids: Sequence[in
         sends_to = targets if node.node_id in from_ids else from_ids if node.node_id in targets and not one_way else []
         hears_from = from_ids if node.node_id in targets else targets if node.node_id in from_ids and not one_way else []
         if delay_ms and sends_to:
-            _change_faults(node, partial(_late, node_ids=sends_to, delay_ms=delay_ms))
+            _change_faults(node, partial(_with_delay, node_ids=sends_to, delay_ms=delay_ms))
         elif not delay_ms and (sends_to or hears_from):
-            _change_faults(node, partial(_cut, cut_to=sends_to, cut_from=hears_from))
+            _change_faults(node, partial(_with_partition, cut_to=sends_to, cut_from=hears_from))
     return targets
 
 
@@ -58,12 +58,12 @@ def _change_faults(node: NodeLayout, change: Callable[[dict[str, Any]], dict[str
     _reread_faults(node)
 
 
-def _cut(faults: dict[str, Any], *, cut_to: Sequence[int], cut_from: Sequence[int]) -> dict[str, Any]:
+def _with_partition(faults: dict[str, Any], *, cut_to: Sequence[int], cut_from: Sequence[int]) -> dict[str, Any]:
     cuts = {"cut_to": cut_to, "cut_from": cut_from}
     return {**faults, **{key: sorted({*map(int, faults.get(key, ())), *node_ids}) for key, node_ids in cuts.items()}}
 
 
-def _late(faults: dict[str, Any], *, node_ids: Sequence[int], delay_ms: int) -> dict[str, Any]:
+def _with_delay(faults: dict[str, Any], *, node_ids: Sequence[int], delay_ms: int) -> dict[str, Any]:
     return {**faults, "delay_to_ms": {**faults.get("delay_to_ms", {}), **{str(node_id): delay_ms for node_id in node_ids}}}
 
 

@@ -15,11 +15,11 @@ from raftkafka.base.errors import ErrorCode
 from raftkafka.base.ids import TopicPartition
 from raftkafka.client.cluster import ClusterClient
 from raftkafka.cluster.elastic.describe import describe_cluster, describe_log_dirs, raise_on_error
-from raftkafka.cluster.elastic.progress import Tell, bytes_text
+from raftkafka.cluster.elastic.progress import ReportProgress, bytes_text
 from raftkafka.cluster.elastic.throttle import Copying, Throttle
 from raftkafka.cluster.hints import advise
 from raftkafka.cluster.layout import ClusterError
-from raftkafka.cluster.snapshot import NodeView, PartitionView
+from raftkafka.cluster.snapshot import ClusterView, PartitionView
 from raftkafka.protocol.messages.alter_partition_reassignments import (
     AlterPartitionReassignmentsRequest,
     ReassignablePartition,
@@ -50,9 +50,11 @@ class Target:
         return tuple(replica for replica in self.replicas if replica not in there)
 
 
-async def carry_out(client: ClusterClient, throttle: Throttle, targets: Sequence[Target], tell: Tell, *, bytes_per_second: int) -> None:
+async def execute_plan(
+    client: ClusterClient, throttle: Throttle, targets: Sequence[Target], report: ReportProgress, *, bytes_per_second: int
+) -> None:
     """Reassigns the partitions and waits until they are in place. The caller must remove the throttle."""
-    meter = _Meter(targets, tell)
+    meter = _ProgressTracker(targets, report)
     for batch in batches(targets):
         copies = [
             Copying(partition=each.partition.id, sources=each.partition.replicas, destinations=each.arriving)
@@ -64,7 +66,7 @@ async def carry_out(client: ClusterClient, throttle: Throttle, targets: Sequence
         await _begin(client, [each for each in batch if each.replicas != each.partition.target])
         await _wait(client, batch, meter, cluster=throttle.cluster)
         await elect_preferred(client, [each.partition.id for each in batch])
-    tell(1.0, meter.words(done=True))
+    report(1.0, meter.words(done=True))
 
 
 def batches(targets: Sequence[Target]) -> Iterator[list[Target]]:
@@ -99,7 +101,7 @@ async def _begin(client: ClusterClient, batch: Sequence[Target]) -> None:
                 raise_on_error(answer.error_code, f"{topic.name}-{answer.partition_index}: {answer.error_message}")
 
 
-async def _wait(client: ClusterClient, batch: Sequence[Target], meter: _Meter, *, cluster: str) -> None:
+async def _wait(client: ClusterClient, batch: Sequence[Target], meter: _ProgressTracker, *, cluster: str) -> None:
     """Waits until every partition of the batch is in place."""
     sizes_at = quiet_since = trio.current_time()
     while True:
@@ -112,24 +114,24 @@ async def _wait(client: ClusterClient, batch: Sequence[Target], meter: _Meter, *
             sizes_at = now + _SIZES_EVERY_S
         else:
             sizes = {}
-        if meter.saw(batch, left, sizes):
+        if meter.update(batch, left, sizes):
             quiet_since = now
         if not left:
             return
         if now - quiet_since >= _STUCK_AFTER_S:
-            _refuse_if_changed(view, left)
-            meter.complain(_why_stuck(view, left, cluster))
+            _raise_if_reassigned(view, left)
+            meter.report_stall(_why_stuck(view, left, cluster))
             quiet_since = now
         await trio.sleep(_POLL_S)
 
 
-def _is_done(view: NodeView, target: Target) -> bool:
+def _is_done(view: ClusterView, target: Target) -> bool:
     """Whether the partition has its planned replicas, all in sync, or has been deleted."""
     now = _now(view, target)
     return now is None or (now.replicas == target.replicas and now.healthy)
 
 
-def _refuse_if_changed(view: NodeView, left: Sequence[Target]) -> None:
+def _raise_if_reassigned(view: ClusterView, left: Sequence[Target]) -> None:
     """Raises `ClusterError` if another client has reassigned a partition, so that it neither has its planned replicas nor is moving."""
     for target in left:
         now = _now(view, target)
@@ -137,29 +139,29 @@ def _refuse_if_changed(view: NodeView, left: Sequence[Target]) -> None:
             raise ClusterError(f"somebody else has changed the replicas of {now.id} to {now.replicas}. Call this again to plan anew.")
 
 
-def _now(view: NodeView, target: Target) -> PartitionView | None:
+def _now(view: ClusterView, target: Target) -> PartitionView | None:
     return next((each for each in view.partitions if each.key == target.partition.key), None)
 
 
-def _why_stuck(view: NodeView, left: Sequence[Target], cluster: str) -> str:
+def _why_stuck(view: ClusterView, left: Sequence[Target], cluster: str) -> str:
     down = sorted({node_id for each in left for node_id in each.replicas if node_id not in view.live})
     if down:
         return f"waiting for broker {', '.join(map(str, down))}, which is down (`{advise(cluster, 'start', NODE=down[0])}`)"
     return f"still copying {left[0].partition.id}; a THROTTLE below what is written to it never ends"
 
 
-class _Meter:
+class _ProgressTracker:
     """Tracks the progress of all reassignments, in replicas and bytes."""
 
-    def __init__(self, targets: Sequence[Target], tell: Tell) -> None:
-        self._tell = tell
+    def __init__(self, targets: Sequence[Target], report: ReportProgress) -> None:
+        self._report = report
         self._replicas = sum(len(each.arriving) for each in targets)
         self._partitions = len(targets)
         self._bytes = sum(each.partition.size * len(each.arriving) for each in targets)
         self._done: dict[TopicPartition, Target] = {}
         self._copied: dict[tuple[TopicPartition, int], int] = {}
 
-    def saw(self, batch: Sequence[Target], left: Sequence[Target], sizes: Mapping[tuple[TopicPartition, int], int]) -> bool:
+    def update(self, batch: Sequence[Target], left: Sequence[Target], sizes: Mapping[tuple[TopicPartition, int], int]) -> bool:
         """Records and reports the current state. Returns whether there was progress since the last call."""
         before = (len(self._done), sum(self._copied.values()))
         missing = [each.partition.id for each in left]
@@ -171,11 +173,11 @@ class _Meter:
                 self._copied[each.partition.id, node_id] = max(
                     self._copied.get((each.partition.id, node_id), 0), min(copied, each.partition.size)
                 )
-        self._tell(self._share(), self.words())
+        self._report(self._share(), self.words())
         return before != (len(self._done), sum(self._copied.values()))
 
-    def complain(self, why: str) -> None:
-        self._tell(self._share(), why)
+    def report_stall(self, why: str) -> None:
+        self._report(self._share(), why)
 
     def words(self, *, done: bool = False) -> str:
         arrived = self._replicas if done else sum(len(each.arriving) for each in self._done.values())

@@ -23,7 +23,7 @@ ADVERTISED_ABOVE = 20_000
 """The advertised port is this far above the broker port, which gives 29092 as in many Docker Compose files."""
 
 
-def with_further_ports(layout: ClusterLayout) -> ClusterLayout:
+def with_extra_ports(layout: ClusterLayout) -> ClusterLayout:
     """Returns the layout with an HTTP port for each node, and an advertised port if the cluster has an advertised host.
 
     A node keeps its ports while it runs or while they are free. A change takes effect at the node's next start.

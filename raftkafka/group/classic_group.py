@@ -24,7 +24,6 @@ from __future__ import annotations
 import enum
 from collections.abc import Callable, Iterable
 from functools import partial
-from typing import TYPE_CHECKING
 
 import attrs
 
@@ -33,9 +32,6 @@ from raftkafka.group.consumer_protocol import CONSUMER_PROTOCOL_TYPE, subscribed
 from raftkafka.group.records import GroupMetadata, MemberMetadata
 from raftkafka.protocol.messages.join_group import JoinGroupResponse, JoinGroupResponseMember
 from raftkafka.protocol.messages.sync_group import SyncGroupResponse
-
-if TYPE_CHECKING:
-    from raftkafka.group.consumer.upgrade import Upgrade
 
 UNKNOWN_MEMBER_ID = ""
 NO_LEADER = ""
@@ -131,8 +127,6 @@ class ClassicGroup:
         self.pending_sync: dict[str, None] = {}
         """Members of this generation that have not sent SyncGroup yet."""
         self.new_member_added = False
-        self.upgrade: Upgrade | None = None
-        """What it is to become, while a member of the new protocol waits to join it."""
         for member in metadata.members:
             self.add(_restored(member, metadata.protocol or ""))
         if metadata.leader is not None and metadata.leader in self.members:

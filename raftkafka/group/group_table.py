@@ -9,6 +9,7 @@ Invariants
 from __future__ import annotations
 
 import random
+import uuid
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import TYPE_CHECKING
 
@@ -28,9 +29,11 @@ from raftkafka.group.records import GroupMetadata, group_record
 from raftkafka.group.settings import ConsumerGroupSettings, GroupSettings, ShareGroupSettings
 from raftkafka.group.state import GroupState
 from raftkafka.group.turns import Turns
+from raftkafka.protocol.primitives import MAX_STRING_BYTES, shortened
 
 if TYPE_CHECKING:
     from raftkafka.group.consumer.consumer_group import ConsumerGroup
+    from raftkafka.group.consumer.upgrade_plan import Upgrade
     from raftkafka.group.share.share_group import ShareGroup
 
 ConsumerSettings = Callable[[str], ConsumerGroupSettings]
@@ -85,6 +88,8 @@ class GroupTable:
         self.ask_end_offsets = share.ask_end_offsets
         self.topics = topics
         self.machines: dict[str, ClassicGroup] = {}
+        self.upgrades: dict[str, Upgrade] = {}
+        """The conversions in progress of classic groups that a member with the consumer protocol is waiting to join."""
         self.settings = settings
         self.rng = rng
         self.turns = turns
@@ -128,6 +133,11 @@ class GroupTable:
         """Returns the classic or consumer group with this id, or None, for reading only."""
         return self.consumers.get(group_id) or self.look_at(group_id)
 
+    def new_member_id(self, prefix: str) -> str:
+        """Returns the prefix followed by a random UUID. A long prefix is truncated so that the id fits into a protocol string."""
+        suffix = f"-{uuid.UUID(bytes=self.rng.randbytes(16), version=4)}"
+        return shortened(prefix, MAX_STRING_BYTES - len(suffix)) + suffix
+
     def removal_of(self, group_id: str) -> list[CoordinatorRecord]:
         """Returns the tombstones that delete a classic or consumer group, but not its offsets."""
         consumer_group = self.consumers.get(group_id)
@@ -156,12 +166,17 @@ class GroupTable:
         """Writes tombstones for these groups, and discards the in-memory state of each group that no longer exists."""
         self.append(records, committed, instant)
         for group_id in group_ids:
-            if group_id not in self.machines or group_id in self.state.groups:
+            machine = None if group_id in self.state.groups else self.discard_classic_group(group_id)
+            if machine is None:
                 continue
-            machine = self.machines.pop(group_id)
             machine.transition_to(ClassicGroupState.DEAD, instant.wall_ms)
             for member_id in machine.pending_members:
                 self.timers.cancel(heartbeat_key(group_id, member_id))
+
+    def discard_classic_group(self, group_id: str) -> ClassicGroup | None:
+        """Removes and returns the in-memory state of a classic group, and abandons its upgrade."""
+        self.upgrades.pop(group_id, None)
+        return self.machines.pop(group_id, None)
 
     def answer_all(self, answers: Iterable[Answer]) -> None:
         """Sends responses that are already final. A large number of them is spread over several steps."""

@@ -8,8 +8,6 @@ The checks run in Apache Kafka's order: empty group id, session timeout, unknown
 
 from __future__ import annotations
 
-import uuid
-
 import attrs
 
 from raftkafka.base.errors import ApiError, ErrorCode
@@ -28,7 +26,6 @@ from raftkafka.group.rebalance import (
 from raftkafka.group.records import GroupMetadata
 from raftkafka.group.settings import GroupSettings
 from raftkafka.protocol.messages.join_group import JoinGroupRequest, JoinGroupResponse
-from raftkafka.protocol.primitives import MAX_STRING_BYTES, shortened
 
 _FIRST_VERSION_REQUIRING_MEMBER_ID = 4
 _FIRST_VERSION_WITH_SKIP_ASSIGNMENT = 9
@@ -37,12 +34,6 @@ _FIRST_VERSION_WITH_SKIP_ASSIGNMENT = 9
 def join_error(member_id: str, code: ErrorCode) -> JoinGroupResponse:
     """Returns an error response. The protocol name is empty because it is not nullable before version 7."""
     return JoinGroupResponse(error_code=code, member_id=member_id, protocol_name="")
-
-
-def new_member_id(table: GroupTable, prefix: str) -> str:
-    """Returns the prefix followed by a random UUID. A long prefix is truncated so that the id fits into a protocol string."""
-    suffix = f"-{uuid.UUID(bytes=table.rng.randbytes(16), version=4)}"
-    return shortened(prefix, MAX_STRING_BYTES - len(suffix)) + suffix
 
 
 def validate_join(request: JoinGroupRequest, settings: GroupSettings) -> None:
@@ -116,7 +107,7 @@ def _join_unknown(table: GroupTable, group: ClassicGroup, joining: _Join) -> Non
     """Handles a JoinGroup request without a member id."""
     instance_id = joining.request.group_instance_id
     prefix = joining.context.client_id or "" if instance_id is None else instance_id
-    member_id = new_member_id(table, prefix)
+    member_id = table.new_member_id(prefix)
     if instance_id is not None:
         old_member_id = group.static_members.get(instance_id)
         if old_member_id is None:

@@ -104,6 +104,7 @@ class GroupShard:
                 member.complete_join(join_error(member.member_id, ErrorCode.NOT_COORDINATOR))
                 member.complete_sync(SyncGroupResponse(error_code=ErrorCode.NOT_COORDINATOR))
         self.table.machines.clear()
+        self.table.upgrades.clear()
         self.table.guards.clear()
 
     def forget(self) -> Work:

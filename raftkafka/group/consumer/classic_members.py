@@ -22,12 +22,12 @@ from raftkafka.group.consumer.downgrade import becomes_classic, convert_in_bits,
 from raftkafka.group.consumer.draft import Draft
 from raftkafka.group.consumer.joining import speak, take_place, write
 from raftkafka.group.consumer.leaving import remove
+from raftkafka.group.consumer.timer_keys import member_sync_key, newcomer_key
 from raftkafka.group.consumer.values import ClassicProtocols, Member, MemberState, Partitions
-from raftkafka.group.consumer.watch import member_sync_key, newcomer_key, watch_rejoin, watch_session, watch_sync
+from raftkafka.group.consumer.watch import watch_rejoin, watch_session, watch_sync
 from raftkafka.group.consumer_protocol import CONSUMER_PROTOCOL_TYPE, read_subscription, write_assignment
 from raftkafka.group.context import RequestContext, TopicResolver
 from raftkafka.group.group_table import GroupTable
-from raftkafka.group.joining import new_member_id
 from raftkafka.group.settings import MigrationPolicy
 from raftkafka.protocol.messages.consumer_protocol import ConsumerProtocolSubscription
 from raftkafka.protocol.messages.heartbeat import HeartbeatRequest
@@ -48,7 +48,7 @@ def join(
 ) -> None:
     """Handles JoinGroup. Raises `ApiError` to reject the request."""
     protocols = tuple((protocol.name, bytes(protocol.metadata)) for protocol in request.protocols)
-    member_id = request.member_id or new_member_id(table, request.group_instance_id or context.client_id or "")
+    member_id = request.member_id or table.new_member_id(request.group_instance_id or context.client_id or "")
     subscription = _accepted(table, group, member_id, request, protocols)
     owned, newcomer = _owned(subscription, table.topics), newcomer_key(group.group_id, member_id)
     if not request.member_id and request.group_instance_id is None and context.api_version >= _FIRST_VERSION_REQUIRING_MEMBER_ID:

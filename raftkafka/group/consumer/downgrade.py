@@ -25,8 +25,8 @@ from raftkafka.group.classic_group import ClassicGroup
 from raftkafka.group.classic_group import Member as ClassicMember
 from raftkafka.group.consumer.changes import Change, encode
 from raftkafka.group.consumer.consumer_group import ConsumerGroup
+from raftkafka.group.consumer.timer_keys import cancel_timers
 from raftkafka.group.consumer.values import ClassicProtocols, Member
-from raftkafka.group.consumer.watch import cancel_timers
 from raftkafka.group.consumer_protocol import CONSUMER_PROTOCOL_TYPE, write_assignment
 from raftkafka.group.context import TopicResolver
 from raftkafka.group.group_table import GroupTable

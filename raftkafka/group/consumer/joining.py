@@ -25,9 +25,10 @@ from raftkafka.group.consumer.target import (
     report_assigned,
     resolve_regex,
 )
+from raftkafka.group.consumer.timer_keys import cancel_timers
 from raftkafka.group.consumer.upgrade import retire_machine
 from raftkafka.group.consumer.values import AWAY_EPOCH, INITIAL_GROUP_EPOCH, JOIN_EPOCH, Holding, Member, Partitions
-from raftkafka.group.consumer.watch import cancel_timers, watch_others, watch_revocation, watch_session
+from raftkafka.group.consumer.watch import watch_others, watch_revocation, watch_session
 from raftkafka.group.group_table import GroupTable
 from raftkafka.security.authorizer import Client
 

@@ -21,8 +21,8 @@ from raftkafka.group.consumer.consumer_group import ConsumerGroup, removal_of_me
 from raftkafka.group.consumer.downgrade import becomes_classic, convert_in_bits, convert_to_classic, takes_long
 from raftkafka.group.consumer.draft import Draft
 from raftkafka.group.consumer.target import look_at_topics
+from raftkafka.group.consumer.timer_keys import cancel_timers, revocation_key
 from raftkafka.group.consumer.values import AWAY_EPOCH, MemberState
-from raftkafka.group.consumer.watch import cancel_timers, revocation_key
 from raftkafka.group.group_table import GroupTable, heartbeat_key
 
 RETRY_MS = 1_000

@@ -17,37 +17,11 @@ from functools import partial
 from raftkafka.base.slices import Work, for_each
 from raftkafka.coordinator.timers import Instant
 from raftkafka.group.consumer.consumer_group import ConsumerGroup, ConsumerGroupState
+from raftkafka.group.consumer.leaving import remove_late
 from raftkafka.group.consumer.pace import Pace
+from raftkafka.group.consumer.timer_keys import TimerKey, member_sync_key, rejoin_key, revocation_key
 from raftkafka.group.consumer.values import MemberState
 from raftkafka.group.group_table import US_PER_WATCHED, GroupTable, heartbeat_key
-
-TimerKey = tuple[str, str, str]
-
-
-def revocation_key(group_id: str, member_id: str) -> TimerKey:
-    """Returns the timer key for a member that must revoke partitions."""
-    return ("revocation", group_id, member_id)
-
-
-def rejoin_key(group_id: str, member_id: str) -> TimerKey:
-    """Returns the timer key for a classic member that must rejoin."""
-    return ("rejoin", group_id, member_id)
-
-
-def newcomer_key(group_id: str, member_id: str) -> TimerKey:
-    """Returns the timer key for a classic member that has received its member id and must join with it."""
-    return ("newcomer", group_id, member_id)
-
-
-def member_sync_key(group_id: str, member_id: str) -> TimerKey:
-    """Returns the timer key for a classic member that has joined and must send SyncGroup."""
-    return ("member-sync", group_id, member_id)
-
-
-def cancel_timers(table: GroupTable, group_id: str, member_id: str) -> None:
-    """Cancels the timers of a member that has been removed."""
-    for key in (heartbeat_key, revocation_key, rejoin_key, member_sync_key):
-        table.timers.cancel(key(group_id, member_id))
 
 
 def watch_session(table: GroupTable, group: ConsumerGroup, member_id: str, instant: Instant) -> None:
@@ -82,8 +56,6 @@ def watch_sync(table: GroupTable, group: ConsumerGroup, member_id: str, instant:
 
 
 def _schedule(table: GroupTable, key: TimerKey, timeout_ms: int, why: str, instant: Instant) -> None:
-    from raftkafka.group.consumer.leaving import remove_late  # which in turn cancels these timers
-
     _, group_id, member_id = key
     table.timers.schedule(key, instant.now_ms + timeout_ms, partial(remove_late, table, group_id, member_id, why))
 

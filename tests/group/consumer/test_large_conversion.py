@@ -74,7 +74,7 @@ def test_a_large_group_goes_over_and_back_in_short_steps(world: World) -> None:
 def test_who_changes_while_a_large_group_is_worked_out_is_taken_over_as_he_is_then(world: World) -> None:
     old, new = classic_group(world), Member(world, "N")
     begin_to_join(world, new)
-    while len(world.coordinator.table("g").machines["g"].upgrade.group.members) < MEMBERS // 2:  # type: ignore[union-attr]
+    while len(world.coordinator.table("g").upgrades["g"].group.members) < MEMBERS // 2:
         world.slices.run(world.now_ms)
     world.leave(MemberIdentity(member_id=old[0].member_id))
     assert [member.beat() for member in old[1:10]] == [None] * 9, "they wait for the others"

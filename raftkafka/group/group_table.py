@@ -133,6 +133,10 @@ class GroupTable:
         """Returns the classic or consumer group with this id, or None, for reading only."""
         return self.consumers.get(group_id) or self.look_at(group_id)
 
+    def modern_group(self, group_id: str) -> ConsumerGroup | ShareGroup | None:
+        """Returns the consumer group or share group with this id, or None."""
+        return self.consumers.get(group_id) or self.shares.get(group_id)
+
     def new_member_id(self, prefix: str) -> str:
         """Returns the prefix followed by a random UUID. A long prefix is truncated so that the id fits into a protocol string."""
         suffix = f"-{uuid.UUID(bytes=self.rng.randbytes(16), version=4)}"

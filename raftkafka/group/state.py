@@ -44,7 +44,7 @@ from raftkafka.group.staged_offsets import StagedOffsets
 if TYPE_CHECKING:
     from raftkafka.group.consumer.changes import Change as ConsumerGroupChange
     from raftkafka.group.consumer.consumer_group import ConsumerGroup
-    from raftkafka.group.share.share_group import Change as ShareGroupChange
+    from raftkafka.group.share.changes import Change as ShareGroupChange
     from raftkafka.group.share.share_group import ShareGroup
 
 GroupOffsets = dict[TopicPartition, CommittedOffset]

@@ -26,8 +26,14 @@ US_PER_REQUEST = 600
 
 _SHARE_STATES = ("share.state_records", "share.coordinator", "broker.coordinators.share_state_messages")
 CODE = {
-    68: ("group.consumer.values", "group.consumer.changes", "group.consumer.consumer_group", "group.consumer.heartbeat"),
-    76: ("group.consumer.values", "group.consumer.pace", "group.share.share_group", "group.share.heartbeat", *_SHARE_STATES),
+    68: (
+        "group.modern.changes",
+        "group.consumer.values",
+        "group.consumer.changes",
+        "group.consumer.consumer_group",
+        "group.consumer.heartbeat",
+    ),
+    76: ("group.modern.changes", "group.share.changes", "group.share.share_group", "group.share.heartbeat", *_SHARE_STATES),
     78: ("share.share_partition", "share.fetches", "share.leader", *_SHARE_STATES),
 }
 """The modules that serve ConsumerGroupHeartbeat, ShareGroupHeartbeat and ShareFetch. In this order, each import takes a few

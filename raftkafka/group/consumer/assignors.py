@@ -22,7 +22,7 @@ from itertools import islice
 import attrs
 
 from raftkafka.base.ids import PartitionKey, TopicId
-from raftkafka.group.consumer.values import Partitions
+from raftkafka.group.modern.values import Assigning, Partitions
 
 MAX_ROUNDS = 16
 """The maximum number of balancing rounds for members whose subscriptions differ."""
@@ -44,8 +44,6 @@ class Claimant:
 
 Counts = Mapping[TopicId, int]
 """The partition count of each subscribed topic."""
-Assigning = Generator[int, None, dict[str, Partitions]]
-"""A work that ends with the partitions of each member."""
 Assignor = Callable[[Sequence[Claimant], Counts], Assigning]
 
 

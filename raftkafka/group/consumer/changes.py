@@ -6,10 +6,8 @@ skipped.
 
 from __future__ import annotations
 
-import struct
 from collections import defaultdict
-from collections.abc import Callable, Iterable, Mapping
-from itertools import chain
+from collections.abc import Iterable, Mapping
 from typing import Any, assert_never
 
 import attrs
@@ -17,43 +15,22 @@ import attrs
 from raftkafka.base.errors import DecodeError
 from raftkafka.base.ids import PartitionKey, TopicId, partition_keys
 from raftkafka.coordinator.records import CoordinatorRecord
-from raftkafka.group.consumer.values import ClassicProtocols, Holding, Member, MemberState, Partitions, ResolvedRegex
-from raftkafka.protocol.framing import read_message, read_versioned, write_message, write_versioned
+from raftkafka.group.consumer.values import ClassicProtocols, Holding, Member, MemberState, ResolvedRegex
+from raftkafka.group.modern.changes import (
+    Decoders,
+    EpochChange,
+    MemberChange,
+    TargetChange,
+    TargetEpochChange,
+    by_topic,
+    decode_change,
+    encode_change,
+    read_epoch,
+    read_target,
+    read_target_epoch,
+)
+from raftkafka.group.modern.values import Partitions
 from raftkafka.protocol.messages import consumer_group_records as schemas
-
-_TYPE = struct.Struct(">h")
-
-
-@attrs.frozen
-class EpochChange:
-    """Sets the group epoch; None deletes the group. `metadata_hash` is the hash of the subscribed topics' metadata at that epoch."""
-
-    epoch: int | None
-    metadata_hash: int = 0
-
-
-@attrs.frozen
-class MemberChange:
-    """Sets a member's metadata and subscription; None removes the member."""
-
-    member_id: str
-    member: Member | None
-
-
-@attrs.frozen
-class TargetEpochChange:
-    """Records that the target assignment belongs to this group epoch, and was computed at the wall-clock time `assigned_ms`."""
-
-    epoch: int | None
-    assigned_ms: int = 0
-
-
-@attrs.frozen
-class TargetChange:
-    """Sets a member's target assignment."""
-
-    member_id: str
-    partitions: Partitions | None
 
 
 @attrs.frozen
@@ -72,7 +49,7 @@ class RegexChange:
     resolved: ResolvedRegex | None
 
 
-Change = EpochChange | MemberChange | TargetEpochChange | TargetChange | HoldingChange | RegexChange
+Change = EpochChange | MemberChange[Member] | TargetEpochChange | TargetChange | HoldingChange | RegexChange
 
 
 def encode(group_id: str, change: Change) -> CoordinatorRecord:
@@ -106,16 +83,12 @@ def encode(group_id: str, change: Change) -> CoordinatorRecord:
                 )
         case _:
             assert_never(change)
-    encoded_key = _TYPE.pack(key_type) + write_message(key, 0)
-    return CoordinatorRecord(encoded_key, None if value is None else write_versioned(value, 0), (group_id, change))
+    return encode_change(group_id, change, key_type, key, value)
 
 
 def decode(key: bytes, value: bytes | None) -> tuple[str, Change]:
     """Returns the group id and the change of a record whose key passes `records.is_consumer_group_key`. Raises `DecodeError`."""
-    key_class, value_class, change = _READERS[_TYPE.unpack_from(key)[0]]
-    read_key, _ = read_message(key_class, 0, key, _TYPE.size)
-    read_value = None if value is None else read_versioned(value_class, value)[0]
-    return read_key.group_id, change(read_key, read_value)
+    return decode_change(_DECODERS, key, value)
 
 
 def _member_value(member: Member) -> schemas.ConsumerGroupMemberMetadataValue:
@@ -154,14 +127,6 @@ def _holding_value(holding: Holding) -> schemas.ConsumerGroupCurrentMemberAssign
     )
 
 
-def by_topic(partitions: Iterable[PartitionKey]) -> dict[TopicId, list[int]]:
-    """Returns the partition numbers grouped by topic id, with both sorted."""
-    topics: defaultdict[TopicId, list[int]] = defaultdict(list)
-    for topic_id, partition in partitions:
-        topics[topic_id].append(partition)
-    return {topic_id: sorted(topics[topic_id]) for topic_id in sorted(topics)}
-
-
 def _with_epochs(held: Mapping[PartitionKey, int]) -> list[schemas.TopicPartitions]:
     topics: defaultdict[TopicId, list[tuple[int, int]]] = defaultdict(list)
     for (topic_id, partition), epoch in held.items():
@@ -174,10 +139,6 @@ def _with_epochs(held: Mapping[PartitionKey, int]) -> list[schemas.TopicPartitio
 
 
 # --- decoding
-
-
-def _read_epoch(key: Any, value: Any) -> Change:
-    return EpochChange(None) if value is None else EpochChange(value.epoch, value.metadata_hash)
 
 
 def _read_member(key: Any, value: Any) -> Change:
@@ -199,19 +160,6 @@ def _read_member(key: Any, value: Any) -> Change:
         classic=classic,
     )
     return MemberChange(key.member_id, member)
-
-
-def _read_target_epoch(key: Any, value: Any) -> Change:
-    return TargetEpochChange(None) if value is None else TargetEpochChange(value.assignment_epoch, value.assignment_timestamp)
-
-
-def _read_target(key: Any, value: Any) -> Change:
-    return TargetChange(key.member_id, None if value is None else partitions_in(value.topic_partitions))
-
-
-def partitions_in(topics: Iterable[Any]) -> Partitions:
-    """Returns the partitions of a message that lists them by topic id."""
-    return frozenset(chain.from_iterable(partition_keys(TopicId(bytes(topic.topic_id)), topic.partitions) for topic in topics))
 
 
 def _read_holding(key: Any, value: Any) -> Change:
@@ -249,11 +197,11 @@ def _read_regex(key: Any, value: Any) -> Change:
     return RegexChange(key.regular_expression, resolved)
 
 
-_READERS: Mapping[int, tuple[type[Any], type[Any], Callable[[Any, Any], Change]]] = {
-    3: (schemas.ConsumerGroupMetadataKey, schemas.ConsumerGroupMetadataValue, _read_epoch),
+_DECODERS: Decoders[Change] = {
+    3: (schemas.ConsumerGroupMetadataKey, schemas.ConsumerGroupMetadataValue, read_epoch),
     5: (schemas.ConsumerGroupMemberMetadataKey, schemas.ConsumerGroupMemberMetadataValue, _read_member),
-    6: (schemas.ConsumerGroupTargetAssignmentMetadataKey, schemas.ConsumerGroupTargetAssignmentMetadataValue, _read_target_epoch),
-    7: (schemas.ConsumerGroupTargetAssignmentMemberKey, schemas.ConsumerGroupTargetAssignmentMemberValue, _read_target),
+    6: (schemas.ConsumerGroupTargetAssignmentMetadataKey, schemas.ConsumerGroupTargetAssignmentMetadataValue, read_target_epoch),
+    7: (schemas.ConsumerGroupTargetAssignmentMemberKey, schemas.ConsumerGroupTargetAssignmentMemberValue, read_target),
     8: (schemas.ConsumerGroupCurrentMemberAssignmentKey, schemas.ConsumerGroupCurrentMemberAssignmentValue, _read_holding),
     16: (schemas.ConsumerGroupRegularExpressionKey, schemas.ConsumerGroupRegularExpressionValue, _read_regex),
 }

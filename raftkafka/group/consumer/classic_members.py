@@ -17,17 +17,17 @@ from raftkafka.base.errors import ApiError, DecodeError, ErrorCode
 from raftkafka.base.ids import PartitionKey
 from raftkafka.coordinator.refusals import client_error
 from raftkafka.coordinator.timers import Instant
-from raftkafka.group.consumer.consumer_group import ConsumerGroup
+from raftkafka.group.consumer.consumer_group import ConsumerDraft, ConsumerGroup
 from raftkafka.group.consumer.downgrade import becomes_classic, convert_in_bits, convert_to_classic, takes_long
-from raftkafka.group.consumer.draft import Draft
 from raftkafka.group.consumer.joining import speak, take_place, write
 from raftkafka.group.consumer.leaving import remove
 from raftkafka.group.consumer.timer_keys import member_sync_key, newcomer_key
-from raftkafka.group.consumer.values import ClassicProtocols, Member, MemberState, Partitions
+from raftkafka.group.consumer.values import ClassicProtocols, Member, MemberState
 from raftkafka.group.consumer.watch import watch_rejoin, watch_session, watch_sync
 from raftkafka.group.consumer_protocol import CONSUMER_PROTOCOL_TYPE, read_subscription, write_assignment
 from raftkafka.group.context import RequestContext, TopicResolver
 from raftkafka.group.group_table import GroupTable
+from raftkafka.group.modern.values import Partitions
 from raftkafka.group.settings import MigrationPolicy
 from raftkafka.protocol.messages.consumer_protocol import ConsumerProtocolSubscription
 from raftkafka.protocol.messages.heartbeat import HeartbeatRequest
@@ -56,7 +56,7 @@ def join(
             table.timers.schedule(newcomer, instant.now_ms + request.session_timeout_ms, lambda _: None)
         done(JoinGroupResponse(error_code=ErrorCode.MEMBER_ID_REQUIRED, member_id=member_id, protocol_name=""))
         return
-    draft = Draft(group)
+    draft = ConsumerDraft(group)
     _check_instance(group, request.member_id, request.group_instance_id)
     if owned and request.member_id and member_id not in group.members and newcomer not in table.timers:
         # This member has expired. If it rejoined as it is, it would commit old offsets when it revokes its partitions, and overwrite the

@@ -17,27 +17,20 @@ from __future__ import annotations
 import enum
 from collections import Counter
 from collections.abc import Iterator
-from typing import TypeVar, assert_never
+from typing import assert_never
 
 import attrs
 
 from raftkafka.base.ids import PartitionKey
-from raftkafka.group.consumer.changes import (
-    Change,
-    EpochChange,
-    HoldingChange,
-    MemberChange,
-    RegexChange,
-    TargetChange,
-    TargetEpochChange,
-)
-from raftkafka.group.consumer.pace import Pace
-from raftkafka.group.consumer.values import INITIAL_GROUP_EPOCH, NO_PARTITIONS, Holding, Member, Partitions, ResolvedRegex
+from raftkafka.coordinator.records import CoordinatorRecord
+from raftkafka.group.consumer.changes import Change, HoldingChange, RegexChange, encode
+from raftkafka.group.consumer.values import Holding, Member, ResolvedRegex
+from raftkafka.group.modern.changes import EpochChange, MemberChange, TargetChange, TargetEpochChange, put_or_remove
+from raftkafka.group.modern.draft import Draft
+from raftkafka.group.modern.pace import Pace
+from raftkafka.group.modern.values import INITIAL_GROUP_EPOCH, NO_PARTITIONS, Partitions
 
 NO_HOLDING = Holding()
-
-K = TypeVar("K")
-V = TypeVar("V")
 
 
 class ConsumerGroupState(enum.Enum):
@@ -87,27 +80,31 @@ class ConsumerGroup:
         copy._shares_owners = self._shares_owners = True
         return copy
 
+    def record(self, change: Change) -> CoordinatorRecord:
+        """Returns the record for a change to this group."""
+        return encode(self.group_id, change)
+
     def apply(self, change: Change) -> bool:
         """Applies a change. Returns False if the change deletes the group."""
         match change:  # the first cases occur by the thousand, and a pattern without fields matches three times faster
             case MemberChange():
-                _put(self.members, change.member_id, change.member)
+                put_or_remove(self.members, change.member_id, change.member)
                 self._static_members = self._topics = None
             case TargetChange():
-                _put(self.targets, change.member_id, change.partitions)
+                put_or_remove(self.targets, change.member_id, change.partitions)
             case HoldingChange():
                 if self._owners is not None:
                     self._owners = self._owners.copy() if self._shares_owners else self._owners
                     self._shares_owners = False
                     _pass_on(self._owners, change.member_id, self.holding(change.member_id), change.holding or NO_HOLDING)
-                _put(self.holdings, change.member_id, change.holding)
+                put_or_remove(self.holdings, change.member_id, change.holding)
             case EpochChange(epoch, metadata_hash):
                 self.epoch, self.metadata_hash = epoch or 0, metadata_hash
                 return epoch is not None
             case TargetEpochChange(epoch, assigned_ms):
                 self.target_epoch, self.assigned_ms = INITIAL_GROUP_EPOCH if epoch is None else epoch, assigned_ms
             case RegexChange(regex, resolved):
-                _put(self.regexes, regex, resolved)
+                put_or_remove(self.regexes, regex, resolved)
                 self._topics = None
             case _:
                 assert_never(change)
@@ -202,6 +199,9 @@ class ConsumerGroup:
         yield EpochChange(None)
 
 
+ConsumerDraft = Draft[ConsumerGroup, Change]
+
+
 def removal_of_member(member_id: str) -> tuple[Change, ...]:
     """Returns the changes that remove a member."""
     return HoldingChange(member_id, None), TargetChange(member_id, None), MemberChange(member_id, None)
@@ -213,10 +213,3 @@ def _pass_on(owners: dict[PartitionKey, str], member_id: str, before: Holding, a
         if owners.get(partition) == member_id:
             del owners[partition]
     owners.update(dict.fromkeys((*after.assigned, *after.revoked), member_id))
-
-
-def _put(entries: dict[K, V], key: K, value: V | None) -> None:
-    if value is None:
-        entries.pop(key, None)
-    else:
-        entries[key] = value

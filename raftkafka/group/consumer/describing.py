@@ -3,22 +3,18 @@
 from __future__ import annotations
 
 from collections.abc import Generator, Iterable
+from functools import partial
 
 from raftkafka.base.errors import ErrorCode
 from raftkafka.base.ids import PartitionKey
-from raftkafka.base.slices import for_each
-from raftkafka.group.consumer.changes import by_topic
 from raftkafka.group.consumer.consumer_group import ConsumerGroup
 from raftkafka.group.consumer.target import preferred_assignor
 from raftkafka.group.context import TopicResolver
 from raftkafka.group.group_table import GroupTable
+from raftkafka.group.modern.describing import describe_group, describe_partitions
 from raftkafka.protocol.messages.consumer_group_describe import Assignment, DescribedGroup, Member, TopicPartitions
 
 _CLASSIC_MEMBER, _CONSUMER_MEMBER = 0, 1
-
-
-US_PER_MEMBER = 10
-"""The estimated CPU time, in microseconds, to describe one member."""
 
 
 def describe(table: GroupTable, group_id: str) -> Generator[int, None, DescribedGroup]:
@@ -28,20 +24,8 @@ def describe(table: GroupTable, group_id: str) -> Generator[int, None, Described
         is_classic = group_id in table.state.groups
         reason = f"Group {group_id} is not a consumer group." if is_classic else f"Group {group_id} not found."
         return DescribedGroup(group_id=group_id, error_code=ErrorCode.GROUP_ID_NOT_FOUND, error_message=reason)
-    group = group.copy()
-    described = DescribedGroup(
-        group_id=group_id,
-        group_state=group.state.value,
-        group_epoch=group.epoch,
-        assignment_epoch=group.target_epoch,
-        assignor_name=preferred_assignor(group, table.consumer_settings(group_id)),
-    )
-
-    def describe_member(member_id: str) -> None:
-        described.members.append(_member(group, member_id, table.topics))
-
-    yield from for_each(sorted(group.members), describe_member, us_each=US_PER_MEMBER)
-    return described
+    assignor = preferred_assignor(group, table.consumer_settings(group_id))
+    return (yield from describe_group(DescribedGroup, group, assignor, partial(_member, topics=table.topics)))
 
 
 def _member(group: ConsumerGroup, member_id: str, topics: TopicResolver) -> Member:
@@ -62,10 +46,4 @@ def _member(group: ConsumerGroup, member_id: str, topics: TopicResolver) -> Memb
 
 
 def _assignment(partitions: Iterable[PartitionKey], topics: TopicResolver) -> Assignment:
-    """Groups the partitions by topic, and omits deleted topics."""
-    named = [(topics.name_of(topic_id), topic_id, numbers) for topic_id, numbers in by_topic(partitions).items()]
-    return Assignment(
-        topic_partitions=[
-            TopicPartitions(topic_id=topic_id, topic_name=name, partitions=numbers) for name, topic_id, numbers in named if name
-        ]
-    )
+    return Assignment(topic_partitions=describe_partitions(TopicPartitions, partitions, topics))

@@ -15,18 +15,18 @@ import attrs
 from raftkafka.base.errors import ApiError, ErrorCode
 from raftkafka.base.ids import id_to_text, random_id
 from raftkafka.base.rules import Rule
-from raftkafka.coordinator.refusals import client_error
-from raftkafka.coordinator.runtime import Committed
 from raftkafka.coordinator.timers import Instant
-from raftkafka.group.consumer.changes import HoldingChange, MemberChange, by_topic, partitions_in
-from raftkafka.group.consumer.consumer_group import ConsumerGroup
-from raftkafka.group.consumer.draft import Draft
+from raftkafka.group.consumer.changes import HoldingChange
+from raftkafka.group.consumer.consumer_group import ConsumerDraft, ConsumerGroup
 from raftkafka.group.consumer.joining import speak, take_place, write
 from raftkafka.group.consumer.leaving import leave
 from raftkafka.group.consumer.upgrade import open_for_join
-from raftkafka.group.consumer.values import AWAY_EPOCH, JOIN_EPOCH, LEAVE_EPOCH, Holding, Member, Partitions
+from raftkafka.group.consumer.values import AWAY_EPOCH, Holding, Member
 from raftkafka.group.context import RequestContext
 from raftkafka.group.group_table import GroupTable
+from raftkafka.group.modern.changes import MemberChange, by_topic, partitions_in
+from raftkafka.group.modern.heartbeat import error_response, next_interval_ms, require_member, require_not_blank, respond_on_commit
+from raftkafka.group.modern.values import JOIN_EPOCH, LEAVE_EPOCH, Partitions
 from raftkafka.group.settings import ConsumerGroupSettings
 from raftkafka.protocol.messages.consumer_group_heartbeat import (
     Assignment,
@@ -42,11 +42,8 @@ _FIRST_VERSION_WITH_CLIENT_MEMBER_ID = 1
 
 
 def refused(error: ApiError) -> ConsumerGroupHeartbeatResponse:
-    """Returns an error response. UNKNOWN_SERVER_ERROR is fatal to a consumer, so it becomes a retriable coordinator error."""
-    code = client_error(error)
-    if code is ErrorCode.UNKNOWN_SERVER_ERROR:
-        code = ErrorCode.COORDINATOR_NOT_AVAILABLE
-    return ConsumerGroupHeartbeatResponse(error_code=code, error_message=error.message or None)
+    """Returns the response for a rejected request."""
+    return error_response(ConsumerGroupHeartbeatResponse, error)
 
 
 def validate(request: ConsumerGroupHeartbeatRequest, api_version: int, settings: ConsumerGroupSettings) -> None:
@@ -54,9 +51,7 @@ def validate(request: ConsumerGroupHeartbeatRequest, api_version: int, settings:
     # From version 1 on, the consumer generates its member id (KIP-1082), so a join whose response is lost leaves no extra member behind.
     if (api_version >= _FIRST_VERSION_WITH_CLIENT_MEMBER_ID or request.member_epoch != JOIN_EPOCH) and not request.member_id.strip():
         raise ApiError(ErrorCode.INVALID_REQUEST, "MemberId can't be empty.")
-    for name, value in (("GroupId", request.group_id), ("InstanceId", request.instance_id), ("RackId", request.rack_id)):
-        if value is not None and not value.strip():
-            raise ApiError(ErrorCode.INVALID_REQUEST, f"{name} can't be empty.")
+    require_not_blank(GroupId=request.group_id, InstanceId=request.instance_id, RackId=request.rack_id)
     if request.member_epoch < AWAY_EPOCH:
         raise ApiError(ErrorCode.INVALID_REQUEST, f"MemberEpoch is invalid: {request.member_epoch}.")
     if request.member_epoch == AWAY_EPOCH and request.instance_id is None:
@@ -90,7 +85,7 @@ def heartbeat(
         _leave(table, request, done, instant)
         return
     joins = request.member_epoch == JOIN_EPOCH
-    draft = open_for_join(table, request.group_id) if joins else Draft(_group(table, request.group_id))
+    draft = open_for_join(table, request.group_id) if joins else ConsumerDraft(_group(table, request.group_id))
     member_id = request.member_id or id_to_text(random_id(table.rng))
     owned = None if request.topic_partitions is None else partitions_in(request.topic_partitions)
     settings = table.consumer_settings(request.group_id)
@@ -108,16 +103,8 @@ def heartbeat(
     response = ConsumerGroupHeartbeatResponse(member_id=member_id, member_epoch=holding.epoch)
     if joins or is_full or (holding is not before and holding.assigned.keys() != before.assigned.keys()):
         response.assignment = _assignment(holding)
-    wanted_ms = draft.group.pace.heartbeat_interval_ms(settings, members=len(draft.group.members), now_ms=instant.now_ms)
-    response.heartbeat_interval_ms = table.turns.take(instant.now_ms, soonest_ms=wanted_ms, latest_ms=settings.heartbeat_interval_ms)
-    write(table, draft, member_id, _when_committed(response, done), instant)
-
-
-def _when_committed(response: ConsumerGroupHeartbeatResponse, done: HeartbeatDone) -> Committed:
-    def committed(error: ApiError | None, _: Instant) -> None:
-        done(response if error is None else refused(error))
-
-    return committed
+    response.heartbeat_interval_ms = next_interval_ms(table, draft.group, settings, instant)
+    write(table, draft, member_id, respond_on_commit(response, done), instant)
 
 
 def _group(table: GroupTable, group_id: str) -> ConsumerGroup:
@@ -134,7 +121,7 @@ def _group(table: GroupTable, group_id: str) -> ConsumerGroup:
 def _leave(table: GroupTable, request: ConsumerGroupHeartbeatRequest, done: HeartbeatDone, instant: Instant) -> None:
     response = ConsumerGroupHeartbeatResponse(member_id=request.member_id, member_epoch=request.member_epoch)
     group = _group(table, request.group_id)
-    committed = _when_committed(response, done)
+    committed = respond_on_commit(response, done)
     leave(table, group, request.member_id, request.instance_id, request.member_epoch, committed, instant)
 
 
@@ -148,8 +135,7 @@ def _check_member(group: ConsumerGroup, member_id: str, request: ConsumerGroupHe
         raise ApiError(
             ErrorCode.FENCED_INSTANCE_ID, f"Static member {member_id} with instance id {instance_id} was fenced by member {owner}."
         )
-    if member_id not in group.members:
-        raise ApiError(ErrorCode.UNKNOWN_MEMBER_ID, f"Member {member_id} is not a member of group {group.group_id}.")
+    require_member(group, member_id)
     holding = group.holding(member_id)
     if request.member_epoch == holding.epoch:
         return
@@ -162,7 +148,7 @@ def _check_member(group: ConsumerGroup, member_id: str, request: ConsumerGroupHe
         )
 
 
-def _take_back(draft: Draft, member_id: str, request: ConsumerGroupHeartbeatRequest, owned: Partitions | None) -> None:
+def _take_back(draft: ConsumerDraft, member_id: str, request: ConsumerGroupHeartbeatRequest, owned: Partitions | None) -> None:
     """Admits an unknown member with the partitions that it claims to own. This breaks the safety rule `LOST_MEMBERS_JOIN_ANEW`."""
     if member_id not in draft.group.members and owned is not None:
         epoch = min(request.member_epoch, draft.group.epoch)

@@ -12,9 +12,8 @@ from raftkafka.base.errors import ApiError, ErrorCode
 from raftkafka.base.rules import Rule
 from raftkafka.coordinator.runtime import Committed
 from raftkafka.coordinator.timers import Instant
-from raftkafka.group.consumer.changes import HoldingChange, MemberChange, TargetChange
-from raftkafka.group.consumer.consumer_group import removal_of_member
-from raftkafka.group.consumer.draft import Draft
+from raftkafka.group.consumer.changes import HoldingChange
+from raftkafka.group.consumer.consumer_group import ConsumerDraft, removal_of_member
 from raftkafka.group.consumer.reconciliation import Aim, next_step
 from raftkafka.group.consumer.target import (
     assign,
@@ -27,13 +26,16 @@ from raftkafka.group.consumer.target import (
 )
 from raftkafka.group.consumer.timer_keys import cancel_timers
 from raftkafka.group.consumer.upgrade import retire_machine
-from raftkafka.group.consumer.values import AWAY_EPOCH, INITIAL_GROUP_EPOCH, JOIN_EPOCH, Holding, Member, Partitions
+from raftkafka.group.consumer.values import AWAY_EPOCH, Holding, Member
 from raftkafka.group.consumer.watch import watch_others, watch_revocation, watch_session
 from raftkafka.group.group_table import GroupTable
+from raftkafka.group.modern.changes import MemberChange, TargetChange
+from raftkafka.group.modern.heartbeat import adopt_pace, write_draft
+from raftkafka.group.modern.values import INITIAL_GROUP_EPOCH, JOIN_EPOCH, Partitions
 from raftkafka.security.authorizer import Client
 
 
-def take_place(draft: Draft, member_id: str, instance_id: str | None, *, is_classic: bool, max_size: int) -> None:
+def take_place(draft: ConsumerDraft, member_id: str, instance_id: str | None, *, is_classic: bool, max_size: int) -> None:
     """Admits a member. If another member has the same instance id, the new member replaces it and inherits its assignments.
 
     Raises UNRELEASED_INSTANCE_ID if the other member is still active and neither uses the classic protocol. Raises GROUP_MAX_SIZE_REACHED
@@ -61,7 +63,7 @@ def take_place(draft: Draft, member_id: str, instance_id: str | None, *, is_clas
 
 def speak(
     table: GroupTable,
-    draft: Draft,
+    draft: ConsumerDraft,
     member_id: str,
     member: Member,
     owned: Partitions | None,
@@ -106,21 +108,18 @@ def speak(
     return after
 
 
-def write(table: GroupTable, draft: Draft, member_id: str, committed: Committed, instant: Instant) -> None:
+def write(table: GroupTable, draft: ConsumerDraft, member_id: str, committed: Committed, instant: Instant) -> None:
     """Writes the draft and restarts the member's timers. Raises `ApiError`, with no effect, if the append fails."""
     group_id = draft.group.group_id
     before = table.consumers.get(group_id)
     gone = sorted(before.members.keys() - draft.group.members.keys()) if before is not None else []
     is_assigned = before is None or before.target_epoch != draft.group.target_epoch
     settings = table.consumer_settings(group_id)
-    if not draft.changes:
-        table.after_commit(committed, instant)
-    else:
-        table.append(draft.records(), committed, instant)
+    write_draft(table, draft, committed, instant)
+    if draft.changes:
         retire_machine(table, group_id)
     group = table.consumers[group_id]
-    group.pace = draft.group.pace
-    group.pace.seen_topics = table.topics.version()
+    adopt_pace(table, group, draft)
     for other in gone:
         cancel_timers(table, group_id, other)
     watch_session(table, group, member_id, instant)

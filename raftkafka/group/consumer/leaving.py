@@ -9,7 +9,6 @@ Sources: KIP-848, KIP-345; Apache Kafka's GroupMetadataManager.
 from __future__ import annotations
 
 from collections.abc import Sequence
-from functools import partial
 
 import attrs
 
@@ -17,16 +16,13 @@ from raftkafka.base.errors import ApiError, ErrorCode
 from raftkafka.coordinator.runtime import Committed
 from raftkafka.coordinator.timers import Instant
 from raftkafka.group.consumer.changes import HoldingChange
-from raftkafka.group.consumer.consumer_group import ConsumerGroup, removal_of_member
+from raftkafka.group.consumer.consumer_group import ConsumerDraft, ConsumerGroup, removal_of_member
 from raftkafka.group.consumer.downgrade import becomes_classic, convert_in_bits, convert_to_classic, takes_long
-from raftkafka.group.consumer.draft import Draft
 from raftkafka.group.consumer.target import look_at_topics
 from raftkafka.group.consumer.timer_keys import cancel_timers, revocation_key
 from raftkafka.group.consumer.values import AWAY_EPOCH, MemberState
-from raftkafka.group.group_table import GroupTable, heartbeat_key
-
-RETRY_MS = 1_000
-"""The delay before the removal of an expired member is retried after a failed append."""
+from raftkafka.group.group_table import GroupTable
+from raftkafka.group.modern.heartbeat import expire_member, require_member
 
 
 def leave(
@@ -39,11 +35,10 @@ def leave(
             raise ApiError(ErrorCode.UNKNOWN_MEMBER_ID, f"Instance id {instance_id} is unknown.")
         if owner != member_id:
             raise ApiError(ErrorCode.FENCED_INSTANCE_ID, f"Static member {member_id} was fenced by member {owner}.")
-    if member_id not in group.members:
-        raise ApiError(ErrorCode.UNKNOWN_MEMBER_ID, f"Member {member_id} is not a member of group {group.group_id}.")
+    require_member(group, member_id)
     if epoch == AWAY_EPOCH:
         away = attrs.evolve(group.holding(member_id), epoch=AWAY_EPOCH, state=MemberState.STABLE, revoked={})
-        draft = Draft(group)
+        draft = ConsumerDraft(group)
         draft.put(HoldingChange(member_id, away))
         table.append(draft.records(), committed, instant)
         table.timers.cancel(revocation_key(group.group_id, member_id))
@@ -54,7 +49,7 @@ def leave(
 
 def remove(table: GroupTable, group: ConsumerGroup, member_ids: Sequence[str], why: str, committed: Committed, instant: Instant) -> None:
     """Removes members from the group. Raises `ApiError` if the append fails, and the members then remain."""
-    draft = Draft(group)
+    draft = ConsumerDraft(group)
     for member_id in member_ids:
         draft.put(*removal_of_member(member_id))
     is_to_be_classic = becomes_classic(table, draft.group)
@@ -73,13 +68,9 @@ def remove(table: GroupTable, group: ConsumerGroup, member_ids: Sequence[str], w
 
 
 def remove_late(table: GroupTable, group_id: str, member_id: str, why: str, instant: Instant) -> None:
-    """Removes a member whose timer has expired, and retries later if the append fails."""
-    group = table.consumers.get(group_id)
-    if group is None or member_id not in group.members:
-        return
-    try:
-        remove(table, group, [member_id], why, table.reporting(group_id), instant)
-    except ApiError as error:
-        table.report_refusal(group_id, error)
-        again = partial(remove_late, table, group_id, member_id, why)
-        table.timers.schedule(heartbeat_key(group_id, member_id), instant.now_ms + RETRY_MS, again)
+    """Removes a member whose timer has expired."""
+
+    def remove_member(group: ConsumerGroup, committed: Committed, now: Instant) -> None:
+        remove(table, group, [member_id], why, committed, now)
+
+    expire_member(table, table.consumers, group_id, member_id, remove_member, instant)

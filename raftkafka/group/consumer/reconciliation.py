@@ -17,7 +17,8 @@ from operator import itemgetter
 import attrs
 
 from raftkafka.base.ids import PartitionKey, TopicId
-from raftkafka.group.consumer.values import Holding, MemberState, Partitions
+from raftkafka.group.consumer.values import Holding, MemberState
+from raftkafka.group.modern.values import Partitions
 
 
 @attrs.frozen(kw_only=True)

@@ -8,35 +8,32 @@ is created or deleted or an ACL changes. The metadata hash is computed different
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterable, Mapping, Sequence
-from itertools import islice
+from collections.abc import Iterable
+from functools import partial
 
-import xxhash
-
-from raftkafka.base.errors import ApiError
 from raftkafka.base.ids import PartitionKey
 from raftkafka.base.patterns import compiled_pattern
-from raftkafka.base.slices import AT_ONCE_US, Work, run_through
+from raftkafka.base.slices import AT_ONCE_US
 from raftkafka.coordinator.timers import Instant
-from raftkafka.group.consumer.assignors import ASSIGNORS, Assigning, Claimant
-from raftkafka.group.consumer.changes import Change, EpochChange, RegexChange, TargetChange, TargetEpochChange, encode
-from raftkafka.group.consumer.consumer_group import ConsumerGroup
-from raftkafka.group.consumer.draft import Draft
-from raftkafka.group.consumer.pace import Resolution
-from raftkafka.group.consumer.values import Partitions, ResolvedRegex
+from raftkafka.group.consumer.assignors import ASSIGNORS, Claimant
+from raftkafka.group.consumer.changes import RegexChange
+from raftkafka.group.consumer.consumer_group import ConsumerDraft, ConsumerGroup
+from raftkafka.group.consumer.values import ResolvedRegex
 from raftkafka.group.context import TopicResolver
 from raftkafka.group.group_table import GroupTable
+from raftkafka.group.modern.changes import EpochChange, TargetEpochChange
+from raftkafka.group.modern.pace import Resolution
+from raftkafka.group.modern.target import US_PER_TARGET, assign_in_background, assign_now, update_group_epoch
+from raftkafka.group.modern.values import Assigning
 from raftkafka.group.settings import ConsumerGroupSettings
 from raftkafka.metadata.acls import AclResource, Operation
 from raftkafka.security.authorizer import Client
 
-US_PER_CLAIMANT, US_PER_TARGET = 3, 40
-"""The estimated CPU time, in microseconds, to prepare one member for the assignor and to write one member's target."""
-TARGETS_AT_ONCE = 20
-"""The number of member targets that one step writes."""
+US_PER_CLAIMANT = 3
+"""The estimated CPU time, in microseconds, to prepare one member for the assignor."""
 
 
-def resolve_regex(draft: Draft, regex: str, topics: TopicResolver, client: Client | None, instant: Instant) -> bool:
+def resolve_regex(draft: ConsumerDraft, regex: str, topics: TopicResolver, client: Client | None, instant: Instant) -> bool:
     """Resolves a member's regular expression to topics, and returns whether the result has changed.
 
     Only topics that the client may DESCRIBE match. Members with the same expression share the result, so they should have the same
@@ -58,17 +55,16 @@ def resolve_regex(draft: Draft, regex: str, topics: TopicResolver, client: Clien
     return True
 
 
-def look_at_topics(draft: Draft, topics: TopicResolver, *, changed: bool) -> None:
+def look_at_topics(draft: ConsumerDraft, topics: TopicResolver, *, changed: bool) -> None:
     """Bumps the group epoch if the group has `changed`, or if the metadata of its subscribed topics has changed."""
-    group, pace = draft.group, draft.group.pace
-    if not changed and pace.seen_topics is topics.version():
-        return
+    update_group_epoch(draft, topics, changed=changed, prune=partial(_remove_unused_regexes, draft))
+
+
+def _remove_unused_regexes(draft: ConsumerDraft) -> None:
+    group = draft.group
     for regex in sorted(group.regexes.keys() - {member.regex for member in group.members.values()}):
         draft.put(RegexChange(regex, None))
-        pace.resolutions.pop(regex, None)
-    seen = metadata_hash(group.topics, topics)
-    if changed or seen != group.metadata_hash:
-        draft.put(EpochChange(group.epoch + 1, seen))
+        group.pace.resolutions.pop(regex, None)
 
 
 def matching_topics(regex: str, names: Iterable[str]) -> tuple[str, ...]:
@@ -78,21 +74,9 @@ def matching_topics(regex: str, names: Iterable[str]) -> tuple[str, ...]:
     return tuple(sorted(name for name in names if compiled.fullmatch(name.encode() if in_bytes else name)))
 
 
-def metadata_hash(wanted: Iterable[str], topics: TopicResolver) -> int:
-    """Returns a signed 64-bit hash that changes when a subscribed topic is created, deleted, recreated or gains partitions."""
-    digest = xxhash.xxh3_64()
-    for name in sorted(wanted):
-        topic_id = topics.id_of(name)
-        if topic_id is not None:
-            digest.update(topic_id + topics.partition_count(name).to_bytes(4))
-    value = digest.intdigest()
-    return value - (1 << 64) if value >> 63 else value
-
-
-def assign(draft: Draft, settings: ConsumerGroupSettings, topics: TopicResolver, instant: Instant) -> None:
+def assign(draft: ConsumerDraft, settings: ConsumerGroupSettings, topics: TopicResolver, instant: Instant) -> None:
     """Computes the target assignment for the current group epoch and adds it to the draft."""
-    targets = run_through(_targets(draft.group, settings, topics))
-    draft.put(*_changed(draft.group, targets), TargetEpochChange(draft.group.epoch, instant.wall_ms))
+    assign_now(draft, _targets(draft.group, settings, topics), instant)
 
 
 def _targets(group: ConsumerGroup, settings: ConsumerGroupSettings, topics: TopicResolver) -> Assigning:
@@ -110,10 +94,6 @@ def _targets(group: ConsumerGroup, settings: ConsumerGroupSettings, topics: Topi
     return (yield from ASSIGNORS[preferred_assignor(group, settings)](claimants, counts))
 
 
-def _changed(group: ConsumerGroup, targets: Mapping[str, Partitions]) -> list[TargetChange]:
-    return [TargetChange(member_id, partitions) for member_id, partitions in targets.items() if group.targets.get(member_id) != partitions]
-
-
 # --- large groups
 
 
@@ -122,40 +102,18 @@ def is_large(group: ConsumerGroup, topics: TopicResolver) -> bool:
     return US_PER_TARGET * len(group.members) + sum(map(topics.partition_count, group.topics)) > AT_ONCE_US
 
 
-def assign_nothing(draft: Draft, instant: Instant) -> None:
+def assign_nothing(draft: ConsumerDraft, instant: Instant) -> None:
     """Gives a large group an empty first target, because a joining member needs an epoch. A background task computes the real one."""
     draft.put(TargetEpochChange(draft.group.epoch, instant.wall_ms), EpochChange(draft.group.epoch + 1, draft.group.metadata_hash))
 
 
 def assign_in_bits(table: GroupTable, group: ConsumerGroup) -> None:
-    """Starts a background task that computes the target assignment of a large group. Meanwhile, members use the previous target.
+    """Starts a background task that computes the target assignment of a large group."""
 
-    The task writes the members' targets a few at a time, and writes the target epoch last. Until then, old and new targets are mixed. That
-    can cause an unnecessary move but is safe, because a partition stays with its owner until it is revoked. After a failover, the new
-    coordinator computes the targets again.
-    """
-    if not group.pace.is_assigning:
-        group.pace.is_assigning = True
-        table.work_on(_assign_in_bits(table, group))
+    def assignor() -> Assigning:
+        return _targets(group, table.consumer_settings(group.group_id), table.topics)
 
-
-def _assign_in_bits(table: GroupTable, group: ConsumerGroup) -> Work:
-    epoch, pace = group.epoch, group.pace
-    try:
-        targets = yield from _targets(group, table.consumer_settings(group.group_id), table.topics)
-        changes = (change for change in _changed(group, targets) if change.member_id in group.members)
-        yield len(targets)
-        # otherwise the group was deleted, or shrank and was assigned inline
-        while table.consumers.get(group.group_id) is group and group.target_epoch < epoch:
-            some: Sequence[Change] = list(islice(changes, TARGETS_AT_ONCE)) or [TargetEpochChange(epoch, table.now().wall_ms)]
-            table.append([encode(group.group_id, change) for change in some], lambda error, _: None, table.now())
-            yield US_PER_TARGET * len(some)
-        pace.assigned_ms = pace.changed_ms = table.now().now_ms
-        report_assigned(table, group)
-    except ApiError as error:
-        table.report_refusal(group.group_id, error)  # the next heartbeat starts the task again
-    finally:
-        pace.is_assigning = False
+    assign_in_background(table, group, assignor, partial(report_assigned, table, group))
 
 
 def report_assigned(table: GroupTable, group: ConsumerGroup) -> None:

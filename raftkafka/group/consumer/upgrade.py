@@ -14,18 +14,17 @@ from __future__ import annotations
 from raftkafka.base.errors import ApiError, ErrorCode
 from raftkafka.coordinator.records import EncodedRecords
 from raftkafka.group.classic_group import Answer, ClassicGroup, ClassicGroupState
-from raftkafka.group.consumer.changes import EpochChange, TargetEpochChange
-from raftkafka.group.consumer.consumer_group import ConsumerGroup
-from raftkafka.group.consumer.draft import Draft
+from raftkafka.group.consumer.consumer_group import ConsumerDraft, ConsumerGroup
 from raftkafka.group.consumer.upgrade_plan import Upgrade, not_a_consumer_group
 from raftkafka.group.consumer_protocol import CONSUMER_PROTOCOL_TYPE
 from raftkafka.group.group_table import GroupTable, heartbeat_key, join_key, sync_key
+from raftkafka.group.modern.changes import EpochChange, TargetEpochChange
 from raftkafka.group.records import group_record
 from raftkafka.protocol.messages.join_group import JoinGroupResponse
 from raftkafka.protocol.messages.sync_group import SyncGroupResponse
 
 
-def open_for_join(table: GroupTable, group_id: str) -> Draft:
+def open_for_join(table: GroupTable, group_id: str) -> ConsumerDraft:
     """Returns a draft of the consumer group to join. It creates the group, or upgrades a classic group, if necessary.
 
     Raises GROUP_ID_NOT_FOUND if a classic group with members cannot be upgraded, and COORDINATOR_LOAD_IN_PROGRESS while the upgrade of a
@@ -33,15 +32,15 @@ def open_for_join(table: GroupTable, group_id: str) -> Draft:
     """
     group = table.consumers.get(group_id)
     if group is not None:
-        return Draft(group)
+        return ConsumerDraft(group)
     machine = table.find(group_id)
     if machine is not None and machine.state is not ClassicGroupState.EMPTY:
         return _upgraded(table, machine)
     is_written = table.state.groups.get(group_id) is not None
-    return Draft(ConsumerGroup(group_id), first=EncodedRecords([group_record(group_id, None)]) if is_written else None)
+    return ConsumerDraft(ConsumerGroup(group_id), first=EncodedRecords([group_record(group_id, None)]) if is_written else None)
 
 
-def _upgraded(table: GroupTable, machine: ClassicGroup) -> Draft:
+def _upgraded(table: GroupTable, machine: ClassicGroup) -> ConsumerDraft:
     refusal = _refusal(table, machine)
     if refusal:
         raise not_a_consumer_group(machine, refusal)
@@ -56,7 +55,7 @@ def _upgraded(table: GroupTable, machine: ClassicGroup) -> Draft:
     if upgrade.changed_members():
         raise ApiError(ErrorCode.COORDINATOR_LOAD_IN_PROGRESS, f"Group {machine.group_id} is about to become a consumer group.")
     upgrade.give_each_partition_once()
-    draft = Draft(upgrade.group, first=upgrade.records)
+    draft = ConsumerDraft(upgrade.group, first=upgrade.records)
     draft.put(EpochChange(machine.generation), TargetEpochChange(machine.generation))
     return draft
 

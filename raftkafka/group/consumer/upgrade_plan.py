@@ -10,11 +10,13 @@ from raftkafka.base.slices import Work, for_each
 from raftkafka.coordinator.records import EncodedRecords
 from raftkafka.group.classic_group import ClassicGroup
 from raftkafka.group.classic_group import Member as ClassicMember
-from raftkafka.group.consumer.changes import Change, HoldingChange, MemberChange, TargetChange, encode
+from raftkafka.group.consumer.changes import Change, HoldingChange, encode
 from raftkafka.group.consumer.consumer_group import ConsumerGroup, removal_of_member
-from raftkafka.group.consumer.values import ClassicProtocols, Holding, Member, Partitions
+from raftkafka.group.consumer.values import ClassicProtocols, Holding, Member
 from raftkafka.group.consumer_protocol import read_assignment, read_subscription
 from raftkafka.group.context import TopicResolver
+from raftkafka.group.modern.changes import MemberChange, TargetChange
+from raftkafka.group.modern.values import Partitions
 from raftkafka.group.records import group_record
 from raftkafka.protocol.messages.consumer_protocol import AssignedTopicPartition, OwnedTopicPartition
 

@@ -14,17 +14,10 @@ from collections.abc import Mapping
 import attrs
 
 from raftkafka.base.ids import PartitionKey
+from raftkafka.group.modern.values import JOIN_EPOCH
 
-Partitions = frozenset[PartitionKey]
-NO_PARTITIONS: Partitions = frozenset()
-
-LEAVE_EPOCH = -1
-"""The member epoch that a member sends to leave the group permanently."""
 AWAY_EPOCH = -2
 """The member epoch that a static member sends to leave temporarily. It keeps this epoch until it returns."""
-JOIN_EPOCH = 0
-INITIAL_GROUP_EPOCH = 1
-"""The epoch of a new group and of its empty target assignment, as in Apache Kafka. The first member raises it to 2."""
 
 
 class MemberState(enum.IntEnum):

@@ -18,10 +18,10 @@ from raftkafka.base.slices import Work, for_each
 from raftkafka.coordinator.timers import Instant
 from raftkafka.group.consumer.consumer_group import ConsumerGroup, ConsumerGroupState
 from raftkafka.group.consumer.leaving import remove_late
-from raftkafka.group.consumer.pace import Pace
 from raftkafka.group.consumer.timer_keys import TimerKey, member_sync_key, rejoin_key, revocation_key
 from raftkafka.group.consumer.values import MemberState
 from raftkafka.group.group_table import US_PER_WATCHED, GroupTable, heartbeat_key
+from raftkafka.group.modern.pace import Pace
 
 
 def watch_session(table: GroupTable, group: ConsumerGroup, member_id: str, instant: Instant) -> None:

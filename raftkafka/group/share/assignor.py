@@ -12,7 +12,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterator, Mapping, Sequence
 
 from raftkafka.base.ids import PartitionKey, TopicId, partition_keys
-from raftkafka.group.consumer.assignors import Assigning
+from raftkafka.group.modern.values import Assigning
 
 READERS = 2
 AT_ONCE = 200

@@ -2,31 +2,48 @@
 
 from __future__ import annotations
 
-import struct
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Iterable, Mapping
 from typing import Any, assert_never
+
+import attrs
 
 from raftkafka.base.ids import TopicId
 from raftkafka.coordinator.records import CoordinatorRecord
-from raftkafka.group.consumer.changes import by_topic, partitions_in
-from raftkafka.group.consumer.values import Partitions
-from raftkafka.group.share.share_group import (
-    Change,
+from raftkafka.group.modern.changes import (
+    Decoders,
     EpochChange,
-    Member,
     MemberChange,
-    PartitionStates,
-    Reading,
-    ReadingChange,
-    StatesChange,
     TargetChange,
     TargetEpochChange,
-    TopicStates,
+    by_topic,
+    decode_change,
+    encode_change,
+    partitions_in,
+    read_epoch,
+    read_target,
+    read_target_epoch,
 )
-from raftkafka.protocol.framing import read_message, read_versioned, write_message, write_versioned
+from raftkafka.group.modern.values import Partitions
+from raftkafka.group.share.values import Member, PartitionStates, Reading, TopicStates
 from raftkafka.protocol.messages import share_group_records as schemas
 
-_TYPE = struct.Struct(">h")
+
+@attrs.frozen
+class ReadingChange:
+    """Sets a member's current assignment."""
+
+    member_id: str
+    reading: Reading | None
+
+
+@attrs.frozen
+class StatesChange:
+    """Sets which partitions have durable state."""
+
+    states: PartitionStates | None
+
+
+Change = EpochChange | MemberChange[Member] | TargetEpochChange | TargetChange | ReadingChange | StatesChange
 
 
 def encode(group_id: str, change: Change) -> CoordinatorRecord:
@@ -69,16 +86,12 @@ def encode(group_id: str, change: Change) -> CoordinatorRecord:
                 value = _states_value(states)
         case _:
             assert_never(change)
-    encoded_key = _TYPE.pack(key_type) + write_message(key, 0)
-    return CoordinatorRecord(encoded_key, None if value is None else write_versioned(value, 0), (group_id, change))
+    return encode_change(group_id, change, key_type, key, value)
 
 
 def decode(key: bytes, value: bytes | None) -> tuple[str, Change]:
     """Returns the group id and the change of a record whose key passes `records.is_share_group_key`. Raises `DecodeError`."""
-    key_class, value_class, change = _READERS[_TYPE.unpack_from(key)[0]]
-    read_key, _ = read_message(key_class, 0, key, _TYPE.size)
-    read_value = None if value is None else read_versioned(value_class, value)[0]
-    return read_key.group_id, change(read_key, read_value)
+    return decode_change(_DECODERS, key, value)
 
 
 def _topics(partitions: Partitions) -> list[schemas.TopicPartitions]:
@@ -114,18 +127,6 @@ def _read_member(key: Any, value: Any) -> Change:
     return MemberChange(key.member_id, member)
 
 
-def _read_epoch(key: Any, value: Any) -> Change:
-    return EpochChange(None) if value is None else EpochChange(value.epoch, value.metadata_hash)
-
-
-def _read_target_epoch(key: Any, value: Any) -> Change:
-    return TargetEpochChange(None) if value is None else TargetEpochChange(value.assignment_epoch, value.assignment_timestamp)
-
-
-def _read_target(key: Any, value: Any) -> Change:
-    return TargetChange(key.member_id, None if value is None else partitions_in(value.topic_partitions))
-
-
 def _read_reading(key: Any, value: Any) -> Change:
     if value is None:
         return ReadingChange(key.member_id, None)
@@ -148,11 +149,11 @@ def _read_states(key: Any, value: Any) -> Change:
     return StatesChange(states)
 
 
-_READERS: Mapping[int, tuple[type[Any], type[Any], Callable[[Any, Any], Change]]] = {
+_DECODERS: Decoders[Change] = {
     10: (schemas.ShareGroupMemberMetadataKey, schemas.ShareGroupMemberMetadataValue, _read_member),
-    11: (schemas.ShareGroupMetadataKey, schemas.ShareGroupMetadataValue, _read_epoch),
-    12: (schemas.ShareGroupTargetAssignmentMetadataKey, schemas.ShareGroupTargetAssignmentMetadataValue, _read_target_epoch),
-    13: (schemas.ShareGroupTargetAssignmentMemberKey, schemas.ShareGroupTargetAssignmentMemberValue, _read_target),
+    11: (schemas.ShareGroupMetadataKey, schemas.ShareGroupMetadataValue, read_epoch),
+    12: (schemas.ShareGroupTargetAssignmentMetadataKey, schemas.ShareGroupTargetAssignmentMetadataValue, read_target_epoch),
+    13: (schemas.ShareGroupTargetAssignmentMemberKey, schemas.ShareGroupTargetAssignmentMemberValue, read_target),
     14: (schemas.ShareGroupCurrentMemberAssignmentKey, schemas.ShareGroupCurrentMemberAssignmentValue, _read_reading),
     15: (schemas.ShareGroupStatePartitionMetadataKey, schemas.ShareGroupStatePartitionMetadataValue, _read_states),
 }

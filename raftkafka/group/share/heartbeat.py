@@ -15,17 +15,27 @@ import attrs
 
 from raftkafka.base.errors import ApiError, ErrorCode
 from raftkafka.base.slices import Work, for_each
-from raftkafka.coordinator.refusals import client_error
 from raftkafka.coordinator.runtime import Committed
 from raftkafka.coordinator.timers import Instant
-from raftkafka.group.consumer.changes import by_topic
-from raftkafka.group.consumer.values import JOIN_EPOCH, LEAVE_EPOCH
 from raftkafka.group.context import RequestContext
 from raftkafka.group.group_table import US_PER_WATCHED, GroupTable, heartbeat_key
-from raftkafka.group.share.draft import ShareDraft
+from raftkafka.group.modern.changes import MemberChange, by_topic
+from raftkafka.group.modern.heartbeat import (
+    adopt_pace,
+    error_response,
+    expire_member,
+    next_interval_ms,
+    require_member,
+    require_not_blank,
+    respond_on_commit,
+    write_draft,
+)
+from raftkafka.group.modern.values import JOIN_EPOCH, LEAVE_EPOCH
+from raftkafka.group.share.changes import ReadingChange
 from raftkafka.group.share.partition_states import initialize_missing
-from raftkafka.group.share.share_group import Member, MemberChange, Reading, ReadingChange, ShareGroup, removal_of_member
+from raftkafka.group.share.share_group import ShareDraft, ShareGroup, removal_of_member
 from raftkafka.group.share.target import assign, assign_in_bits, is_large, look_at_topics, report_assigned
+from raftkafka.group.share.values import Member, Reading
 from raftkafka.protocol.messages.share_group_heartbeat import (
     Assignment,
     ShareGroupHeartbeatRequest,
@@ -33,25 +43,17 @@ from raftkafka.protocol.messages.share_group_heartbeat import (
     TopicPartitions,
 )
 
-RETRY_MS = 1_000
-"""When the log refuses to let a member go whose time is up, it is tried again after this."""
-
 HeartbeatDone = Callable[[ShareGroupHeartbeatResponse], None]
 
 
 def refused(error: ApiError) -> ShareGroupHeartbeatResponse:
-    """Returns an error response. UNKNOWN_SERVER_ERROR is fatal to a consumer, so it becomes a retriable coordinator error."""
-    code = client_error(error)
-    if code is ErrorCode.UNKNOWN_SERVER_ERROR:
-        code = ErrorCode.COORDINATOR_NOT_AVAILABLE
-    return ShareGroupHeartbeatResponse(error_code=code, error_message=error.message or None)
+    """Returns the response for a rejected request."""
+    return error_response(ShareGroupHeartbeatResponse, error)
 
 
 def validate(request: ShareGroupHeartbeatRequest) -> None:
     """Raises `ApiError` if the request is invalid regardless of the state of the group."""
-    for name, value in (("GroupId", request.group_id), ("MemberId", request.member_id), ("RackId", request.rack_id)):
-        if value is not None and not value.strip():
-            raise ApiError(ErrorCode.INVALID_REQUEST, f"{name} can't be empty.")
+    require_not_blank(GroupId=request.group_id, MemberId=request.member_id, RackId=request.rack_id)
     if request.member_epoch < LEAVE_EPOCH:
         raise ApiError(ErrorCode.INVALID_REQUEST, f"MemberEpoch is invalid: {request.member_epoch}.")
     if request.member_epoch == JOIN_EPOCH and not request.subscribed_topic_names:
@@ -66,9 +68,9 @@ def heartbeat(
     group = _group(table, request.group_id, joins=joins)
     settings = table.share_settings(group.group_id)
     if request.member_epoch == LEAVE_EPOCH:
-        _require_member(group, member_id)
+        require_member(group, member_id)
         left = ShareGroupHeartbeatResponse(member_id=member_id, member_epoch=LEAVE_EPOCH)
-        remove(table, group, member_id, "left", _when_committed(left, done), instant)
+        remove(table, group, member_id, "left", respond_on_commit(left, done), instant)
         return
     if not joins:
         _check_epoch(group, member_id, request.member_epoch)
@@ -100,9 +102,8 @@ def heartbeat(
         response.assignment = Assignment(
             topic_partitions=[TopicPartitions(topic_id=topic_id, partitions=each) for topic_id, each in topics]
         )
-    wanted_ms = pace.heartbeat_interval_ms(settings, members=size, now_ms=instant.now_ms)
-    response.heartbeat_interval_ms = table.turns.take(instant.now_ms, soonest_ms=wanted_ms, latest_ms=settings.heartbeat_interval_ms)
-    _write(table, draft, member_id, _when_committed(response, done), instant)
+    response.heartbeat_interval_ms = next_interval_ms(table, draft.group, settings, instant)
+    _write(table, draft, member_id, respond_on_commit(response, done), instant)
     current = table.shares[group.group_id]
     if current.target_epoch != target_epoch:
         report_assigned(table, current)
@@ -121,14 +122,9 @@ def _group(table: GroupTable, group_id: str, *, joins: bool) -> ShareGroup:
     return ShareGroup(group_id)
 
 
-def _require_member(group: ShareGroup, member_id: str) -> None:
-    if member_id not in group.members:
-        raise ApiError(ErrorCode.UNKNOWN_MEMBER_ID, f"Member {member_id} is not a member of group {group.group_id}.")
-
-
 def _check_epoch(group: ShareGroup, member_id: str, epoch: int) -> None:
     """Raises `ApiError` unless the member is in the group and sends its current epoch, or its previous one after a lost response."""
-    _require_member(group, member_id)
+    require_member(group, member_id)
     reading = group.reading(member_id)
     if epoch not in (reading.epoch, reading.previous_epoch):
         raise ApiError(
@@ -150,22 +146,11 @@ def _described(member: Member, request: ShareGroupHeartbeatRequest, context: Req
     )
 
 
-def _when_committed(response: ShareGroupHeartbeatResponse, done: HeartbeatDone) -> Committed:
-    def committed(error: ApiError | None, _: Instant) -> None:
-        done(response if error is None else refused(error))
-
-    return committed
-
-
 def _write(table: GroupTable, draft: ShareDraft, member_id: str, committed: Committed, instant: Instant) -> None:
     """Writes the draft and restarts the member's session timer. Raises `ApiError`, with no effect, if the append fails."""
-    if draft.changes:
-        table.append(draft.records(), committed, instant)
-    else:
-        table.after_commit(committed, instant)
+    write_draft(table, draft, committed, instant)
     group = table.shares[draft.group.group_id]
-    group.pace = draft.group.pace
-    group.pace.seen_topics = table.topics.version()
+    adopt_pace(table, group, draft)
     watch_session(table, group.group_id, member_id, instant)
     initialize_missing(table, group, instant)
 
@@ -191,15 +176,10 @@ def watch_session(table: GroupTable, group_id: str, member_id: str, instant: Ins
 
 
 def _expire(table: GroupTable, group_id: str, member_id: str, instant: Instant) -> None:
-    group = table.shares.get(group_id)
-    if group is None or member_id not in group.members:
-        return
-    try:
-        remove(table, group, member_id, "its session has expired", table.reporting(group_id), instant)
-    except ApiError as error:
-        table.report_refusal(group_id, error)
-        again = partial(_expire, table, group_id, member_id)
-        table.timers.schedule(heartbeat_key(group_id, member_id), instant.now_ms + RETRY_MS, again)
+    def remove_member(group: ShareGroup, committed: Committed, now: Instant) -> None:
+        remove(table, group, member_id, "its session has expired", committed, now)
+
+    expire_member(table, table.shares, group_id, member_id, remove_member, instant)
 
 
 def watch_all(table: GroupTable, group: ShareGroup) -> Work:

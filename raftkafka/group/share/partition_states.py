@@ -19,8 +19,10 @@ from raftkafka.coordinator.share_states import NO_START_OFFSET, StateAnswer, Sta
 from raftkafka.coordinator.timers import Instant
 from raftkafka.group.context import TopicResolver
 from raftkafka.group.group_table import GroupTable
-from raftkafka.group.share.draft import ShareDraft
-from raftkafka.group.share.share_group import EpochChange, PartitionStates, ShareGroup, StatesChange, TopicStates
+from raftkafka.group.modern.changes import EpochChange
+from raftkafka.group.share.changes import StatesChange
+from raftkafka.group.share.share_group import ShareDraft, ShareGroup
+from raftkafka.group.share.values import PartitionStates, TopicStates
 
 Topics = Mapping[TopicId, TopicStates]
 Answers = Mapping[PartitionKey, StateAnswer]

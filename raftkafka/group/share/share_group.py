@@ -9,17 +9,18 @@ from __future__ import annotations
 
 import enum
 from collections import Counter
-from collections.abc import Iterator, Mapping
-from typing import NamedTuple, TypeVar, assert_never
+from collections.abc import Iterator
+from typing import assert_never
 
 import attrs
 
-from raftkafka.base.ids import PartitionKey, TopicId
-from raftkafka.group.consumer.pace import Pace
-from raftkafka.group.consumer.values import INITIAL_GROUP_EPOCH, NO_PARTITIONS, Partitions
-
-K = TypeVar("K")
-V = TypeVar("V")
+from raftkafka.coordinator.records import CoordinatorRecord
+from raftkafka.group.modern.changes import EpochChange, MemberChange, TargetChange, TargetEpochChange, put_or_remove
+from raftkafka.group.modern.draft import Draft
+from raftkafka.group.modern.pace import Pace
+from raftkafka.group.modern.values import INITIAL_GROUP_EPOCH, Partitions
+from raftkafka.group.share.changes import Change, ReadingChange, StatesChange, encode
+from raftkafka.group.share.values import Member, PartitionStates, Reading
 
 
 class ShareGroupState(enum.Enum):
@@ -27,99 +28,6 @@ class ShareGroupState(enum.Enum):
 
     EMPTY = "Empty"
     STABLE = "Stable"
-
-
-@attrs.frozen(kw_only=True)
-class Member:
-    """A member's metadata and subscription."""
-
-    rack_id: str | None = None
-    client_id: str = ""
-    client_host: str = ""
-    topics: tuple[str, ...] = ()
-    """The subscribed topic names, sorted and without duplicates."""
-
-
-@attrs.frozen(kw_only=True)
-class Reading:
-    """A member's current assignment, and the epoch at which the member received it."""
-
-    epoch: int = 0
-    previous_epoch: int = 0
-    partitions: Partitions = NO_PARTITIONS
-
-
-class TopicStates(NamedTuple):
-    """A topic name and a set of its partition numbers."""
-
-    name: str
-    partitions: frozenset[int]
-
-
-@attrs.frozen(kw_only=True)
-class PartitionStates:
-    """The partitions whose durable state is being initialized, is initialized, or is being deleted, by topic id."""
-
-    initializing: Mapping[TopicId, TopicStates] = attrs.field(factory=dict)
-    initialized: Mapping[TopicId, TopicStates] = attrs.field(factory=dict)
-    deleting: Mapping[TopicId, str] = attrs.field(factory=dict)
-    """The names of the topics whose state is being deleted."""
-
-    @property
-    def known(self) -> frozenset[PartitionKey]:
-        """All partitions that may have state in the share coordinator."""
-        topics = (*self.initializing.items(), *self.initialized.items())
-        return frozenset(PartitionKey(topic_id, number) for topic_id, topic in topics for number in topic.partitions)
-
-
-@attrs.frozen
-class EpochChange:
-    """The group is at this epoch; None takes it away. `metadata_hash` stands for the topics that it wants, as they were."""
-
-    epoch: int | None
-    metadata_hash: int = 0
-
-
-@attrs.frozen
-class MemberChange:
-    """Who a member is; None takes it away."""
-
-    member_id: str
-    member: Member | None
-
-
-@attrs.frozen
-class TargetEpochChange:
-    """The targets are those of this epoch of the group, computed at `assigned_ms` (since 1970)."""
-
-    epoch: int | None
-    assigned_ms: int = 0
-
-
-@attrs.frozen
-class TargetChange:
-    """What a member should read."""
-
-    member_id: str
-    partitions: Partitions | None
-
-
-@attrs.frozen
-class ReadingChange:
-    """Sets a member's current assignment."""
-
-    member_id: str
-    reading: Reading | None
-
-
-@attrs.frozen
-class StatesChange:
-    """Sets which partitions have durable state."""
-
-    states: PartitionStates | None
-
-
-Change = EpochChange | MemberChange | TargetEpochChange | TargetChange | ReadingChange | StatesChange
 
 
 @attrs.define
@@ -147,6 +55,10 @@ class ShareGroup:
         copy._topics = self._topics
         return copy
 
+    def record(self, change: Change) -> CoordinatorRecord:
+        """Returns the record for a change to this group."""
+        return encode(self.group_id, change)
+
     def apply(self, change: Change) -> bool:
         """Applies a change. Returns False if the change deletes the group."""
         match change:
@@ -154,14 +66,14 @@ class ShareGroup:
                 self.epoch, self.metadata_hash = epoch or 0, metadata_hash
                 return epoch is not None
             case MemberChange(member_id, member):
-                _put(self.members, member_id, member)
+                put_or_remove(self.members, member_id, member)
                 self._topics = None
             case TargetEpochChange(epoch, assigned_ms):
                 self.target_epoch, self.assigned_ms = INITIAL_GROUP_EPOCH if epoch is None else epoch, assigned_ms
             case TargetChange(member_id, partitions):
-                _put(self.targets, member_id, partitions)
+                put_or_remove(self.targets, member_id, partitions)
             case ReadingChange(member_id, reading):
-                _put(self.readings, member_id, reading)
+                put_or_remove(self.readings, member_id, reading)
             case StatesChange(states):
                 self.states = states or PartitionStates()
             case _:
@@ -190,13 +102,9 @@ class ShareGroup:
         yield EpochChange(None)
 
 
+ShareDraft = Draft[ShareGroup, Change]
+
+
 def removal_of_member(member_id: str) -> tuple[Change, ...]:
     """Returns the changes that remove a member."""
     return ReadingChange(member_id, None), TargetChange(member_id, None), MemberChange(member_id, None)
-
-
-def _put(entries: dict[K, V], key: K, value: V | None) -> None:
-    if value is None:
-        entries.pop(key, None)
-    else:
-        entries[key] = value

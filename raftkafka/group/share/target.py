@@ -5,35 +5,26 @@ Sources: KIP-932; Apache Kafka's GroupMetadataManager. The metadata hash is comp
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
-from itertools import count, islice
+from functools import partial
+from itertools import count
 
 import attrs
 
-from raftkafka.base.errors import ApiError
 from raftkafka.base.ids import TopicId
-from raftkafka.base.slices import AT_ONCE_US, Work, run_through
+from raftkafka.base.slices import AT_ONCE_US
 from raftkafka.coordinator.timers import Instant
-from raftkafka.group.consumer.assignors import Assigning
-from raftkafka.group.consumer.target import TARGETS_AT_ONCE, US_PER_TARGET, metadata_hash
-from raftkafka.group.consumer.values import INITIAL_GROUP_EPOCH, Partitions
 from raftkafka.group.context import TopicResolver
 from raftkafka.group.group_table import GroupTable
+from raftkafka.group.modern.target import US_PER_TARGET, assign_in_background, assign_now, update_group_epoch
+from raftkafka.group.modern.values import INITIAL_GROUP_EPOCH, Assigning
 from raftkafka.group.share.assignor import US_PER_PARTITION, assign_simple
-from raftkafka.group.share.changes import encode
-from raftkafka.group.share.draft import ShareDraft
-from raftkafka.group.share.share_group import Change, EpochChange, ShareGroup, StatesChange, TargetChange, TargetEpochChange
+from raftkafka.group.share.changes import StatesChange
+from raftkafka.group.share.share_group import ShareDraft, ShareGroup
 
 
 def look_at_topics(draft: ShareDraft, topics: TopicResolver, *, changed: bool) -> None:
     """Bumps the group epoch if the group has `changed`, or if the metadata of its subscribed topics has changed."""
-    group = draft.group
-    if not changed and group.pace.seen_topics is topics.version():
-        return
-    _forget_deleted_topics(draft, topics)
-    seen = metadata_hash(group.topics, topics)
-    if changed or seen != group.metadata_hash:
-        draft.put(EpochChange(group.epoch + 1, seen))
+    update_group_epoch(draft, topics, changed=changed, prune=partial(_forget_deleted_topics, draft, topics))
 
 
 def _forget_deleted_topics(draft: ShareDraft, topics: TopicResolver) -> None:
@@ -51,8 +42,7 @@ def _forget_deleted_topics(draft: ShareDraft, topics: TopicResolver) -> None:
 
 def assign(draft: ShareDraft, topics: TopicResolver, instant: Instant) -> None:
     """Computes the target assignment for the current group epoch and adds it to the draft."""
-    group = draft.group
-    draft.put(*_changed(group, run_through(_targets(group, topics))), TargetEpochChange(group.epoch, instant.wall_ms))
+    assign_now(draft, _targets(draft.group, topics), instant)
 
 
 def _targets(group: ShareGroup, topics: TopicResolver) -> Assigning:
@@ -60,10 +50,6 @@ def _targets(group: ShareGroup, topics: TopicResolver) -> Assigning:
     ids = {name: topic_id for name in group.topics if (topic_id := topics.id_of(name)) in counts and topic_id is not None}
     wanted = {member_id: [ids[name] for name in member.topics if name in ids] for member_id, member in group.members.items()}
     return assign_simple(wanted, counts)
-
-
-def _changed(group: ShareGroup, targets: Mapping[str, Partitions]) -> list[TargetChange]:
-    return [TargetChange(member_id, partitions) for member_id, partitions in targets.items() if group.targets.get(member_id) != partitions]
 
 
 def is_large(group: ShareGroup) -> bool:
@@ -75,28 +61,8 @@ def is_large(group: ShareGroup) -> bool:
 
 
 def assign_in_bits(table: GroupTable, group: ShareGroup) -> None:
-    """Starts a background task that computes the target assignment of a large group. Meanwhile, members use the previous target."""
-    if not group.pace.is_assigning:
-        group.pace.is_assigning = True
-        table.work_on(_assign_in_bits(table, group))
-
-
-def _assign_in_bits(table: GroupTable, group: ShareGroup) -> Work:
-    epoch, pace = group.epoch, group.pace
-    try:
-        targets = yield from _targets(group, table.topics)
-        changes = (change for change in _changed(group, targets) if change.member_id in group.members)
-        yield 1 + len(targets)
-        while table.shares.get(group.group_id) is group and group.target_epoch < epoch:
-            some: Sequence[Change] = list(islice(changes, TARGETS_AT_ONCE)) or [TargetEpochChange(epoch, table.now().wall_ms)]
-            table.append([encode(group.group_id, change) for change in some], lambda error, _: None, table.now())
-            yield US_PER_TARGET * len(some)
-        pace.assigned_ms = pace.changed_ms = table.now().now_ms
-        report_assigned(table, group)
-    except ApiError as error:
-        table.report_refusal(group.group_id, error)  # the next heartbeat begins anew
-    finally:
-        pace.is_assigning = False
+    """Starts a background task that computes the target assignment of a large group."""
+    assign_in_background(table, group, partial(_targets, group, table.topics), partial(report_assigned, table, group), overhead_us=1)
 
 
 def report_assigned(table: GroupTable, group: ShareGroup) -> None:

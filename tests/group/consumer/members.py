@@ -8,7 +8,7 @@ from typing import Any
 
 from raftkafka.base.errors import ErrorCode
 from raftkafka.base.ids import PartitionKey
-from raftkafka.group.consumer.changes import by_topic
+from raftkafka.group.modern.changes import by_topic
 from raftkafka.protocol.messages.consumer_group_describe import (
     ConsumerGroupDescribeRequest,
     ConsumerGroupDescribeResponse,

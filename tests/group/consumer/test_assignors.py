@@ -14,7 +14,7 @@ from raftkafka.base.ids import PartitionKey, TopicId
 from raftkafka.base.slices import run_through
 from raftkafka.group.consumer import assignors
 from raftkafka.group.consumer.assignors import ASSIGNORS, Claimant
-from raftkafka.group.consumer.values import Partitions
+from raftkafka.group.modern.values import Partitions
 from tests.java import apache_kafka
 
 T1, T2, T3, T4 = (TopicId(number.to_bytes(16)) for number in (2, 3, 4, 5))

@@ -6,22 +6,24 @@ Invariant: the real group is unchanged until the records are appended to the log
 from __future__ import annotations
 
 from collections.abc import Iterable
+from typing import Generic, TypeVar
 
 from raftkafka.coordinator.records import CoordinatorRecord, EncodedRecords
-from raftkafka.group.consumer.changes import Change, encode
-from raftkafka.group.consumer.consumer_group import ConsumerGroup
+from raftkafka.group.modern.group import G
+
+C = TypeVar("C")
 
 
-class Draft:
+class Draft(Generic[G, C]):
     """A copy of a group, and the changes that were applied to the copy."""
 
-    def __init__(self, group: ConsumerGroup, *, first: EncodedRecords | None = None) -> None:
+    def __init__(self, group: G, *, first: EncodedRecords | None = None) -> None:
         """`first` holds records that must be written before the changes, such as the tombstone of a classic group."""
         self.group = group.copy()
-        self.changes: list[Change] = []
+        self.changes: list[C] = []
         self._first = first
 
-    def put(self, *changes: Change) -> None:
+    def put(self, *changes: C) -> None:
         """Applies the changes to the copy and remembers them."""
         for change in changes:
             self.group.apply(change)
@@ -29,5 +31,5 @@ class Draft:
 
     def records(self) -> Iterable[CoordinatorRecord]:
         """Returns the records to write."""
-        changes = [encode(self.group.group_id, change) for change in self.changes]
+        changes = [self.group.record(change) for change in self.changes]
         return changes if self._first is None else self._first.followed_by(changes)

@@ -1,0 +1,11 @@
+"""The code that consumer groups and share groups have in common. Apache Kafka calls these two types *modern* groups.
+
+In both, the coordinator computes a target assignment, and members learn of it through a single heartbeat request. Each type has its own
+state class and passes it to the functions here. Read these modules in order:
+
+    values, group    the epochs, and the interface that both state classes implement
+    changes, draft   the common records, and the changes that one request collects
+    target           bumps the group epoch and writes the target assignment
+    heartbeat, pace  the common steps of a heartbeat, and its interval
+    describing       the common part of the two describe APIs
+"""

@@ -1,0 +1,87 @@
+"""The steps that ConsumerGroupHeartbeat and ShareGroupHeartbeat have in common, including the removal of expired members."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping
+from functools import partial
+from typing import Any, TypeVar
+
+from raftkafka.base.errors import ApiError, ErrorCode
+from raftkafka.coordinator.refusals import client_error
+from raftkafka.coordinator.runtime import Committed
+from raftkafka.coordinator.timers import Instant
+from raftkafka.group.group_table import GroupTable, heartbeat_key
+from raftkafka.group.modern.draft import Draft
+from raftkafka.group.modern.group import G, ModernGroup
+from raftkafka.group.modern.pace import Intervals
+
+RETRY_MS = 1_000
+"""The delay before the removal of an expired member is retried after a failed append."""
+
+R = TypeVar("R")
+
+
+def error_response(response_type: Callable[..., R], error: ApiError) -> R:
+    """Returns an error response. UNKNOWN_SERVER_ERROR is fatal to a consumer, so it becomes a retriable coordinator error."""
+    code = client_error(error)
+    if code is ErrorCode.UNKNOWN_SERVER_ERROR:
+        code = ErrorCode.COORDINATOR_NOT_AVAILABLE
+    return response_type(error_code=code, error_message=error.message or None)
+
+
+def respond_on_commit(response: R, done: Callable[[R], None]) -> Committed:
+    """Returns a commit callback that sends the response, or an error response of the same type if the commit fails."""
+    return lambda error, _: done(response if error is None else error_response(type(response), error))
+
+
+def require_not_blank(**fields: str | None) -> None:
+    """Raises INVALID_REQUEST for the first field that is set but blank. The keywords are Kafka's field names."""
+    for name, value in fields.items():
+        if value is not None and not value.strip():
+            raise ApiError(ErrorCode.INVALID_REQUEST, f"{name} can't be empty.")
+
+
+def require_member(group: ModernGroup, member_id: str) -> None:
+    """Raises UNKNOWN_MEMBER_ID unless the member is in the group."""
+    if member_id not in group.members:
+        raise ApiError(ErrorCode.UNKNOWN_MEMBER_ID, f"Member {member_id} is not a member of group {group.group_id}.")
+
+
+def next_interval_ms(table: GroupTable, group: ModernGroup, settings: Intervals, instant: Instant) -> int:
+    """Reserves a slot for a member's next heartbeat, and returns the heartbeat interval for the response."""
+    wanted_ms = group.pace.heartbeat_interval_ms(settings, members=len(group.members), now_ms=instant.now_ms)
+    return table.turns.take(instant.now_ms, soonest_ms=wanted_ms, latest_ms=settings.heartbeat_interval_ms)
+
+
+def write_draft(table: GroupTable, draft: Draft[G, Any], committed: Committed, instant: Instant) -> None:
+    """Appends the draft's records. Without changes, `committed` still waits for the earlier records that the response depends on."""
+    if draft.changes:
+        table.append(draft.records(), committed, instant)
+    else:
+        table.after_commit(committed, instant)
+
+
+def adopt_pace(table: GroupTable, group: G, draft: Draft[G, Any]) -> None:
+    """Copies the in-memory state of a written draft to the real group, which the draft's records may just have created."""
+    group.pace = draft.group.pace
+    group.pace.seen_topics = table.topics.version()
+
+
+def expire_member(
+    table: GroupTable,
+    groups: Mapping[str, G],
+    group_id: str,
+    member_id: str,
+    remove: Callable[[G, Committed, Instant], None],
+    instant: Instant,
+) -> None:
+    """Calls `remove` for a member whose timer has expired, if it is still in the group. Retries later if the append fails."""
+    group = groups.get(group_id)
+    if group is None or member_id not in group.members:
+        return
+    try:
+        remove(group, table.reporting(group_id), instant)
+    except ApiError as error:
+        table.report_refusal(group_id, error)
+        again = partial(expire_member, table, groups, group_id, member_id, remove)
+        table.timers.schedule(heartbeat_key(group_id, member_id), instant.now_ms + RETRY_MS, again)

@@ -1,12 +1,12 @@
-"""The transaction coordinator: which partition a transactional id belongs to, and the answer of every API of transactions.
+"""The entry point of the transaction coordinator: routes each request to the partition that stores its transactional id.
 
-Refusals (`ApiError`) of the decisions become answers here, and only here. A request may be answered during the call or later; its `done` is
-called exactly once.
+Transitions reject a request by raising `ApiError`, and this module turns that into the error response. The callback `done` is called
+exactly once, either during the call or later.
 
-A request that finds the transaction before decided and not finished is not refused at once, as in Kafka (KAFKA-5482): it waits for that,
-which nearly always takes a few milliseconds. Who asks again after a refusal waits much longer.
+If the previous transaction is still writing its markers, Apache Kafka rejects a request immediately (KAFKA-5482). Here the request waits
+instead. That usually takes a few milliseconds, which is much less than a client's retry backoff.
 
-Not here: two-phase commit (KIP-939).
+Two-phase commit (KIP-939) is not implemented.
 """
 
 from __future__ import annotations
@@ -45,24 +45,24 @@ Codes = Mapping[TopicPartition, ErrorCode]
 
 
 class Topics(Protocol):
-    """The topics of the cluster as this node knows them now."""
+    """This node's current view of the topics in the cluster."""
 
     def partition_count(self, name: str) -> int:
-        """0 when there is no such topic."""
+        """Returns the number of partitions, or 0 if the topic does not exist."""
 
     def leader_of(self, partition: TopicPartition) -> NodeId | None:
-        """Who leads a partition: `NO_NODE` when nobody does now, None when there is no such partition."""
+        """Returns the leader of a partition, `NO_NODE` if it has no leader, or None if it does not exist."""
 
 
 AllocateProducerId = Callable[[Callable[[int | ApiError], None], int], None]
-"""Calls what it is given with an id that no producer has had, or with the refusal; the number is the time now."""
+"""Takes a callback and the current time, and calls back with an unused producer id or with an error."""
 
 Decide = Callable[[Transaction | None, TransactionShard, int | None, Instant], Decision]
 
 
 @attrs.define(eq=False, kw_only=True)
 class _Request:
-    """A request about one transactional id, until it is answered. `decide` may be called several times."""
+    """A request about one transactional id that has no response yet. `decide` may be called several times."""
 
     transactional_id: str
     decide: Decide
@@ -70,13 +70,14 @@ class _Request:
     refuse: Callable[[ApiError], None]
     deadline_ms: int
     waits_for_commit: bool = False
-    """Whether it is decided only when the id has no uncommitted record: a producer that begins again and again while the log cannot commit
-    uses up one epoch, and not all (KAFKA-9666)."""
+    """Whether the request waits until the id has no uncommitted record. A producer that retries InitProducerId while the log cannot commit
+    then uses up one epoch instead of all of them (KAFKA-9666).
+    """
     new_producer_id: int | None = None
 
 
 class TransactionCoordinator:
-    """The transactional ids whose partitions of `__transaction_state` this node leads."""
+    """Coordinates the transactional ids that are stored in the `__transaction_state` partitions that this node leads."""
 
     def __init__(
         self,
@@ -91,7 +92,7 @@ class TransactionCoordinator:
         session_expired: Callable[[int], bool] = lambda now_ms: False,
         failures: Failures | None = None,
     ) -> None:
-        """`cluster_version` is the finalized level of `transaction.version`. See `coordinator.runtime` for the session."""
+        """`cluster_version` returns the finalized level of `transaction.version`. See `coordinator.runtime` for the session arguments."""
         self._markers = markers = MarkerQueue(topics.leader_of)
 
         def open_shard(handle: ShardHandle) -> TransactionShard:
@@ -113,73 +114,76 @@ class TransactionCoordinator:
         self._cluster_version = cluster_version
         self._allocate = allocate_producer_id
 
-    # --- the node's side
+    # --- called by the node
 
     def elected(self, partition: int, leader_epoch: int, now_ms: int, wall_ms: int) -> None:
-        """This node leads the partition of `__transaction_state`."""
+        """Starts loading a partition of `__transaction_state` that this node now leads."""
         self._runtime.elected(partition, leader_epoch, Instant(now_ms, wall_ms))
         self._markers.epoch_changed(partition, leader_epoch)
 
     def resigned(self, partition: int, now_ms: int, wall_ms: int) -> None:
-        """This node does not lead the partition any more."""
+        """Unloads a partition that this node no longer leads."""
         self._runtime.resigned(partition, Instant(now_ms, wall_ms))
 
     def high_watermark_advanced(self, partition: int, high_watermark: int, now_ms: int, wall_ms: int) -> None:
-        """Answers what waited for it."""
+        """Completes the requests whose records are now committed."""
         self._runtime.high_watermark_advanced(partition, high_watermark, Instant(now_ms, wall_ms))
 
     def leaders_changed(self) -> None:
-        """Partitions have other leaders, or are gone."""
+        """Reroutes pending markers after partition leaders have changed or partitions were deleted."""
         self._markers.leaders_changed()
 
     def tick(self, now_ms: int, wall_ms: int) -> None:
-        """Runs what is due."""
+        """Runs the timers and marker retries that are due."""
         self._runtime.tick(Instant(now_ms, wall_ms))
         self._markers.tick(now_ms)
 
     def next_deadline_ms(self) -> int:
-        """When `tick` has something to do at the earliest."""
+        """Returns the earliest time at which `tick` has work to do."""
         return min(self._runtime.next_deadline_ms(), self._markers.next_deadline_ms())
 
     def process_pending(self, now_ms: int, wall_ms: int) -> list[MarkerBatch]:
-        """Ends the transactions that have all their markers; returns the markers to be sent, each to be given back with `answered`."""
+        """Completes the transactions whose markers are all written, and returns the batches to send. The caller reports each
+        result back.
+        """
         # Markers of a committed decision are safe to send during a lapse, but the record that completes the transaction has to wait.
         for ending in () if self._runtime.is_cut_off else self._markers.finished():
             try:
                 self._complete(ending, Instant(now_ms, wall_ms))
             except ApiError:
-                self._markers.finish_later(ending)  # its shard has only begun or is paused; one that is over has left no endings
+                # the shard is still starting or is paused; a shard that has resigned leaves no pending completions
+                self._markers.finish_later(ending)
         return self._markers.take(now_ms)
 
     def _complete(self, ending: Ending, instant: Instant) -> None:
         self._runtime.operate(ending.state_partition, lambda shard: shard.complete(ending, instant), instant)
 
     def answered(self, batch: MarkerBatch, response: WriteTxnMarkersResponse | None) -> None:
-        """A broker has written markers, or nobody knows whether it has (None)."""
+        """Handles a broker's WriteTxnMarkers response. None means that the outcome is unknown."""
         self._markers.answered(batch, response)
 
     def drain(self) -> list[Observed]:
-        """What happened since the last call."""
+        """Returns the events that were reported since the last call."""
         return self._runtime.drain()
 
     @property
     def load_times_ms(self) -> Mapping[int, int]:
-        """How often a partition was loaded since the node started, by how long that took."""
+        """A histogram of partition load times since the node started: milliseconds to count."""
         return self._runtime.load_times_ms
 
     def partitions(self) -> list[int]:
-        """The partitions of `__transaction_state` that this node coordinates (or loads)."""
+        """Returns the partitions of `__transaction_state` that this node coordinates or is loading."""
         return self._runtime.partitions()
 
     def read_end_offset(self, partition: int) -> int | None:
-        """Up to where this node has read the log of a partition that it answers for; for who checks invariants."""
+        """Returns the offset up to which this node has read a partition that it serves. Used by invariant checkers."""
         return self._runtime.read_end_offset(partition)
 
     def active_shard(self, partition: int, leader_epoch: int) -> TransactionShard | None:
-        """The transactions of a partition, if this node coordinates them in this epoch; for who checks invariants."""
+        """Returns the shard of a partition if it is active in this leader epoch. Used by invariant checkers."""
         return self._runtime.active(partition, leader_epoch)
 
-    # --- a request on its way
+    # --- processing a request
 
     def _partition_of(self, transactional_id: str) -> int:
         partition_count = self._topics.partition_count(TRANSACTIONS_TOPIC)
@@ -188,7 +192,7 @@ class TransactionCoordinator:
         return partition_for(transactional_id, partition_count)
 
     def _begin(self, request: _Request, instant: Instant) -> None:
-        """Decides a request, now or when it can be decided, and answers it."""
+        """Processes a request, now or once it can proceed, and sends its response."""
         needs_producer_id = False
 
         def operation(shard: TransactionShard) -> None:
@@ -249,7 +253,7 @@ class TransactionCoordinator:
     def init_producer_id(
         self, request: InitProducerIdRequest, done: Callable[[InitProducerIdResponse], None], now_ms: int, wall_ms: int
     ) -> None:
-        """InitProducerId 0 to 5, for a transactional id."""
+        """Handles InitProducerId, versions 0 to 5, for a producer with a transactional id."""
         instant = Instant(now_ms, wall_ms)
 
         def refuse(error: ApiError) -> None:
@@ -301,10 +305,10 @@ class TransactionCoordinator:
         now_ms: int,
         wall_ms: int,
     ) -> None:
-        """The transaction gets data in these partitions, all or none.
+        """Adds all of these partitions to the transaction, or none of them.
 
-        COORDINATOR_NOT_AVAILABLE while this node has yet to learn of one of them: it would take it for one that is gone, to which no marker
-        is sent, and what was written there would never be committed.
+        Fails with COORDINATOR_NOT_AVAILABLE if this node's metadata does not contain one of them yet. Otherwise the coordinator would treat
+        that partition as deleted and send it no marker, and its records would never be committed.
         """
 
         def decide(current: Transaction | None, shard: TransactionShard, new_producer_id: int | None, at: Instant) -> Decision:
@@ -324,7 +328,7 @@ class TransactionCoordinator:
         now_ms: int,
         wall_ms: int,
     ) -> None:
-        """Whether each partition is in the open transaction."""
+        """Checks whether each partition belongs to the producer's open transaction."""
         codes: dict[TopicPartition, ErrorCode] = {}
 
         def decide(current: Transaction | None, shard: TransactionShard, new_producer_id: int | None, at: Instant) -> Decision:
@@ -347,7 +351,7 @@ class TransactionCoordinator:
         now_ms: int,
         wall_ms: int,
     ) -> None:
-        """Commits or aborts; the answer leaves when that is decided for good, with the producer's next id and epoch if it gets others."""
+        """Commits or aborts the transaction. `done` runs when the decision is committed, and gets any new producer id and epoch."""
 
         def decide(current: Transaction | None, shard: TransactionShard, new_producer_id: int | None, at: Instant) -> Decision:
             return decide_end(
@@ -392,7 +396,7 @@ class TransactionCoordinator:
     def describe(
         self, request: DescribeTransactionsRequest, done: Callable[[DescribeTransactionsResponse], None], now_ms: int, wall_ms: int
     ) -> None:
-        """DescribeTransactions 0."""
+        """Handles DescribeTransactions, version 0."""
         self._runtime.look_at_session(Instant(now_ms, wall_ms))
         states = []
         for transactional_id in request.transactional_ids:
@@ -410,13 +414,13 @@ class TransactionCoordinator:
     def find_owners(
         self, request: FindTransactionOwnersRequest, done: Callable[[FindTransactionOwnersResponse], None], instant: Instant
     ) -> None:
-        """FindTransactionOwners 0; see `transaction.ownership`."""
+        """Handles FindTransactionOwners, version 0. See `transaction.ownership`."""
         OwnerSearch(self._runtime, request, done).start(instant)
 
     def list_transactions(
         self, request: ListTransactionsRequest, done: Callable[[ListTransactionsResponse], None], now_ms: int, wall_ms: int
     ) -> None:
-        """ListTransactions 0 to 2: those of this coordinator. One that may have been replaced does not know which those are."""
+        """Handles ListTransactions, versions 0 to 2. A broker whose session has lapsed returns an error, because its ids may have moved."""
         self._runtime.look_at_session(Instant(now_ms, wall_ms))
         if self._runtime.is_cut_off:
             done(ListTransactionsResponse(error_code=ErrorCode.COORDINATOR_NOT_AVAILABLE))

@@ -1,11 +1,11 @@
-"""The markers that end a transaction in each of its partitions: to many leaders at once, again until each is in.
+"""Sends the markers that end a transaction to the leaders of its partitions, in parallel, and retries until each is written.
 
 Invariants
-- A partition is done when its leader has the marker and it is replicated, when the partition is gone, or when it has seen a newer epoch of
-  the producer: then what was open there has ended.
-- A marker that is under way to a broker which leads the partition no longer is sent to the new leader at once; what the old one answers
-  does not count.
-- One slow partition holds up its own transaction alone.
+- A partition is done when its marker is replicated, when the partition was deleted, or when it has seen a newer producer epoch. In the last
+  case, the transaction has already ended there.
+- If a partition's leader changes while its marker is in flight, the marker is sent to the new leader immediately, and the old leader's
+  response is ignored.
+- A slow partition delays only its own transaction.
 
 Sources: KIP-98; KAFKA-19999 (a repeated marker).
 """
@@ -28,15 +28,15 @@ from raftkafka.protocol.messages.write_txn_markers import (
 from raftkafka.transaction.values import Transaction
 
 RETRY_MS = 50
-"""After so long a partition is tried again that has no leader, or whose leader cannot write now. News of a leader come sooner."""
+"""The retry delay for a partition that has no leader or whose leader cannot write. A leader change triggers a retry sooner."""
 
 LeaderOf = Callable[[TopicPartition], NodeId | None]
-"""Who leads a partition: `NO_NODE` when nobody does now, None when there is no such partition (any more)."""
+"""Returns the leader of a partition, `NO_NODE` if it has no leader, or None if it does not exist."""
 
 
 @attrs.define(eq=False, kw_only=True)
 class Ending:
-    """A transaction that is decided; `remaining` are its partitions without a marker, each with the batch that takes it there."""
+    """A transaction whose outcome is decided. `remaining` maps each partition that lacks its marker to the batch that carries it."""
 
     state_partition: int
     coordinator_epoch: int
@@ -47,18 +47,18 @@ class Ending:
 
 @attrs.define(eq=False)
 class MarkerBatch:
-    """What one broker is asked to write at once."""
+    """The markers that one broker receives in a single request."""
 
     node_id: NodeId
     markers: dict[Ending, list[TopicPartition]] = attrs.field(factory=dict)
 
     def request(self) -> WriteTxnMarkersRequest:
-        """As the broker gets it."""
+        """Returns the WriteTxnMarkers request for this batch."""
         return WriteTxnMarkersRequest(markers=[_marker(ending, partitions) for ending, partitions in self.markers.items()])
 
 
 class MarkerQueue:
-    """The endings under way. `take` gives what is to be sent, `finished` what is done."""
+    """The transactions whose markers are being written. `take` returns the batches to send, and `finished` the completed transactions."""
 
     def __init__(self, leader_of: LeaderOf) -> None:
         self._leader_of = leader_of
@@ -69,19 +69,19 @@ class MarkerQueue:
         self._finished: list[Ending] = []
 
     def begin(self, ending: Ending) -> None:
-        """All partitions of `remaining` are to get their markers."""
+        """Starts to send markers to all remaining partitions of a transaction."""
         self._endings[ending.state_partition, ending.transactional_id] = ending
         for partition in list(ending.remaining):
             self._route(ending, partition)
         self._finish_if_done(ending)
 
     def remaining(self, state_partition: int, transactional_id: str) -> Mapping[TopicPartition, object] | None:
-        """The partitions that still lack their marker; None when nothing is under way for the id."""
+        """Returns the partitions that still lack their marker, or None if no markers are being written for this id."""
         ending = self._endings.get((state_partition, transactional_id))
         return None if ending is None else ending.remaining
 
     def resigned(self, state_partition: int) -> None:
-        """Another coordinator sees to the transactions of this partition."""
+        """Drops the transactions of a `__transaction_state` partition that another coordinator now owns."""
         for key in [key for key in self._endings if key[0] == state_partition]:
             del self._endings[key]
         self._finished = [ending for ending in self._finished if ending.state_partition != state_partition]
@@ -93,7 +93,7 @@ class MarkerQueue:
                 ending.coordinator_epoch = coordinator_epoch
 
     def leaders_changed(self) -> None:
-        """Who leads what may have changed: whatever is not on its way to the right broker goes there now."""
+        """Reroutes every marker that is not in flight to its partition's current leader."""
         for ending in self._endings.values():
             for partition, batch in list(ending.remaining.items()):
                 if batch is None or self._leader_of(partition) != batch.node_id:
@@ -101,7 +101,7 @@ class MarkerQueue:
             self._finish_if_done(ending)
 
     def tick(self, now_ms: int) -> None:
-        """Tries again what is due."""
+        """Retries the failed markers if the retry delay has passed."""
         if now_ms < self._retry_ms:
             return
         self._retry_ms = NEVER_MS
@@ -115,7 +115,7 @@ class MarkerQueue:
         return self._retry_ms
 
     def take(self, now_ms: int) -> list[MarkerBatch]:
-        """What is to be sent now; each is given back with `answered`."""
+        """Returns the batches to send now. The caller must report the result of each."""
         if self._later and self._retry_ms == NEVER_MS:
             self._retry_ms = now_ms + RETRY_MS
         if not self._unsent:
@@ -124,19 +124,19 @@ class MarkerQueue:
         return list(unsent.values())
 
     def finished(self) -> list[Ending]:
-        """The transactions whose last partition is done since the last call."""
+        """Returns the transactions whose last marker was written since the last call."""
         if not self._finished:
             return []
         finished, self._finished = self._finished, []
         return finished
 
     def finish_later(self, ending: Ending) -> None:
-        """It could not be completed now: `finished` gives it again."""
+        """Makes `finished` return the transaction again, because it could not be completed now."""
         if self._is_current(ending):
             self._finished.append(ending)
 
     def answered(self, batch: MarkerBatch, response: WriteTxnMarkersResponse | None) -> None:
-        """What came of a batch; None when nobody answered."""
+        """Handles the response to a batch, or None if there was no response."""
         codes = _codes(response)
         for ending, partitions in batch.markers.items():
             if not self._is_current(ending):
@@ -176,7 +176,7 @@ class MarkerQueue:
             self._finished.append(ending)
 
     def completed(self, ending: Ending) -> None:
-        """The end of the transaction is written: nothing is left to do for it."""
+        """Removes a transaction whose final state has been written."""
         if self._is_current(ending):
             del self._endings[ending.state_partition, ending.transactional_id]
 

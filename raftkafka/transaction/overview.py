@@ -1,6 +1,6 @@
-"""DescribeTransactions and ListTransactions: transactions as people see them.
+"""DescribeTransactions and ListTransactions.
 
-Sources: KIP-664 (finding transactions that hang), KIP-994 (duration).
+Sources: KIP-664 (finding hanging transactions), KIP-994 (the duration filter).
 """
 
 from __future__ import annotations
@@ -19,7 +19,7 @@ from raftkafka.transaction.values import STATUS_BY_NAME, Transaction
 def describe(
     transactional_id: str, transaction: Transaction | None, remaining: Mapping[TopicPartition, object] | None
 ) -> described.TransactionState:
-    """A transaction with its partitions; of one that is being finished only those that still lack their marker."""
+    """Describes a transaction. While its markers are being written, only the partitions that still lack one are listed."""
     if transaction is None:
         raise ApiError(ErrorCode.TRANSACTIONAL_ID_NOT_FOUND)
     is_ending = transaction.status.is_prepared and remaining is not None
@@ -35,7 +35,7 @@ def describe(
 
 
 def refused(transactional_id: str, code: ErrorCode) -> described.TransactionState:
-    """The answer about an id of which nothing can be said."""
+    """Returns the error result for a transactional id."""
     return described.TransactionState(error_code=code, transactional_id=transactional_id)
 
 
@@ -47,7 +47,7 @@ def _topics(partitions: Iterable[TopicPartition]) -> list[described.TopicData]:
 
 
 class Wanted:
-    """The filters of a request, which must all hold; raises INVALID_REGULAR_EXPRESSION."""
+    """The filters of a ListTransactions request, all of which must match. Raises INVALID_REGULAR_EXPRESSION for a bad pattern."""
 
     def __init__(self, request: ListTransactionsRequest, *, wall_ms: int) -> None:
         self.unknown_states = [name for name in request.state_filters if name not in STATUS_BY_NAME]
@@ -61,7 +61,7 @@ class Wanted:
         )
 
     def has(self, transactional_id: str, transaction: Transaction) -> bool:
-        """Whether a transaction is wanted."""
+        """Returns whether a transaction passes all filters."""
         return (
             (not self._names or transaction.status.shown in self._names)
             and (not self._producer_ids or transaction.producer_id in self._producer_ids)
@@ -71,7 +71,7 @@ class Wanted:
 
 
 def list_transactions(state: TransactionStates, wanted: Wanted) -> Iterator[TransactionState]:
-    """The transactions that pass the filters."""
+    """Yields the transactions that pass the filters."""
     for transactional_id, transaction in state.transactions.items():
         if wanted.has(transactional_id, transaction):
             yield TransactionState(

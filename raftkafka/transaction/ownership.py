@@ -28,11 +28,11 @@ from raftkafka.transaction.shard import TransactionShard
 from raftkafka.transaction.values import Transaction, TransactionStatus
 
 SCANNED_AT_ONCE, SCAN_US = 1_000, 100
-"""How many transactions one step scans, and about how long that takes."""
+"""The number of transactions that one step scans, and its estimated CPU time in microseconds."""
 
 
 class OwnerSearch:
-    """One request, until it is answered. `done` is called exactly once."""
+    """A FindTransactionOwners request in progress. `done` is called exactly once."""
 
     def __init__(
         self,

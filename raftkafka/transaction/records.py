@@ -1,7 +1,8 @@
-"""The records of `__transaction_state`, as values and as Kafka's bytes.
+"""The records of `__transaction_state`, as Python values and in Kafka's binary format.
 
-A key is its type (int16, 0) and the transactional id, a value is its version (int16) and its fields; a value of None is a tombstone.
-Version 1 has what clients with an epoch for each transaction need; version 0 is written while the cluster's `transaction.version` is 0.
+A key is the record type 0 (int16) followed by the transactional id. A value is a version (int16) followed by its fields, or None for a
+tombstone. Value version 1 adds the fields for transaction version 2. Value version 0 is written while the cluster's `transaction.version`
+is 0.
 """
 
 from __future__ import annotations
@@ -21,13 +22,13 @@ _KEY_TYPE = 0
 
 
 def transaction_record(transactional_id: str, transaction: Transaction | None, *, cluster_version: int) -> CoordinatorRecord:
-    """The record that makes this the state of a transactional id, or removes it."""
+    """Returns the record that sets the state of a transactional id, or a tombstone if `transaction` is None."""
     key = _TYPE.pack(_KEY_TYPE) + write_message(schemas.TransactionLogKey(transactional_id=transactional_id), 0)
     return CoordinatorRecord(key, None if transaction is None else encode_transaction(transaction, cluster_version=cluster_version))
 
 
 def encode_transaction(transaction: Transaction, *, cluster_version: int) -> bytes:
-    """The value of a record. What only version 1 can say is said in version 1, whatever the cluster's version has been lowered to."""
+    """Encodes a record value. State that needs value version 1 always uses it, even if `transaction.version` has been lowered."""
     value = schemas.TransactionLogValue(
         producer_id=transaction.producer_id,
         previous_producer_id=transaction.previous_producer_id,
@@ -45,7 +46,7 @@ def encode_transaction(transaction: Transaction, *, cluster_version: int) -> byt
 
 
 def read_key(key: bytes) -> str | None:
-    """The transactional id that a record is about; None for a record of another kind. Raises `DecodeError`."""
+    """Returns the transactional id of a record, or None for another record type. Raises `DecodeError`."""
     if len(key) < _TYPE.size:
         raise DecodeError(f"a record key of {len(key)} bytes, shorter than its type")
     if _TYPE.unpack_from(key)[0] != _KEY_TYPE:
@@ -56,7 +57,7 @@ def read_key(key: bytes) -> str | None:
 
 
 def decode_transaction(value: bytes) -> Transaction:
-    """What the value of a record says. Raises `DecodeError`."""
+    """Decodes the value of a record. Raises `DecodeError`."""
     read, _ = read_versioned(schemas.TransactionLogValue, value)
     try:
         status = TransactionStatus(read.transaction_status)

@@ -1,4 +1,4 @@
-"""What an operator sets about transactions, under Kafka's property names."""
+"""The configs of the transaction coordinator. Each attribute is documented with its Kafka property name."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from raftkafka.base.rules import NO_RULES, Rule, Rules
 
 @attrs.frozen(kw_only=True)
 class TransactionSettings:
-    """The defaults are Kafka's; each attribute names its property."""
+    """The configs of the transaction coordinator, with Apache Kafka's defaults."""
 
     max_timeout_ms: int = 900_000
     """transaction.max.timeout.ms"""
@@ -20,12 +20,12 @@ class TransactionSettings:
     expiry_check_interval_ms: int = 3_600_000
     """transaction.remove.expired.transaction.cleanup.interval.ms"""
     commit_timeout_ms: int = 5_000
-    """How long an answer waits for its record to be committed."""
+    """How long a request waits for its record to be committed."""
     patience_ms: int = 500
-    """How long a request waits for the transaction before to be finished, until it is told CONCURRENT_TRANSACTIONS."""
+    """How long a request waits for the previous transaction to complete before it fails with CONCURRENT_TRANSACTIONS."""
     disabled_rules: Rules = NO_RULES
-    """Rules broken on purpose; see `base.rules`."""
+    """The safety rules that are switched off for demonstration. See `base.rules`."""
 
     def applies(self, rule: Rule) -> bool:
-        """Whether the rule is in force."""
+        """Returns whether the safety rule is enabled."""
         return rule not in self.disabled_rules

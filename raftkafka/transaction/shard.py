@@ -1,9 +1,10 @@
-"""One partition's transactional ids as a shard of the coordinator runtime: what is written, who waits for it, and what is due.
+"""The transactional ids of one partition as a shard of the coordinator runtime: their writes, parked requests and periodic checks.
 
 Invariants
-- Markers are sent for what is decided *and committed*, never before (rule T4); a new coordinator sends those of each decision it finds.
-- A request that finds its id's last transaction decided and not finished waits here, in the order of arrival, for `patience_ms` at most.
-- `last_epochs`, by which a repeated InitProducerId is recognised, are no part of the log: they are lost with the coordinator, as in Kafka.
+- Markers are sent only after the decision is *committed* in the log (rule T4). A new coordinator sends the markers of every decision that
+  it loads.
+- If the previous transaction of an id is still writing its markers, requests wait here in order of arrival, for at most `patience_ms`.
+- `_last_epochs`, which detects a retried InitProducerId, is not in the log. As in Kafka, a coordinator failover loses it.
 """
 
 from __future__ import annotations
@@ -27,14 +28,14 @@ from raftkafka.transaction.values import NO_PRODUCER_EPOCH, Transaction, Transac
 
 _TIMEOUTS_KEY, _EXPIRY_KEY = ("timeouts",), ("expiry",)
 RETRY_MS = 100
-"""After so long the end of a transaction is written again that the log has refused."""
+"""The delay before the record that completes a transaction is written again after a failed append."""
 US_PER_ID = 2
-"""About how long it takes to look whether a transactional id has expired."""
+"""The estimated CPU time, in microseconds, to check one transactional id."""
 
 
 @attrs.frozen(eq=False)
 class _Waiting:
-    """A request that waits for the transaction before."""
+    """A request that waits for the previous transaction of its id to complete."""
 
     transactional_id: str
     go_on: Callable[[Instant], None]
@@ -42,7 +43,7 @@ class _Waiting:
 
 
 def _nothing(error: ApiError | None, instant: Instant) -> None:
-    """For a record whose commit nobody waits for."""
+    """The callback for an append whose commit no request waits for."""
 
 
 class TransactionShard:
@@ -62,14 +63,14 @@ class TransactionShard:
         self._last_epochs: dict[str, int] = {}
         self._waiting: dict[str, dict[_Waiting, None]] = {}
 
-    # --- the runtime's side
+    # --- called by the runtime
 
     def load(self, records: Sequence[KeyValue]) -> None:
         """See `TransactionStates.load`."""
         self.state.load(records)
 
     def load_transactional(self, entries: Sequence[LogEntry]) -> None:
-        """The state of transactions is no part of any."""
+        """Does nothing, because transaction state is never itself written in a transaction."""
 
     def replay(self, entry: LogEntry) -> None:
         """See `TransactionStates.replay`."""
@@ -77,13 +78,13 @@ class TransactionShard:
             self.state.replay(entry)
 
     def committed(self, high_watermark: int) -> None:
-        """Who has decided, and can no longer decide otherwise, tells the partitions."""
+        """Starts to send the markers of each transaction whose decision is now committed."""
         for transactional_id in self.state.committed(high_watermark):
             if self._is_active:
                 self._begin_ending(transactional_id)
 
     def begin(self, instant: Instant) -> Work:
-        """Finishes what an earlier coordinator has decided."""
+        """Resumes the transactions that an earlier coordinator decided but did not complete, and starts the periodic checks."""
         yield from self.state.finish_loading()
         self._is_active = True
         for count, transactional_id in enumerate(list(self.state.transactions)):
@@ -96,7 +97,7 @@ class TransactionShard:
         self._repeat(_EXPIRY_KEY, self._settings.expiry_check_interval_ms, self._expire, instant)
 
     def end(self, instant: Instant) -> None:
-        """Another coordinator goes on: who waits looks for it."""
+        """Stops sending markers, and fails the parked requests with NOT_COORDINATOR."""
         self._is_active = False
         self._markers.resigned(self._handle.partition)
         self._last_epochs.clear()
@@ -114,20 +115,20 @@ class TransactionShard:
         """See `TransactionStates.forget`."""
         return self.state.forget()
 
-    # --- what requests do
+    # --- called by requests
 
     def find(self, transactional_id: str) -> Transaction | None:
-        """The latest state, committed or not."""
+        """Returns the latest state of a transactional id, even if its record is not committed yet."""
         return self.state.transactions.get(transactional_id)
 
     def last_epoch(self, transactional_id: str) -> int:
-        """The epoch of which InitProducerId has been answered, and may be repeated."""
+        """Returns the previous producer epoch, which a retry of the last InitProducerId would carry."""
         return self._last_epochs.get(transactional_id, NO_PRODUCER_EPOCH)
 
     def write(self, transactional_id: str, decision: Decision, committed: Committed, instant: Instant) -> None:
-        """Writes what was decided, if that changes anything; `committed` is called when it, and all that it rests on, is committed.
+        """Writes the decision's new state, if any. `committed` is called when that record and all earlier ones are committed.
 
-        Raises `ApiError` when the log refuses; nothing has changed then.
+        Raises `ApiError`, with no effect, if the append fails.
         """
         if decision.transaction is None:
             self.after_commit(committed, instant)
@@ -146,7 +147,7 @@ class TransactionShard:
     def wait(
         self, transactional_id: str, go_on: Callable[[Instant], None], refuse: Callable[[ApiError], None], *, deadline_ms: int
     ) -> None:
-        """Calls `go_on` when the transaction before is finished, or `refuse` when that takes too long."""
+        """Parks a request. Calls the first callback when the previous transaction completes, or the second at the deadline."""
         waiting = _Waiting(transactional_id, go_on, refuse)
         self._waiting.setdefault(transactional_id, {})[waiting] = None
 
@@ -159,7 +160,7 @@ class TransactionShard:
 
         self._handle.timers.schedule(waiting, deadline_ms, give_up)
 
-    # --- finishing
+    # --- completing transactions
 
     def _begin_ending(self, transactional_id: str) -> None:
         transaction = self.find(transactional_id)
@@ -175,7 +176,7 @@ class TransactionShard:
         self._markers.begin(ending)
 
     def complete(self, ending: Ending, instant: Instant) -> None:
-        """All partitions have their markers: whoever waits for the next transaction goes on."""
+        """Writes the final state of a transaction whose markers are all written, and resumes the requests that waited for it."""
         transactional_id = ending.transactional_id
         transaction = self.find(transactional_id)
         if transaction is not ending.transaction:
@@ -192,7 +193,7 @@ class TransactionShard:
             self._handle.timers.cancel(waiting)
             waiting.go_on(instant)
 
-    # --- what is due
+    # --- periodic checks
 
     def _repeat(self, key: tuple[str], interval_ms: int, work: Callable[[], Work], instant: Instant) -> None:
         def run(later: Instant) -> None:
@@ -202,7 +203,7 @@ class TransactionShard:
         self._handle.timers.schedule(key, instant.now_ms + interval_ms, run, is_fixed=True)
 
     def _abort_timed_out(self) -> Work:
-        """Transactions that have been open for longer than their producer has allowed."""
+        """Aborts the transactions that have been open for longer than their `transaction.timeout.ms`."""
         for transactional_id in list(self.state.ongoing):
             transaction, instant = self.find(transactional_id), self._handle.now()
             if (
@@ -216,7 +217,7 @@ class TransactionShard:
             yield US_PER_ID
 
     def _expire(self) -> Work:
-        """Transactional ids that nobody has used for a long time."""
+        """Removes the transactional ids that have been idle for longer than `transactional.id.expiration.ms`."""
         for transactional_id in list(self.state.transactions):
             transaction, instant = self.find(transactional_id), self._handle.now()
             if (
@@ -230,7 +231,7 @@ class TransactionShard:
             yield US_PER_ID
 
     def _write_in_background(self, transactional_id: str, decision: Decision, instant: Instant) -> bool:
-        """Nobody waits for it; what the log refuses now is found again at the next look."""
+        """Writes a decision without waiting for its commit. Returns False if the append fails, and the next check then retries."""
         try:
             self.write(transactional_id, decision, _nothing, instant)
         except ApiError:

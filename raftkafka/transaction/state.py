@@ -1,10 +1,10 @@
 """The replicated state of one partition of `__transaction_state`: transactions by transactional id.
 
 Invariants
-- `replay`, and `load` with `finish_loading`, are the only things that change it, and they never refuse: the live state of a leader and the
-  state that a new leader rebuilds from the log are the same function of the log (rule T11).
-- It depends on the last record of each key only, so compaction changes nothing.
-- `ongoing` are the ids with an open transaction, in the order in which those began.
+- Only `replay`, `load` and `finish_loading` change the state, and they never reject a record. The live state of a leader therefore equals
+  the state that a new leader rebuilds from the log (rule T11).
+- The state depends only on the last record of each key, so compaction does not change it.
+- `ongoing` holds the ids that have an open transaction, in the order in which those transactions began.
 """
 
 from __future__ import annotations
@@ -19,7 +19,7 @@ from raftkafka.transaction.records import decode_transaction, read_key
 from raftkafka.transaction.values import Transaction, TransactionStatus
 
 READ_US, FORGOTTEN_PER_US = 20, 10
-"""About how long it takes to read a record, and how many are forgotten in that time."""
+"""The estimated microseconds to decode one record, and the number of transactions that are freed per microsecond."""
 
 
 class TransactionStates:
@@ -30,13 +30,13 @@ class TransactionStates:
         self.ongoing: dict[str, None] = {}
         self.unreadable_count = 0
         self._unread: dict[bytes, bytes] = {}
-        """The last record of each id that was loaded."""
+        """The latest undecoded record of each loaded id."""
         self._uncommitted: deque[tuple[int, str]] = deque()
         self._last_offsets: dict[str, int] = {}
-        """Where the last record of each id lies that has uncommitted ones."""
+        """The offset of the last record of each id that has uncommitted records."""
 
     def replay(self, record: LogRecord) -> None:
-        """Applies one record; one that cannot be read changes nothing and is counted."""
+        """Applies one record. A record that cannot be decoded is counted and skipped."""
         try:
             transactional_id = self._apply(record.key, record.value)
         except DecodeError:
@@ -47,14 +47,14 @@ class TransactionStates:
             self._uncommitted.append((record.offset, transactional_id))
 
     def load(self, records: Sequence[KeyValue]) -> None:
-        """Takes records that are all committed before anybody asks for them; only the last one of each id is worth reading."""
+        """Collects records during loading. Only the last record of each id is kept, and `finish_loading` decodes it."""
         for key, value in records:
             self._unread.pop(key, None)
             if value is not None:
                 self._unread[key] = value
 
     def finish_loading(self) -> Work:
-        """Reads what was loaded. A record stays in `_unread` until it is applied, so a cancelled call can be repeated."""
+        """Decodes the loaded records. A record stays in `_unread` until it is applied, so a cancelled call can be repeated."""
         for key in list(self._unread):
             try:
                 self._apply(key, self._unread.pop(key))
@@ -78,7 +78,7 @@ class TransactionStates:
         return transactional_id
 
     def committed(self, high_watermark: int) -> list[str]:
-        """Everything below this log offset is committed; the ids whose last record has thereby become so."""
+        """Marks all records below the high watermark as committed, and returns the ids whose last record has just become committed."""
         settled: list[str] = []
         while self._uncommitted and self._uncommitted[0][0] < high_watermark:
             offset, transactional_id = self._uncommitted.popleft()
@@ -88,11 +88,11 @@ class TransactionStates:
         return settled
 
     def is_pending(self, transactional_id: str) -> bool:
-        """Whether a record of this id is not committed yet."""
+        """Returns whether this id has an uncommitted record."""
         return transactional_id in self._last_offsets
 
     def forget(self) -> Work:
-        """Gives back the memory, a little at a time."""
+        """Frees the state's memory over several steps."""
         self._uncommitted.clear()
         self._last_offsets.clear()
         self.ongoing.clear()

@@ -1,20 +1,20 @@
-"""What a request makes of a transaction: the decisions of the coordinator, as functions that only read.
+"""The state transitions of a transaction, as pure functions.
 
-Each takes the present state and gives a `Decision`, or refuses (`ApiError`). CONCURRENT_TRANSACTIONS always means that a transaction is
-decided and not finished: whoever asks may wait for that.
+Each function takes the current state and returns a `Decision`, or raises `ApiError`. CONCURRENT_TRANSACTIONS always means that the markers
+of the previous transaction are still being written, so the caller may wait and try again.
 
-Who ends a transaction twice is told the same outcome. With an epoch for each transaction (`client_version` 2) the epoch tells a repetition
-from the next transaction:
+A retried EndTxn gets the same result as the original. With transaction version 2 every transaction has its own producer epoch, and that
+epoch distinguishes a retry from the end of the next transaction:
 
-| state | abort, epoch before | abort, epoch now | commit, epoch before | commit, epoch now |
+| state | abort, previous epoch | abort, current epoch | commit, previous epoch | commit, current epoch |
 | --- | --- | --- | --- | --- |
-| Empty | fenced | aborted, although empty | fenced | INVALID_TXN_STATE |
-| CompleteAbort | told again | aborted, although empty | INVALID_TXN_STATE | INVALID_TXN_STATE |
-| CompleteCommit | INVALID_TXN_STATE | aborted, although empty | told again | INVALID_TXN_STATE |
+| Empty | fenced | aborts an empty transaction | fenced | INVALID_TXN_STATE |
+| CompleteAbort | retry succeeds | aborts an empty transaction | INVALID_TXN_STATE | INVALID_TXN_STATE |
+| CompleteCommit | INVALID_TXN_STATE | aborts an empty transaction | retry succeeds | INVALID_TXN_STATE |
 
-An empty transaction can be aborted because a producer cannot know whether the batch arrived that would have begun it.
+An empty transaction can be aborted because the producer cannot know whether its first batch arrived.
 
-Sources: KIP-98, KIP-360 (a producer that goes on after an error), KIP-890 (an epoch for each transaction); Apache Kafka's coordinator.
+Sources: KIP-98, KIP-360 (epoch bumps after errors), KIP-890 (transaction version 2); Apache Kafka's transaction coordinator.
 """
 
 from __future__ import annotations
@@ -41,18 +41,18 @@ NOBODY = Producer(NO_PRODUCER_ID, NO_PRODUCER_EPOCH)
 
 @attrs.frozen(kw_only=True)
 class Decision:
-    """`transaction` is to be written (None: nothing changes); `producer` is whom the client is told to be."""
+    """The result of a transition: the state to write, or None if nothing changes, and the producer id and epoch for the response."""
 
     transaction: Transaction | None = None
     producer: Producer = NOBODY
     last_epoch: int | None = None
-    """The epoch that a repetition of this request would still have, if it changes."""
+    """The producer epoch that a retry of this request would carry, or None to keep the remembered one."""
     fences: bool = False
-    """Whether this only aborts the open transaction: the request is to be decided again when that is done."""
+    """Whether this decision only aborts the open transaction. The request is processed again after the abort."""
 
 
 class NeedsProducerId(Exception):
-    """The decision needs a producer id that nobody has had: ask again with one."""
+    """Raised when a transition needs a new producer id. The caller allocates one and calls the transition again."""
 
 
 # --- InitProducerId
@@ -69,9 +69,9 @@ def decide_init(
     wall_ms: int,
     fences: bool = True,
 ) -> Decision:
-    """A producer begins, and whoever had the transactional id before is fenced. `expected` is who it was until now, if it says so.
+    """Handles InitProducerId: gives the producer a new epoch, which fences earlier producers with the same transactional id.
 
-    Without `fences` it gets the same epoch as whoever had it before (a rule is broken).
+    `expected` is the producer's current id and epoch, if the request contains them (KIP-360).
     """
     if current is None:
         first = Transaction(producer_id=_given(new_producer_id), producer_epoch=0, timeout_ms=timeout_ms, update_ms=wall_ms)
@@ -97,14 +97,14 @@ def decide_init(
 
 
 def _may_go_on(current: Transaction, expected: Producer) -> bool:
-    """Whether the id is that of the present producer, or of the one before, which used its epochs up and may not have heard of that."""
+    """Returns whether the request has the current producer id, or the previous one whose epochs were exhausted (a retry)."""
     if expected.producer_id == current.producer_id:
         return True
     return expected.producer_id == current.previous_producer_id and expected.epoch >= LAST_CLIENT_EPOCH
 
 
 def _next_producer(current: Transaction, expected: Producer | None, last_epoch: int, new_producer_id: int | None) -> tuple[Producer, int]:
-    """The producer's next id and epoch, and which epoch a repetition of the request has."""
+    """Returns the producer's next id and epoch, and the epoch that a retry of this request would carry."""
     if expected is not None and expected.epoch != current.producer_epoch:
         if expected.epoch != last_epoch or last_epoch == NO_PRODUCER_EPOCH or current.producer_epoch > LAST_CLIENT_EPOCH:
             raise _fenced(current, expected.epoch)
@@ -116,7 +116,7 @@ def _next_producer(current: Transaction, expected: Producer | None, last_epoch: 
 
 
 def decide_fence(current: Transaction, *, cluster_version: int, wall_ms: int) -> Decision:
-    """The open transaction is aborted, and its producer can do nothing more: it has taken too long, or another one has begun."""
+    """Aborts the open transaction and fences its producer, because the transaction timed out or a new producer has started."""
     has_own_epoch = cluster_version >= EPOCH_FOR_EACH
     aborted = attrs.evolve(
         current,
@@ -135,7 +135,7 @@ def decide_fence(current: Transaction, *, cluster_version: int, wall_ms: int) ->
 def decide_add(
     current: Transaction | None, producer: Producer, partitions: Collection[TopicPartition], *, client_version: int, wall_ms: int
 ) -> Decision:
-    """The transaction gets data in these partitions; the first ones begin it."""
+    """Adds partitions to the transaction. The first partitions start the transaction."""
     transaction = _open_to(current, producer)
     is_ongoing = transaction.status is TransactionStatus.ONGOING
     if is_ongoing and all(partition in transaction.partitions for partition in partitions):
@@ -154,7 +154,7 @@ def decide_add(
 
 
 def verify(current: Transaction | None, producer: Producer, partitions: Collection[TopicPartition]) -> dict[TopicPartition, ErrorCode]:
-    """Whether each partition is in the open transaction: TRANSACTION_ABORTABLE for one that is not."""
+    """Returns NONE for each partition that is in the open transaction, and TRANSACTION_ABORTABLE for the others."""
     transaction = _open_to(current, producer)
     return {
         partition: ErrorCode.NONE if partition in transaction.partitions else ErrorCode.TRANSACTION_ABORTABLE for partition in partitions
@@ -183,10 +183,7 @@ def decide_end(
     wall_ms: int,
     knows_late: bool = True,
 ) -> Decision:
-    """The producer commits or aborts; the decision counts when it is committed, before any partition hears of it.
-
-    Without `knows_late` a request of an earlier transaction ends the one that is open (a rule is broken).
-    """
+    """Handles EndTxn. The outcome is final once this decision is committed in the log, before any marker is written."""
     if not knows_late and current is not None and current.status is TransactionStatus.ONGOING and producer.epoch < current.producer_epoch:
         producer = Producer(producer.producer_id, current.producer_epoch)
     if client_version >= EPOCH_FOR_EACH:
@@ -230,7 +227,7 @@ def _end_with_own_epoch(
 
 
 def _is_end_repeated(current: Transaction, producer: Producer) -> bool:
-    """Whether the request is of the epoch before this one, which is over."""
+    """Returns whether the request carries the previous producer epoch, as a retry of the last EndTxn would."""
     if producer.producer_id == current.producer_id:
         return producer.epoch + 1 == current.producer_epoch
     return producer.producer_id == current.previous_producer_id and producer.epoch == LAST_CLIENT_EPOCH and current.producer_epoch == 0
@@ -247,7 +244,7 @@ def _prepared(transaction: Transaction, *, commits: bool, wall_ms: int, client_v
 
 
 def completed(transaction: Transaction, *, wall_ms: int) -> Transaction:
-    """Every partition has its marker, or is gone."""
+    """Returns the final state of a transaction whose markers are all written."""
     producer = transaction.client_producer
     return attrs.evolve(
         transaction,
@@ -261,7 +258,7 @@ def completed(transaction: Transaction, *, wall_ms: int) -> Transaction:
     )
 
 
-# --- Refusals
+# --- Errors
 
 
 def _given(new_producer_id: int | None) -> int:

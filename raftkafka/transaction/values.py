@@ -1,13 +1,13 @@
-"""A transactional id's state as a value: who its producer is, and what its transaction has come to.
+"""The state of a transactional id: its producer, and the status of its transaction.
 
 ```
-        InitProducerId             first partition              EndTxn, time-out, fence            all markers written
+        InitProducerId             first partition              EndTxn, timeout, fence             all markers written
   (none) ───────────▶ Empty ───────────────────────▶ Ongoing ────────────────────────▶ Prepare* ──────────────────────▶ Complete*
                         ▲                              ▲                                                                   │
                         └──────── InitProducerId ──────┴──────────────────────── first partition ─────────────────────────┘
 ```
 
-Sources: KIP-98 (the states), KIP-890 (an epoch for each transaction).
+Sources: KIP-98 (the states), KIP-890 (a new producer epoch for each transaction).
 """
 
 from __future__ import annotations
@@ -23,15 +23,15 @@ from raftkafka.base.ids import TopicPartition
 NO_PRODUCER_ID = -1
 NO_PRODUCER_EPOCH = -1
 LAST_CLIENT_EPOCH = 32_766
-"""No producer is given a higher epoch: the one above is for markers, so that who has the last one can still be fenced."""
+"""The highest epoch that a producer is given. The next one is reserved for markers, so that this producer can still be fenced."""
 MARKER_EPOCH = 32_767
 
 EPOCH_FOR_EACH = 2
-"""The transaction version (KIP-890, part 2) from which each transaction has an epoch of its own."""
+"""The first transaction version in which every transaction has its own producer epoch (KIP-890, part 2)."""
 
 
 class TransactionStatus(enum.IntEnum):
-    """The numbers are those of the log."""
+    """The status of a transaction. The values are the ones that are stored in the log."""
 
     EMPTY = 0
     ONGOING = 1
@@ -42,17 +42,17 @@ class TransactionStatus(enum.IntEnum):
 
     @property
     def shown(self) -> str:
-        """As Kafka's tools and APIs say it: `PrepareCommit`."""
+        """The name that Kafka's tools and APIs use, such as `PrepareCommit`."""
         return self.name.title().replace("_", "")
 
     @property
     def is_prepared(self) -> bool:
-        """Whether it is decided and not finished: some partition may lack its marker."""
+        """Whether the outcome is decided but some markers may not be written yet."""
         return self in (TransactionStatus.PREPARE_COMMIT, TransactionStatus.PREPARE_ABORT)
 
     @property
     def commits(self) -> bool:
-        """Whether the decision is, or was, to commit."""
+        """Whether the outcome is a commit."""
         return self in (TransactionStatus.PREPARE_COMMIT, TransactionStatus.COMPLETE_COMMIT)
 
 
@@ -60,7 +60,7 @@ STATUS_BY_NAME: Mapping[str, TransactionStatus] = {status.shown: status for stat
 
 
 class Producer(NamedTuple):
-    """A producer's id and epoch, as it says them with every request."""
+    """A producer id and epoch, as a producer sends them with every request."""
 
     producer_id: int
     epoch: int
@@ -68,21 +68,21 @@ class Producer(NamedTuple):
 
 @attrs.frozen(kw_only=True)
 class Transaction:
-    """The state of one transactional id, whole, as each record has it. Times are milliseconds since 1970, -1 for none."""
+    """The full state of one transactional id, as each record stores it. Times are Unix milliseconds, or -1 if unset."""
 
     producer_id: int
     producer_epoch: int
     previous_producer_id: int = NO_PRODUCER_ID
     next_producer_id: int = NO_PRODUCER_ID
-    """The id that the producer goes on with when this one's epochs are used up."""
+    """The producer id that replaces the current one when its epochs are exhausted."""
     timeout_ms: int
     status: TransactionStatus = TransactionStatus.EMPTY
     partitions: Mapping[TopicPartition, None] = attrs.field(factory=dict)
-    """Those with data of the transaction, `__consumer_offsets` among them; a dictionary that is an ordered set."""
+    """The partitions in the transaction, including those of `__consumer_offsets`. The dictionary serves as an ordered set."""
     start_ms: int = -1
     update_ms: int
     client_version: int = 0
-    """The transaction version of the client that has begun or ended the transaction."""
+    """The transaction version of the client that began or ended the transaction."""
 
     @property
     def producer(self) -> Producer:
@@ -90,5 +90,5 @@ class Transaction:
 
     @property
     def client_producer(self) -> Producer:
-        """Whom the client is to be from now on."""
+        """The producer id and epoch that the client must use from now on."""
         return Producer(self.next_producer_id, 0) if self.next_producer_id != NO_PRODUCER_ID else self.producer

@@ -1,4 +1,4 @@
-"""A coordinator's log in memory: what is appended is committed at once, or when the test says so."""
+"""An in-memory coordinator log. Appends are committed immediately, or when the test commits them."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ class FakeLog:
         self._end_offsets: dict[int, int] = {}
 
     def has_open_transaction(self, partition: int, producer: BatchProducer) -> bool:
-        """As its batches say."""
+        """Scans the batches for a transaction of this producer that has no marker."""
         is_open = False
         for _, batch in self._batches.get(partition, []):
             header = read_header(batch)
@@ -50,12 +50,12 @@ class FakeLog:
         return self._high_watermarks.get(partition, 0)
 
     def commit(self, partition: int) -> int:
-        """Commits everything; the new high watermark."""
+        """Commits all records and returns the new high watermark."""
         self._high_watermarks[partition] = self.end_offset(partition)
         return self._high_watermarks[partition]
 
     def lose_uncommitted(self, partition: int) -> None:
-        """What a failover does to the records that only the old leader had."""
+        """Drops the uncommitted records, as a leader failover would."""
         kept = [(offset, batch) for offset, batch in self._batches.get(partition, []) if offset < self.high_watermark(partition)]
         self._batches[partition] = kept
         self._end_offsets[partition] = self.high_watermark(partition)

@@ -6,7 +6,7 @@ from collections.abc import Callable
 
 
 class FakeSession:
-    """Valid until the test says otherwise."""
+    """A session that is valid until the test calls `lapse`."""
 
     def __init__(self) -> None:
         self.is_lost = self.is_expired = False

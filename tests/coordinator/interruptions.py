@@ -1,4 +1,4 @@
-"""Interrupts sliced tasks at every step, and checks that the result is the one of an undisturbed run."""
+"""Interrupts background tasks at every step, and checks that the result equals that of an uninterrupted run."""
 
 from __future__ import annotations
 
@@ -20,12 +20,12 @@ COORDINATOR_PACKAGES = ("coordinator", "group", "transaction", "share")
 
 
 class Run(NamedTuple):
-    """A system whose tasks have been added to `slices`."""
+    """A system under test whose tasks have been scheduled."""
 
     slices: Slices
     interrupt: Callable[[], None]
     result: Callable[[], object]
-    """Returns what must not depend on the interruption. It is called when no task is left."""
+    """Returns the result, which must not depend on the interruption. It is called when no task is left."""
 
 
 def use_smallest_steps(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -1,7 +1,7 @@
-"""No sliced task loses anything when it is interrupted, at whichever step that happens.
+"""No background task loses work when it is interrupted, at any of its steps.
 
-A coordinator's task is paused by a lapse of the session, and cancelled by a loss of leadership. Each scenario is run with both. The last
-tests fail for a new task that no scenario runs: add a scenario, or list its module in `OUTSIDE_COORDINATORS`.
+A session lapse pauses a coordinator's tasks, and a loss of leadership cancels them. Each scenario runs with both. The last tests fail for a
+new task that no scenario runs: add a scenario, or list its module in `OUTSIDE_COORDINATORS`.
 """
 
 from __future__ import annotations
@@ -80,7 +80,7 @@ AnyWorld = ShareWorld | TransactionWorld | ShareStateWorld
 
 
 def lapse(world: AnyWorld) -> None:
-    """The session lapses and expires, for longer than any member's session."""
+    """Lets the broker session lapse and expire for longer than any member's session timeout."""
     world.session.lapse(expired=True)
     world.coordinator.tick(*world.time)
     finish(world.slices)
@@ -96,13 +96,13 @@ def reelect(world: AnyWorld) -> None:
 
 
 class Scenario(NamedTuple):
-    """A world with tasks under way, and how to tell what came of them."""
+    """A world with running tasks, and a function that returns their result."""
 
     world: AnyWorld
     result: Callable[[], object]
     expected: object
     retry: Callable[[], object] = lambda: None
-    """What repeats the work after a loss of leadership, if the new coordinator does not do that by itself."""
+    """Triggers the work again after a loss of leadership, if the new coordinator does not do so by itself."""
 
 
 # --- groups
@@ -142,7 +142,7 @@ def member_count(world: ShareWorld) -> int:
 
 
 def members_now_and_later(world: ShareWorld) -> tuple[int, int]:
-    """Every member must have a session timer that is neither missing nor overdue."""
+    """Returns the member count soon and much later. This shows that no session timer is missing or overdue."""
     world.advance(1_000)
     now = member_count(world)
     world.advance(100_000)
@@ -425,7 +425,7 @@ def test_cancelled_finish_loading_can_be_repeated(build: Callable[[], Scenario],
     interrupt_at_every_step(start)
 
 
-# --- no task is left out
+# --- coverage of all tasks
 
 ROOT = Path(raftkafka.__file__).parent
 PACKAGES = ("broker", "controller", "coordinator", "group", "metadata", "raft", "replication", "security", "share", "transaction")
@@ -449,7 +449,7 @@ def sources() -> Iterator[tuple[str, str]]:
 
 
 def tasks_in(node: ast.AST, prefix: str = "") -> Iterator[str]:
-    """Yields the qualified names of the functions that return a sliced task."""
+    """Yields the qualified names of the functions that return a background task."""
     for child in ast.iter_child_nodes(node):
         if isinstance(child, ast.FunctionDef):
             if child.returns is not None and TASK_TYPE.fullmatch(ast.unparse(child.returns)):

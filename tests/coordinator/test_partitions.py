@@ -1,4 +1,4 @@
-"""The partition of a group id: Java's string hash."""
+"""The mapping from a group id to its partition uses Java's string hash."""
 
 from __future__ import annotations
 
@@ -23,6 +23,6 @@ def test_hash_is_javas(text: str, value: int) -> None:
 
 
 def test_partition_is_the_one_that_apache_kafka_chose() -> None:
-    """A group that Apache Kafka keeps in `__consumer_offsets-10`, and the id whose hash has no absolute value."""
+    """Apache Kafka stores the first group in `__consumer_offsets-10`. The second id hashes to the minimum integer."""
     assert partition_for("console-consumer-94844", 50) == 10
     assert partition_for("polygenelubricants", 50) == 0

@@ -1,4 +1,4 @@
-"""The runtime, with a shard that only remembers."""
+"""The coordinator runtime, tested with a shard that only records its calls."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ from tests.coordinator.fake_log import FakeLog
 
 
 class Memory:
-    """A shard whose state is the list of its records. It needs two bits of work to begin."""
+    """A shard whose state is the list of its records. It needs two steps to start."""
 
     def __init__(self, handle: ShardHandle) -> None:
         self.handle = handle
@@ -54,21 +54,21 @@ class Memory:
 
 
 class Runtime(CoordinatorRuntime[Memory]):
-    """With slices of its own."""
+    """A runtime with its own scheduler."""
 
     def __init__(self, log: FakeLog, **settings: Any) -> None:
         self.slices = Slices()
         super().__init__(topic="numbers", log=log, open_shard=Memory, slices=self.slices, **{"commit_timeout_ms": 100, **settings})
 
     def work(self) -> Runtime:
-        """Whatever is done in slices is done."""
+        """Runs all background tasks to completion."""
         while self.slices:
             self.slices.run(0)
         return self
 
 
 class Outcome:
-    """A `Committed` that remembers how often and how it was called."""
+    """A commit callback that records its calls."""
 
     def __init__(self) -> None:
         self.errors: list[ErrorCode | None] = []
@@ -190,7 +190,7 @@ def test_long_log_is_loaded_in_bits_and_everybody_is_told_to_wait() -> None:
 
 
 def test_logs_are_loaded_one_after_the_other() -> None:
-    """Who asks the first need not wait for the last, and another work of the node has every second turn."""
+    """The first partition is served before the last is loaded, and loading counts as a single task for the scheduler."""
     log = FakeLog()
     runtime = Runtime(log)
     for partition in (3, 4):
@@ -240,7 +240,7 @@ def test_long_work_of_a_shard_ends_with_its_term() -> None:
 
 
 def test_new_leader_serves_nobody_before_everything_it_has_is_committed() -> None:
-    """Its high watermark may be behind what the leader before it has acknowledged: a committed offset must not go back."""
+    """Its high watermark may be below what the previous leader acknowledged, and a committed offset must not go back."""
     log = FakeLog(commits_at_once=False)
     started(log).shard(3).handle.append(records("a"), Outcome(), at(1))
     runtime = started(log)
@@ -293,7 +293,7 @@ def test_append_inside_an_answer_keeps_the_order_of_answers() -> None:
 
 
 def cut_off(log: FakeLog, *, from_ms: int, until_ms: int, expires_ms: int = NEVER_MS) -> Runtime:
-    """On a node that has lost its session in between."""
+    """Returns a runtime whose broker session has lapsed between the two times."""
     return started(
         log, session_lost=lambda now_ms: from_ms <= now_ms < until_ms, session_expired=lambda now_ms: expires_ms <= now_ms < until_ms
     )
@@ -313,7 +313,7 @@ def test_nothing_is_decided_during_a_lapse() -> None:
 
 
 def test_request_notices_a_lost_session_before_any_tick() -> None:
-    """A process that was paused finds requests waiting when it goes on."""
+    """A process that was paused finds requests waiting when it resumes."""
     runtime = cut_off(FakeLog(), from_ms=10, until_ms=1_000)
     with pytest.raises(ApiError, match="NOT_COORDINATOR"):
         runtime.operate(3, lambda shard: pytest.fail("it must not be asked"), at(500))

@@ -1,4 +1,4 @@
-"""Timers, against a slow twin that looks at every timer each time."""
+"""Timers, compared with a simple model that checks every timer on each run."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A group coordinator on a log in memory, driven by hand: what the tests of this package talk to."""
+"""The test harness of this package: a group coordinator on an in-memory log, with a manual clock."""
 
 from __future__ import annotations
 
@@ -69,7 +69,7 @@ class Topics:
         return self._version
 
     def change(self, name: str, partitions: int) -> None:
-        """The topic has so many partitions from now on: it is created, grows, or (0) is deleted."""
+        """Creates the topic, changes its partition count, or deletes it if the count is 0."""
         if name not in self.ids:
             self.ids[name] = TopicId(bytes([len(self.ids) + 101] * 16))
         self.counts[name] = partitions
@@ -81,7 +81,7 @@ class Topics:
 
 
 class Answer(Generic[T]):
-    """Where a `done` puts its response, as it looks after the wire; false until then."""
+    """Captures a response after a round trip through the wire format. It is falsy until the response arrives."""
 
     def __init__(self, version: int) -> None:
         self._version = version
@@ -105,12 +105,12 @@ class Answer(Generic[T]):
 
 
 def subscription(*topics: str) -> bytes:
-    """A consumer's metadata."""
+    """Returns an encoded consumer subscription."""
     return write_versioned(ConsumerProtocolSubscription(topics=list(topics)), 0)
 
 
 class World:
-    """A coordinator of all partitions, and the clock."""
+    """A coordinator that leads all partitions, and a manual clock."""
 
     def __init__(
         self,
@@ -152,12 +152,12 @@ class World:
         )
 
     def work(self) -> None:
-        """Whatever is done in slices is done."""
+        """Runs all background tasks to completion."""
         while self.slices:
             self.slices.run(self.now_ms)
 
     def fail_over(self) -> None:
-        """Another node becomes the coordinator of everything, from the log."""
+        """Replaces the coordinator with a new one, which loads all partitions from the log."""
         partitions = self.coordinator.partitions()
         for partition in partitions:
             self.coordinator.resigned(partition, *self.time)
@@ -168,12 +168,12 @@ class World:
         self.work()
 
     def commit(self, partition: int = 0) -> None:
-        """What was appended becomes committed."""
+        """Commits all appended records."""
         self.coordinator.high_watermark_advanced(partition, self.log.commit(partition), *self.time)
         self.work()
 
     def advance(self, duration_ms: int) -> None:
-        """Time passes, and what is due in it runs at its time."""
+        """Advances the clock, and runs each timer at its deadline."""
         self.work()
         until_ms = self.now_ms + duration_ms
         while self.coordinator.next_deadline_ms() <= until_ms:
@@ -183,12 +183,12 @@ class World:
         self.now_ms = until_ms
 
     def delete_topic(self, name: str) -> None:
-        """The metadata says that the topic is gone."""
+        """Notifies the coordinator that the topic was deleted."""
         self.coordinator.topics_deleted({name: self.topics.ids[name]}, *self.time)
         self.work()
 
     def call(self, method: Callable[..., None], request: object, version: int, client_id: str | None = "app") -> Answer[Any]:
-        """Calls an operation of the coordinator with the request as it looks after the wire."""
+        """Calls a method of the coordinator with the request after a round trip through the wire format."""
         read, _ = read_message(type(request), version, write_message(request, version))
         answer: Answer[Any] = Answer(version)
         method(read, Context(api_version=version, client_id=client_id), answer.done, *self.time)
@@ -219,7 +219,7 @@ class World:
         return self.call(self.coordinator.join_group, request, version)
 
     def new_id(self, **options: Any) -> str:
-        """A member id, as the first JoinGroup of a dynamic member gets it."""
+        """Returns the member id that a dynamic member gets from its first JoinGroup."""
         return self.join(**options).value.member_id
 
     def sync(
@@ -289,7 +289,7 @@ class World:
         return self.call(self.coordinator.offset_commit, request, version)
 
     def commit_code(self, offset: int, **options: Any) -> int:
-        """The code of the only partition of an OffsetCommit."""
+        """Commits an offset and returns the error code of its partition."""
         return self.commit_offset(offset, **options).value.topics[0].partitions[0].error_code
 
     def fetch_offsets(
@@ -305,11 +305,11 @@ class World:
         return self.call(self.coordinator.offset_fetch, request, version)
 
     def offset(self, topic: str = "orders", partition: int = 0, *, group: str = "g") -> int:
-        """The committed offset that a client sees."""
+        """Returns the committed offset that a client sees."""
         return self.fetch_offsets({topic: [partition]}, group=group).value.groups[0].topics[0].partitions[0].committed_offset
 
     def stable(self, count: int = 1, **options: Any) -> list[str]:
-        """A Stable group of dynamic members; their ids, the leader's first. Each one's assignment is its own id."""
+        """Creates a Stable group of dynamic members and returns their ids, leader first. Each member's assignment is its own id."""
         members = [self.new_id(**options) for _ in range(count)]
         joins = [self.join(member_id, **options) for member_id in members]
         self.advance(0)

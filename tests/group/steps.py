@@ -1,4 +1,4 @@
-"""What the steps of a coordinator cost, counted in calls of Python functions: the same on every machine, however busy it is."""
+"""Measures the cost of a coordinator's steps in Python function calls, which does not depend on the speed or load of the host."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from typing import Any
 from tests.group.cluster import World
 
 CALLS_IN_5_MS = 25_000
-"""About."""
+"""The approximate number of function calls that take 5 ms."""
 
 REQUESTS = (
     "consumer_group_describe",
@@ -27,7 +27,7 @@ REQUESTS = (
 
 @contextmanager
 def short_steps(world: World) -> Iterator[None]:
-    """Nothing that the coordinator does meanwhile takes long before others have their turn."""
+    """Asserts that no step of the coordinator inside the block takes longer than about 5 ms."""
     with counted_steps(world) as counts:
         yield
     too_long = {name: count for name, count in counts.items() if count > CALLS_IN_5_MS}
@@ -36,7 +36,7 @@ def short_steps(world: World) -> Iterator[None]:
 
 @contextmanager
 def counted_steps(world: World) -> Iterator[dict[str, int]]:
-    """How many calls the longest step of each kind takes meanwhile."""
+    """Collects the number of function calls in the longest step of each kind inside the block."""
     counts: dict[str, int] = {}
 
     def counted(name: str, step: Callable[..., Any]) -> Callable[..., Any]:

@@ -1,4 +1,4 @@
-"""DescribeGroups, ListGroups, DeleteGroups, OffsetDelete, and what expires by itself."""
+"""DescribeGroups, ListGroups, DeleteGroups, OffsetDelete, and the expiry of offsets and groups."""
 
 from __future__ import annotations
 
@@ -220,7 +220,7 @@ def test_who_joins_while_the_offsets_of_a_large_group_expire_gets_an_answer_and_
 
 
 def test_retention_of_the_client_beats_the_brokers() -> None:
-    """OffsetCommit versions 2 to 4 carried it."""
+    """OffsetCommit versions 2 to 4 contain a retention time."""
     world = World()
     world.commit_code(1, version=2, retention_ms=3_600_000)
     world.fail_over()

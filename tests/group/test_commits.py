@@ -1,4 +1,4 @@
-"""OffsetCommit and OffsetFetch: who may commit (rule C2), and what is read back in each version."""
+"""OffsetCommit and OffsetFetch: the validation of commits (rule C2), and the responses in each version."""
 
 from __future__ import annotations
 
@@ -77,7 +77,7 @@ def test_refused_commits(options: dict[str, Any], code: ErrorCode) -> None:
 
 
 def test_commit_in_the_middle_of_a_rebalance() -> None:
-    """Before the new generation a member may still commit what it has done; after it, it must first get its assignment."""
+    """A member may commit until the new generation starts. After that it must first get its assignment."""
     world = World()
     (first,) = world.stable()
     second = world.new_id()
@@ -182,7 +182,7 @@ def test_offset_of_a_deleted_topic_is_not_the_offset_of_its_namesake() -> None:
 
 @pytest.mark.parametrize("version", [1, 2, 7])
 def test_old_fetch_from_another_broker_than_the_coordinator(version: int) -> None:
-    """Before version 2 there is no code for the whole answer: each partition has it."""
+    """Before version 2 the response has no top-level error code, so each partition carries it."""
     world = World()
     world.coordinator.resigned(0, *world.time)
     asked = [OffsetFetchRequestTopic(name="orders", partition_indexes=[0])]
@@ -194,7 +194,7 @@ def test_old_fetch_from_another_broker_than_the_coordinator(version: int) -> Non
 
 
 def test_fetch_of_several_groups_of_several_coordinators() -> None:
-    """Each group has its own answer, in the order of the request."""
+    """Each group gets its own result, in the order of the request."""
     world = World(partitions=3)
     names = [f"g{number}" for number in range(6)]
     for number, name in enumerate(names):

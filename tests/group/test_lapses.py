@@ -26,7 +26,7 @@ def lapse(world: World, duration_ms: int, *, expired: bool = False) -> None:
 
 
 def stall(world: World, duration_ms: int) -> None:
-    """The process does not run, and afterwards it ticks before it reads its sockets."""
+    """Stalls the process. When it resumes, it ticks before it reads its sockets."""
     world.coordinator.tick(*world.time)  # a running node ticks several times a second, for its own heartbeats
     world.now_ms += duration_ms
     world.coordinator.tick(*world.time)

@@ -19,7 +19,7 @@ def state(world: World, group: str = "g") -> str:
 
 
 def test_first_join_gets_a_member_id_of_client_id_and_uuid() -> None:
-    """KIP-394: from version 4 on a member must come back with the id that it is given."""
+    """KIP-394: from version 4 on, a member must join again with the id that it is given."""
     answer = World().join().value
     assert answer.error_code == ErrorCode.MEMBER_ID_REQUIRED
     assert re.fullmatch(r"app-[0-9a-f]{8}-[0-9a-f]{4}-4[0-9a-f]{3}-[89ab][0-9a-f]{3}-[0-9a-f]{12}", answer.member_id)
@@ -395,7 +395,7 @@ def test_member_that_waits_in_a_join_or_a_sync_needs_no_heartbeats() -> None:
 
 
 def half_synced(world: World) -> tuple[str, str]:
-    """A leader with a long session that has not synced, and a follower that has waited for it for longer than its own session."""
+    """Returns a leader that has not synced, and a follower that has waited in SyncGroup for longer than its session timeout."""
     leader, follower = world.new_id(), world.new_id()
     world.join(leader, session_ms=600_000), world.join(follower, session_ms=6_000)
     world.advance(0)
@@ -426,7 +426,7 @@ def test_session_begins_again_when_the_assignment_fails() -> None:
 
 
 def test_new_coordinator_gives_every_member_a_whole_session() -> None:
-    """C2 and the failover: the generation goes on, and who does not find the new coordinator expires."""
+    """Rule C2 across a failover: the generation continues, and a member that does not find the new coordinator expires."""
     world = World()
     first, second = world.stable(2)
     world.advance(9_000)

@@ -1,4 +1,4 @@
-"""The records of `__consumer_offsets` are Kafka's bytes."""
+"""The records of `__consumer_offsets` have Apache Kafka's binary format."""
 
 from __future__ import annotations
 

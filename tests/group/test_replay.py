@@ -1,6 +1,6 @@
-"""Rules T11 and C1: over random operations the live state is the replay of the log, and an assignment never changes its owner.
+"""Rules T11 and C1 under random operations: the live state equals the replay of the log, and an assignment never changes its owner.
 
-Also: what clients see is the replay of what is committed, and a Stable group is what the log says of it.
+The tests also check that clients see only committed state, and that a Stable group matches its record in the log.
 """
 
 from __future__ import annotations
@@ -27,7 +27,7 @@ GROUPS = ("a", "b")
 
 
 class Client:
-    """A member as clients are: it does what it was told last, however old that is."""
+    """A simulated member that acts on the last response that it received, even if that response is stale."""
 
     def __init__(self, number: int) -> None:
         self.group = GROUPS[number % len(GROUPS)]
@@ -52,7 +52,7 @@ class Client:
 
 
 class Run:
-    """Clients and operations on one world, and what they have been told."""
+    """Runs client operations on one world, and records the assignments that the clients receive."""
 
     def __init__(self, *, commits_at_once: bool) -> None:
         self.log = FakeLog(commits_at_once=commits_at_once)
@@ -75,7 +75,7 @@ class Run:
         client.syncing = self.world.sync(client.member_id, client.generation, assignments, group=client.group, instance=client.instance)
 
     def rebalance(self, client: Client) -> None:
-        """A whole rebalance of the client's group, up to the leader's SyncGroup (whose assignments may be uncommitted)."""
+        """Runs a full rebalance of the client's group, up to SyncGroup. The assignments may remain uncommitted."""
         members = [each for each in self.clients if each.group == client.group]
         for _ in range(2):
             for member in members:
@@ -125,7 +125,7 @@ class Run:
         self.log.lose_uncommitted(0)
         self.world.fail_over()
 
-    # --- what must hold after each of them
+    # --- invariants that are checked after each operation
 
     def check(self) -> None:
         for client in self.clients:
@@ -147,7 +147,7 @@ class Run:
         self._check_machines()
 
     def _check_assignment(self, client: Client) -> None:
-        """C1: whatever is handed out is what the leader of that generation decided, for this member and for nobody else."""
+        """Checks C1: a member's assignment is constant within a generation, and no other member receives it."""
         if not client.syncing:
             return
         answer, client.syncing = client.syncing.value, None
@@ -184,7 +184,7 @@ class Run:
         return state
 
     def _load(self) -> GroupState:
-        """What another coordinator would begin with."""
+        """Returns the state that a new coordinator would load."""
         state, data = GroupState(), self.log.read(0, 0, 1 << 30)
         for position, header in batches(data):
             for records in read_keyed(data, position, header, at_once=3):
@@ -228,7 +228,7 @@ def test_live_state_is_the_replay_of_the_log(steps: list[tuple[Callable[[Run, Cl
 @given(steps=st.lists(st.tuples(st.sampled_from(OPERATIONS), st.integers(0, 5)), max_size=40))
 @settings(max_examples=settings.default.max_examples * 2 // 5, deadline=None, derandomize=True)
 def test_a_group_always_comes_to_rest(steps: list[tuple[Callable[[Run, Client], None], int]]) -> None:
-    """Whatever happened before: when nobody says anything for long enough, the group is empty and a new member gets in."""
+    """After any sequence of operations and a long enough idle period, the group is empty and a new member can join."""
     run = Run(commits_at_once=True)
     for operation, client in steps:
         operation(run, run.clients[client])

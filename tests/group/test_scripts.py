@@ -1,8 +1,8 @@
-"""Golden scripts: a story of a group, command by command, with what everybody is told. They are lessons, too.
+"""Golden scripts: each lists the commands of a group's members and the responses that they get. They also serve as examples.
 
-`REWRITE_GOLDEN=1 pytest tests/group/test_scripts.py` writes what happens into the scripts; a person then reads the difference.
+`REWRITE_GOLDEN=1 pytest tests/group/test_scripts.py` writes the actual output into the scripts. Review the diff afterward.
 
-Commands: `join NAME`, `static NAME`, `restart NAME` (a static member comes without an id), `heartbeat NAME`, `leave NAME`,
+Commands: `join NAME`, `static NAME`, `restart NAME` (a static member joins without an id), `heartbeat NAME`, `leave NAME`,
 `sync NAME NAME=ASSIGNMENT ...`, `ghost NAME` (a heartbeat of its earlier incarnation), `commit NAME OFFSET`, `advance MS`,
 `hold` and `release` the commits of the log, `failover` (uncommitted records are lost), `show` the group.
 """
@@ -25,7 +25,7 @@ SCRIPTS = sorted((Path(__file__).parent / "scripts").glob("*.txt"))
 
 
 class Story:
-    """Runs commands and collects what happens."""
+    """Runs the commands of a script and collects their output."""
 
     def __init__(self) -> None:
         self.log = FakeLog()
@@ -97,7 +97,7 @@ class Story:
         text = f"{group.state.value} generation {group.generation} leader {group.leader} members {members} offset {self.world.offset()}"
         self._shown = self._named(text)
 
-    # --- what is printed
+    # --- output
 
     def _instance(self, name: str) -> str | None:
         return f"instance-{name}" if name in self.static else None

@@ -11,7 +11,7 @@ from tests.group.cluster import World, subscription
 
 
 def stable_static(world: World, *instances: str, **times: Any) -> dict[str, str]:
-    """A Stable group of static members: their ids by instance, the first one the leader."""
+    """Creates a Stable group of static members, and returns their member ids by instance id. The first is the leader."""
     joins = [world.join(instance=instance, **times) for instance in instances]
     world.advance(0)
     members = {instance: join.value.member_id for instance, join in zip(instances, joins, strict=True)}
@@ -41,7 +41,7 @@ def test_next_incarnation_takes_over_assignment_without_a_rebalance() -> None:
 
 
 def test_new_incarnation_of_the_leader_skips_the_assignment_from_version_9_on() -> None:
-    """KIP-814: it gets the members so that it can watch their topics, but must not assign anew."""
+    """KIP-814: the leader gets the member list so that it can monitor their topics, but must not compute a new assignment."""
     world = World()
     members = stable_static(world, "one", "two")
     answer = world.join(instance="one").value
@@ -145,7 +145,7 @@ def test_static_members_survive_a_failover() -> None:
 
 
 def test_replacement_that_is_replaced_before_it_is_committed_is_answered_once() -> None:
-    """Found by the replay property: the fenced one was answered again when its commit timed out."""
+    """The fenced member must not get a second response when its commit times out."""
     log = FakeLog()
     world = World(log=log)
     stable_static(world, "one")

@@ -1,4 +1,4 @@
-"""Offsets that are committed in transactions: KIP-98, KIP-447, and the order in which they count."""
+"""Transactional offset commits (KIP-98, KIP-447), and the order in which they take effect."""
 
 from __future__ import annotations
 
@@ -48,7 +48,7 @@ def send_commit(world: World, offset: int, *, epoch: int = 0, version: int = 5, 
 
 
 def commit(world: World, offset: int, **options: Any) -> list[int]:
-    """The codes of one partition; empty while there is no answer."""
+    """Returns the error code of the partition in a list, which is empty if there is no response yet."""
     answer = send_commit(world, offset, **options)
     return [answer.value.topics[0].partitions[0].error_code] if answer else []
 
@@ -70,7 +70,7 @@ def end(world: World, *, commits: bool, epoch: int = 1) -> None:
 
 
 def fetch(world: World, *, require_stable: bool = True) -> tuple[int, int]:
-    """The offset and the code."""
+    """Returns the fetched offset and its error code."""
     topics = [OffsetFetchRequestTopics(name="orders", partition_indexes=[0])]
     request = OffsetFetchRequest(groups=[OffsetFetchRequestGroup(group_id="g", topics=topics)], require_stable=require_stable)
     answer: Answer[Any] = Answer(8)
@@ -141,7 +141,7 @@ def test_who_says_that_it_is_a_member_must_be_one_of_this_generation() -> None:
 
 
 class Asker:
-    """The transaction's coordinator; it answers when the test says so."""
+    """A fake transaction coordinator that responds when the test tells it to."""
 
     def __init__(self) -> None:
         self.asked: list[tuple[TransactionQuestion, Answered]] = []
@@ -183,7 +183,7 @@ def test_errors_of_the_transaction_coordinator_are_translated_for_the_version(ve
 
 
 def test_an_answer_that_is_older_than_the_marker_is_worth_nothing() -> None:
-    """Else a commit that comes late would never be decided, and hold back everybody who wants stable offsets."""
+    """Otherwise a late commit would stay staged forever, and block every consumer that requires stable offsets."""
     world = World()
     world.coordinator.ask = asker = Asker()
     commit(world, 10)
@@ -201,7 +201,7 @@ Step = tuple[str, int, int]
     )
 )
 def test_t11_live_state_is_the_replay_also_after_compaction(steps: Sequence[Step]) -> None:
-    """Whichever transaction ends first, the record counts that is last in the log: that is also what the cleaner keeps."""
+    """The last record in the log wins, regardless of which transaction ends first. Compaction keeps the same record."""
     live = GroupState()
     entries: list[LogEntry] = []
     for number, (what, producer_id, partition) in enumerate(steps):
@@ -232,7 +232,7 @@ def load(state: GroupState, entry: LogEntry) -> None:
 
 
 def compacted(entries: Sequence[LogEntry]) -> list[LogEntry]:
-    """As the cleaner leaves a log in which every transaction has ended: aborted data is gone, and of each key the last record is left."""
+    """Compacts the log as the log cleaner would: drops aborted records, and keeps the last record of each key."""
     open_at: dict[int, list[int]] = {}
     aborted: set[int] = set()
     for index, entry in enumerate(entries):
@@ -241,7 +241,7 @@ def compacted(entries: Sequence[LogEntry]) -> list[LogEntry]:
             aborted.update(() if entry.commits else data)
         elif entry.producer_id >= 0:
             open_at.setdefault(entry.producer_id, []).append(index)
-    if open_at:  # nothing behind the first open transaction is cleaned
+    if open_at:  # the cleaner stops at the first open transaction, so this model skips compaction
         return list(entries)
     last: dict[bytes, int] = {
         entry.key: index for index, entry in enumerate(entries) if isinstance(entry, LogRecord) and index not in aborted

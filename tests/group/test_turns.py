@@ -1,4 +1,4 @@
-"""Who came together is asked to come again one after the other, and never later than he has to."""
+"""The heartbeat scheduler spreads simultaneous heartbeats over time, and never exceeds a member's maximum interval."""
 
 from __future__ import annotations
 

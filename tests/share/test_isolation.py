@@ -1,4 +1,4 @@
-"""A share group that reads what is committed, and one that reads everything, beside a transactional producer."""
+"""Share groups with `read_committed` and `read_uncommitted`, and a transactional producer."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from tests.storage.log_world import LogWorld
 
 
 def member_of(client: Client, group: str, **configs: str) -> Member:
-    """Of a group that begins at the first record."""
+    """Returns a member of a new share group that starts at the earliest offset."""
     client.cluster.request(FindCoordinatorRequest(coordinator_keys=[group]), FindCoordinatorResponse, version=4)
     topic_id = client.cluster.node.components.services.image.topics.by_name["orders"].topic_id
     configure(client.cluster, group, share_auto_offset_reset="earliest", **configs)

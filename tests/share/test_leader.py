@@ -1,4 +1,4 @@
-"""The leader of share-partitions by itself, without a broker; the share coordinator answers when the test says so."""
+"""The share leader without a broker. A fake share coordinator responds when the test tells it to."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ ACCEPT = 1
 
 
 class World:
-    """One member, and one partition with two batches of a record each. `start_offset`: where the group is by its durable state."""
+    """One member, and one partition with two single-record batches. `start_offset` is the group's durable start offset."""
 
     def __init__(self, start_offset: int = 0, disabled_rules: Rules = NO_RULES) -> None:
         self.now_ms = 0
@@ -95,13 +95,13 @@ class World:
 
     @property
     def got(self) -> list[tuple[int, int]]:
-        """The first records and the codes of the partition, answer by answer."""
+        """The first acquired offset and the error code of each response."""
         partitions = [answer.responses[0].partitions[0] for answer in self.answers]
         return [(each.acquired_records[0].first_offset if each.acquired_records else -1, each.error_code) for each in partitions]
 
 
 def test_a_leader_whose_session_has_expired_hands_out_nothing() -> None:
-    """Another leader may give the same records to others."""
+    """Another leader may deliver the same records to other members."""
     world = World()
     world.session_ends_ms = -EXPIRY_MS
     world.fetch()
@@ -109,7 +109,7 @@ def test_a_leader_whose_session_has_expired_hands_out_nothing() -> None:
 
 
 def test_the_time_of_a_lock_begins_with_the_answer() -> None:
-    """New records are not locked while what was said of earlier ones waits for the share coordinator."""
+    """The leader acquires no new records while the request's acknowledgements wait for the share coordinator."""
     world = World()
     world.fetch()
     world.coordinator_answers()
@@ -125,7 +125,7 @@ def test_the_time_of_a_lock_begins_with_the_answer() -> None:
 
 
 def test_where_a_group_begins_is_written_before_anybody_gets_a_record() -> None:
-    """Another leader would begin where the log ends by then."""
+    """Otherwise the next leader would start at a later log end offset."""
     world, hasty = World(NO_START_OFFSET), World(NO_START_OFFSET, frozenset({Rule.WRITE_SHARE_START}))
     for each in (world, hasty):
         each.log.offset_at.return_value = 0

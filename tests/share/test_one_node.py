@@ -1,4 +1,4 @@
-"""Members of a share group on a whole node: they join, get records, say what became of them, and what is done with never comes again."""
+"""A share group on a full node: members join, acquire and acknowledge records, and accepted records are never redelivered."""
 
 from __future__ import annotations
 
@@ -62,7 +62,7 @@ class Member:
         return response
 
     def join(self, topic: str) -> list[int]:
-        """Joins, and asks until it has partitions."""
+        """Joins, and sends heartbeats until it has an assignment."""
         response = self.beat(topic)
         for _ in range(20):
             assert response.error_code == ErrorCode.NONE, response.error_message
@@ -73,7 +73,7 @@ class Member:
         raise AssertionError("it got no partitions")
 
     def fetch(self, *said: tuple[int, int, int], max_records: int = 500, wait_ms: int = 100, partition: int = 0) -> Any:
-        """ShareFetch of one partition, with acknowledgements (first, last, type)."""
+        """Sends a ShareFetch for one partition, with acknowledgements as (first offset, last offset, type)."""
         told = [
             share_fetch.AcknowledgementBatch(first_offset=first, last_offset=last, acknowledge_types=[kind]) for first, last, kind in said
         ]
@@ -94,7 +94,7 @@ class Member:
         return response
 
     def got(self, *said: tuple[int, int, int], **options: Any) -> list[tuple[int, int, int]]:
-        """What a fetch acquires: (first, last, delivery count)."""
+        """Fetches, and returns the acquired ranges as (first offset, last offset, delivery count)."""
         response = self.fetch(*said, **options)
         assert response.error_code == ErrorCode.NONE, response.error_message
         return [
@@ -105,7 +105,7 @@ class Member:
         ]
 
     def say(self, *said: tuple[int, int, int], epoch: int | None = None, renews: bool = False) -> int:
-        """ShareAcknowledge; the code of the partition."""
+        """Sends a ShareAcknowledge, and returns the error code of the partition."""
         told = [share_acknowledge.AcknowledgementBatch(first_offset=a, last_offset=b, acknowledge_types=[kind]) for a, b, kind in said]
         partition = share_acknowledge.AcknowledgePartition(partition_index=0, acknowledgement_batches=told)
         request = share_acknowledge.ShareAcknowledgeRequest(
@@ -129,7 +129,7 @@ def configure(node: OneNode, group: str, **configs: str) -> None:
 
 
 def write(node: OneNode, topic: str, *values: Sequence[bytes]) -> None:
-    """One batch for each sequence of values."""
+    """Produces one batch for each sequence of values."""
     for each in values:
         produce(node, topic, build_batch([Record(0, 0, None, value) for value in each]))
 
@@ -310,7 +310,7 @@ def test_a_group_whose_deletion_had_to_be_repeated_can_be_made_again(
     node: OneNode, topic_id: bytes, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     topics = [AlterTopic(topic_name="jobs", partitions=[AlterPartition(start_offset=0)])]
-    for _ in range(5):  # each makes a state of a later epoch
+    for _ in range(5):  # each request increases the state epoch
         node.request(AlterShareGroupOffsetsRequest(group_id="workers", topics=topics), AlterShareGroupOffsetsResponse, version=0)
 
     def delete() -> int:

@@ -1,4 +1,4 @@
-"""Runs of equal values hold what a dictionary of single offsets would."""
+"""`Runs` behaves like a dictionary from single offsets to values."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The records of a share-partition: who has which, how often they come, and what becomes of them. The numbers are those of KIP-932."""
+"""The state machine of a share-partition: acquisition, delivery counts and acknowledgements. The limits are the defaults of KIP-932."""
 
 from __future__ import annotations
 
@@ -120,7 +120,7 @@ def test_renewal_starts_the_lock_afresh_and_writes_nothing() -> None:
 
 
 def test_nobody_touches_a_record_whose_fate_is_being_written() -> None:
-    """KAFKA-18084: the lock ends while the write is under way."""
+    """KAFKA-18084: the lock expires while the write is in flight."""
     partition = SharePartition(0)
     take(partition, "a", LogBatch(0, 1))
     say(partition, "a", 0, 1, ACCEPT, writes=False)
@@ -133,7 +133,7 @@ def test_nobody_touches_a_record_whose_fate_is_being_written() -> None:
 
 @pytest.mark.parametrize(("now_ms", "again"), [(1, []), (LOCK_MS, [(0, 1, 2)])])
 def test_a_write_that_failed_gives_the_record_back_to_its_member_or_to_all(now_ms: int, again: list[tuple[int, int, int]]) -> None:
-    """KAFKA-19476: a record must not stay acquired for ever."""
+    """KAFKA-19476: a record must not stay acquired forever."""
     partition = SharePartition(0)
     take(partition, "a", LogBatch(0, 1))
     say(partition, "a", 0, 1, ACCEPT, writes=False)
@@ -164,7 +164,7 @@ def test_at_the_limit_of_locks_only_what_was_given_back_comes() -> None:
 
 
 def test_a_poison_record_takes_no_good_ones_along() -> None:
-    """Whoever gets record 137 dies with all that he has."""
+    """Every member that gets record 137 crashes and releases all its records."""
     partition, accepted = SharePartition(0), set[int]()
     for turn in range(10_000):
         name = f"m{turn}"
@@ -182,7 +182,7 @@ def test_a_poison_record_takes_no_good_ones_along() -> None:
 
 
 def test_a_new_leader_goes_on_from_what_was_written() -> None:
-    """KAFKA-19954: the start lies in the middle of a batch of the log."""
+    """KAFKA-19954: the start offset is in the middle of a log batch."""
     partition = SharePartition(0)
     take(partition, "a", LogBatch(0, 10))
     say(partition, "a", 0, 3, ACCEPT)
@@ -217,7 +217,7 @@ def test_a_deleted_batch_does_not_fail_the_other_acknowledgements_of_the_request
 
 @pytest.mark.parametrize("seed", range(30))
 def test_random_walk(seed: int) -> None:
-    """A table of single records agrees about who has what, and in the end each was accepted, or delivered five times."""
+    """Locks match a per-record model, and every record is eventually accepted or delivered five times."""
     rng, partition, now_ms = random.Random(seed), SharePartition(0), 0
     holder: dict[int, tuple[str, int]] = {}
     deliveries = dict.fromkeys(range(60), 0)

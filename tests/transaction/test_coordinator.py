@@ -1,4 +1,4 @@
-"""The transaction coordinator over time: who waits for what, and what a successor finishes."""
+"""The transaction coordinator: the order of commits, markers and responses, and recovery after a failover."""
 
 from __future__ import annotations
 
@@ -43,7 +43,7 @@ def test_a_successor_finishes_what_was_decided_and_forgets_what_was_not() -> Non
 
 
 def test_a_transaction_whose_markers_are_in_before_its_coordinator_has_begun_is_finished(monkeypatch: pytest.MonkeyPatch) -> None:
-    """A coordinator of many ids begins bit by bit, and completes nothing before it has."""
+    """A shard with many ids starts over several steps, and completes no transaction until it is active."""
     monkeypatch.setattr("raftkafka.base.slices.BUDGET_US", 1)
     world = World()
     producer = world.init()
@@ -123,7 +123,7 @@ def test_a_marker_follows_the_leader_and_is_sent_until_it_is_in() -> None:
 
 
 def test_a_partition_is_added_when_the_coordinator_knows_where_its_marker_goes() -> None:
-    """Its metadata may be behind those of the broker that leads a new partition."""
+    """The coordinator's metadata may lag behind that of the new partition's leader."""
     world = World()
     producer, new = world.init(), TopicPartition("new", 0)
     assert world.add(producer, ORDERS, new) == [ErrorCode.COORDINATOR_NOT_AVAILABLE]

@@ -16,7 +16,7 @@ from tests.transaction.world import CLICKS, ORDERS, World
 
 
 def find(world: World, producer: Producer, state_partitions: tuple[int, ...] = (0,)) -> list[FindTransactionOwnersResponse]:
-    """The list gets the response when there is one."""
+    """Sends the request, and returns a list that receives the response."""
     responses: list[FindTransactionOwnersResponse] = []
     request = FindTransactionOwnersRequest(state_partitions=list(state_partitions), producer_ids=[producer.producer_id])
     world.coordinator.find_owners(request, responses.append, Instant(*world.time))

@@ -1,4 +1,4 @@
-"""What a request makes of a transaction: KIP-98, KIP-360, KIP-890, and what Apache Kafka 4.3.1 answers."""
+"""The state transitions of a transaction (KIP-98, KIP-360, KIP-890). The expected results are those of Apache Kafka 4.3.1."""
 
 from __future__ import annotations
 
@@ -93,7 +93,7 @@ def test_a_producer_whose_epochs_are_used_up_goes_on_with_another_id() -> None:
     assert decision.transaction is not None
     assert (decision.transaction.producer, decision.producer) == (Producer(7, MARKER_EPOCH), Producer(99, 0))
     done = completed(decision.transaction, wall_ms=NOW)
-    for state in (decision.transaction, done):  # its answer was lost
+    for state in (decision.transaction, done):  # the response was lost, and the producer retries
         assert end(state, LAST_CLIENT_EPOCH, commits=True).producer == Producer(99, 0)
 
 
@@ -151,7 +151,7 @@ def test_an_exhausted_producer_that_begins_again_gets_another_id() -> None:
 
 
 def test_a_producer_of_the_new_generation_that_was_timed_out_aborts_and_goes_on() -> None:
-    """Kafka's Java client does; one of the old generation is fenced for good."""
+    """Apache Kafka's Java client does this. A producer with an older transaction version is fenced permanently."""
     decision = decide_fence(ONGOING, cluster_version=2, wall_ms=NOW)
     assert decision.transaction is not None
     assert end(decision.transaction, 4, commits=False).producer == Producer(7, 5)

@@ -1,4 +1,4 @@
-"""A transaction coordinator on a log in memory, with brokers that write markers when the test says so."""
+"""A transaction coordinator on an in-memory log, with fake brokers that write markers when the test tells them to."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ ORDERS, CLICKS = TopicPartition("orders", 0), TopicPartition("clicks", 0)
 
 
 class World:
-    """One transactional id, `t`. `leaders` may be changed."""
+    """A coordinator with the single transactional id `t`. Tests may change `leaders`."""
 
     def __init__(self, log: FakeLog | None = None, **settings: Any) -> None:
         self.log = log or FakeLog()
@@ -69,7 +69,7 @@ class World:
         return self.now_ms, self.now_ms + WALL_OFFSET_MS
 
     def fail_over(self, *, answers_at_once: bool = False) -> None:
-        """Another node becomes the coordinator, from the log. `answers_at_once`: markers are written while it still begins."""
+        """Replaces the coordinator with a new one that loads the log. Optionally, brokers write markers while it is still starting."""
         self.coordinator.resigned(0, *self.time)
         self.log.lose_uncommitted(0)
         self.sent.clear()
@@ -77,11 +77,11 @@ class World:
         self._begin(answers_at_once=answers_at_once)
 
     def commit(self) -> None:
-        """All that was written is replicated."""
+        """Commits all appended records."""
         self.coordinator.high_watermark_advanced(0, self.log.commit(0), *self.time)
 
     def advance(self, duration_ms: int) -> None:
-        """Lets time pass."""
+        """Advances the clock, and runs each timer at its deadline."""
         end_ms = self.now_ms + duration_ms
         while self.coordinator.next_deadline_ms() <= end_ms:
             self.now_ms = max(self.now_ms, self.coordinator.next_deadline_ms())
@@ -92,12 +92,12 @@ class World:
         self.now_ms = end_ms
 
     def process_pending(self) -> list[MarkerBatch]:
-        """The markers that are on their way."""
+        """Processes pending work, and returns the marker batches in flight."""
         self.sent += self.coordinator.process_pending(*self.time)
         return self.sent
 
     def write_markers(self, code: ErrorCode = ErrorCode.NONE) -> None:
-        """The brokers answer all that was sent."""
+        """Responds to all marker batches in flight with this error code."""
         for batch in self.process_pending():
             request = batch.request()
             markers = [
@@ -128,10 +128,10 @@ class World:
         assert found is not None
         return found
 
-    # What a client does
+    # --- client requests
 
     def init(self, timeout_ms: int = 60_000, done: Callable[[InitProducerIdResponse], None] | None = None) -> Producer:
-        """The producer that it is now; 0/0 while it waits."""
+        """Sends InitProducerId and returns the producer id and epoch, or (0, 0) if there is no response yet."""
         answers: list[InitProducerIdResponse] = []
         request = InitProducerIdRequest(transactional_id="t", transaction_timeout_ms=timeout_ms)
         self.coordinator.init_producer_id(request, done or answers.append, *self.time)
@@ -142,7 +142,7 @@ class World:
         return Producer(answers[0].producer_id, answers[0].producer_epoch)
 
     def add(self, producer: Producer, *partitions: TopicPartition, client_version: int = 2) -> list[ErrorCode]:
-        """The answer, when it is there."""
+        """Adds partitions, and returns a list that receives the error code."""
         codes: list[ErrorCode] = []
         self.coordinator.add_partitions(
             "t", producer, partitions, client_version=client_version, done=codes.append, now_ms=self.time[0], wall_ms=self.time[1]
@@ -150,7 +150,7 @@ class World:
         return codes
 
     def end(self, producer: Producer, *, commits: bool = True, client_version: int = 2) -> list[tuple[ErrorCode, Producer]]:
-        """The answer, when it is there."""
+        """Ends the transaction, and returns a list that receives the response."""
         answers: list[tuple[ErrorCode, Producer]] = []
         self.coordinator.end(
             "t",

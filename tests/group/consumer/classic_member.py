@@ -1,4 +1,4 @@
-"""A member of the classic protocol as clients are, in a group of either kind: it joins, syncs, leads when it is told to, and asks again."""
+"""A simulated consumer that uses the classic protocol. It joins, syncs, assigns partitions when it is the leader, and retries."""
 
 from __future__ import annotations
 
@@ -13,14 +13,14 @@ from tests.group.cluster import Answer, World
 
 
 class Classic:
-    """Eager, or (`cooperative`) one that keeps what it has while it joins."""
+    """An eager member, or a `cooperative` one that keeps its partitions while it rejoins."""
 
     def __init__(self, world: World, *, cooperative: bool = False, instance: str | None = None) -> None:
         self.world, self.cooperative, self.instance = world, cooperative, instance
         self.forget()
 
     def forget(self) -> None:
-        """It begins anew, as somebody else."""
+        """Resets the member, so that it joins as a new one."""
         self.member_id, self.generation = "", -1
         self.partitions: list[int] = []
         self._joining: Answer[JoinGroupResponse] | None = None
@@ -33,7 +33,7 @@ class Classic:
         return {"cooperative-sticky" if self.cooperative else "range": write_versioned(subscription, 1)}
 
     def beat(self) -> ErrorCode | None:
-        """Goes on with what it is at, else says that it lives; None while it waits for others."""
+        """Continues a pending join or sync, or else sends a heartbeat. Returns None while it waits for other members."""
         if self._joining is not None or self._syncing is not None:
             return self._go_on()
         if not self.member_id:
@@ -81,5 +81,5 @@ class Classic:
         had = set(self.partitions)
         topics = read_assignment(answer.assignment).assigned_partitions if answer.assignment else []
         self.partitions = [each for topic in topics for each in topic.partitions]
-        # A cooperative member that has given something back says so.
+        # A cooperative member rejoins after it has revoked partitions.
         return self.join() if had - set(self.partitions) else ErrorCode.NONE

@@ -1,4 +1,4 @@
-"""Members of the new protocol, driven by hand: each says what clients say, and remembers what it was told."""
+"""Simulated members that use the consumer protocol. Each sends heartbeats as a real client does, and applies the responses."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ from tests.group.cluster import Answer, World
 
 
 class Member:
-    """One member; `has` are its partitions of all topics, as `orders-0`."""
+    """One member. `has` lists its partitions in the form `orders-0`."""
 
     def __init__(
         self, world: World, name: str, *topics: str, group: str = "g", regex: str | None = None, instance: str | None = None
@@ -38,10 +38,10 @@ class Member:
         self.epoch = 0
         self.partitions: list[PartitionKey] = []
         self.client: Client | None = None
-        """Who it is, where not everybody may know every topic."""
+        """The member's principal, for tests with ACLs."""
 
     def send(self, **fields: Any) -> Answer[ConsumerGroupHeartbeatResponse]:
-        """A heartbeat with these fields; the member does not listen to the answer."""
+        """Sends a heartbeat with these fields, and does not apply the response."""
         request = ConsumerGroupHeartbeatRequest(
             **{"group_id": self.group, "member_id": self.name, "member_epoch": self.epoch, "instance_id": self.instance, **fields}
         )
@@ -49,7 +49,7 @@ class Member:
         return self.world.call(heartbeat, request, 1)
 
     def ask(self, **fields: Any) -> ErrorCode:
-        """A heartbeat; what the answer says holds for the member from now on."""
+        """Sends a heartbeat, applies the response, and returns its error code."""
         answer = self.send(**fields).value
         if answer.error_code == ErrorCode.NONE:
             self.epoch = answer.member_epoch
@@ -60,7 +60,7 @@ class Member:
         return ErrorCode(answer.error_code)
 
     def all_fields(self) -> dict[str, Any]:
-        """What a client says of itself when it joins, and after a lost answer."""
+        """Returns the fields that a client sends when it joins, and after a lost response."""
         return {
             "rebalance_timeout_ms": 60_000,
             "subscribed_topic_names": self.topics,
@@ -73,7 +73,7 @@ class Member:
         return self.ask(**{**self.all_fields(), **fields})
 
     def confirm(self) -> ErrorCode:
-        """Says what it has: so it has given back the rest."""
+        """Reports the owned partitions, which confirms any revocation."""
         return self.ask(topic_partitions=named(self.partitions))
 
     def leave(self, epoch: int = -1) -> ErrorCode:
@@ -89,7 +89,7 @@ def named(partitions: Iterable[PartitionKey]) -> list[TopicPartitions]:
 
 
 def settle(*members: Member, rounds: int = 6) -> None:
-    """Everybody asks, and confirms what he was told, until nothing is left to do."""
+    """Lets all members send heartbeats and confirm their assignments for several rounds."""
     for _ in range(rounds):
         members[0].world.advance(100)
         for member in members:

@@ -1,4 +1,4 @@
-"""The assignors: what they give, what stays, and that Apache Kafka's own give the same."""
+"""The server-side assignors: balance, stickiness, and agreement with Apache Kafka's assignors."""
 
 from __future__ import annotations
 
@@ -41,7 +41,7 @@ def assign_range(claimants: list[Claimant], counts: Mapping[TopicId, int]) -> di
 
 
 def test_uniform_keeps_what_fits() -> None:
-    """One after the other comes, then the topic grows: the table of what Kafka's assignor answers."""
+    """Members join one by one, and then the topic grows. The expected values come from Apache Kafka's assignor."""
     counts = {T1: 4}
     had = assign_uniform(group({"A": (T1,)}), counts)
     assert had == {"A": parts(0, 1, 2, 3)}
@@ -70,7 +70,7 @@ def test_range_begins_with_static_members() -> None:
 @pytest.mark.java
 @apache_kafka.requires_java
 def test_results_are_apache_kafkas() -> None:
-    """Groups that change at random: each next assignment begins with the one before, in both."""
+    """The groups change randomly, and both implementations start each assignment from the previous one."""
     home = apache_kafka.kafka_home()
     command = ["java", "-Xshare:auto", "-XX:TieredStopAtLevel=1", "-cp", f"{home / 'lib'}/*", str(ORACLE)]
     with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as oracle:

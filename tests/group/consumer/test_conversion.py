@@ -1,4 +1,4 @@
-"""A group changes its protocol while members are in it: nobody loses what it has, and no partition has two owners."""
+"""A group migrates between protocols while it has members. No member loses its partitions, and no partition has two owners."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ def assignment(*partitions: int, user_data: bytes | None = None) -> bytes:
 
 
 def classic_group(world: World, *members: Classic) -> None:
-    """A stable classic group of these, which share the four partitions."""
+    """Makes these members a Stable classic group that shares the four partitions."""
     for member in members:
         member.member_id = world.join(protocols=member.protocols).value.member_id
     joins = [world.join(member.member_id, protocols=member.protocols) for member in members]
@@ -63,7 +63,7 @@ def test_a_group_goes_over_member_by_member_and_back(cooperative: bool) -> None:
 
 
 def test_members_that_are_behind_reach_one_epoch_before_the_group_is_classic() -> None:
-    """The last new member goes while the others still have to hear of it: they must not lose what they have."""
+    """The last consumer protocol member leaves while the classic members lag. They must not lose their partitions."""
     world = World()
     old = [Classic(world) for _ in range(2)]
     classic_group(world, *old)
@@ -92,7 +92,7 @@ def test_who_waits_in_a_classic_rebalance_is_told_to_join_again() -> None:
 
 @pytest.mark.parametrize(("assignor", "stays"), [("custom", True), ("cooperative-sticky", False)])
 def test_only_a_custom_assignor_that_needs_its_data_keeps_a_group_classic(assignor: str, stays: bool) -> None:
-    """librdkafka's sticky assignors write what a member had before into its next assignment."""
+    """librdkafka's sticky assignors store a member's previous partitions in the user data of its assignment."""
     world = World()
     protocols = {assignor: subscription("orders")}
     member_id = world.new_id(protocols=protocols)

@@ -1,4 +1,4 @@
-"""Consumer groups of KIP-848: members join, hand over partitions step by step, and go."""
+"""Consumer groups (KIP-848): members join, hand over partitions incrementally, and leave."""
 
 from __future__ import annotations
 
@@ -55,7 +55,7 @@ def test_who_does_not_confirm_in_time_is_removed_and_not_before(world: World) ->
     world.advance(10)
     b.join()
     a.ask()
-    for _ in range(5):  # A goes on to say that it lives, but never that it has given something back
+    for _ in range(5):  # A keeps sending heartbeats, but never confirms the revocation
         world.advance(11_900)
         assert (a.ask(), b.ask(), b.has) == (ErrorCode.NONE, ErrorCode.NONE, [])
     world.advance(1_000)
@@ -86,15 +86,15 @@ def test_an_answer_that_was_lost_is_asked_for_again(world: World) -> None:
     world.advance(10)
     b.join()
     a.ask()
-    a.send(topic_partitions=named(a.partitions))  # it is at epoch 3 now, and does not hear of it
+    a.send(topic_partitions=named(a.partitions))  # A is now at epoch 3, but the response is lost
     assert a.epoch == 2
-    assert a.ask() == ErrorCode.FENCED_MEMBER_EPOCH  # it says nothing that would prove who it is
+    assert a.ask() == ErrorCode.FENCED_MEMBER_EPOCH  # the previous epoch is accepted only together with the owned partitions
     assert a.ask(**a.all_fields()) == ErrorCode.NONE
     assert (a.epoch, a.has) == (3, orders(0, 1))
 
 
 def test_a_fenced_member_comes_back_under_its_id(world: World) -> None:
-    """KAFKA-19233: it begins with epoch 0, which is lower than the one that is known."""
+    """KAFKA-19233: the member rejoins with epoch 0, which is lower than its stored epoch."""
     a = Member(world, "A")
     a.join()
     a.epoch = 9
@@ -104,7 +104,7 @@ def test_a_fenced_member_comes_back_under_its_id(world: World) -> None:
 
 
 def test_a_partition_that_goes_back_and_forth_stays_owned(world: World) -> None:
-    """KAFKA-16147: B leaves while A has yet to give back what B was to get."""
+    """KAFKA-16147: B leaves before A has revoked the partitions that were meant for B."""
     a, b, c = Member(world, "A"), Member(world, "B"), Member(world, "C")
     a.join()
     world.advance(10)
@@ -170,7 +170,7 @@ def test_an_answer_waits_for_its_commit() -> None:
     a = Member(world, "A")
     joining = a.send(**a.all_fields())
     asking = a.send(member_epoch=2)
-    assert not joining and not asking  # the second one writes nothing, and yet tells of what is not committed
+    assert not joining and not asking  # the second request writes nothing, but its response depends on uncommitted state
     world.commit()
     assert joining.value.member_epoch == asking.value.member_epoch == 2
 
@@ -200,7 +200,7 @@ def test_a_classic_member_with_the_longest_instance_id_gets_a_member_id_that_fit
     assert len(world.join(instance="i" * MAX_STRING_BYTES).value.member_id) == MAX_STRING_BYTES
 
 
-# --- what is refused
+# --- rejected requests
 
 
 @pytest.mark.parametrize("member_id", ["", " "])
@@ -299,14 +299,14 @@ def test_a_pattern_follows_topics_that_come_and_go(world: World) -> None:
 
 
 class Rules:
-    """Who may know which topics."""
+    """A mutable set of topic ACLs."""
 
     def __init__(self) -> None:
         self.image = AclsImage()
         self._authorizer = Authorizer(acls=lambda: self.image, super_users=[], allow_if_no_acl=False)
 
     def allow(self, user: str, *topics: str) -> Client:
-        """From now on the user may know these topics, and no others."""
+        """Allows the user to read exactly these topics."""
         others = [rule for rule in self.image.rules if rule.principal != f"User:{user}"]
         own = [Acl(AclResource.TOPIC, topic, Pattern.LITERAL, f"User:{user}", "*", Operation.READ, Permission.ALLOW) for topic in topics]
         self.image = AclsImage(rules=dict.fromkeys([*others, *own]))
@@ -389,7 +389,7 @@ def test_commits_count_while_the_partition_is_the_members(world: World) -> None:
     b.join()
     settle(a, b)
     assert world.commit_code(1, member_id="A", generation=3, partition=0) == ErrorCode.NONE
-    assert world.commit_code(1, member_id="A", generation=2, partition=0) == ErrorCode.NONE  # it has had it since then
+    assert world.commit_code(1, member_id="A", generation=2, partition=0) == ErrorCode.NONE  # A has owned this partition since epoch 2
     assert world.commit_code(1, member_id="A", generation=2, partition=3) == ErrorCode.STALE_MEMBER_EPOCH
     assert world.commit_code(1, member_id="B", generation=2, partition=3) == ErrorCode.STALE_MEMBER_EPOCH
     assert world.commit_code(1, member_id="A", generation=3, version=8) == ErrorCode.UNSUPPORTED_VERSION

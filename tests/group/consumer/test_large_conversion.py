@@ -1,4 +1,4 @@
-"""A classic group of hundreds of members becomes a consumer group, and a classic one again, in small steps."""
+"""A classic group with hundreds of members is upgraded and downgraded in short steps."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ def world() -> World:
 
 
 def classic_group(world: World) -> list[Classic]:
-    """A stable one that shares all partitions."""
+    """Returns the members of a Stable classic group that owns all partitions."""
     members = [Classic(world, cooperative=True) for _ in range(MEMBERS)]
     for _ in range(4):
         for member in members:
@@ -38,7 +38,7 @@ def held(members: list[Classic], *others: Member) -> list[int]:
 
 
 def begin_to_join(world: World, member: Member) -> None:
-    """Its first request is what a large group needs to begin."""
+    """Sends the first heartbeat, which starts the upgrade of a large group."""
     assert member.join() == ErrorCode.COORDINATOR_LOAD_IN_PROGRESS
     assert world.slices
 

@@ -1,4 +1,4 @@
-"""A group of hundreds of members, and hundreds of groups: no step is long, and others have their turn. Work is counted, not time."""
+"""Large groups and many groups never block the coordinator for long. The tests count work instead of measuring time."""
 
 from __future__ import annotations
 
@@ -22,11 +22,11 @@ from tests.group.steps import counted_steps, short_steps
 
 MEMBERS, PARTITIONS, GROUPS = 500, 1_000, 1_000
 MOST_RECORDS = 6
-"""Of one heartbeat: who the member is, the group's epoch, a first target and its epoch, what the member has."""
+"""The most records that one heartbeat writes, including the member, the group epoch, a first target, its epoch, and the assignment."""
 
 
 class CountingLog(FakeLog):
-    """Knows the most records that came at once."""
+    """A log that remembers the record count of its largest batch."""
 
     most = 0
 
@@ -66,7 +66,7 @@ def test_five_hundred_members_settle_in_small_steps(topics: tuple[str, ...]) -> 
 
 
 def settled(*, members: int, partitions: int) -> tuple[World, list[Member]]:
-    """A stable group whose members share the partitions of one topic."""
+    """Returns a Stable group whose members share the partitions of one topic."""
     world = World(topics=Topics({OFFSETS_TOPIC: 1, "orders": partitions}))
     group = [Member(world, f"m{number:03}") for number in range(members)]
     for member in group:

@@ -1,4 +1,4 @@
-"""C1, C4 and T11 for consumer groups: whatever members do and whatever is lost, a partition has one owner, and in the end each has one."""
+"""Invariants C1, C4 and T11 for consumer groups under random operations and lost responses. No partition ever has two owners."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ AGAIN = (ErrorCode.UNKNOWN_MEMBER_ID, ErrorCode.FENCED_MEMBER_EPOCH, ErrorCode.F
 
 
 class Walk:
-    """Five members of the new protocol, two of the classic one, and what happens to them."""
+    """Applies random operations to five consumer protocol members and two classic members."""
 
     def __init__(self, seed: int) -> None:
         self.rng = random.Random(seed)
@@ -36,7 +36,7 @@ class Walk:
             case 3:
                 member.confirm()
             case 4:
-                member.send(topic_partitions=named(member.partitions))  # the answer is lost
+                member.send(topic_partitions=named(member.partitions))  # the response is lost
             case 5:
                 self.leave(member)
             case 6 | 7:
@@ -64,7 +64,7 @@ class Walk:
             old.forget()
 
     def check(self) -> None:
-        """No partition has two owners, and the state is the replay of the log."""
+        """Checks that no partition has two owners, and that the state equals the replay of the log."""
         table = self.world.coordinator.table("g")
         group = table.consumers.get("g")
         replayed = GroupState()
@@ -88,7 +88,7 @@ def test_no_partition_has_two_owners_and_in_the_end_all_have_one(seed: int) -> N
     for _ in range(120):
         walk.step()
     walk.old.clear()
-    for _ in range(24):  # classic members are silent, and their sessions end
+    for _ in range(24):  # the classic members stop sending heartbeats, and their sessions expire
         walk.world.advance(2_000)
         for member in walk.new:
             walk.ask(member)

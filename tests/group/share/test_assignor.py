@@ -1,4 +1,4 @@
-"""Who reads what in a share group: every partition is read, nobody is idle, and all have about as much to read."""
+"""The share group assignor: every partition is assigned, no member is idle, and the load is balanced."""
 
 from __future__ import annotations
 

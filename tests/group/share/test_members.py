@@ -1,4 +1,4 @@
-"""The members of share groups: they join, read what the coordinator says, and go; partitions get a state before anybody reads them."""
+"""Share group membership: members join, get assignments and leave. A partition's state is initialized before it is assigned."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ from tests.group.steps import short_steps
 
 
 class ShareWorld(World):
-    """With share coordinators that answer when the test says so."""
+    """A world with fake share coordinators that respond when the test tells them to."""
 
     def __init__(self, **settings: Any) -> None:
         super().__init__(**settings)
@@ -32,7 +32,7 @@ class ShareWorld(World):
         self.asked.append((api, questions, answered))
 
     def answer(self, code: ErrorCode = ErrorCode.NONE) -> list[StateApi]:
-        """Answers whatever was asked; which it was."""
+        """Responds to all pending requests, and returns their APIs."""
         asked, self.asked = self.asked, []
         for api, questions, answered in asked:
             if code is ErrorCode.NONE and api is StateApi.INITIALIZE:
@@ -54,7 +54,7 @@ class Member:
         self.reads: list[int] = []
 
     def beat(self, *topics: str, epoch: int | None = None) -> int:
-        self.world.advance(10)  # a target is not computed for every question
+        self.world.advance(10)  # the coordinator limits how often it computes a target assignment
         request = ShareGroupHeartbeatRequest(
             group_id=self.group,
             member_id=self.name,
@@ -75,7 +75,7 @@ def world() -> ShareWorld:
 
 
 def joined(world: ShareWorld, *names: str) -> list[Member]:
-    """Members that have settled on the four partitions of `orders`."""
+    """Returns members that have their final assignments for the four partitions of `orders`."""
     members = [Member(world, name) for name in names]
     for member in members:
         assert member.beat("orders") == ErrorCode.NONE
@@ -116,7 +116,7 @@ def test_a_new_coordinator_goes_on_where_the_last_one_was(world: ShareWorld) -> 
     a = Member(world, "a")
     a.beat("orders")
     world.fail_over()
-    world.asked.clear()  # nobody hears the answer
+    world.asked.clear()  # the request to the share coordinator is lost
     a.beat()
     assert world.answer() == [StateApi.INITIALIZE]
     a.beat()
@@ -146,7 +146,7 @@ def test_epochs_that_are_not_its_own_fence_a_member(world: ShareWorld) -> None:
     before = a.epoch
     assert a.beat("clicks") == ErrorCode.NONE
     assert a.epoch == before + 1
-    assert a.beat(epoch=before) == ErrorCode.NONE  # it has missed the answer
+    assert a.beat(epoch=before) == ErrorCode.NONE  # the member has missed a response
     assert a.beat(epoch=before - 1) == ErrorCode.FENCED_MEMBER_EPOCH
     assert a.beat(epoch=a.epoch + 1) == ErrorCode.FENCED_MEMBER_EPOCH
     assert Member(world, "b").beat(epoch=3) == ErrorCode.UNKNOWN_MEMBER_ID

@@ -462,7 +462,7 @@ def tasks_in(node: ast.AST, prefix: str = "") -> Iterator[str]:
 
 
 @pytest.mark.slow
-def test_every_sliced_task_is_run_by_a_scenario() -> None:
+def test_every_background_task_is_run_by_a_scenario() -> None:
     covered: set[str] = set()
     for build in SCENARIOS:
         # A generator that only runs while the scenario is set up is never interrupted, so it does not count.

@@ -18,11 +18,11 @@ from raftkafka.coordinator.partitions import java_string_hash, partition_for
         ("é", 233),
     ],
 )
-def test_hash_is_javas(text: str, value: int) -> None:
+def test_hash_matches_java(text: str, value: int) -> None:
     assert java_string_hash(text) == value
 
 
-def test_partition_is_the_one_that_apache_kafka_chose() -> None:
+def test_partition_matches_apache_kafka() -> None:
     """Apache Kafka stores the first group in `__consumer_offsets-10`. The second id hashes to the minimum integer."""
     assert partition_for("console-consumer-94844", 50) == 10
     assert partition_for("polygenelubricants", 50) == 0

@@ -91,7 +91,7 @@ def records(*values: str) -> list[CoordinatorRecord]:
     return [CoordinatorRecord(value.encode(), value.encode()) for value in values]
 
 
-def test_records_are_replayed_at_the_append_and_answered_at_the_commit() -> None:
+def test_records_are_replayed_on_append_and_acknowledged_on_commit() -> None:
     log = FakeLog(commits_at_once=False)
     runtime = started(log)
     shard, outcome = runtime.shard(3), Outcome()
@@ -104,7 +104,7 @@ def test_records_are_replayed_at_the_append_and_answered_at_the_commit() -> None
     assert shard.high_watermark == 2
 
 
-def test_commit_during_the_append_is_answered_too() -> None:
+def test_commit_during_append_runs_the_callback() -> None:
     runtime = started(FakeLog())
     outcome = Outcome()
     runtime.shard(3).handle.append(records("a"), outcome, at(1))
@@ -124,7 +124,7 @@ def test_next_term_replays_the_log() -> None:
     assert (before.events, after.events) == (["begun", "ended", "forgotten"], ["begun"])
 
 
-def test_resigning_answers_what_waits() -> None:
+def test_resigning_fails_waiting_requests() -> None:
     runtime = started(FakeLog(commits_at_once=False))
     first, second = Outcome(), Outcome()
     handle = runtime.shard(3).handle
@@ -138,7 +138,7 @@ def test_resigning_answers_what_waits() -> None:
         handle.append(records("b"), Outcome(), at(3))
 
 
-def test_new_epoch_of_a_term_under_way_changes_nothing() -> None:
+def test_new_leader_epoch_keeps_the_shard() -> None:
     runtime = started(FakeLog())
     shard = runtime.shard(3)
     runtime.elected(3, 2, at(1))
@@ -146,7 +146,7 @@ def test_new_epoch_of_a_term_under_way_changes_nothing() -> None:
     assert shard.handle.leader_epoch == 2
 
 
-def test_commit_that_takes_too_long_is_given_up_once() -> None:
+def test_commit_timeout_runs_the_callback_once() -> None:
     runtime = started(FakeLog(commits_at_once=False))
     outcome = Outcome()
     runtime.shard(3).handle.append(records("a"), outcome, at(10))
@@ -159,7 +159,7 @@ def test_commit_that_takes_too_long_is_given_up_once() -> None:
     assert runtime.next_deadline_ms() == NEVER_MS
 
 
-def test_refused_append_changes_nothing() -> None:
+def test_rejected_append_changes_nothing() -> None:
     log = FakeLog()
     runtime = started(log)
     log.refusal = ApiError(ErrorCode.NOT_ENOUGH_REPLICAS)
@@ -170,7 +170,7 @@ def test_refused_append_changes_nothing() -> None:
     assert outcome.errors == []
 
 
-def test_long_log_is_loaded_in_bits_and_everybody_is_told_to_wait() -> None:
+def test_long_log_loads_in_steps_and_requests_get_load_in_progress() -> None:
     log = FakeLog()
     runtime = started(log)
     for number in range(3_000):
@@ -189,7 +189,7 @@ def test_long_log_is_loaded_in_bits_and_everybody_is_told_to_wait() -> None:
     assert other.shard(3).records == expected
 
 
-def test_logs_are_loaded_one_after_the_other() -> None:
+def test_logs_are_loaded_one_at_a_time() -> None:
     """The first partition is served before the last is loaded, and loading counts as a single task for the scheduler."""
     log = FakeLog()
     runtime = Runtime(log)
@@ -212,7 +212,7 @@ def test_logs_are_loaded_one_after_the_other() -> None:
     assert len(other.work().shard(4).records) == 1_000
 
 
-def test_resigning_ends_a_load_under_way() -> None:
+def test_resigning_cancels_loading() -> None:
     log = FakeLog()
     started(log).shard(3).handle.append(records("a"), Outcome(), at(1))
     runtime = Runtime(log)
@@ -223,7 +223,7 @@ def test_resigning_ends_a_load_under_way() -> None:
         runtime.shard(3)
 
 
-def test_long_work_of_a_shard_ends_with_its_term() -> None:
+def test_resigning_cancels_background_tasks() -> None:
     runtime = started(FakeLog())
     done: list[int] = []
 
@@ -239,7 +239,7 @@ def test_long_work_of_a_shard_ends_with_its_term() -> None:
     assert 0 < len(done) < 1_000
 
 
-def test_new_leader_serves_nobody_before_everything_it_has_is_committed() -> None:
+def test_new_leader_serves_no_request_until_its_log_is_committed() -> None:
     """Its high watermark may be below what the previous leader acknowledged, and a committed offset must not go back."""
     log = FakeLog(commits_at_once=False)
     started(log).shard(3).handle.append(records("a"), Outcome(), at(1))
@@ -251,7 +251,7 @@ def test_new_leader_serves_nobody_before_everything_it_has_is_committed() -> Non
     assert runtime.shard(3).high_watermark == 1
 
 
-def test_shard_whose_log_cannot_be_read_stays_closed_until_its_next_term() -> None:
+def test_shard_with_unreadable_log_is_unavailable_until_the_next_election() -> None:
     log = FakeLog()
     log.read_error = CorruptRecord("wrong checksum")
     runtime = started(log)
@@ -274,7 +274,7 @@ def test_many_records_go_into_several_batches() -> None:
     assert log.end_offset(3) == 10
 
 
-def test_append_inside_an_answer_keeps_the_order_of_answers() -> None:
+def test_append_inside_a_callback_keeps_callbacks_in_order() -> None:
     log = FakeLog(commits_at_once=False)
     runtime = started(log)
     handle = runtime.shard(3).handle
@@ -299,7 +299,7 @@ def cut_off(log: FakeLog, *, from_ms: int, until_ms: int, expires_ms: int = NEVE
     )
 
 
-def test_nothing_is_decided_during_a_lapse() -> None:
+def test_no_operation_runs_during_a_lapse() -> None:
     runtime = cut_off(FakeLog(), from_ms=10, until_ms=1_000)
     shard = runtime.shard(3)
     shard.handle.timers.schedule("late", 20, lambda instant: pytest.fail("nothing is decided meanwhile"))

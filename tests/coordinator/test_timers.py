@@ -35,7 +35,7 @@ def test_action_may_schedule_itself_again() -> None:
     assert ran == [5, 10, 15, 20]
 
 
-def test_owner_is_told_of_deadlines_that_it_must_wake_up_for() -> None:
+def test_owner_is_notified_of_earlier_deadlines() -> None:
     moved: list[int] = []
     timers = Timers(moved.append)
     timers.schedule("a", 10, lambda instant: None)
@@ -50,7 +50,7 @@ Step = tuple[str, str, int]
 @given(
     st.lists(st.tuples(st.sampled_from(["schedule", "schedule", "cancel", "run"]), st.sampled_from("abc"), st.integers(0, 30)), max_size=40)
 )
-def test_timers_do_what_their_slow_twin_does(steps: list[Step]) -> None:
+def test_timers_match_the_model(steps: list[Step]) -> None:
     timers, twin = Timers(), dict[str, int]()
     ran: list[str] = []
     now_ms = 0

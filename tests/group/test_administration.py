@@ -63,19 +63,19 @@ def test_describe_shows_no_metadata_while_a_group_is_not_stable() -> None:
 
 
 @pytest.mark.parametrize(("version", "code", "message"), [(5, 0, None), (6, 69, "Group no not found.")])
-def test_describe_of_a_group_that_there_is_not(version: int, code: int, message: str | None) -> None:
+def test_describe_of_an_unknown_group(version: int, code: int, message: str | None) -> None:
     """KIP-1043."""
     (group,) = describe(World(), "no", version=version)
     assert (group.error_code, group.error_message, group.group_state) == (code, message, "Dead")
 
 
-def test_describe_names_the_operations_only_when_asked() -> None:
+def test_describe_includes_authorized_operations_only_on_request() -> None:
     world = World()
     assert describe(world, "no")[0].authorized_operations == -(2**31)
     assert describe(world, "no", operations=True)[0].authorized_operations == 3400
 
 
-def test_list_filters_by_state_and_type_however_they_are_written() -> None:
+def test_list_filters_by_state_and_type_ignoring_case() -> None:
     world = World()
     world.commit_code(1, group="simple")
     world.stable(group="busy")
@@ -88,7 +88,7 @@ def test_list_filters_by_state_and_type_however_they_are_written() -> None:
     assert listed(world) == [("simple", "", "Empty", "classic"), ("busy", "consumer", "Stable", "classic")]
 
 
-def test_delete_takes_empty_groups_with_their_offsets() -> None:
+def test_delete_removes_empty_groups_and_their_offsets() -> None:
     world = World()
     world.stable(group="busy")
     world.commit_code(1, group="simple")
@@ -101,7 +101,7 @@ def test_delete_takes_empty_groups_with_their_offsets() -> None:
     assert [group for group, *_ in listed(world)] == ["busy"]
 
 
-def test_delete_is_refused_by_the_log_or_by_other_coordinators_for_each_group() -> None:
+def test_delete_reports_log_and_coordinator_errors_per_group() -> None:
     log = FakeLog()
     world = World(log=log, partitions=2)
     groups = [f"g{number}" for number in range(4)]
@@ -112,14 +112,14 @@ def test_delete_is_refused_by_the_log_or_by_other_coordinators_for_each_group() 
     assert set(delete(world, *groups).values()) == {ErrorCode.NOT_COORDINATOR, ErrorCode.COORDINATOR_NOT_AVAILABLE}
 
 
-def test_deleted_group_with_a_pending_member_is_dead_to_it() -> None:
+def test_pending_member_of_a_deleted_group_is_unknown() -> None:
     world = World()
     member = world.new_id()
     assert delete(world, "g") == {"g": ErrorCode.NONE}
     assert world.join(member).value.error_code == ErrorCode.UNKNOWN_MEMBER_ID
 
 
-def test_offset_delete_spares_what_the_group_consumes() -> None:
+def test_offset_delete_rejects_subscribed_topics() -> None:
     """KIP-496."""
     world = World()
     (member,) = world.stable()
@@ -131,7 +131,7 @@ def test_offset_delete_spares_what_the_group_consumes() -> None:
     assert (world.offset("orders"), world.offset("clicks")) == (1, -1)
 
 
-def test_offset_delete_names_the_partitions_that_do_not_exist() -> None:
+def test_offset_delete_reports_unknown_partitions() -> None:
     world = World()
     world.commit_code(7, group="simple")
     answer = delete_offsets(world, "orders", 4, -1, 0, 0, group="simple")
@@ -152,7 +152,7 @@ def test_offset_delete_after_a_failover_knows_the_subscriptions() -> None:
     assert [each.error_code for each in partitions] == [ErrorCode.GROUP_SUBSCRIBED_TO_TOPIC]
 
 
-def test_offset_delete_refused_for_a_whole_group() -> None:
+def test_offset_delete_group_level_errors() -> None:
     world = World()
     world.stable(group="connect", protocol_type="connect", protocols={"range": b"opaque"})
     assert delete_offsets(world, "orders", 0, group="no").error_code == ErrorCode.GROUP_ID_NOT_FOUND
@@ -163,7 +163,7 @@ def test_offset_delete_refused_for_a_whole_group() -> None:
     assert partitions[0].error_code == ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
 
 
-def test_offsets_go_with_their_topic() -> None:
+def test_deleting_a_topic_removes_its_offsets() -> None:
     world = World()
     world.commit_code(1)
     world.commit_code(2, topic="clicks")
@@ -199,7 +199,7 @@ def test_offsets_of_a_group_expire_after_it_became_empty() -> None:
     assert world.offset() == -1
 
 
-def test_who_joins_while_the_offsets_of_a_large_group_expire_gets_an_answer_and_what_is_left() -> None:
+def test_join_during_offset_expiry_succeeds_and_keeps_the_remaining_offsets() -> None:
     partitions = range(3_000)
     world = World(topics=Topics({OFFSETS_TOPIC: 1, "orders": len(partitions)}), offsets_retention_ms=7 * DAY_MS)
     (member,) = world.stable()
@@ -219,7 +219,7 @@ def test_who_joins_while_the_offsets_of_a_large_group_expire_gets_an_answer_and_
     assert joined.value.error_code == ErrorCode.NONE
 
 
-def test_retention_of_the_client_beats_the_brokers() -> None:
+def test_client_retention_overrides_the_broker_retention() -> None:
     """OffsetCommit versions 2 to 4 contain a retention time."""
     world = World()
     world.commit_code(1, version=2, retention_ms=3_600_000)
@@ -230,7 +230,7 @@ def test_retention_of_the_client_beats_the_brokers() -> None:
     assert world.offset() == -1
 
 
-def test_unused_new_group_goes_but_not_while_a_member_is_on_its_way() -> None:
+def test_unused_group_expires_only_when_it_has_no_pending_member() -> None:
     world = World()
     world.new_id(session_ms=700_000)
     world.advance(600_000)

@@ -18,7 +18,7 @@ from tests.coordinator.fake_log import FakeLog
 from tests.group.cluster import World
 
 
-def test_member_commits_and_anyone_fetches() -> None:
+def test_member_commits_and_any_client_fetches() -> None:
     world = World()
     (member,) = world.stable()
     assert world.commit_code(42, member_id=member, generation=1, metadata="m") == ErrorCode.NONE
@@ -39,7 +39,7 @@ def test_commit_without_a_generation_makes_a_simple_group() -> None:
     assert (machine.state.value, machine.protocol_type) == ("Empty", None)
 
 
-def test_administrator_commits_only_while_nobody_is_in_the_group() -> None:
+def test_admin_commit_requires_an_empty_group() -> None:
     world = World()
     (member,) = world.stable()
     assert world.commit_code(7) == ErrorCode.UNKNOWN_MEMBER_ID
@@ -70,13 +70,13 @@ def test_administrator_commits_only_while_nobody_is_in_the_group() -> None:
         ({"version": 10}, ErrorCode.NONE),
     ],
 )
-def test_refused_commits(options: dict[str, Any], code: ErrorCode) -> None:
+def test_commit_error_codes(options: dict[str, Any], code: ErrorCode) -> None:
     world = World()
     (member,) = world.stable()
     assert world.commit_code(1, **{"member_id": member, "generation": 1, **options}) == code
 
 
-def test_commit_in_the_middle_of_a_rebalance() -> None:
+def test_commit_during_a_rebalance() -> None:
     """A member may commit until the new generation starts. After that it must first get its assignment."""
     world = World()
     (first,) = world.stable()
@@ -87,7 +87,7 @@ def test_commit_in_the_middle_of_a_rebalance() -> None:
     assert world.commit_code(4, member_id=first, generation=2) == ErrorCode.REBALANCE_IN_PROGRESS
 
 
-def test_commit_is_answered_and_seen_when_it_is_committed() -> None:
+def test_offset_is_acknowledged_and_visible_only_after_its_record_is_committed() -> None:
     log = FakeLog()
     world = World(log=log)
     world.commit_code(1)
@@ -103,7 +103,7 @@ def test_commit_is_answered_and_seen_when_it_is_committed() -> None:
     assert world.offset() == 3
 
 
-def test_uncommitted_offset_is_lost_with_its_leader_and_its_client_told() -> None:
+def test_failover_loses_an_uncommitted_offset_and_fails_its_request() -> None:
     log = FakeLog()
     world = World(log=log)
     world.commit_code(1)
@@ -117,7 +117,7 @@ def test_uncommitted_offset_is_lost_with_its_leader_and_its_client_told() -> Non
     assert world.offset() == 1
 
 
-def test_commit_that_takes_too_long_is_given_up() -> None:
+def test_commit_times_out() -> None:
     log = FakeLog(commits_at_once=False)
     world = World(log=log)
     waiting = world.commit_offset(2)
@@ -129,7 +129,7 @@ def test_commit_that_takes_too_long_is_given_up() -> None:
     assert world.offset() == 2, "it may still have happened"
 
 
-def test_commit_that_the_log_refuses() -> None:
+def test_commit_fails_when_the_append_fails() -> None:
     log = FakeLog()
     world = World(log=log)
     log.refusal = ApiError(ErrorCode.NOT_ENOUGH_REPLICAS)
@@ -170,7 +170,7 @@ def test_fetch_by_topic_id() -> None:
     ]
 
 
-def test_offset_of_a_deleted_topic_is_not_the_offset_of_its_namesake() -> None:
+def test_recreated_topic_does_not_inherit_offsets() -> None:
     world = World()
     world.commit_code(5)
     world.topics.ids["orders"] = type(world.topics.ids["orders"])(bytes([99] * 16))
@@ -181,7 +181,7 @@ def test_offset_of_a_deleted_topic_is_not_the_offset_of_its_namesake() -> None:
 
 
 @pytest.mark.parametrize("version", [1, 2, 7])
-def test_old_fetch_from_another_broker_than_the_coordinator(version: int) -> None:
+def test_old_fetch_versions_report_not_coordinator(version: int) -> None:
     """Before version 2 the response has no top-level error code, so each partition carries it."""
     world = World()
     world.coordinator.resigned(0, *world.time)

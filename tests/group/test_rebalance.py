@@ -18,14 +18,14 @@ def state(world: World, group: str = "g") -> str:
     return "Dead" if machine is None else machine.state.value
 
 
-def test_first_join_gets_a_member_id_of_client_id_and_uuid() -> None:
+def test_first_join_gets_a_member_id_from_client_id_and_uuid() -> None:
     """KIP-394: from version 4 on, a member must join again with the id that it is given."""
     answer = World().join().value
     assert answer.error_code == ErrorCode.MEMBER_ID_REQUIRED
     assert re.fullmatch(r"app-[0-9a-f]{8}-[0-9a-f]{4}-4[0-9a-f]{3}-[89ab][0-9a-f]{3}-[0-9a-f]{12}", answer.member_id)
 
 
-def test_old_join_enters_without_a_member_id() -> None:
+def test_old_join_version_needs_no_member_id() -> None:
     world = World()
     answer = world.join(version=3)
     world.advance(0)
@@ -34,7 +34,7 @@ def test_old_join_enters_without_a_member_id() -> None:
     assert answer.value.leader == answer.value.member_id
 
 
-def test_a_whole_rebalance_hands_each_member_its_assignment() -> None:
+def test_full_rebalance_gives_each_member_its_assignment() -> None:
     world = World()
     first, second = world.new_id(), world.new_id()
     joins = [world.join(first), world.join(second)]
@@ -55,7 +55,7 @@ def test_a_whole_rebalance_hands_each_member_its_assignment() -> None:
     assert world.heartbeat(first, 1) == ErrorCode.NONE
 
 
-def test_assignments_are_handed_out_only_when_committed() -> None:
+def test_assignments_are_sent_only_after_their_commit() -> None:
     log = FakeLog(commits_at_once=False)
     world = World(log=log)
     member = world.new_id()
@@ -69,7 +69,7 @@ def test_assignments_are_handed_out_only_when_committed() -> None:
     assert state(world) == "Stable"
 
 
-def test_initial_rebalance_waits_for_more_members_as_long_as_they_keep_coming() -> None:
+def test_new_members_extend_the_initial_rebalance_delay() -> None:
     """KIP-134."""
     world = World(initial_rebalance_delay_ms=3_000)
     first = world.new_id()
@@ -83,7 +83,7 @@ def test_initial_rebalance_waits_for_more_members_as_long_as_they_keep_coming() 
     assert len(join.value.members) == 2
 
 
-def test_a_new_member_makes_the_others_join_again() -> None:
+def test_new_member_triggers_a_rebalance() -> None:
     world = World()
     (first,) = world.stable()
     second = world.new_id()
@@ -108,7 +108,7 @@ def test_members_that_do_not_rejoin_in_time_are_removed() -> None:
     assert len(world.coordinator.table("g").machines["g"].members) == 2
 
 
-def test_a_join_in_the_middle_of_a_sync_begins_again() -> None:
+def test_join_during_the_sync_phase_restarts_the_rebalance() -> None:
     world = World()
     first, second = world.new_id(), world.new_id()
     world.join(first), world.join(second)
@@ -119,7 +119,7 @@ def test_a_join_in_the_middle_of_a_sync_begins_again() -> None:
     assert world.sync(first, 1, {first: b"A"}).value.error_code == ErrorCode.REBALANCE_IN_PROGRESS
 
 
-def test_leader_that_rejoins_a_stable_group_begins_a_rebalance_and_a_follower_does_not() -> None:
+def test_rejoin_of_the_leader_triggers_a_rebalance_but_that_of_a_follower_does_not() -> None:
     world = World()
     leader, follower = world.stable(2)
     again = world.join(follower).value
@@ -129,7 +129,7 @@ def test_leader_that_rejoins_a_stable_group_begins_a_rebalance_and_a_follower_do
     assert state(world) == "PreparingRebalance"
 
 
-def test_follower_with_other_metadata_begins_a_rebalance() -> None:
+def test_follower_with_changed_metadata_triggers_a_rebalance() -> None:
     world = World()
     _, follower = world.stable(2)
     assert not world.join(follower, protocols={"range": subscription("clicks")})
@@ -161,7 +161,7 @@ def test_join_repeated_before_sync_gets_the_same_generation() -> None:
     ],
 )
 @pytest.mark.parametrize("version", [5, 9])
-def test_refused_joins(options: dict[str, object], code: ErrorCode, version: int) -> None:
+def test_join_error_codes(options: dict[str, object], code: ErrorCode, version: int) -> None:
     world = World()
     world.stable()
     options = dict(options)
@@ -170,7 +170,7 @@ def test_refused_joins(options: dict[str, object], code: ErrorCode, version: int
     assert world.coordinator.table("new").find("new") is None
 
 
-def test_group_takes_no_more_than_its_maximal_size() -> None:
+def test_group_max_size_is_enforced() -> None:
     world = World(max_size=2)
     members = world.stable(2)
     assert world.join().value.error_code == ErrorCode.GROUP_MAX_SIZE_REACHED
@@ -204,14 +204,14 @@ def test_protocol_is_the_one_most_members_prefer_among_those_all_support() -> No
         ({"protocol": None, "protocol_type": None, "version": 4}, ErrorCode.NONE),
     ],
 )
-def test_refused_syncs(options: dict[str, object], code: ErrorCode) -> None:
+def test_sync_error_codes(options: dict[str, object], code: ErrorCode) -> None:
     world = World()
     (member,) = world.stable()
     options = {"member_id": member, "generation": 1, **options}
     assert world.sync(**options).value.error_code == code  # type: ignore[arg-type]
 
 
-def test_heartbeat_is_refused_from_strangers_and_from_the_past() -> None:
+def test_heartbeat_rejects_unknown_members_and_old_generations() -> None:
     world = World()
     (member,) = world.stable()
     assert world.heartbeat("nobody", 1) == ErrorCode.UNKNOWN_MEMBER_ID
@@ -220,7 +220,7 @@ def test_heartbeat_is_refused_from_strangers_and_from_the_past() -> None:
     assert world.heartbeat(member, 1, group="") == ErrorCode.INVALID_GROUP_ID
 
 
-def test_session_ends_without_heartbeats_and_is_extended_by_them_and_by_commits() -> None:
+def test_heartbeats_and_commits_extend_the_session() -> None:
     world = World()
     (member,) = world.stable(session_ms=6_000)
     for _ in range(3):
@@ -249,7 +249,7 @@ def test_members_that_never_sync_are_removed_after_the_rebalance_timeout() -> No
     assert world.join(second).value.leader == second
 
 
-def test_pending_member_that_never_comes_back_does_not_hold_up_a_rebalance_for_ever() -> None:
+def test_expired_pending_member_does_not_block_a_rebalance() -> None:
     world = World()
     (first,) = world.stable()
     world.new_id(session_ms=6_000)
@@ -259,7 +259,7 @@ def test_pending_member_that_never_comes_back_does_not_hold_up_a_rebalance_for_e
     assert rejoin.value.generation_id == 2
 
 
-def test_new_member_whose_client_is_gone_expires_although_it_waits_in_a_join() -> None:
+def test_new_member_expires_while_its_join_is_pending() -> None:
     world = World(new_member_join_timeout_ms=30_000)
     world.stable(session_ms=1_800_000, rebalance_ms=600_000)
     new = world.new_id()
@@ -268,7 +268,7 @@ def test_new_member_whose_client_is_gone_expires_although_it_waits_in_a_join() -
     assert waiting.value.error_code == ErrorCode.UNKNOWN_MEMBER_ID
 
 
-def test_leaving_begins_a_rebalance_and_the_last_one_empties_the_group() -> None:
+def test_leave_triggers_a_rebalance_and_the_last_leave_empties_the_group() -> None:
     world = World()
     first, second = world.stable(2)
     answer = world.leave(MemberIdentity(member_id=first, reason="done")).value
@@ -283,7 +283,7 @@ def test_leaving_begins_a_rebalance_and_the_last_one_empties_the_group() -> None
     assert (metadata.generation, metadata.members, metadata.protocol_type) == (3, (), "consumer")
 
 
-def test_group_that_its_only_member_has_left_during_the_initial_delay_takes_any_protocol() -> None:
+def test_group_accepts_any_protocol_after_its_only_member_leaves_during_the_initial_delay() -> None:
     world = World(initial_rebalance_delay_ms=3_000)
     member = world.new_id()
     world.join(member)
@@ -296,7 +296,7 @@ def test_group_that_its_only_member_has_left_during_the_initial_delay_takes_any_
     assert (next_one.value.error_code, next_one.value.protocol_name) == (ErrorCode.NONE, "sticky")
 
 
-def test_leave_answers_each_member_and_old_versions_with_one_code() -> None:
+def test_leave_returns_a_code_per_member_or_one_code_in_old_versions() -> None:
     world = World()
     (member,) = world.stable()
     pending = world.new_id()
@@ -312,7 +312,7 @@ def test_leave_answers_each_member_and_old_versions_with_one_code() -> None:
     assert (unknown.error_code, unknown.members[0].error_code) == (ErrorCode.NONE, ErrorCode.UNKNOWN_MEMBER_ID)
 
 
-def test_leave_answers_when_the_empty_group_is_committed() -> None:
+def test_leave_responds_after_the_empty_group_is_committed() -> None:
     log = FakeLog()
     world = World(log=log)
     (member,) = world.stable()
@@ -323,7 +323,7 @@ def test_leave_answers_when_the_empty_group_is_committed() -> None:
     assert answer.value.error_code == ErrorCode.NONE
 
 
-def test_leader_that_leaves_is_followed_by_another_member() -> None:
+def test_another_member_becomes_leader_when_the_leader_leaves() -> None:
     world = World()
     first, second = world.stable(2)
     world.leave(MemberIdentity(member_id=first))
@@ -338,7 +338,7 @@ def test_leader_that_leaves_is_followed_by_another_member() -> None:
         (ErrorCode.MESSAGE_TOO_LARGE, ErrorCode.UNKNOWN_SERVER_ERROR),
     ],
 )
-def test_sync_fails_and_the_group_begins_again_when_the_log_refuses(refusal: ErrorCode, code: ErrorCode) -> None:
+def test_failed_assignment_write_fails_the_sync_and_restarts_the_rebalance(refusal: ErrorCode, code: ErrorCode) -> None:
     log = FakeLog()
     world = World(log=log)
     member = world.new_id()
@@ -351,7 +351,7 @@ def test_sync_fails_and_the_group_begins_again_when_the_log_refuses(refusal: Err
     assert world.join(member).value.generation_id == 2
 
 
-def test_there_is_no_group_when_the_log_refuses_its_first_record() -> None:
+def test_group_is_not_created_when_its_first_append_fails() -> None:
     log = FakeLog()
     world = World(log=log)
     log.refusal = ApiError(ErrorCode.NOT_ENOUGH_REPLICAS)
@@ -359,7 +359,7 @@ def test_there_is_no_group_when_the_log_refuses_its_first_record() -> None:
     assert state(world) == "Dead"
 
 
-def test_sync_that_is_not_committed_in_time_fails_and_the_group_begins_again() -> None:
+def test_commit_timeout_fails_the_sync_and_restarts_the_rebalance() -> None:
     log = FakeLog()
     world = World(log=log)
     member = world.new_id()
@@ -404,7 +404,7 @@ def half_synced(world: World) -> tuple[str, str]:
     return leader, follower
 
 
-def test_session_begins_again_when_the_assignment_is_handed_out() -> None:
+def test_session_restarts_when_the_assignment_is_sent() -> None:
     world = World()
     leader, _ = half_synced(world)
     world.sync(leader, 1, {leader: b"A"})
@@ -414,7 +414,7 @@ def test_session_begins_again_when_the_assignment_is_handed_out() -> None:
     assert state(world) == "PreparingRebalance"
 
 
-def test_session_begins_again_when_the_assignment_fails() -> None:
+def test_session_restarts_when_the_sync_fails() -> None:
     world = World()
     leader, _ = half_synced(world)
     new = world.new_id(session_ms=600_000)
@@ -425,7 +425,7 @@ def test_session_begins_again_when_the_assignment_fails() -> None:
     assert joins[0].value.generation_id == joins[1].value.generation_id == 2
 
 
-def test_new_coordinator_gives_every_member_a_whole_session() -> None:
+def test_new_coordinator_gives_every_member_a_full_session() -> None:
     """Rule C2 across a failover: the generation continues, and a member that does not find the new coordinator expires."""
     world = World()
     first, second = world.stable(2)
@@ -454,7 +454,7 @@ def test_generation_whose_assignment_was_not_committed_is_unknown_to_the_next_co
     assert world.heartbeat(first, 1) == ErrorCode.NONE
 
 
-def test_everyone_who_is_parked_is_told_when_the_coordinator_moves() -> None:
+def test_parked_requests_get_not_coordinator_when_the_coordinator_moves() -> None:
     world = World()
     first, _ = world.stable(2)
     joining = world.join(first)

@@ -31,7 +31,7 @@ def data(value: bytes) -> bytes:
     return struct.pack(">i", len(value)) + value
 
 
-def test_offset_record_has_kafkas_bytes() -> None:
+def test_offset_record_matches_kafka_format() -> None:
     committed = CommittedOffset(offset=42, leader_epoch=3, metadata="m", commit_timestamp_ms=1_000, topic_id=TopicId(bytes(range(16))))
     record = offset_record("g", "orders", 2, committed)
     assert record.key == struct.pack(">h", 1) + text("g") + text("orders") + struct.pack(">i", 2)
@@ -40,12 +40,12 @@ def test_offset_record_has_kafkas_bytes() -> None:
     assert record.value == fields + b"\x01\x00\x10" + bytes(range(16))
 
 
-def test_offset_record_with_a_retention_of_its_own_is_version_1() -> None:
+def test_offset_record_with_client_retention_uses_version_1() -> None:
     record = offset_record("g", "t", 0, CommittedOffset(offset=1, commit_timestamp_ms=2, expire_timestamp_ms=3))
     assert record.value == struct.pack(">hq", 1, 1) + text("") + struct.pack(">qq", 2, 3)
 
 
-def test_group_record_has_kafkas_bytes() -> None:
+def test_group_record_matches_kafka_format() -> None:
     member = MemberMetadata(
         member_id="m",
         client_id="c",
@@ -79,7 +79,7 @@ def test_old_versions_are_read() -> None:
     assert change.metadata.members[0].rebalance_timeout_ms == 6, "version 0 had one timeout for both"
 
 
-def test_tombstones_and_unknown_kinds() -> None:
+def test_tombstones_and_unknown_record_types() -> None:
     assert decode_change(*offset_record("g", "t", 1, None)[:2]) == OffsetChange("g", "t", 1, None)
     assert decode_change(*group_record("g", None)[:2]) == GroupChange("g", None)
     assert decode_change(struct.pack(">h", 3) + text("g"), b"") is None
@@ -108,11 +108,11 @@ millis = st.integers(0, 2**62)
         topic_id=st.binary(min_size=16, max_size=16).map(TopicId),
     ),
 )
-def test_offsets_survive_the_log(group: str, topic: str, partition: int, committed: CommittedOffset) -> None:
+def test_offset_record_round_trip(group: str, topic: str, partition: int, committed: CommittedOffset) -> None:
     assert decode_change(*offset_record(group, topic, partition, committed)[:2]) == OffsetChange(group, topic, partition, committed)
 
 
-def test_what_cannot_be_read_is_counted_and_changes_nothing_when_a_log_is_loaded() -> None:
+def test_loading_counts_and_skips_undecodable_records() -> None:
     good = offset_record("g", "orders", 2, CommittedOffset(offset=42, commit_timestamp_ms=1_000))
     assert good.value is not None
     odd = [

@@ -227,7 +227,7 @@ def test_live_state_is_the_replay_of_the_log(steps: list[tuple[Callable[[Run, Cl
 
 @given(steps=st.lists(st.tuples(st.sampled_from(OPERATIONS), st.integers(0, 5)), max_size=40))
 @settings(max_examples=settings.default.max_examples * 2 // 5, deadline=None, derandomize=True)
-def test_a_group_always_comes_to_rest(steps: list[tuple[Callable[[Run, Client], None], int]]) -> None:
+def test_group_always_recovers(steps: list[tuple[Callable[[Run, Client], None], int]]) -> None:
     """After any sequence of operations and a long enough idle period, the group is empty and a new member can join."""
     run = Run(commits_at_once=True)
     for operation, client in steps:

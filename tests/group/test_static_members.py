@@ -20,7 +20,7 @@ def stable_static(world: World, *instances: str, **times: Any) -> dict[str, str]
     return members
 
 
-def test_static_member_enters_without_asking_for_an_id_first() -> None:
+def test_static_member_joins_without_member_id_required() -> None:
     world = World()
     join = world.join(instance="one")
     world.advance(0)
@@ -81,7 +81,7 @@ def test_old_incarnation_that_waits_in_a_join_is_fenced_at_once() -> None:
     assert second.value.generation_id == 1
 
 
-def test_new_incarnation_in_the_middle_of_a_sync_begins_a_rebalance() -> None:
+def test_new_incarnation_during_the_sync_phase_triggers_a_rebalance() -> None:
     world = World()
     joins = [world.join(instance=instance) for instance in ("one", "two")]
     world.advance(0)
@@ -93,7 +93,7 @@ def test_new_incarnation_in_the_middle_of_a_sync_begins_a_rebalance() -> None:
     assert new.value.generation_id == 2
 
 
-def test_new_incarnation_with_another_protocol_begins_a_rebalance() -> None:
+def test_new_incarnation_with_another_protocol_triggers_a_rebalance() -> None:
     world = World()
     stable_static(world, "one")
     answer = world.join(instance="one", protocols={"sticky": subscription("orders"), "range": subscription("orders")})
@@ -101,7 +101,7 @@ def test_new_incarnation_with_another_protocol_begins_a_rebalance() -> None:
     assert answer.value.protocol_name == "sticky"
 
 
-def test_replacement_is_answered_when_committed_and_undone_when_refused() -> None:
+def test_replacement_waits_for_its_commit_and_is_undone_if_the_append_fails() -> None:
     log = FakeLog()
     world = World(log=log)
     members = stable_static(world, "one")
@@ -144,7 +144,7 @@ def test_static_members_survive_a_failover() -> None:
     assert (answer.generation_id, answer.leader) == (1, members["one"])
 
 
-def test_replacement_that_is_replaced_before_it_is_committed_is_answered_once() -> None:
+def test_replacement_that_is_fenced_before_its_commit_gets_one_response() -> None:
     """The fenced member must not get a second response when its commit times out."""
     log = FakeLog()
     world = World(log=log)
@@ -180,7 +180,7 @@ def test_replacement_waits_in_the_rebalance_that_began_before_it_is_committed() 
     assert new.value.generation_id == 2
 
 
-def test_static_leader_that_misses_a_rebalance_is_led_by_who_has_joined() -> None:
+def test_joined_member_becomes_leader_when_the_static_leader_misses_a_rebalance() -> None:
     world = World()
     times: dict[str, Any] = {"session_ms": 100_000, "rebalance_ms": 5_000}
     members = stable_static(world, "one", "two", **times)

@@ -79,7 +79,7 @@ def fetch(world: World, *, require_stable: bool = True) -> tuple[int, int]:
     return partition.committed_offset, partition.error_code
 
 
-def test_offsets_count_when_their_transaction_is_committed() -> None:
+def test_offsets_take_effect_when_their_transaction_commits() -> None:
     world = World()
     assert commit(world, 10) == [0]
     assert fetch(world) == (-1, ErrorCode.UNSTABLE_OFFSET_COMMIT)
@@ -125,7 +125,7 @@ def test_a_topic_with_only_staged_offsets_in_some_partitions_is_listed_once() ->
     assert {each.partition_index: each.error_code for each in topic.partitions} == {1: 0, 0: ErrorCode.UNSTABLE_OFFSET_COMMIT}
 
 
-def test_a_successor_knows_what_is_staged() -> None:
+def test_staged_offsets_survive_a_failover() -> None:
     world = World()
     commit(world, 10)
     world.fail_over()
@@ -135,7 +135,7 @@ def test_a_successor_knows_what_is_staged() -> None:
     assert fetch(world) == (10, 0)
 
 
-def test_who_says_that_it_is_a_member_must_be_one_of_this_generation() -> None:
+def test_commit_with_a_member_id_requires_the_current_generation() -> None:
     world = World()
     assert commit(world, 10, generation_id=3, member_id="m") == [ErrorCode.ILLEGAL_GENERATION]
 
@@ -154,7 +154,7 @@ class Asker:
         answered(dict.fromkeys(question.partitions, code), Instant(*world.time))
 
 
-def test_kip_890_the_first_offsets_wait_until_the_transaction_knows_of_the_group() -> None:
+def test_kip_890_first_offsets_wait_for_verification() -> None:
     world = World()
     world.coordinator.ask = asker = Asker()
     for version, adds in ((3, False), (5, True)):
@@ -182,7 +182,7 @@ def test_errors_of_the_transaction_coordinator_are_translated_for_the_version(ve
         assert response.value.topics[0].partitions[0].error_code == translated
 
 
-def test_an_answer_that_is_older_than_the_marker_is_worth_nothing() -> None:
+def test_marker_invalidates_a_verification_in_flight() -> None:
     """Otherwise a late commit would stay staged forever, and block every consumer that requires stable offsets."""
     world = World()
     world.coordinator.ask = asker = Asker()

@@ -7,7 +7,7 @@ from collections import Counter
 from raftkafka.group.turns import SPAN_MS, TURNS_IN_SPAN, Turns
 
 
-def test_members_that_came_together_do_not_come_together_again() -> None:
+def test_simultaneous_heartbeats_are_spread() -> None:
     turns = Turns()
     for round_number in range(1, 4):
         now_ms = 5_000 * round_number
@@ -16,7 +16,7 @@ def test_members_that_came_together_do_not_come_together_again() -> None:
         assert all(now_ms + 4_000 - SPAN_MS <= at_ms <= now_ms + 5_000 for at_ms in due)
 
 
-def test_a_group_that_asks_late_takes_no_turn_of_one_that_asks_soon() -> None:
+def test_long_intervals_do_not_take_the_slots_of_short_ones() -> None:
     turns = Turns()
     late = [turns.take(0, soonest_ms=2_000, latest_ms=5_000) for _ in range(500)]
     assert min(late) == 2_000 and max(late) <= 3_000

@@ -24,7 +24,7 @@ def member_of(client: Client, group: str, **configs: str) -> Member:
     return member
 
 
-def test_what_is_aborted_or_open_comes_to_no_member_of_a_group_that_reads_the_committed() -> None:
+def test_read_committed_hides_aborted_and_open_transactions() -> None:
     client = Client(has_own_epoch=True, share_coordinator_state_topic_num_partitions="1")
     careful = member_of(client, "careful", share_isolation_level="read_committed")
     hasty = member_of(client, "hasty")

@@ -100,7 +100,7 @@ class World:
         return [(each.acquired_records[0].first_offset if each.acquired_records else -1, each.error_code) for each in partitions]
 
 
-def test_a_leader_whose_session_has_expired_hands_out_nothing() -> None:
+def test_leader_with_an_expired_session_delivers_no_records() -> None:
     """Another leader may deliver the same records to other members."""
     world = World()
     world.session_ends_ms = -EXPIRY_MS
@@ -108,7 +108,7 @@ def test_a_leader_whose_session_has_expired_hands_out_nothing() -> None:
     assert world.got == [(-1, ErrorCode.NOT_LEADER_OR_FOLLOWER)]
 
 
-def test_the_time_of_a_lock_begins_with_the_answer() -> None:
+def test_lock_duration_starts_with_the_response() -> None:
     """The leader acquires no new records while the request's acknowledgements wait for the share coordinator."""
     world = World()
     world.fetch()
@@ -124,7 +124,7 @@ def test_the_time_of_a_lock_begins_with_the_answer() -> None:
     assert led.records.next_deadline_ms() == 3_000 + ShareSettings().record_lock_duration_ms
 
 
-def test_where_a_group_begins_is_written_before_anybody_gets_a_record() -> None:
+def test_start_offset_is_written_before_any_record_is_delivered() -> None:
     """Otherwise the next leader would start at a later log end offset."""
     world, hasty = World(NO_START_OFFSET), World(NO_START_OFFSET, frozenset({Rule.WRITE_SHARE_START}))
     for each in (world, hasty):

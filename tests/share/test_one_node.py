@@ -166,7 +166,7 @@ def test_each_record_goes_to_one_member_and_never_again_once_accepted(node: OneN
     assert again.got(wait_ms=1_000) == [(3, 3, 1)]
 
 
-def test_records_come_as_the_log_has_them(node: OneNode, topic_id: bytes) -> None:
+def test_fetch_returns_the_batches_of_the_log(node: OneNode, topic_id: bytes) -> None:
     member = Member(node, topic_id, "a")
     member.join("jobs")
     write(node, "jobs", [b"1", b"2"], [b"3"])
@@ -176,7 +176,7 @@ def test_records_come_as_the_log_has_them(node: OneNode, topic_id: bytes) -> Non
     assert id_to_text(member.topic_id)
 
 
-def test_what_a_killed_member_had_is_available_at_once(node: OneNode, topic_id: bytes) -> None:
+def test_records_are_released_when_the_connection_closes(node: OneNode, topic_id: bytes) -> None:
     a, b = Member(node, topic_id, "a"), Member(node, topic_id, "b")
     a.join("jobs")
     b.join("jobs")
@@ -187,7 +187,7 @@ def test_what_a_killed_member_had_is_available_at_once(node: OneNode, topic_id: 
     assert b.say((0, 2, ACCEPT)) == ErrorCode.NONE
 
 
-def test_the_only_member_is_killed_and_another_comes_later(node: OneNode, topic_id: bytes) -> None:
+def test_later_member_gets_the_records_of_a_disconnected_one(node: OneNode, topic_id: bytes) -> None:
     a = Member(node, topic_id, "a")
     a.join("jobs")
     write(node, "jobs", [b"1", b"2"], [b"3"])
@@ -234,7 +234,7 @@ def test_offsets_are_described_altered_and_deleted(node: OneNode, topic_id: byte
     assert offsets_of(node, "new").topics[0].partitions[0].start_offset == 3
 
 
-def test_the_page_of_metrics_tells_what_members_do(node: OneNode, topic_id: bytes) -> None:
+def test_share_metrics(node: OneNode, topic_id: bytes) -> None:
     assert scrape(node)["kafka_server_sharesessioncache_sharesessionscount"] == 0, "nobody has needed it yet"
     configure(node, 'work"ers', share_auto_offset_reset="earliest", share_record_lock_duration_ms="15000")
     member = Member(node, topic_id, "a", group='work"ers')
@@ -266,7 +266,7 @@ def test_the_page_of_metrics_tells_what_members_do(node: OneNode, topic_id: byte
     assert samples[f"{group}_share_group_rebalance_count"] >= 1
 
 
-def test_a_partition_that_is_acknowledged_twice_in_one_request_has_one_answer(node: OneNode, topic_id: bytes) -> None:
+def test_partition_listed_twice_in_an_acknowledgement_gets_one_result(node: OneNode, topic_id: bytes) -> None:
     member = Member(node, topic_id, "a")
     member.join("jobs")
     write(node, "jobs", [b"1", b"2"])
@@ -280,14 +280,14 @@ def test_a_partition_that_is_acknowledged_twice_in_one_request_has_one_answer(no
     assert offsets_of(node, "workers").topics[0].partitions[0].start_offset == 2
 
 
-def test_a_group_does_not_begin_at_a_negative_offset(node: OneNode, topic_id: bytes) -> None:
+def test_negative_start_offset_is_rejected(node: OneNode, topic_id: bytes) -> None:
     topics = [AlterTopic(topic_name="jobs", partitions=[AlterPartition(start_offset=-5)])]
     response = node.request(AlterShareGroupOffsetsRequest(group_id="workers", topics=topics), AlterShareGroupOffsetsResponse, version=0)
     assert response.responses[0].partitions[0].error_code == ErrorCode.INVALID_REQUEST
 
 
 @pytest.mark.parametrize("method", ["acquire", "acknowledge", "durable", "written", "expire", "release", "log_ends_at"])
-def test_an_unforeseen_failure_costs_a_share_partition_what_was_not_written(
+def test_unexpected_exception_loses_only_unwritten_state(
     node: OneNode, topic_id: bytes, monkeypatch: pytest.MonkeyPatch, method: str
 ) -> None:
     member = Member(node, topic_id, "a")
@@ -306,9 +306,7 @@ def test_an_unforeseen_failure_costs_a_share_partition_what_was_not_written(
     assert successor.got()[-1][1] == 1, "what nobody has accepted comes again"
 
 
-def test_a_group_whose_deletion_had_to_be_repeated_can_be_made_again(
-    node: OneNode, topic_id: bytes, monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_group_can_be_recreated_after_a_retried_deletion(node: OneNode, topic_id: bytes, monkeypatch: pytest.MonkeyPatch) -> None:
     topics = [AlterTopic(topic_name="jobs", partitions=[AlterPartition(start_offset=0)])]
     for _ in range(5):  # each request increases the state epoch
         node.request(AlterShareGroupOffsetsRequest(group_id="workers", topics=topics), AlterShareGroupOffsetsResponse, version=0)

@@ -20,7 +20,7 @@ STEPS = st.lists(
 
 
 @given(STEPS)
-def test_runs_are_like_single_values(steps: list[tuple[str, int, int, str]]) -> None:
+def test_runs_match_a_dictionary(steps: list[tuple[str, int, int, str]]) -> None:
     runs: Runs[str] = Runs(5)
     single: dict[int, str] = {}
     start = end = 5

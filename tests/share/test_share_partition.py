@@ -36,14 +36,14 @@ def code_of(partition: SharePartition, member: str, first: int, end: int, *types
     return caught.value.code
 
 
-def test_whole_batches_come_until_there_are_enough_and_exactly_as_many_where_asked() -> None:
+def test_max_records_is_rounded_up_to_batches_unless_exact() -> None:
     log = LogBatch(0, 4), LogBatch(4, 6), LogBatch(6, 9)
     assert take(SharePartition(0), "a", *log, records=5) == [(0, 4, 1), (4, 6, 1)]
     assert take(SharePartition(0), "a", *log, records=5, exact=True) == [(0, 4, 1), (4, 5, 1)]
     assert take(SharePartition(0), "a", *log, size=6) == [(0, 6, 1), (6, 9, 1)]
 
 
-def test_parts_of_a_batch_are_said_in_any_order_and_the_start_jumps() -> None:
+def test_out_of_order_acknowledgements_advance_the_start_offset() -> None:
     partition = SharePartition(0)
     take(partition, "a", LogBatch(0, 10))
     say(partition, "a", 5, 10, ACCEPT)
@@ -62,7 +62,7 @@ def test_parts_of_a_batch_are_said_in_any_order_and_the_start_jumps() -> None:
     assert (partition.start_offset, partition.durable()) == (10, (10, []))
 
 
-def test_a_record_is_delivered_five_times_whether_it_is_released_or_its_lock_ends() -> None:
+def test_releases_and_lock_timeouts_count_toward_the_delivery_limit() -> None:
     partition, now_ms = SharePartition(0), 0
     for delivery in range(1, 6):
         assert take(partition, "a", LogBatch(0, 1), now_ms=now_ms) == [(0, 1, delivery)]
@@ -75,14 +75,14 @@ def test_a_record_is_delivered_five_times_whether_it_is_released_or_its_lock_end
     assert take(partition, "a", LogBatch(0, 1), now_ms=now_ms) == []
 
 
-def test_a_record_comes_back_for_ever_where_a_release_is_no_delivery() -> None:
+def test_record_is_redelivered_forever_if_releases_are_not_counted() -> None:
     partition = SharePartition(0, counts_releases=False)
     for _ in range(2 * SETTINGS.delivery_count_limit):
         assert take(partition, "a", LogBatch(0, 1)) == [(0, 1, 1)]
         say(partition, "a", 0, 1, RELEASE)
 
 
-def test_who_is_late_has_no_say() -> None:
+def test_acknowledgement_without_the_lock_is_rejected() -> None:
     partition = SharePartition(0)
     take(partition, "a", LogBatch(0, 2))
     assert code_of(partition, "b", 0, 1, ACCEPT) == ErrorCode.INVALID_RECORD_STATE
@@ -94,7 +94,7 @@ def test_who_is_late_has_no_say() -> None:
     assert code_of(partition, "b", 0, 2, ACCEPT, now_ms=LOCK_MS) == ErrorCode.INVALID_RECORD_STATE
 
 
-def test_one_bad_range_undoes_all() -> None:
+def test_one_invalid_range_rejects_all_acknowledgements() -> None:
     partition = SharePartition(0)
     take(partition, "a", LogBatch(0, 2))
     said = [Acknowledgement(0, 1, [ACCEPT]), Acknowledgement(1, 3, [ACCEPT])]
@@ -107,7 +107,7 @@ def test_one_bad_range_undoes_all() -> None:
     assert partition.start_offset == 2
 
 
-def test_renewal_starts_the_lock_afresh_and_writes_nothing() -> None:
+def test_renewal_restarts_the_lock_and_writes_nothing() -> None:
     partition = SharePartition(0)
     take(partition, "a", LogBatch(0, 2))
     version = partition.version
@@ -119,7 +119,7 @@ def test_renewal_starts_the_lock_afresh_and_writes_nothing() -> None:
     assert take(partition, "b", LogBatch(0, 2), now_ms=2 * LOCK_MS) == [(0, 1, 2)]
 
 
-def test_nobody_touches_a_record_whose_fate_is_being_written() -> None:
+def test_record_is_not_released_while_its_acknowledgement_is_being_written() -> None:
     """KAFKA-18084: the lock expires while the write is in flight."""
     partition = SharePartition(0)
     take(partition, "a", LogBatch(0, 1))
@@ -132,7 +132,7 @@ def test_nobody_touches_a_record_whose_fate_is_being_written() -> None:
 
 
 @pytest.mark.parametrize(("now_ms", "again"), [(1, []), (LOCK_MS, [(0, 1, 2)])])
-def test_a_write_that_failed_gives_the_record_back_to_its_member_or_to_all(now_ms: int, again: list[tuple[int, int, int]]) -> None:
+def test_failed_write_restores_the_lock_or_releases_the_record(now_ms: int, again: list[tuple[int, int, int]]) -> None:
     """KAFKA-19476: a record must not stay acquired forever."""
     partition = SharePartition(0)
     take(partition, "a", LogBatch(0, 1))
@@ -144,14 +144,14 @@ def test_a_write_that_failed_gives_the_record_back_to_its_member_or_to_all(now_m
         assert partition.start_offset == 1
 
 
-def test_what_the_log_leaves_out_and_what_is_hidden_is_done_with() -> None:
+def test_gaps_and_hidden_batches_are_archived() -> None:
     partition = SharePartition(0)
     assert take(partition, "a", LogBatch(2, 4), LogBatch(4, 5, is_hidden=True), LogBatch(7, 8)) == [(2, 4, 1), (7, 8, 1)]
     say(partition, "a", 2, 4, ACCEPT)
     assert partition.start_offset == 7
 
 
-def test_at_the_limit_of_locks_only_what_was_given_back_comes() -> None:
+def test_full_lock_window_delivers_only_released_records() -> None:
     """KAFKA-19808."""
     partition = SharePartition(0)
     take(partition, "a", *(LogBatch(first, first + 100) for first in range(0, 2_000, 100)), records=2_000)
@@ -163,7 +163,7 @@ def test_at_the_limit_of_locks_only_what_was_given_back_comes() -> None:
     assert partition.next_offset(SETTINGS) == 2_000
 
 
-def test_a_poison_record_takes_no_good_ones_along() -> None:
+def test_poison_record_is_isolated_from_its_neighbors() -> None:
     """Every member that gets record 137 crashes and releases all its records."""
     partition, accepted = SharePartition(0), set[int]()
     for turn in range(10_000):
@@ -181,7 +181,7 @@ def test_a_poison_record_takes_no_good_ones_along() -> None:
     assert partition.start_offset == 500
 
 
-def test_a_new_leader_goes_on_from_what_was_written() -> None:
+def test_new_leader_resumes_from_the_durable_state() -> None:
     """KAFKA-19954: the start offset is in the middle of a log batch."""
     partition = SharePartition(0)
     take(partition, "a", LogBatch(0, 10))
@@ -193,7 +193,7 @@ def test_a_new_leader_goes_on_from_what_was_written() -> None:
     assert take(successor, "b", LogBatch(0, 10), size=10) == [(3, 5, 1), (6, 10, 1)]
 
 
-def test_records_that_were_deleted_are_nobodys() -> None:
+def test_records_below_the_log_start_offset_are_dropped() -> None:
     partition = SharePartition(0)
     take(partition, "a", LogBatch(0, 10))
     partition.log_begins_at(6)

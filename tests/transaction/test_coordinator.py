@@ -13,7 +13,7 @@ from tests.coordinator.fake_log import FakeLog
 from tests.transaction.world import CLICKS, ORDERS, World
 
 
-def test_markers_go_out_when_the_decision_is_committed_and_not_before() -> None:
+def test_markers_are_sent_only_after_the_decision_is_committed() -> None:
     world = World()
     producer = world.init()
     world.add(producer, ORDERS, CLICKS)
@@ -27,7 +27,7 @@ def test_markers_go_out_when_the_decision_is_committed_and_not_before() -> None:
     assert world.transaction.status is TransactionStatus.COMPLETE_COMMIT
 
 
-def test_a_successor_finishes_what_was_decided_and_forgets_what_was_not() -> None:
+def test_new_coordinator_completes_only_committed_decisions() -> None:
     world = World()
     producer = world.init()
     world.add(producer, ORDERS)
@@ -42,7 +42,7 @@ def test_a_successor_finishes_what_was_decided_and_forgets_what_was_not() -> Non
     assert world.process_pending()[0].request().markers[0].coordinator_epoch == 3
 
 
-def test_a_transaction_whose_markers_are_in_before_its_coordinator_has_begun_is_finished(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_transaction_completes_if_its_markers_are_written_while_the_shard_starts(monkeypatch: pytest.MonkeyPatch) -> None:
     """A shard with many ids starts over several steps, and completes no transaction until it is active."""
     monkeypatch.setattr("raftkafka.base.slices.BUDGET_US", 1)
     world = World()
@@ -54,7 +54,7 @@ def test_a_transaction_whose_markers_are_in_before_its_coordinator_has_begun_is_
     assert world.transaction.status is TransactionStatus.COMPLETE_COMMIT
 
 
-def test_the_next_transaction_waits_until_the_one_before_is_finished() -> None:
+def test_next_transaction_waits_for_the_previous_one() -> None:
     world = World()
     producer = world.init()
     world.add(producer, ORDERS)
@@ -65,7 +65,7 @@ def test_the_next_transaction_waits_until_the_one_before_is_finished() -> None:
     assert codes == [ErrorCode.NONE]
 
 
-def test_who_waits_too_long_for_that_is_told_to_ask_again() -> None:
+def test_long_wait_for_the_previous_transaction_gets_concurrent_transactions() -> None:
     world = World()
     producer = world.init()
     world.add(producer, ORDERS)
@@ -75,7 +75,7 @@ def test_who_waits_too_long_for_that_is_told_to_ask_again() -> None:
     assert codes == [ErrorCode.CONCURRENT_TRANSACTIONS]
 
 
-def test_whoever_takes_over_waits_for_the_abort_of_what_was_open() -> None:
+def test_init_producer_id_waits_for_the_abort_of_the_open_transaction() -> None:
     world = World()
     old = world.init()
     world.add(old, ORDERS)
@@ -87,7 +87,7 @@ def test_whoever_takes_over_waits_for_the_abort_of_what_was_open() -> None:
     assert world.add(old, ORDERS) == [ErrorCode.PRODUCER_FENCED]
 
 
-def test_kafka_9666_an_outage_of_the_log_uses_up_one_epoch_and_not_all() -> None:
+def test_kafka_9666_log_outage_uses_up_only_one_epoch() -> None:
     world = World()
     first = world.init()
     world.log.commits_at_once = False
@@ -102,7 +102,7 @@ def test_kafka_9666_an_outage_of_the_log_uses_up_one_epoch_and_not_all() -> None
     assert world.transaction.producer_epoch == first.epoch + 1
 
 
-def test_a_marker_follows_the_leader_and_is_sent_until_it_is_in() -> None:
+def test_marker_follows_leader_changes_and_is_retried() -> None:
     world = World()
     producer = world.init()
     world.add(producer, ORDERS, CLICKS)
@@ -122,7 +122,7 @@ def test_a_marker_follows_the_leader_and_is_sent_until_it_is_in() -> None:
     assert world.transaction.status is TransactionStatus.COMPLETE_COMMIT, "and now it is deleted"
 
 
-def test_a_partition_is_added_when_the_coordinator_knows_where_its_marker_goes() -> None:
+def test_partition_is_added_only_when_the_coordinator_has_its_metadata() -> None:
     """The coordinator's metadata may lag behind that of the new partition's leader."""
     world = World()
     producer, new = world.init(), TopicPartition("new", 0)
@@ -133,7 +133,7 @@ def test_a_partition_is_added_when_the_coordinator_knows_where_its_marker_goes()
     assert {batch.node_id for batch in world.process_pending()} == {1, 3}
 
 
-def test_a_transaction_that_takes_too_long_is_aborted() -> None:
+def test_timed_out_transaction_is_aborted() -> None:
     world = World()
     producer = world.init(timeout_ms=5_000)
     world.add(producer, ORDERS)
@@ -143,14 +143,14 @@ def test_a_transaction_that_takes_too_long_is_aborted() -> None:
     assert world.transaction.status is TransactionStatus.PREPARE_ABORT
 
 
-def test_an_id_that_nobody_uses_expires() -> None:
+def test_idle_transactional_id_expires() -> None:
     world = World(id_expiration_ms=10_000, expiry_check_interval_ms=1_000)
     producer = world.init()
     world.advance(12_000)
     assert world.add(producer, ORDERS) == [ErrorCode.INVALID_PRODUCER_ID_MAPPING]
 
 
-def test_a_timeout_that_is_too_long_or_none_is_refused() -> None:
+def test_invalid_transaction_timeout_is_rejected() -> None:
     world = World(max_timeout_ms=1_000)
     for timeout_ms in (0, 1_001):
         with pytest.raises(ApiError) as error:
@@ -185,7 +185,7 @@ def test_describe_shows_the_partitions_that_still_lack_their_marker() -> None:
         (ListTransactionsRequest(transactional_id_pattern="tt*u"), []),
     ],
 )
-def test_list_has_what_passes_all_filters(request_: ListTransactionsRequest, found: list[str]) -> None:
+def test_list_applies_all_filters(request_: ListTransactionsRequest, found: list[str]) -> None:
     world = World()
     world.init()
     answers: list[ListTransactionsResponse] = []
@@ -194,7 +194,7 @@ def test_list_has_what_passes_all_filters(request_: ListTransactionsRequest, fou
     assert answers[0].unknown_state_filters == (["Running"] if "Running" in request_.state_filters else [])
 
 
-def test_a_pattern_that_is_none_is_refused_in_words() -> None:
+def test_invalid_pattern_is_rejected() -> None:
     answers: list[ListTransactionsResponse] = []
     world = World()
     world.coordinator.list_transactions(ListTransactionsRequest(transactional_id_pattern="("), answers.append, *world.time)

@@ -21,21 +21,21 @@ OPEN = Transaction(
 )
 
 
-def test_a_state_reads_back_whole() -> None:
+def test_record_round_trip() -> None:
     record = transaction_record("t", OPEN, cluster_version=2)
     assert read_key(record.key) == "t"
     assert record.value is not None
     assert decode_transaction(record.value) == OPEN
 
 
-def test_version_0_is_written_while_the_cluster_has_no_transaction_version_and_version_1_where_it_is_needed() -> None:
+def test_value_version_0_is_used_only_without_transaction_version_fields() -> None:
     plain = attrs.evolve(OPEN, client_version=0, previous_producer_id=-1)
     assert encode_transaction(plain, cluster_version=0)[:2] == b"\x00\x00"
     assert decode_transaction(encode_transaction(plain, cluster_version=0)) == plain
     assert encode_transaction(OPEN, cluster_version=0)[:2] == b"\x00\x01"
 
 
-def test_an_empty_transaction_has_no_partitions_at_all() -> None:
+def test_empty_transaction_has_null_partitions() -> None:
     """Apache Kafka writes null there."""
     value = encode_transaction(Transaction(producer_id=1, producer_epoch=0, timeout_ms=5, update_ms=9), cluster_version=0)
     assert value == bytes.fromhex("0000 0000000000000001 0000 00000005 00 ffffffff 0000000000000009 ffffffffffffffff")

@@ -61,7 +61,7 @@ def code_of(error: pytest.ExceptionInfo[ApiError]) -> ErrorCode:
         (TransactionStatus.ONGOING, True, 3, ErrorCode.PRODUCER_FENCED),
     ],
 )
-def test_kip_890_the_epoch_tells_a_repeated_end_from_the_next_one(
+def test_kip_890_epoch_distinguishes_a_retried_end_txn_from_a_new_one(
     status: TransactionStatus, commits: bool, epoch: int, expected: ErrorCode | str
 ) -> None:
     if isinstance(expected, ErrorCode):
@@ -77,7 +77,7 @@ def test_kip_890_the_epoch_tells_a_repeated_end_from_the_next_one(
         assert (decision.transaction.status, decision.producer) == (TransactionStatus.PREPARE_ABORT, Producer(7, 5))
 
 
-def test_each_transaction_of_the_new_generation_has_its_own_epoch() -> None:
+def test_version_2_bumps_the_epoch_for_each_transaction() -> None:
     decision = end(ONGOING, 4, commits=True)
     assert decision.transaction is not None
     assert decision.producer == Producer(7, 5)
@@ -85,7 +85,7 @@ def test_each_transaction_of_the_new_generation_has_its_own_epoch() -> None:
     assert (done.status, done.producer, done.partitions) == (TransactionStatus.COMPLETE_COMMIT, Producer(7, 5), {})
 
 
-def test_a_producer_whose_epochs_are_used_up_goes_on_with_another_id() -> None:
+def test_end_txn_rotates_the_producer_id_when_epochs_are_exhausted() -> None:
     last = attrs.evolve(ONGOING, producer_epoch=LAST_CLIENT_EPOCH)
     with pytest.raises(NeedsProducerId):
         end(last, LAST_CLIENT_EPOCH, commits=True)
@@ -97,7 +97,7 @@ def test_a_producer_whose_epochs_are_used_up_goes_on_with_another_id() -> None:
         assert end(state, LAST_CLIENT_EPOCH, commits=True).producer == Producer(99, 0)
 
 
-def test_the_old_generation_keeps_its_epoch_and_ends_what_is_open() -> None:
+def test_old_transaction_version_keeps_its_epoch() -> None:
     decision = end(ONGOING, 4, commits=False, version=0)
     assert decision.transaction is not None
     assert decision.transaction.producer_epoch == 4
@@ -108,7 +108,7 @@ def test_the_old_generation_keeps_its_epoch_and_ends_what_is_open() -> None:
         assert code_of(error) is ErrorCode.INVALID_TXN_STATE
 
 
-def test_flink_commits_from_a_checkpoint_twice_and_cannot_abort_then() -> None:
+def test_flink_style_repeated_commit_succeeds_and_abort_fails() -> None:
     done = completed(end(ONGOING, 4, commits=True).transaction, wall_ms=NOW)  # type: ignore[arg-type]
     assert end(done, 4, commits=True) == end(done, 4, commits=True) == Decision(producer=Producer(7, 5))
     with pytest.raises(ApiError) as error:
@@ -116,7 +116,7 @@ def test_flink_commits_from_a_checkpoint_twice_and_cannot_abort_then() -> None:
     assert code_of(error) is ErrorCode.INVALID_TXN_STATE
 
 
-def test_who_begins_fences_whoever_had_the_id_before() -> None:
+def test_init_producer_id_fences_the_previous_producer() -> None:
     first = init(None, new_id=7)
     assert first.producer == Producer(7, 0)
     assert init(in_state(TransactionStatus.COMPLETE_COMMIT)).producer == Producer(7, 5)
@@ -130,7 +130,7 @@ def test_who_begins_fences_whoever_had_the_id_before() -> None:
     assert code_of(error) is ErrorCode.CONCURRENT_TRANSACTIONS
 
 
-def test_kip_360_a_producer_that_goes_on_says_who_it_was() -> None:
+def test_kip_360_epoch_bump_validates_the_current_epoch() -> None:
     decision = init(EMPTY, Producer(7, 4))
     assert (decision.producer, decision.last_epoch) == (Producer(7, 5), 4)
     after = attrs.evolve(EMPTY, producer_epoch=5)
@@ -141,7 +141,7 @@ def test_kip_360_a_producer_that_goes_on_says_who_it_was() -> None:
         assert code_of(error) is ErrorCode.PRODUCER_FENCED
 
 
-def test_an_exhausted_producer_that_begins_again_gets_another_id() -> None:
+def test_init_producer_id_rotates_the_producer_id_when_epochs_are_exhausted() -> None:
     exhausted = attrs.evolve(EMPTY, producer_epoch=LAST_CLIENT_EPOCH)
     decision = init(exhausted, Producer(7, LAST_CLIENT_EPOCH), new_id=99)
     assert decision.producer == Producer(99, 0)
@@ -150,7 +150,7 @@ def test_an_exhausted_producer_that_begins_again_gets_another_id() -> None:
     assert again.producer == Producer(99, 0)
 
 
-def test_a_producer_of_the_new_generation_that_was_timed_out_aborts_and_goes_on() -> None:
+def test_version_2_producer_can_abort_and_continue_after_a_timeout() -> None:
     """Apache Kafka's Java client does this. A producer with an older transaction version is fenced permanently."""
     decision = decide_fence(ONGOING, cluster_version=2, wall_ms=NOW)
     assert decision.transaction is not None
@@ -160,7 +160,7 @@ def test_a_producer_of_the_new_generation_that_was_timed_out_aborts_and_goes_on(
     assert code_of(error) is ErrorCode.PRODUCER_FENCED
 
 
-def test_fence_at_the_last_epoch_leaves_the_producer_without_one() -> None:
+def test_fencing_at_the_last_epoch_requires_a_new_producer_id() -> None:
     last = attrs.evolve(ONGOING, producer_epoch=LAST_CLIENT_EPOCH)
     aborted = decide_fence(last, cluster_version=2, wall_ms=NOW).transaction
     assert aborted is not None

@@ -40,7 +40,7 @@ def assign_range(claimants: list[Claimant], counts: Mapping[TopicId, int]) -> di
     return run_through(assignors.assign_range(claimants, counts))
 
 
-def test_uniform_keeps_what_fits() -> None:
+def test_uniform_is_sticky() -> None:
     """Members join one by one, and then the topic grows. The expected values come from Apache Kafka's assignor."""
     counts = {T1: 4}
     had = assign_uniform(group({"A": (T1,)}), counts)
@@ -53,13 +53,13 @@ def test_uniform_keeps_what_fits() -> None:
     assert had == {"A": parts(0, 1), "B": parts(2, 4), "C": parts(3, 5)}
 
 
-def test_range_keeps_partitions_of_one_number_together() -> None:
+def test_range_co_partitions_topics() -> None:
     counts = {T1: 3, T2: 3}
     given = assign_range(group({"A": (T1, T2), "B": (T1, T2)}), counts)
     assert given == {"A": parts(0, 1) | parts(0, 1, topic=T2), "B": parts(2) | parts(2, topic=T2)}
 
 
-def test_range_begins_with_static_members() -> None:
+def test_range_orders_static_members_first() -> None:
     claimants = [
         Claimant(member_id="a", instance_id=None, topics=frozenset({T1}), had=frozenset()),
         Claimant(member_id="z", instance_id="one", topics=frozenset({T1}), had=frozenset()),
@@ -69,7 +69,7 @@ def test_range_begins_with_static_members() -> None:
 
 @pytest.mark.java
 @apache_kafka.requires_java
-def test_results_are_apache_kafkas() -> None:
+def test_results_match_apache_kafka() -> None:
     """The groups change randomly, and both implementations start each assignment from the previous one."""
     home = apache_kafka.kafka_home()
     command = ["java", "-Xshare:auto", "-XX:TieredStopAtLevel=1", "-cp", f"{home / 'lib'}/*", str(ORACLE)]

@@ -37,7 +37,7 @@ def classic_group(world: World, *members: Classic) -> None:
 
 
 @pytest.mark.parametrize("cooperative", [False, True])
-def test_a_group_goes_over_member_by_member_and_back(cooperative: bool) -> None:
+def test_group_upgrades_and_downgrades_online(cooperative: bool) -> None:
     world = World()
     old = [Classic(world, cooperative=cooperative) for _ in range(2)]
     classic_group(world, *old)
@@ -62,7 +62,7 @@ def test_a_group_goes_over_member_by_member_and_back(cooperative: bool) -> None:
     assert all(member.partitions for member in old)
 
 
-def test_members_that_are_behind_reach_one_epoch_before_the_group_is_classic() -> None:
+def test_downgrade_waits_until_all_members_reach_the_group_epoch() -> None:
     """The last consumer protocol member leaves while the classic members lag. They must not lose their partitions."""
     world = World()
     old = [Classic(world) for _ in range(2)]
@@ -80,7 +80,7 @@ def test_members_that_are_behind_reach_one_epoch_before_the_group_is_classic() -
     assert sorted(old[0].partitions + old[1].partitions) == [0, 1, 2, 3]
 
 
-def test_who_waits_in_a_classic_rebalance_is_told_to_join_again() -> None:
+def test_upgrade_tells_pending_joins_to_rejoin() -> None:
     world = World()
     old = [Classic(world) for _ in range(2)]
     classic_group(world, *old)
@@ -91,7 +91,7 @@ def test_who_waits_in_a_classic_rebalance_is_told_to_join_again() -> None:
 
 
 @pytest.mark.parametrize(("assignor", "stays"), [("custom", True), ("cooperative-sticky", False)])
-def test_only_a_custom_assignor_that_needs_its_data_keeps_a_group_classic(assignor: str, stays: bool) -> None:
+def test_only_a_custom_assignor_with_user_data_prevents_an_upgrade(assignor: str, stays: bool) -> None:
     """librdkafka's sticky assignors store a member's previous partitions in the user data of its assignment."""
     world = World()
     protocols = {assignor: subscription("orders")}
@@ -104,7 +104,7 @@ def test_only_a_custom_assignor_that_needs_its_data_keeps_a_group_classic(assign
     assert world.heartbeat(member_id, joined.value.generation_id) == (ErrorCode.NONE if stays else ErrorCode.REBALANCE_IN_PROGRESS)
 
 
-def test_without_migration_each_side_is_refused_with_its_own_code() -> None:
+def test_disabled_migration_rejects_members_of_the_other_protocol() -> None:
     world = World(consumer=ConsumerGroupSettings(migration_policy=MigrationPolicy.DISABLED))
     old = Classic(world)
     classic_group(world, old)
@@ -114,7 +114,7 @@ def test_without_migration_each_side_is_refused_with_its_own_code() -> None:
     assert world.join(group="h").value.error_code == ErrorCode.INCONSISTENT_GROUP_PROTOCOL
 
 
-def test_an_empty_group_becomes_the_other_kind_and_keeps_its_offsets() -> None:
+def test_empty_group_changes_its_type_and_keeps_its_offsets() -> None:
     world = World(consumer=ConsumerGroupSettings(migration_policy=MigrationPolicy.DISABLED))
     old = Classic(world)
     classic_group(world, old)
@@ -130,7 +130,7 @@ def test_an_empty_group_becomes_the_other_kind_and_keeps_its_offsets() -> None:
     assert world.offset() == 5
 
 
-def test_a_static_member_changes_its_protocol_without_a_rebalance_of_others() -> None:
+def test_static_member_changes_protocol_without_a_rebalance() -> None:
     world = World()
     new, other = Member(world, "N", instance="one"), Member(world, "M")
     new.join()
@@ -143,7 +143,7 @@ def test_a_static_member_changes_its_protocol_without_a_rebalance_of_others() ->
     assert new.ask() == ErrorCode.FENCED_INSTANCE_ID
 
 
-def test_a_mixed_group_survives_its_coordinator() -> None:
+def test_mixed_group_survives_a_coordinator_failover() -> None:
     world = World()
     old = Classic(world, cooperative=True)
     classic_group(world, old)
@@ -156,7 +156,7 @@ def test_a_mixed_group_survives_its_coordinator() -> None:
     assert sorted([*old.partitions, *(partition for _, partition in new.partitions)]) == [0, 1, 2, 3]
 
 
-def test_who_was_taken_for_dead_hears_that_its_partitions_are_lost_and_gets_in_as_another() -> None:
+def test_expired_classic_member_must_rejoin_with_a_new_id() -> None:
     world = World()
     Member(world, "N").join()
     dead = Classic(world, cooperative=True)

@@ -29,7 +29,7 @@ def world() -> World:
     return World()
 
 
-def test_a_partition_goes_over_when_its_owner_has_confirmed(world: World) -> None:
+def test_partition_moves_after_its_owner_confirms_the_revocation(world: World) -> None:
     """The example of KIP-848. Its epochs are one higher here, because a new group starts at epoch 1."""
     a, b = Member(world, "A"), Member(world, "B")
     assert a.join() == ErrorCode.NONE
@@ -49,7 +49,7 @@ def test_a_partition_goes_over_when_its_owner_has_confirmed(world: World) -> Non
     assert described(world).group_state == "Stable"
 
 
-def test_who_does_not_confirm_in_time_is_removed_and_not_before(world: World) -> None:
+def test_member_that_does_not_revoke_is_removed_after_the_rebalance_timeout(world: World) -> None:
     a, b = Member(world, "A"), Member(world, "B")
     a.join()
     world.advance(10)
@@ -64,7 +64,7 @@ def test_who_does_not_confirm_in_time_is_removed_and_not_before(world: World) ->
     assert b.has == orders(0, 1, 2, 3)
 
 
-def test_partitions_of_a_silent_member_are_free_after_its_session(world: World) -> None:
+def test_partitions_are_reassigned_after_the_session_timeout(world: World) -> None:
     a, b = Member(world, "A"), Member(world, "B")
     a.join()
     world.advance(10)
@@ -80,7 +80,7 @@ def test_partitions_of_a_silent_member_are_free_after_its_session(world: World) 
     assert a.join() == ErrorCode.NONE
 
 
-def test_an_answer_that_was_lost_is_asked_for_again(world: World) -> None:
+def test_member_recovers_from_a_lost_response(world: World) -> None:
     a, b = Member(world, "A"), Member(world, "B")
     a.join()
     world.advance(10)
@@ -93,7 +93,7 @@ def test_an_answer_that_was_lost_is_asked_for_again(world: World) -> None:
     assert (a.epoch, a.has) == (3, orders(0, 1))
 
 
-def test_a_fenced_member_comes_back_under_its_id(world: World) -> None:
+def test_fenced_member_rejoins_with_the_same_id(world: World) -> None:
     """KAFKA-19233: the member rejoins with epoch 0, which is lower than its stored epoch."""
     a = Member(world, "A")
     a.join()
@@ -103,7 +103,7 @@ def test_a_fenced_member_comes_back_under_its_id(world: World) -> None:
     assert a.has == orders(0, 1, 2, 3)
 
 
-def test_a_partition_that_goes_back_and_forth_stays_owned(world: World) -> None:
+def test_partition_pending_revocation_stays_owned_when_the_target_changes(world: World) -> None:
     """KAFKA-16147: B leaves before A has revoked the partitions that were meant for B."""
     a, b, c = Member(world, "A"), Member(world, "B"), Member(world, "C")
     a.join()
@@ -123,7 +123,7 @@ def test_a_partition_that_goes_back_and_forth_stays_owned(world: World) -> None:
     assert sorted(a.has + c.has) == orders(0, 1, 2, 3)
 
 
-def test_five_that_start_together_settle_in_a_second(world: World) -> None:
+def test_five_members_that_start_together_are_stable_within_a_second(world: World) -> None:
     members = [Member(world, name) for name in "ABCDE"]
     world.topics.change("orders", 10)
     for member in members:
@@ -137,7 +137,7 @@ def test_five_that_start_together_settle_in_a_second(world: World) -> None:
     assert members[0].send().value.heartbeat_interval_ms == 5_000
 
 
-def test_a_coordinator_that_takes_over_knows_everything(world: World) -> None:
+def test_reconciliation_continues_after_a_failover(world: World) -> None:
     a, b = Member(world, "A"), Member(world, "B")
     a.join()
     world.advance(10)
@@ -152,7 +152,7 @@ def test_a_coordinator_that_takes_over_knows_everything(world: World) -> None:
     assert (a.has, b.has) == (orders(0, 1), orders(2, 3))
 
 
-def test_who_is_refused_by_the_log_has_changed_nothing() -> None:
+def test_failed_append_leaves_the_group_unchanged() -> None:
     log = FakeLog()
     world = World(log=log)
     a, b = Member(world, "A"), Member(world, "B")
@@ -164,7 +164,7 @@ def test_who_is_refused_by_the_log_has_changed_nothing() -> None:
     assert b.join() == ErrorCode.NONE
 
 
-def test_an_answer_waits_for_its_commit() -> None:
+def test_response_waits_for_the_commit() -> None:
     log = FakeLog(commits_at_once=False)
     world = World(log=log)
     a = Member(world, "A")
@@ -230,12 +230,12 @@ def test_the_coordinator_generates_the_member_id_in_version_0(world: World) -> N
         ({"subscribed_topic_regex": "(?=a)b"}, ErrorCode.INVALID_REGULAR_EXPRESSION),
     ],
 )
-def test_wrong_requests_have_codes_of_their_own(world: World, fields: dict[str, Any], code: ErrorCode) -> None:
+def test_invalid_requests_get_specific_errors(world: World, fields: dict[str, Any], code: ErrorCode) -> None:
     assert Member(world, "A").join(**fields) == code
     assert world.coordinator.table("g").state.groups == {}
 
 
-def test_a_full_group_takes_nobody_but_a_static_member_that_returns() -> None:
+def test_full_group_admits_only_a_returning_static_member() -> None:
     world = World(consumer=ConsumerGroupSettings(max_size=1))
     first = Member(world, "A", instance="one")
     first.join()
@@ -279,7 +279,7 @@ def test_an_administrator_removes_a_static_member(world: World) -> None:
 # --- topics
 
 
-def test_a_pattern_follows_topics_that_come_and_go(world: World) -> None:
+def test_regex_subscription_follows_topic_creation_and_deletion(world: World) -> None:
     a = Member(world, "A", regex="ord.*")
     a.join()
     assert a.has == orders(0, 1, 2, 3)
@@ -313,7 +313,7 @@ class Rules:
         return Client(self._authorizer, f"User:{user}", "/127.0.0.1")
 
 
-def test_a_pattern_stands_for_topics_that_its_member_may_know(world: World) -> None:
+def test_regex_matches_only_authorized_topics(world: World) -> None:
     rules, a = Rules(), Member(world, "A", regex=".*")
     a.client = rules.allow("alice", "orders")
     a.join()
@@ -327,7 +327,7 @@ def test_a_pattern_stands_for_topics_that_its_member_may_know(world: World) -> N
     assert sorted(a.has) == ["clicks-0", "clicks-1"]
 
 
-def test_rights_that_change_while_another_node_takes_over_count(world: World) -> None:
+def test_acl_change_during_a_failover_takes_effect(world: World) -> None:
     rules, a = Rules(), Member(world, "A", regex=".*")
     a.client = rules.allow("alice", "orders")
     a.join()
@@ -338,7 +338,7 @@ def test_rights_that_change_while_another_node_takes_over_count(world: World) ->
     assert sorted(a.has) == ["clicks-0", "clicks-1"]
 
 
-def test_nobody_loses_topics_by_what_others_may_not_know(world: World) -> None:
+def test_regex_is_not_restricted_by_the_acls_of_other_members(world: World) -> None:
     rules, a, b = Rules(), Member(world, "A", regex="cl.*"), Member(world, "B", regex="ord.*")
     a.client, b.client = rules.allow("alice", "clicks"), rules.allow("bob", "orders")
     for member in (a, b):
@@ -348,7 +348,7 @@ def test_nobody_loses_topics_by_what_others_may_not_know(world: World) -> None:
     assert (a.has, b.has) == (["clicks-0", "clicks-1"], orders(0, 1, 2, 3))
 
 
-def test_a_right_counts_also_when_somebody_else_had_the_topic_already(world: World) -> None:
+def test_new_acl_takes_effect_for_a_topic_that_the_group_already_consumes(world: World) -> None:
     rules, a, b = Rules(), Member(world, "A", "orders"), Member(world, "B", regex="ord.*")
     a.client, b.client = rules.allow("alice", "orders"), rules.allow("bob")
     for member in (a, b):
@@ -360,7 +360,7 @@ def test_a_right_counts_also_when_somebody_else_had_the_topic_already(world: Wor
     assert (len(a.has), len(b.has)) == (2, 2)
 
 
-def test_the_whole_name_must_match(world: World) -> None:
+def test_regex_must_match_the_whole_topic_name(world: World) -> None:
     a = Member(world, "A", regex="^ord")
     a.join()
     assert a.has == []
@@ -382,7 +382,7 @@ def test_new_partitions_and_late_topics_are_assigned(world: World) -> None:
 # --- offsets
 
 
-def test_commits_count_while_the_partition_is_the_members(world: World) -> None:
+def test_commit_with_an_old_epoch_is_accepted_only_for_retained_partitions(world: World) -> None:
     a, b = Member(world, "A"), Member(world, "B")
     a.join()
     world.advance(10)
@@ -399,7 +399,7 @@ def test_commits_count_while_the_partition_is_the_members(world: World) -> None:
     assert world.commit_code(5) == ErrorCode.NONE
 
 
-def test_a_member_fetches_offsets_at_its_own_epoch_only(world: World) -> None:
+def test_offset_fetch_requires_the_current_member_epoch(world: World) -> None:
     a = Member(world, "A")
     a.join()
 
@@ -427,7 +427,7 @@ def test_an_administrator_removes_a_member_with_leave_group(world: World, identi
     assert b.has == orders(0, 1, 2, 3)
 
 
-def test_groups_are_listed_and_deleted_by_their_kind(world: World) -> None:
+def test_groups_are_listed_by_type_and_deleted_when_empty(world: World) -> None:
     a = Member(world, "A")
     a.join()
     world.commit_code(3, member_id="A", generation=1)

@@ -43,7 +43,7 @@ def begin_to_join(world: World, member: Member) -> None:
     assert world.slices
 
 
-def test_a_large_group_goes_over_and_back_in_short_steps(world: World) -> None:
+def test_large_group_upgrades_and_downgrades_in_short_steps(world: World) -> None:
     old, new = classic_group(world), Member(world, "N")
     with short_steps(world):
         begin_to_join(world, new)
@@ -71,7 +71,7 @@ def test_a_large_group_goes_over_and_back_in_short_steps(world: World) -> None:
     assert held(old) == list(range(PARTITIONS))
 
 
-def test_who_changes_while_a_large_group_is_worked_out_is_taken_over_as_he_is_then(world: World) -> None:
+def test_members_that_change_during_an_upgrade_are_converted_again(world: World) -> None:
     old, new = classic_group(world), Member(world, "N")
     begin_to_join(world, new)
     while len(world.coordinator.table("g").upgrades["g"].group.members) < MEMBERS // 2:

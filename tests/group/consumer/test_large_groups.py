@@ -43,7 +43,7 @@ class CountingLog(FakeLog):
 
 @pytest.mark.parametrize("topics", [("orders",), ("orders", "clicks")], ids=["the same topics", "different topics"])
 @pytest.mark.slow
-def test_five_hundred_members_settle_in_small_steps(topics: tuple[str, ...]) -> None:
+def test_five_hundred_members_become_stable_in_short_steps(topics: tuple[str, ...]) -> None:
     log = CountingLog()
     world = World(log=log, topics=Topics({OFFSETS_TOPIC: 1, "orders": PARTITIONS, "clicks": PARTITIONS // 2}))
     members = [Member(world, f"m{number:03}", *(topics if number % 2 else ("orders",))) for number in range(MEMBERS)]
@@ -81,7 +81,7 @@ def settled(*, members: int, partitions: int) -> tuple[World, list[Member]]:
 
 
 @pytest.mark.slow
-def test_five_hundred_members_that_fall_silent_together_go_a_few_at_a_time() -> None:
+def test_five_hundred_members_expire_in_short_steps() -> None:
     world, _ = settled(members=MEMBERS, partitions=PARTITIONS)
     with short_steps(world):
         world.advance(60_000)
@@ -100,7 +100,7 @@ def test_a_large_group_is_described_and_loaded_in_small_steps() -> None:
     assert members[0].ask() == ErrorCode.NONE
 
 
-def test_the_heartbeat_of_a_member_with_thousands_of_partitions_costs_what_any_costs() -> None:
+def test_heartbeat_cost_does_not_depend_on_the_partition_count() -> None:
     calls = []
     for partitions in (2, 10_000):
         world, (member, _) = settled(members=2, partitions=partitions)
@@ -112,7 +112,7 @@ def test_the_heartbeat_of_a_member_with_thousands_of_partitions_costs_what_any_c
 
 
 @pytest.mark.slow
-def test_a_coordinator_that_takes_over_half_a_target_computes_it_anew() -> None:
+def test_new_coordinator_recomputes_a_partly_written_target() -> None:
     world = World(topics=Topics({OFFSETS_TOPIC: 1, "orders": PARTITIONS}))
     members = [Member(world, f"m{number:03}") for number in range(MEMBERS)]
     for member in members:
@@ -136,7 +136,7 @@ def test_a_coordinator_that_takes_over_half_a_target_computes_it_anew() -> None:
     ]
 
 
-def test_a_thousand_groups_that_settle_at_once_take_turns() -> None:
+def test_heartbeats_of_a_thousand_new_groups_are_spread_over_time() -> None:
     world = World(consumer=ConsumerGroupSettings(heartbeat_interval_ms=5_000))
     due = [(world.now_ms, number, Member(world, "m", group=f"g{number}")) for number in range(GROUPS)]
     heartbeats = 0

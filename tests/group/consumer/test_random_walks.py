@@ -83,7 +83,7 @@ class Walk:
 
 
 @pytest.mark.parametrize("seed", [pytest.param(seed, marks=pytest.mark.slow if seed >= 6 else ()) for seed in range(60)])
-def test_no_partition_has_two_owners_and_in_the_end_all_have_one(seed: int) -> None:
+def test_no_partition_has_two_owners_and_all_are_eventually_assigned(seed: int) -> None:
     walk = Walk(seed)
     for _ in range(120):
         walk.step()

@@ -13,7 +13,7 @@ TOPICS = [TopicId(bytes([number] * 16)) for number in (1, 2, 3)]
 
 
 @given(st.integers(1, 12), st.lists(st.integers(1, 7), min_size=1, max_size=3))
-def test_members_who_want_the_same_share_it_evenly(member_count: int, sizes: list[int]) -> None:
+def test_members_with_equal_subscriptions_get_balanced_assignments(member_count: int, sizes: list[int]) -> None:
     counts = dict(zip(TOPICS, sizes, strict=False))
     assigned = run_through(assign_simple({f"m{number:02}": list(counts) for number in range(member_count)}, counts))
     loads = [len(partitions) for partitions in assigned.values()]
@@ -26,7 +26,7 @@ def test_members_who_want_the_same_share_it_evenly(member_count: int, sizes: lis
 
 
 @given(st.dictionaries(st.text("ab", min_size=1, max_size=5), st.sets(st.sampled_from(TOPICS), min_size=1), min_size=1))
-def test_everybody_reads_only_what_he_wants(wanted: dict[str, set[TopicId]]) -> None:
+def test_members_get_only_subscribed_topics(wanted: dict[str, set[TopicId]]) -> None:
     counts = dict(zip(TOPICS, (1, 2, 5), strict=True))
     assigned = run_through(assign_simple(wanted, counts))
     for member_id, partitions in assigned.items():

@@ -88,7 +88,7 @@ def joined(world: ShareWorld, *names: str) -> list[Member]:
     return members
 
 
-def test_partitions_are_read_when_they_have_a_state(world: ShareWorld) -> None:
+def test_partitions_are_assigned_once_their_state_is_initialized(world: ShareWorld) -> None:
     a = Member(world, "a")
     a.beat("orders")
     assert (a.epoch, a.reads) == (2, [])
@@ -102,7 +102,7 @@ def test_partitions_are_read_when_they_have_a_state(world: ShareWorld) -> None:
     assert world.asked == []
 
 
-def test_every_partition_has_two_readers(world: ShareWorld) -> None:
+def test_every_partition_has_two_members(world: ShareWorld) -> None:
     members = joined(world, "a", "b", "c")
     assert sorted(number for member in members for number in member.reads) == [0, 0, 1, 1, 2, 2, 3, 3]
     assert members[0].beat(epoch=-1) == ErrorCode.NONE
@@ -112,7 +112,7 @@ def test_every_partition_has_two_readers(world: ShareWorld) -> None:
         assert member.reads == [0, 1, 2, 3]
 
 
-def test_a_new_coordinator_goes_on_where_the_last_one_was(world: ShareWorld) -> None:
+def test_new_coordinator_repeats_an_unfinished_initialization(world: ShareWorld) -> None:
     a = Member(world, "a")
     a.beat("orders")
     world.fail_over()
@@ -128,7 +128,7 @@ def test_a_new_coordinator_goes_on_where_the_last_one_was(world: ShareWorld) -> 
     assert a.beat() == ErrorCode.UNKNOWN_MEMBER_ID
 
 
-def test_a_topic_that_grows_is_read_to_its_new_end(world: ShareWorld) -> None:
+def test_assignment_follows_added_partitions_and_topic_deletion(world: ShareWorld) -> None:
     (a,) = joined(world, "a")
     world.topics.change("orders", 6)
     a.beat()
@@ -141,7 +141,7 @@ def test_a_topic_that_grows_is_read_to_its_new_end(world: ShareWorld) -> None:
     assert a.reads == []
 
 
-def test_epochs_that_are_not_its_own_fence_a_member(world: ShareWorld) -> None:
+def test_wrong_member_epoch_is_fenced(world: ShareWorld) -> None:
     (a,) = joined(world, "a")
     before = a.epoch
     assert a.beat("clicks") == ErrorCode.NONE
@@ -154,7 +154,7 @@ def test_epochs_that_are_not_its_own_fence_a_member(world: ShareWorld) -> None:
     assert Member(world, "a").beat() == ErrorCode.INVALID_REQUEST
 
 
-def test_an_id_belongs_to_one_kind_of_group(world: ShareWorld) -> None:
+def test_group_id_belongs_to_one_group_type(world: ShareWorld) -> None:
     joined(world, "a")
     assert world.join(group="g").value.error_code == ErrorCode.INCONSISTENT_GROUP_PROTOCOL
     assert world.commit_code(3, group="g") == ErrorCode.GROUP_ID_NOT_FOUND
@@ -164,7 +164,7 @@ def test_an_id_belongs_to_one_kind_of_group(world: ShareWorld) -> None:
     assert [(group.group_id, group.group_state, group.protocol_type) for group in listed] == [("g", "Stable", "share")]
 
 
-def test_a_group_goes_with_its_states(world: ShareWorld) -> None:
+def test_deleting_a_group_deletes_its_partition_state(world: ShareWorld) -> None:
     (a,) = joined(world, "a")
 
     def delete() -> Any:
@@ -183,7 +183,7 @@ def test_a_group_goes_with_its_states(world: ShareWorld) -> None:
     assert not world.call(world.coordinator.list_groups, ListGroupsRequest(), 5).value.groups
 
 
-def test_a_large_group_settles_in_short_steps() -> None:
+def test_large_group_is_assigned_in_short_steps() -> None:
     world = ShareWorld(topics=Topics({OFFSETS_TOPIC: 1, "orders": 1_000}))
     members = [Member(world, f"m{number:03}") for number in range(200)]
     Member(world, "first", group="other").beat("orders")

@@ -1,5 +1,6 @@
-"""The series that dashboards for Apache Kafka query of a node that is broker and controller: those of the JMX exporter's examples and of
-Strimzi. Each line is a name without `kafka_`, and the labels that a query may name.
+"""The series that the JMX exporter's example dashboards and Strimzi's dashboards query from a combined broker and controller.
+
+Each line has a metric name without the `kafka_` prefix, followed by the labels that a query may use.
 """
 
 from __future__ import annotations
@@ -147,7 +148,7 @@ server_group_coordinator_metrics_event_queue_size
 
 
 def missing(page: str) -> list[str]:
-    """The series of the table that this page has no sample of, with all labels."""
+    """Returns the series that are absent from this metrics page, or that lack one of their labels."""
     found: dict[str, set[str]] = {}
     for line in page.splitlines():
         if not line.startswith("#"):

@@ -1,5 +1,7 @@
-"""A client that knows the protocols half: it uses the ids and epochs that it was given, so that it gets deep into groups, transactions and
-share sessions, and there it says what comes to its mind. A seed repeats it.
+"""A stateful fuzzing client, which is reproducible from a seed.
+
+It reuses the ids and epochs from earlier responses, so that its partly random requests reach deep into groups, transactions and share
+sessions.
 """
 
 from __future__ import annotations
@@ -39,17 +41,17 @@ USUAL: dict[str, list[Any]] = {
     "acknowledge_types": [0, 1, 1, 2, 3, 4],
     "is_renew_ack": [False] * 9 + [True],
 }
-"""What clients that know better say, by the name of a field."""
+"""The values that a correct client would send, by field name pattern."""
 OFTEN_NULL = "instance|rack|regex|assignor|cluster_id"
 OFTEN_EMPTY = ("topic_partitions", "forgotten_topics_data", "assignments", "acknowledgement_batches")
 NEVER_ODD = ("acks", "num_partitions", "count", "max_wait_ms", "timeout_ms", "rebalance_timeout_ms")
-"""These would only make it wait."""
+"""Unusual values in these fields would only make the client wait."""
 GIVEN = ("member_id", "member_epoch", "producer_id", "producer_epoch")
 SAME_AS = {"generation_id": "member_epoch", "generation_id_or_member_epoch": "member_epoch"}
 
 
 class OddClient:
-    """`name` is its group and its transactional id."""
+    """Generates requests. `name` is used as both the group id and the transactional id."""
 
     def __init__(self, rng: random.Random, *, name: str, topic_ids: list[bytes]) -> None:
         self._rng = rng
@@ -63,7 +65,7 @@ class OddClient:
         return self._struct(cls, version)
 
     def hear(self, request: Any, response: Any) -> None:
-        """Keeps what it was given for the next requests."""
+        """Stores the ids and epochs from a response for use in later requests."""
         if getattr(response, "error_code", 0):
             return
         if hasattr(request, "share_session_epoch"):

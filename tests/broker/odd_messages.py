@@ -1,5 +1,6 @@
-"""Hypothesis strategies for requests that are well-formed and odd: nulls, nothing, duplicates, negative and huge numbers, known names and
-unknown ones, in every field of every declared message.
+"""Hypothesis strategies for well-formed but unusual requests.
+
+Every field of every message can get nulls, empty values, duplicates, negative and huge numbers, and known or unknown names.
 """
 
 from __future__ import annotations
@@ -31,11 +32,11 @@ CONFIGS = [
     "connection_creation_rate",
     "request_percentage",
 ]
-"""What configurations and quotas are called; also what they may be set to."""
+"""The names of configs and quotas. They are also used as values."""
 
 
 def requests(cls: type, version: int, *, topic_id: bytes) -> st.SearchStrategy[Any]:
-    """Messages of a class in one version; `topic_id` is one that exists."""
+    """Returns a strategy for the messages of one class and version. `topic_id` is the id of an existing topic."""
     fields = {
         name: _values(spec.wire_type, version, spec.nullable.has(version), topic_id)
         for name, spec in schema.field_specs(cls).items()

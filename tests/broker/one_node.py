@@ -1,4 +1,4 @@
-"""One whole node in virtual time, driven by hand: frames in, frames out, nothing in between that a real client would not meet."""
+"""A complete node in virtual time. Tests send it the same frames as a real client would, and read its responses."""
 
 from __future__ import annotations
 
@@ -40,7 +40,7 @@ PROPERTIES = {
 
 
 class OneNode:
-    """A single-node cluster that is up, or has only just been started. `observed` and `closed` gather what happened."""
+    """A single-node cluster. It records the node's events in `observed`, and the connections that the node closed in `closed`."""
 
     def __init__(self, *, is_up: bool = True, request_timer: Callable[[], int] | None = None, **properties: str) -> None:
         settings = {**PROPERTIES, **{key.replace("_", "."): value for key, value in properties.items()}}
@@ -64,26 +64,26 @@ class OneNode:
             self.run(1_000)
 
     def restart(self) -> None:
-        """Kills the process and starts another one on its disk, which has only begun."""
+        """Kills the process and starts a new one on the same disk, without waiting for it to come up."""
         self.disk.kill()
         self.node = self._new_node()
         self.node.start(self.now_ms, self.now_ms)
 
     def tick(self) -> None:
-        """One step of the node, and what it asks for."""
+        """Advances the time by 1 ms, runs the node's timers and executes its effects."""
         self.now_ms += 1
         self.node.tick(self.now_ms)
         self._settle()
 
     def connect(self, listener: str = "PLAINTEXT") -> Connection:
-        """A client's connection."""
+        """Opens a client connection."""
         connection = Connection(listener=listener, peer="127.0.0.1:50000")
         self._sent[connection] = bytearray()
         self.node.connection_opened(connection)
         return connection
 
     def run(self, duration_ms: int) -> None:
-        """Lets virtual time pass."""
+        """Advances virtual time."""
         end_ms = self.now_ms + duration_ms
         self._settle()
         while self.node.next_deadline_ms() <= end_ms:
@@ -93,14 +93,14 @@ class OneNode:
         self.now_ms = end_ms
 
     def send(self, connection: Connection, frame: bytes) -> None:
-        """One frame, without its length, as the shell hands it over; it is overwritten afterwards, as the shell's buffer is."""
+        """Delivers a frame without its length prefix. The buffer is overwritten afterwards, as it is in the real server."""
         buffer = bytearray(frame)
         self.node.frame_received(connection, memoryview(buffer), self.now_ms)
         buffer[:] = b"\xff" * len(buffer)
         self._settle()
 
     def frames(self, connection: Connection) -> list[bytes]:
-        """The whole frames that the node has sent on the connection since the last call, without their lengths."""
+        """Returns the frames that the node has sent on the connection since the last call, without their length prefixes."""
         sent = self._sent[connection]
         frames = []
         while len(sent) >= 4:
@@ -110,7 +110,7 @@ class OneNode:
         return frames
 
     def request(self, message: object, response: type[Response], *, version: int, connection: Connection | None = None) -> Response:
-        """Sends a request and returns its response; lets time pass until it comes (at most ten seconds)."""
+        """Sends a request and returns its response, waiting up to ten virtual seconds."""
         connection = connection or self.connect()
         api_key = next(key for key, api in APIS.items() if api.request is type(message))
         correlation_id = self._next_correlation_id
@@ -129,7 +129,7 @@ class OneNode:
         raise AssertionError("there was no answer within ten virtual seconds")
 
     def create_topic(self, name: str, *, partitions: int = 1, **configs: str) -> bytes:
-        """Creates a topic; returns its id."""
+        """Creates a topic and returns its id."""
         topic = CreatableTopic(
             name=name,
             num_partitions=partitions,
@@ -158,14 +158,14 @@ class OneNode:
                     self.node.persisted(effect.token, self.now_ms)
                     effects.extend(self.node.process_pending(self.now_ms))
                 case CloseConnection():
-                    self._take_sent(effect.connection)  # what is owed for the requests before
+                    self._take_sent(effect.connection)  # the responses to earlier requests
                     self.closed.append((effect.connection, effect.reason))
                     self.node.connection_closed(effect.connection, self.now_ms)
                 case Observed():
                     self.observed.append(effect)
                     self.node.components.counts.events.note(effect)
                 case OpenLink():
-                    pass  # nobody answers there
+                    pass  # no other node exists
                 case Halt():
                     raise AssertionError(effect.reason)
                 case _:

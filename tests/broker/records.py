@@ -1,4 +1,4 @@
-"""Records for tests, and the request that takes them to a lone node."""
+"""Helpers that build records and produce them to a single node."""
 
 from __future__ import annotations
 
@@ -15,14 +15,14 @@ from tests.broker.one_node import OneNode
 
 
 def record(value: bytes, *, key: bytes | None = None, timestamp: int = 1_700_000_000_000) -> Record:
-    """A record without headers; its offset is given by the batch."""
+    """Returns a record without headers. The batch assigns its offset."""
     return Record(offset=0, timestamp=timestamp, key=key, value=value, headers=())
 
 
 def produce(
     node: OneNode, topic: str, batch: bytes | bytearray, *, acks: int = -1, version: int = 9, connection: Connection | None = None
 ) -> PartitionProduceResponse:
-    """Sends one batch to partition 0 and returns what became of it."""
+    """Produces one batch to partition 0 and returns the partition's result."""
     data = TopicProduceData(name=topic, partition_data=[PartitionProduceData(index=0, records=batch)])
     request = ProduceRequest(acks=acks, timeout_ms=1_000, topic_data=[data])
     response = node.request(request, ProduceResponse, version=version, connection=connection)

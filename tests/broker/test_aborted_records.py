@@ -1,4 +1,4 @@
-"""Readers of committed records and what DeleteRecords leaves of a log: aborted ones stay hidden, wherever the log begins now."""
+"""Aborted records stay hidden from read_committed consumers after DeleteRecords, wherever the log then starts."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ READ_COMMITTED = 1
 
 
 def write_transactions(client: Client) -> dict[int, bytes]:
-    """Transactions of three batches each, over several segments, with other records between them; what is committed, by offset."""
+    """Writes three-batch transactions, mixed with plain records, across several segments. Returns the committed values by offset."""
     committed = {}
     for number in range(4):
         commits = number % 2 == 1
@@ -31,8 +31,7 @@ def write_transactions(client: Client) -> dict[int, bytes]:
 
 
 def committed_from(node: OneNode, offset: int) -> dict[int, bytes]:
-    """What a reader of committed records makes of the answers from this offset on: it drops a producer's records from the first offset that
-    is named for it up to its ABORT marker."""
+    """Reads from this offset like a read_committed consumer, which drops an aborted transaction from its first offset to its marker."""
     found: dict[int, bytes] = {}
     while True:
         partition = FetchPartition(partition=0, fetch_offset=offset, partition_max_bytes=200)
@@ -58,7 +57,7 @@ def committed_from(node: OneNode, offset: int) -> dict[int, bytes]:
 
 @pytest.mark.parametrize(("restarts", "step"), [(False, 1), (True, 5)])
 def test_aborted_records_stay_hidden_wherever_the_log_begins(restarts: bool, step: int) -> None:
-    """The deletion ends in the middle of transactions and of segments; a restart reads the producers' state from what is left."""
+    """The log start offset falls inside transactions and segments. A restart rebuilds the producer state from the remaining log."""
     client = Client(has_own_epoch=True, segment_bytes=200)
     committed = write_transactions(client)
     _, end_offset = client.stable
@@ -66,7 +65,7 @@ def test_aborted_records_stay_hidden_wherever_the_log_begins(restarts: bool, ste
     for start_offset in range(0, end_offset, step):
         assert delete(node, "orders", start_offset) == (0, start_offset)
         if restarts:
-            node.run(1_000)  # the log's start is on the disk
+            node.run(1_000)  # until the log start offset is checkpointed
             node.restart()
             node.run(2_000)
         for offset in range(start_offset, end_offset, step):
@@ -75,7 +74,7 @@ def test_aborted_records_stay_hidden_wherever_the_log_begins(restarts: bool, ste
 
 
 def test_a_transaction_goes_on_when_its_first_records_are_deleted() -> None:
-    """Readers wait for it from where the log begins, and its end still counts."""
+    """The last stable offset stays at the log start offset until the transaction commits."""
     client = Client(has_own_epoch=True, segment_bytes=200)
     for sequence in range(4):
         assert client.send(sequence, b"%d" % sequence) == 0

@@ -1,4 +1,4 @@
-"""Answers about topics that clients go by, as Apache Kafka gives them."""
+"""The error codes about topics that clients rely on match those of Apache Kafka."""
 
 from __future__ import annotations
 
@@ -82,7 +82,7 @@ def test_producers_of_a_topic_whose_name_is_impossible_are_not_asked_for_again(n
 
 @pytest.mark.parametrize(("version", "code"), [(3, ErrorCode.NOT_LEADER_OR_FOLLOWER), (4, ErrorCode.KAFKA_STORAGE_ERROR)])
 def test_old_producers_send_again_when_a_log_has_failed(node: OneNode, version: int, code: ErrorCode) -> None:
-    """KIP-112."""
+    """Source: KIP-112."""
     for log in node.node.components.logs:
         log.failed(CorruptRecord("a batch is damaged"))
     data = PartitionProduceData(index=0, records=build_batch([record(b"a")]))
@@ -93,7 +93,7 @@ def test_old_producers_send_again_when_a_log_has_failed(node: OneNode, version: 
 
 @pytest.mark.parametrize(("version", "code"), [(5, ErrorCode.NOT_LEADER_OR_FOLLOWER), (6, ErrorCode.KAFKA_STORAGE_ERROR)])
 def test_old_consumers_look_for_the_leader_when_a_log_has_failed(node: OneNode, version: int, code: ErrorCode) -> None:
-    """KIP-112."""
+    """Source: KIP-112."""
     for log in node.node.components.logs:
         log.failed(CorruptRecord("a batch is damaged"))
     asked = FetchTopic(topic="orders", partitions=[FetchPartition(partition=0, fetch_offset=0, partition_max_bytes=1_000)])
@@ -137,7 +137,7 @@ def test_what_is_to_be_deleted_twice_stays_and_is_answered_once(node: OneNode) -
 
 @pytest.mark.parametrize("key", [76, 77, 78, 79, 83, 84, 85, 86, 87, 90, 91, 92])
 def test_share_groups_that_are_off_are_refused_and_not_missing(node: OneNode, key: int) -> None:
-    """A client that finds an API missing waits for a broker that has it, for ever; one that is refused says so."""
+    """If the API were not advertised, a client would wait forever for a broker that supports it. An error is reported to the user."""
     update = FeatureUpdateKey(feature="share.version", max_version_level=0, upgrade_type=2)
     node.request(UpdateFeaturesRequest(timeout_ms=1_000, feature_updates=[update]), UpdateFeaturesResponse, version=2)
     api = APIS[key]

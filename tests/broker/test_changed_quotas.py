@@ -1,4 +1,4 @@
-"""A wait that was computed from a quota or a throttle does not outlast it."""
+"""Removing or raising a quota or a throttle shortens the waits that were computed from it."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ BROKER_RESOURCE, SET, DELETE = 4, 0, 1
 
 
 def throttled_by(key: str, limit: float = 1) -> tuple[OneNode, Connection]:
-    """A node, and a connection that has exceeded this quota and has sent one more request."""
+    """Returns a node, and a connection that has exceeded this quota and has then sent one more request."""
     node = OneNode()
     node.create_topic("t")
     produce_values(node, "t", b"x" * 5_000)

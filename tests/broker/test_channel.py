@@ -1,4 +1,4 @@
-"""The way to the active controller: every request ends once, whatever happens to the controller meanwhile."""
+"""The controller channel completes every request exactly once, even if the controller changes."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ REPLY = AllocateProducerIdsReply(first_producer_id=0, count=10)
 
 
 class Net:
-    """What the channel sent; `reachable` says whether there is a way."""
+    """Records the requests that the channel sends. Sending fails while `reachable` is false."""
 
     def __init__(self) -> None:
         self.sent: list[tuple[NodeId, int]] = []
@@ -71,7 +71,7 @@ def test_a_repeatable_request_follows_the_controller_to_its_new_place() -> None:
 
 
 def test_a_request_that_must_not_be_repeated_ends_when_its_controller_changes() -> None:
-    """The old controller may have decided it: its outcome is unknown, and a second try would be answered wrongly."""
+    """The old controller may have applied the request, so a retry could return a wrong error."""
     net = Net()
     net.channel.controller_changed(NodeId(2))
     net.ask(repeatable=False)
@@ -110,7 +110,7 @@ def test_every_request_ends_at_its_deadline() -> None:
 
 
 def test_no_client_waits_at_a_broker_that_is_cut_off() -> None:
-    """Another broker can serve it. What the broker itself asks goes on waiting."""
+    """The client can use another broker. The broker's own requests keep waiting."""
     net = Net()
     net.ask()
     net.channel.request(REQUEST, net.answers.append, deadline_ms=1000, for_client=True)
@@ -125,7 +125,7 @@ def test_no_client_waits_at_a_broker_that_is_cut_off() -> None:
 
 
 def test_two_processes_of_a_node_do_not_use_the_same_correlation_ids() -> None:
-    """An answer to the process that was killed would else be taken for the answer to a request of the next one."""
+    """Otherwise the new process could mistake a response to the killed process for a response to its own request."""
     used: list[set[int]] = []
     for seed in range(4):
         sent: set[int] = set()

@@ -1,4 +1,4 @@
-"""Quotas through a whole node: set by a client, held at once, told in the answer, and the connection muted for that time (KIP-219)."""
+"""Client quotas on a complete node: they apply at once, the response has the throttle time, and the connection is muted (KIP-219)."""
 
 from __future__ import annotations
 
@@ -39,7 +39,7 @@ def alter(node: OneNode, key: str, value: float | None, *entity: tuple[str, str 
 
 
 def produce(node: OneNode, connection: Connection, size_bytes: int) -> tuple[ProduceResponse, int]:
-    """Sends a record of this size; returns the answer and how long it took to come, in ms."""
+    """Produces a record of this size. Returns the response and its latency in ms."""
     sent_ms = node.now_ms
     data = TopicProduceData(name="t", partition_data=[PartitionProduceData(index=0, records=build_batch([record(b"x" * size_bytes)]))])
     request = ProduceRequest(acks=-1, timeout_ms=1_000, topic_data=[data])
@@ -151,7 +151,7 @@ def test_a_follower_is_not_held_back(node: OneNode) -> None:
 
 
 class Ticks:
-    """A timer by which every request takes 100 ms."""
+    """A timer that makes every request appear to take 100 ms."""
 
     def __init__(self) -> None:
         self._now_ns = 0

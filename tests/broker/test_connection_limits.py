@@ -1,4 +1,4 @@
-"""How many connections are let in, and how fast; the limits act as soon as they are changed (KIP-402, KIP-612)."""
+"""The limits on the number and the rate of connections, which apply as soon as they are changed (KIP-402, KIP-612)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What fails for a reason that nobody foresaw costs the request, the partition or the group that it belongs to, and the node serves on."""
+"""An unexpected exception affects only its own request, partition or group, and the node keeps serving."""
 
 from __future__ import annotations
 
@@ -44,7 +44,7 @@ from tests.broker.records import produce, produce_values, record
 
 
 class Odd(Exception):
-    """What nobody foresaw."""
+    """The unexpected exception that the tests inject."""
 
 
 def fail(*args: object, **kwargs: object) -> NoReturn:
@@ -65,7 +65,7 @@ def told(node: OneNode) -> list[Observed]:
 
 @contextmanager
 def costs_one_failure(node: OneNode) -> Iterator[None]:
-    """What happens within is contained, told once with its traceback, and counted; the node then answers as before."""
+    """Asserts that the block causes exactly one logged and counted error with a traceback, and that the node still works afterwards."""
     before = len(told(node))
     yield
     failures = told(node)[before:]
@@ -84,7 +84,7 @@ def metadata(node: OneNode, connection: Connection | None = None) -> MetadataRes
 
 def test_a_handler_that_fails_answers_so_and_its_connection_goes_on(node: OneNode, monkeypatch: pytest.MonkeyPatch) -> None:
     connection = node.connect()
-    handler(describe_cluster.API_KEY)  # loads it
+    handler(describe_cluster.API_KEY)  # imports the handler module
     with costs_one_failure(node):
         with monkeypatch.context() as patch:
             patch.setattr(describe_cluster, "cluster_operations", fail)
@@ -105,7 +105,7 @@ def test_an_answer_that_cannot_be_encoded_costs_itself(node: OneNode, monkeypatc
 def test_no_failure_is_answered_as_if_there_were_nothing(
     node: OneNode, monkeypatch: pytest.MonkeyPatch, names: list[str] | None, version: int, closes: bool
 ) -> None:
-    """An answer without topics would tell a consumer that all of them are gone."""
+    """A response without topics would tell a consumer that all of them were deleted."""
     topics = None if names is None else [MetadataRequestTopic(name=name) for name in names]
     connection = node.connect()
     monkeypatch.setattr("raftkafka.broker.handlers.metadata._describe", fail)
@@ -137,7 +137,7 @@ def test_requests_that_waited_for_the_start_fail_alone(monkeypatch: pytest.Monke
 
 
 def test_what_a_handler_does_later_fails_alone(node: OneNode, monkeypatch: pytest.MonkeyPatch) -> None:
-    """FindCoordinator goes on when the topic of the groups exists, in the middle of what the controller's answer sets off."""
+    """FindCoordinator continues when the offsets topic exists, while the node is processing the controller's response."""
     with costs_one_failure(node):
         with monkeypatch.context() as patch:
             patch.setattr("raftkafka.broker.handlers.find_coordinator._coordinator", fail)
@@ -235,7 +235,7 @@ def test_deleted_records_whose_answer_fails(node: OneNode, monkeypatch: pytest.M
     assert node.request(request, DeleteRecordsResponse, version=2).topics[0].partitions[0].low_watermark == 1
 
 
-# The controller, which every broker hands such requests to: one that ended it would end the next one too.
+# The controller. Brokers retry a request on the next controller, so a request that crashed one controller would crash them all.
 
 
 @pytest.mark.parametrize(
@@ -253,7 +253,7 @@ def test_a_change_that_cannot_be_decided_is_refused_and_leaves_nothing(node: One
         patch.setattr(place, fail)
         response = node.request(request, CreateTopicsResponse, version=7)
         assert response.topics[0].error_code == ErrorCode.UNKNOWN_SERVER_ERROR
-    if not place.endswith("_add_refused"):  # only then was it decided
+    if not place.endswith("_add_refused"):  # in that case the topic was created before the exception
         assert node.node.components.services.image.offset == offset
         assert node.request(request, CreateTopicsResponse, version=7).topics[0].error_code == ErrorCode.NONE
 
@@ -303,7 +303,7 @@ def test_a_commit_that_fails_is_refused_and_the_groups_begin_again_from_the_log(
 def test_a_join_that_fails_half_way_leaves_no_half_member(coordinator: OneNode, monkeypatch: pytest.MonkeyPatch) -> None:
     with costs_one_failure(coordinator), monkeypatch.context() as patch:
         patch.setattr("raftkafka.group.rebalance.prepare_rebalance", fail)
-        assert join(coordinator, "g").error_code == ErrorCode.NOT_COORDINATOR  # as everybody who waited there
+        assert join(coordinator, "g").error_code == ErrorCode.NOT_COORDINATOR  # like every request that waited on this coordinator
     coordinator.run(10)
     joined = join(coordinator, "g")
     assert joined.error_code == ErrorCode.NONE

@@ -1,4 +1,4 @@
-"""Frames between nodes: what goes in comes out, and nonsense is a `PeerError`, never anything else."""
+"""Control frames survive encoding and decoding, and an invalid frame always raises `PeerError`."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Connections between nodes: who is dialed when, and what the end of a connection, or another process at its end, means."""
+"""The connections between nodes: when peers are dialed, and how closed connections and restarted peers are detected."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ CONTACT = LinkId("contact/0")
 
 
 class Net:
-    """Node 1 with the voters 2 and 3; `gone` gathers whose processes have ended."""
+    """Node 1 with the voters 2 and 3. `gone` records the peers that are reported as restarted or unreachable."""
 
     def __init__(self, *, voters: Sequence[int] = (1, 2, 3), contacts: Sequence[tuple[str, int]] = ()) -> None:
         self.effects: list[NodeEffect] = []
@@ -34,11 +34,11 @@ class Net:
         )
 
     def start(self, voters: Sequence[int] = ()) -> None:
-        """`voters`: those that the disk knows."""
+        """Starts the links. `voters` are the voters that are stored on disk."""
         self.links.start({NodeId(n): ("127.0.0.1", 9000 + n) for n in voters}, 1_000)
 
     def dialed(self) -> list[LinkId]:
-        """The links that were opened since the last call."""
+        """Returns the links that were dialed since the last call."""
         dialed = [effect.link_id for effect in self.effects if isinstance(effect, OpenLink)]
         self.effects.clear()
         return dialed
@@ -203,7 +203,7 @@ def test_contacts_are_asked_when_the_known_voters_have_had_no_leader_for_a_while
 
 
 def test_a_node_that_has_opened_two_connections_is_reached_on_the_one_that_is_left() -> None:
-    """It dials a contact and a voter, and both are this node: when the later link is cut, it goes on speaking on the earlier one."""
+    """The peer knows this node both as a contact and as a voter. When its newer connection closes, it keeps using the older one."""
     net = Net()
     first, second = net.greeted_by(4, b"4" * 16), net.greeted_by(4, b"4" * 16)
     second.closed = True

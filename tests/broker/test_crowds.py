@@ -1,4 +1,4 @@
-"""Hundreds of group members ask in one moment: producers have their turn in between, and everybody is answered."""
+"""During a burst of hundreds of group requests, producers are still served and every member gets a response."""
 
 from __future__ import annotations
 

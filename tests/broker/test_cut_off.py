@@ -1,4 +1,4 @@
-"""A broker that is cut off from the controller sends clients on that need more than it knows: who leads, who coordinates, a new id."""
+"""A broker that is isolated from the controller disconnects clients that need current leaders, coordinators or new producer ids."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ NAMED = MetadataRequest(topics=[MetadataRequestTopic(name="t")])
 
 
 def cut_off_node(*, in_sync: tuple[int, ...]) -> OneNode:
-    """It leads `t`, and has lost its session."""
+    """Returns a node that leads the topic `t` and whose session has expired."""
     node = OneNode()
     key = PartitionKey(TopicId(node.create_topic("t")), 0)
     replicas = node.node.components.replicas
@@ -37,14 +37,14 @@ def lose_session(node: OneNode) -> None:
 
 
 def is_sent_away(node: OneNode, request: object, *, api_key: int, version: int) -> bool:
-    """Whether the client is disconnected at once, and has no answer."""
+    """Returns whether the node disconnects the client at once, without a response."""
     connection = node.connect()
     node.send(connection, encode_request(api_key, version, 7, "test", request)[4:])
     return [each for each, _ in node.closed] == [connection] and node.frames(connection) == []
 
 
 def test_who_asks_for_a_topic_by_name_is_disconnected_and_tries_others() -> None:
-    """librdkafka asks the same broker again and again as long as it has no connection to another one."""
+    """librdkafka keeps querying the same broker as long as it has no connection to another one."""
     assert is_sent_away(cut_off_node(in_sync=(1, 2, 3)), NAMED, api_key=API_KEY, version=VERSION)
 
 
@@ -54,7 +54,7 @@ def test_who_asks_for_a_topic_that_has_to_be_created_tries_others() -> None:
 
 
 def test_new_producer_tries_others_when_there_is_no_id_left() -> None:
-    """The controller gives ids in blocks, and cannot be asked."""
+    """The broker cannot get the next block of ids from the controller."""
     assert is_sent_away(cut_off_node(in_sync=(1, 2, 3)), NEW_PRODUCER, api_key=22, version=4)
 
 
@@ -81,7 +81,7 @@ def test_who_asks_for_everything_is_told_that_there_is_no_leader_here() -> None:
 
 
 def test_connection_on_which_answers_are_owed_stays() -> None:
-    """A producer without sequence numbers would send again what may be committed."""
+    """Otherwise a non-idempotent producer would resend records that may be committed."""
     node = cut_off_node(in_sync=(1, 2, 3))
     connection = node.connect()
     waiting = connection.reserve(api_key=3, now_ms=0, changes=False)

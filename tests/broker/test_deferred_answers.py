@@ -1,4 +1,4 @@
-"""What is answered later is refused in the same way as what is answered at once: a refusal never ends the process."""
+"""A request with a delayed response is rejected like any other request, and the error never crashes the process."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from tests.broker.one_node import OneNode
 
 @pytest.fixture
 def one_of_two() -> OneNode:
-    """A node whose cluster has another broker, so that its answers to Metadata wait a moment."""
+    """Returns a node in a two-broker cluster, where Metadata responses are delayed briefly."""
     node = OneNode()
     services = node.node.components.services
     own = services.image.brokers[NodeId(1)]

@@ -1,4 +1,4 @@
-"""An OAUTHBEARER authentication waits for keys that are being fetched. The tests play the part of the task that fetches them."""
+"""An OAUTHBEARER authentication waits while the JWKS is being fetched. The tests stand in for the task that fetches it."""
 
 from __future__ import annotations
 

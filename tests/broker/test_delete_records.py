@@ -1,4 +1,4 @@
-"""DeleteRecords through a whole node: the codes that clients get, and what they can read afterwards."""
+"""DeleteRecords on a complete node: the error codes, and the log start offset afterwards."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ def node() -> OneNode:
 
 
 def delete(node: OneNode, topic: str, offset: int, *, partition: int = 0, version: int = 2) -> tuple[int, int]:
-    """The error code and the low watermark."""
+    """Sends DeleteRecords, and returns the error code and the low watermark."""
     asked = DeleteRecordsTopic(name=topic, partitions=[DeleteRecordsPartition(partition_index=partition, offset=offset)])
     response = node.request(DeleteRecordsRequest(topics=[asked], timeout_ms=1_000), DeleteRecordsResponse, version=version)
     (result,) = response.topics[0].partitions

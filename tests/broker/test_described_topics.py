@@ -1,4 +1,4 @@
-"""A large topic is described once for all who ask, and anew as soon as anything about it is another."""
+"""The Metadata description of a large topic is cached until the topic changes."""
 
 from __future__ import annotations
 

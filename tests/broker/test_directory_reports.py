@@ -1,4 +1,4 @@
-"""What a broker tells the controller of its log directories, and when."""
+"""A broker reports its log directories to the controller."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ A, B, GONE = (DirectoryId(letter * 16) for letter in (b"a", b"b", b"g"))
 
 @attrs.define(eq=False)
 class Told:
-    """The reports of a broker with the directories a and b, epoch 5, whose partition the metadata has in a directory that is gone."""
+    """A broker with epoch 5 and the directories a and b. The metadata assigns its partition to a directory that no longer exists."""
 
     sent: list[tuple[int, AssignReplicas]] = attrs.field(factory=list)
     logs: LogManager = attrs.field(init=False)
@@ -85,7 +85,7 @@ def test_assignment_is_told_again_until_it_is_taken() -> None:
     told.reports.process_pending(0)
     assert told.last() == (A, True)
     told.reports.process_pending(1)
-    assert len(told.sent) == 1  # it is on its way
+    assert len(told.sent) == 1  # the first report is still in flight
     told.answer(ErrorCode.STALE_BROKER_EPOCH)
     assert told.reports.next_deadline_ms() == 51
     told.reports.process_pending(51)
@@ -93,7 +93,7 @@ def test_assignment_is_told_again_until_it_is_taken() -> None:
 
 
 def test_log_that_was_made_anew_is_told_of_once_though_it_moves_before_that_is_seen() -> None:
-    """It had caught up meanwhile, and the second report took its eligibility away again (found by a seed of the profile log-dirs)."""
+    """The replica may have caught up in the meantime, and a second report would make it ineligible for leadership again."""
     told = Told()
     told.logs.create(KEY, "events", LogConfig(), 0, is_new=False)
     told.reports.process_pending(0)
@@ -105,9 +105,9 @@ def test_log_that_was_made_anew_is_told_of_once_though_it_moves_before_that_is_s
 
 
 def test_node_that_cannot_tell_of_a_failed_directory_ends_in_time() -> None:
-    """Others still count on the replicas there."""
+    """The cluster still relies on the replicas in that directory."""
     node = Node()
-    node.own.components.channel._send = lambda *request: False  # nobody is heard
+    node.own.components.channel._send = lambda *request: False  # the controller is unreachable
     node.disk.failing = ("b",)
     assert node.produce(node.partitions_in("b")[0]) == ErrorCode.KAFKA_STORAGE_ERROR
     node.run(29_000)

@@ -1,4 +1,4 @@
-"""Clients that are there before the broker is: they wait for it, and are never told that something does not exist."""
+"""Requests that arrive while the broker is starting wait for it, and never get a response from incomplete metadata."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from tests.broker.one_node import OneNode
 
 
 def test_request_before_the_broker_is_unfenced_waits_and_sees_the_brokers() -> None:
-    """librdkafka takes a Metadata answer without brokers for a failure, and UNKNOWN_TOPIC_ID for the end of a record."""
+    """librdkafka treats a Metadata response without brokers as a failure, and UNKNOWN_TOPIC_ID as fatal for a record."""
     cluster = OneNode(is_up=False)
     response = cluster.request(MetadataRequest(), MetadataResponse, version=12)
     assert [broker.node_id for broker in response.brokers] == [1]

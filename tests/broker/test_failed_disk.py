@@ -1,4 +1,4 @@
-"""What a node does when the disk under its records fails: with one log directory it ends, with several it goes on with what it has."""
+"""Disk failures. A node with one log directory exits, and a node with several continues on the remaining ones."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ from tests.broker.records import record
 
 
 def produce(node: OneNode) -> list[NodeEffect]:
-    """Sends one record; what the node wants done then."""
+    """Produces one record and returns the node's effects."""
     data = PartitionProduceData(index=0, records=build_batch([record(b"a")]))
     request = ProduceRequest(acks=-1, timeout_ms=1_000, topic_data=[TopicProduceData(name="orders", partition_data=[data])])
     frame = bytearray(encode_request(0, 9, 1, "test", request)[4:])
@@ -33,7 +33,7 @@ def halts(effects: list[NodeEffect]) -> list[str]:
 
 
 def test_a_node_whose_only_log_directory_is_full_ends_and_answers_nobody() -> None:
-    """It kept the leadership of a log that it could not write, while two other replicas stood by."""
+    """Otherwise it would remain the leader of a log that it cannot write, while other replicas could take over."""
     node = OneNode()
     node.create_topic("orders")
     node.disk.capacity_bytes = 0
@@ -65,7 +65,7 @@ def test_a_node_with_another_log_directory_goes_on() -> None:
 
 
 def test_damaged_bytes_of_one_log_do_not_end_the_node() -> None:
-    """The disk works: the other logs are served."""
+    """The disk still works, so the other logs are served."""
     node = OneNode()
     node.create_topic("orders")
     (log,) = [log for log in node.node.components.logs if log.topic == "orders"]
@@ -87,7 +87,7 @@ def test_a_clean_stop_goes_on_when_a_disk_fails_and_leaves_no_marker() -> None:
 
 @pytest.mark.parametrize("room_bytes", range(0, 8_000, 400))
 def test_a_node_that_has_met_a_full_disk_comes_back_with_all_that_it_had_answered(room_bytes: int) -> None:
-    """It ends at whatever cannot be written, the metadata log and its snapshot included, and does not take that for one client's error."""
+    """The node exits at any failed write, including the metadata log and its snapshots. It does not treat that as one request's error."""
     node = OneNode(metadata_log_max_record_bytes_between_snapshots="1000")
     answered: list[str] = []
     node.disk.capacity_bytes = room_bytes

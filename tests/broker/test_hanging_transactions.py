@@ -53,7 +53,7 @@ def events(node: OneNode) -> list[str]:
 
 @pytest.fixture
 def requests(monkeypatch: pytest.MonkeyPatch) -> list[Done]:
-    """The coordinator responds when the test calls what this list holds."""
+    """Holds the coordinator's responses. The test sends each one by calling a callback in this list."""
     held: list[Done] = []
 
     def hold(_: TransactionCoordinator, request: FindTransactionOwnersRequest, done: Done, instant: Instant) -> None:
@@ -121,7 +121,7 @@ def test_transaction_is_reported_and_left_open_while_there_is_no_coordinator() -
     ids=lambda code: "no response" if code is None else code.name,
 )
 def test_error_or_missing_response_is_no_proof(code: ErrorCode | None, requests: list[Done]) -> None:
-    """A broker of an older release closes the connection, which is the case without a response."""
+    """The case without a response stands for a broker of an older release, which closes the connection."""
     node = node_with_hanging_transaction()
     for _ in range(3):
         node.run(LATE_MS // 2)

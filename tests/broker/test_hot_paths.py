@@ -1,6 +1,6 @@
-"""What the hot paths cost, counted in calls of Python functions: the same on every machine, however busy it is.
+"""Limits the cost of the hot paths, measured in Python function calls so that the result is the same on every host.
 
-A limit is what is needed today and a little. Who gets below it by more than that moves it down; who needs more for a reason moves it up.
+Each limit is slightly above the current count. Lower it after an optimization, and raise it only for a good reason.
 """
 
 from __future__ import annotations
@@ -35,7 +35,7 @@ QUIET = {
 
 
 def calls(workload: Mapping[str, Any], *, duration_ms: int = 250) -> tuple[int, int]:
-    """What all nodes call in this much virtual time without faults, and how many batches were acknowledged in it."""
+    """Runs a cluster without faults. Returns the number of function calls on all nodes, and the number of acknowledged batches."""
     profile = Profile(duration_ms=5_000, workload=attrs.evolve(Profile().workload, **QUIET | dict(workload)))
     run = Run(1, profile=profile, plan=FaultPlan(), broken_rules=(), sink=None, detailed=False)
     run.world.checks.clear()
@@ -73,7 +73,7 @@ def test_a_lone_record_that_three_replicas_have() -> None:
 
 @pytest.mark.slow
 def test_who_is_served_leaves_no_cycles_behind() -> None:
-    """A collection stops a broker for as long as there are objects: it is to have nothing to look for, so that it may be rare."""
+    """A garbage collection pauses the broker in proportion to its heap. Without reference cycles, collections can be rare."""
     clients = {
         "producers": 2,
         "consumers": 2,

@@ -1,4 +1,4 @@
-"""The users that a new cluster begins with."""
+"""The initial SCRAM users of a new cluster."""
 
 from __future__ import annotations
 

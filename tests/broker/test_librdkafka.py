@@ -1,4 +1,4 @@
-"""What librdkafka is told otherwise than other clients, since it would wait for ever."""
+"""Responses that differ for librdkafka, which would otherwise hang forever."""
 
 from __future__ import annotations
 

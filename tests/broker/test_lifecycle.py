@@ -1,4 +1,4 @@
-"""The life of a broker as the controller's answers steer it: registered, stopped in order, or forgotten."""
+"""The broker lifecycle, driven by the controller's responses: registration, heartbeats, shutdown and unregistration."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ from tests.broker.sessions import session_of_one_of_three
 
 @attrs.define(eq=False)
 class Life:
-    """A broker of epoch 5 whose requests a test answers."""
+    """A broker with epoch 5. The test supplies the controller's responses."""
 
     sent: list[tuple[int, ControlRequest]] = attrs.field(factory=list)
     channel: ControllerChannel = attrs.field(init=False)
@@ -108,7 +108,7 @@ def test_node_is_woken_when_its_session_is_over_and_says_so_once() -> None:
 
 
 def test_controller_of_the_past_renews_nothing() -> None:
-    """It answers until it notices that no majority hears it; its successor has begun to count before."""
+    """A deposed controller responds until it notices that it has lost its majority. Its successor's session timer has already started."""
     life = Life()
     life.lifecycle.tick(1_000)
     life.answer(BrokerHeartbeatReply(is_caught_up=True, is_fenced=False, quorum_silence_ms=900))
@@ -137,7 +137,7 @@ def test_broker_that_finds_a_loss_when_it_opens_its_logs_takes_back_that_it_has_
 
 
 def test_the_session_goes_on_while_answers_are_slower_than_half_of_it() -> None:
-    """An answer is good for 2,400 ms from when its heartbeat was sent, and takes 1,500: one heartbeat at a time would leave gaps."""
+    """A lease lasts 2,400 ms from the heartbeat and a response takes 1,500 ms, so one heartbeat at a time would leave gaps."""
     life = Life()
     life.sent.clear()
     due: list[tuple[int, int]] = []
@@ -152,7 +152,7 @@ def test_the_session_goes_on_while_answers_are_slower_than_half_of_it() -> None:
 
 
 def fence_requests(life: Life, reply: BrokerHeartbeatReply | None) -> dict[int, bool]:
-    """Whether each heartbeat of the first 14 s asks for fencing, when every heartbeat gets this response."""
+    """Returns whether each heartbeat of the first 14 s requests fencing, when every heartbeat gets this response."""
     wishes = {}
     for now_ms in range(100, 14_000, 100):
         life.sent.clear()

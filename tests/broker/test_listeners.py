@@ -1,4 +1,4 @@
-"""Several listeners with names of their own: each client is told the addresses of the listener that it came in by (KIP-103)."""
+"""With several listeners, each client gets the advertised address of the listener that it connected to (KIP-103)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A node with several log directories: it says where its replicas are, goes on without one that fails, and moves logs between them."""
+"""A node with several log directories reports replica assignments, survives a failed directory, and moves logs between directories."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ PARTITIONS = 6
 
 
 class Node(OneNode):
-    """A node with three directories, the metadata log in another one, and a topic."""
+    """A node with one topic, three log directories, and a separate directory for the metadata log."""
 
     def __init__(self) -> None:
         super().__init__(log_dirs="a,b,c", metadata_log_dir="metadata")
@@ -167,13 +167,13 @@ def test_limit_makes_a_move_slow_and_the_copy_is_seen_meanwhile(node: Node) -> N
     node.own.components.logs.moves.limit(1)
     other = node.partitions_in("c")[0]
     node.produce(other)
-    assert node.move(other, "b") == ErrorCode.NONE  # after this one the next has to wait
+    assert node.move(other, "b") == ErrorCode.NONE  # this move uses up the throttle, so the next one waits
     node.run(1)
     assert node.move(partition, "b") == ErrorCode.NONE
     node.run(100)
     (future,) = [p for topic in node.describe()["b"].topics for p in topic.partitions if p.is_future_key]
     assert (future.partition_index, future.offset_lag) == (partition, 20)
-    assert node.move(partition, "a") == ErrorCode.NONE  # it stays
+    assert node.move(partition, "a") == ErrorCode.NONE  # cancels the move
     assert not [p for topic in node.describe()["b"].topics for p in topic.partitions if p.is_future_key]
 
 

@@ -1,4 +1,4 @@
-"""A node whose logs take long to open: it belongs to the quorum at once, and nothing that it does holds it up for long."""
+"""A node with a long log recovery joins the quorum at once, and no step of the recovery blocks it for long."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ BATCHES = 20_000
 
 
 def killed_with_a_large_log() -> tuple[OneNode, PartitionKey]:
-    """A node that was just started again, and must look at `BATCHES` batches."""
+    """Returns a node that has just restarted after a crash and must recover `BATCHES` batches."""
     node = OneNode()
     key = PartitionKey(TopicId(node.create_topic("large")), 0)
     batch = bytearray(build_batch([Record(0, 1_000, None, b"x")]))
@@ -83,16 +83,16 @@ def test_client_of_a_broker_that_opens_its_logs_for_long_waits_when_there_is_no_
     node, _ = killed_with_a_large_log()
     client = node.connect()
     node.send(client, encode_request(3, 4, 1, "test", MetadataRequest(topics=[]))[4:])
-    node.node.components.slices.run = lambda now_ms: None  # type: ignore[method-assign]  # as if there were very much to do
+    node.node.components.slices.run = lambda now_ms: None  # type: ignore[method-assign]  # simulates a very long recovery
     for _ in range(2_000):
         node.tick()
     assert node.closed == []
 
 
 def test_client_of_a_broker_that_opens_its_logs_for_long_is_sent_elsewhere(monkeypatch: pytest.MonkeyPatch) -> None:
-    """It would wait for its answer until it gives up; a closed connection has it ask another broker."""
+    """The client would otherwise wait until its request times out. A closed connection makes it try another broker."""
     node, _ = killed_with_a_large_log()
-    node.node.components.slices.run = lambda now_ms: None  # type: ignore[method-assign]  # as if there were very much to do
+    node.node.components.slices.run = lambda now_ms: None  # type: ignore[method-assign]  # simulates a very long recovery
     monkeypatch.setattr(Services, "alive_brokers", lambda _: [SimpleNamespace(node_id=NodeId(2))])
     early, late = node.connect(), node.connect()
     request = encode_request(3, 4, 1, "test", MetadataRequest(topics=[]))[4:]

@@ -1,4 +1,4 @@
-"""Logins on one node in virtual time: what is served before one, and what a wrong one is told."""
+"""SASL authentication on one node: the requests that are allowed before it, and the responses to invalid credentials."""
 
 from __future__ import annotations
 
@@ -92,7 +92,7 @@ def test_a_mechanism_that_is_not_enabled_is_refused_with_those_that_are() -> Non
 
 
 def test_after_the_oldest_handshake_tokens_come_without_a_header() -> None:
-    """As sarama sends them with `Net.SASL.Version = 0`."""
+    """sarama sends them this way with `Net.SASL.Version = 0`."""
     node = closed_node()
     for token, is_right in ((RIGHT, True), (WRONG, False)):
         connection = node.connect("CLOSED")

@@ -1,4 +1,4 @@
-"""Topics of many partitions: their logs are created a few at a time, and nobody is told that the topic is there before all of it is."""
+"""The logs of a large topic are created a few at a time, and CreateTopics responds only when all of them exist."""
 
 from __future__ import annotations
 

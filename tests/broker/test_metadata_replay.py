@@ -1,4 +1,4 @@
-"""Metadata of many partitions is replayed, published and written bit by bit, and comes out the same."""
+"""Large metadata is replayed, published and written in short steps, with the same result as in one step."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ def records_of_topic(number: int) -> list[Record]:
 
 
 def in_bits(work: Generator[int, None, Result]) -> tuple[Result, list[int]]:
-    """What comes of a work, and how long it says that its bits took."""
+    """Runs a task to its end. Returns its result and the estimated duration of each step."""
     bits: list[int] = []
     while True:
         try:
@@ -68,7 +68,7 @@ def test_snapshot_is_written_and_read_in_bits() -> None:
 
 
 def test_replicas_take_up_their_roles_in_bits() -> None:
-    """First those that they had, without a leader since the broker is fenced, and then they are led again."""
+    """The replicas are first hosted without a leader, because the broker is fenced. They then become leaders again."""
     node = OneNode()
     for number in range(3):
         node.create_topic(f"t{number}", partitions=200)

@@ -1,4 +1,4 @@
-"""Every value on the page of metrics is true: something that happens makes it move."""
+"""Each metric changes correctly when the event that it measures occurs."""
 
 from __future__ import annotations
 
@@ -32,7 +32,7 @@ TRAFFIC = "kafka_server_brokertopicmetrics"
 
 
 def fetch_later(node: OneNode, topic: str, *, wait_ms: int, session_epoch: int = -1) -> Any:
-    """A consumer asks for more than there is; returns its connection."""
+    """Sends a consumer fetch that must wait for more data, and returns its connection."""
     asked = FetchTopic(topic=topic, partitions=[FetchPartition(partition=0, fetch_offset=0, partition_max_bytes=1 << 20)])
     request = FetchRequest(
         replica_id=-1, max_wait_ms=wait_ms, min_bytes=1 << 20, max_bytes=1 << 20, session_epoch=session_epoch, topics=[asked]
@@ -166,7 +166,7 @@ def test_requests_count_by_topic_and_those_that_failed_again() -> None:
     keyed = build_batch([record(b"a", key=b"k")])
     for _ in range(2):
         assert produce(node, "orders", keyed).error_code == 0
-        node.run(3_000)  # heartbeats take what was counted
+        node.run(3_000)  # heartbeats reset the traffic meter
     consume(node, "orders")
     samples = scrape(node)
     for labels in ("", '{topic="orders"}'):
@@ -238,7 +238,7 @@ def test_a_transaction_that_should_have_ended_is_told() -> None:
     name = "kafka_server_replicamanager_partitionswithlatetransactionscount"
     assert scrape(node)[name] == 0
     assert scrape(node)["kafka_server_replicamanager_produceridcount"] == 1
-    node.now_ms += 21 * 60_000  # in one step: with time in between, the leader would find that no coordinator knows it, and abort it
+    node.now_ms += 21 * 60_000  # in one jump, because otherwise the leader would abort it as a hanging transaction
     node.tick()
     assert scrape(node)[name] == 1
 

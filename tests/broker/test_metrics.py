@@ -1,4 +1,4 @@
-"""The page of metrics: in Prometheus' format, under the names that dashboards ask for, with what has really happened."""
+"""The metrics page is valid Prometheus text, uses the names that dashboards expect, and has correct counts."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ SAMPLE = re.compile(r'([a-z_]+)((?:\{(?:[a-zA-Z_]+="[^"\\]*",?)+\})?) (-?[0-9.e+
 
 
 def scrape(node: OneNode) -> dict[str, float]:
-    """All samples by name and labels. Refuses what Prometheus would: a family that is not together, or a sample that is there twice."""
+    """Returns all samples by name and labels. Like Prometheus, it rejects a split metric family and a duplicated sample."""
     samples: dict[str, float] = {}
     families: list[str] = []
     for line in "".join(page.metrics_page(node.node.components)).splitlines():
@@ -51,7 +51,7 @@ def test_a_page_of_many_bits_is_the_same_page(monkeypatch: pytest.MonkeyPatch) -
     monkeypatch.setattr(text, "LINES_PER_BIT", 2)
     monkeypatch.setattr(replica_page, "PARTITIONS_PER_BIT", 2)
     monkeypatch.setattr(quorum_page, "REGISTRATIONS_PER_BIT", 2)
-    assert str(scrape(node)) == str(at_once)  # a few values are no numbers, which are not equal to themselves
+    assert str(scrape(node)) == str(at_once)  # compared as text, because NaN is not equal to itself
     assert at_once["kafka_controller_kafkacontroller_globalpartitioncount"] == 9
 
 
@@ -67,7 +67,7 @@ def test_traffic_is_counted_once_and_outlives_its_topic() -> None:
             for labels in ("", '{topic="orders"}'):
                 assert samples[f"{prefix}_messagesin_total{labels}"] == 2 * round_number
                 assert samples[f"{prefix}_bytesin_total{labels}"] == size * round_number
-            node.run(3_000)  # heartbeats take what was counted
+            node.run(3_000)  # heartbeats reset the traffic meter
     consume(node, "orders")
     assert scrape(node)[f"{prefix}_bytesout_total"] == 3 * size
     produce_values(node, "orders", b"a", b"b")

@@ -1,4 +1,4 @@
-"""controller_mutation_rate (KIP-599): who creates and deletes too many partitions is refused, or, if its client is old, held back."""
+"""controller_mutation_rate (KIP-599): a client that creates or deletes too many partitions is rejected, or throttled if it is old."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ EXCEEDED = ErrorCode.THROTTLING_QUOTA_EXCEEDED
 
 @pytest.fixture
 def node() -> OneNode:
-    """A client may change two partitions a second, and 22 at once."""
+    """Returns a node on which the client may change two partitions per second, with a burst of 22."""
     node = OneNode()
     entry = EntryData(
         entity=[EntityData(entity_type="client-id", entity_name="test")], ops=[OpData(key="controller_mutation_rate", value=2.0)]

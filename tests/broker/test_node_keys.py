@@ -1,4 +1,4 @@
-"""Keys of the quorum and of the broker's life that a whole node goes by."""
+"""The configs for registration, metadata snapshots and topic auto-creation, on a complete node."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ def kinds(node: OneNode) -> list[str]:
 
 
 def test_broker_that_nobody_registers_in_time_ends() -> None:
-    """initial.broker.registration.timeout.ms; the other voter never comes, so there is no controller."""
+    """Tests initial.broker.registration.timeout.ms. The other voter never starts, so there is no controller."""
     node = OneNode(
         is_up=False,
         controller_quorum_voters="1@127.0.0.1:9093,2@127.0.0.1:9094",
@@ -25,14 +25,14 @@ def test_broker_that_nobody_registers_in_time_ends() -> None:
 
 
 def test_metadata_snapshot_is_taken_by_age() -> None:
-    """metadata.log.max.snapshot.interval.ms: with the next entry after the interval."""
+    """Tests metadata.log.max.snapshot.interval.ms. The first entry after the interval triggers the snapshot."""
     node = OneNode(metadata_log_max_snapshot_interval_ms="60000")
     node.create_topic("first")
     node.run(59_000)
     assert "metadata-snapshot" not in kinds(node)
     node.run(2_000)
     node.create_topic("second")
-    node.run(100)  # it is written in slices
+    node.run(100)  # the snapshot is written in steps
     assert kinds(node).count("metadata-snapshot") == 1
     node.create_topic("third")
     node.run(100)
@@ -40,7 +40,7 @@ def test_metadata_snapshot_is_taken_by_age() -> None:
 
 
 def test_topic_is_created_by_the_question_for_it_where_the_broker_and_the_client_allow_it() -> None:
-    """auto.create.topics.enable, num.partitions, and the client's own `allow.auto.create.topics`."""
+    """Tests auto.create.topics.enable, num.partitions, and the client's `allow.auto.create.topics`."""
 
     def partitions(node: OneNode, name: str, *, allowed: bool = True) -> int:
         asked = MetadataRequest(topics=[MetadataRequestTopic(name=name)], allow_auto_topic_creation=allowed)

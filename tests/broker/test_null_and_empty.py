@@ -201,7 +201,7 @@ def prepare(ask: Ask, orders_id: bytes) -> None:
 
 
 def outcome(ask: Ask, case: Case, orders_id: bytes) -> Case:
-    """The case with the errors and the number of results that the broker returned."""
+    """Returns the case with the errors and the number of results that the broker returned."""
     response = ask(build(REQUESTS[case.api], case.fields, orders_id), case.version)
     results = case.results and (case.results[0], len(getattr(response, case.results[0])))
     return case._replace(errors=" ".join(errors_in(response)), results=results)

@@ -1,7 +1,7 @@
-"""Batches as no careful client sends them: what is damaged is refused, what is legal is stored, found and read, and the broker serves on.
+"""Malformed batches are rejected, unusual but valid batches are stored and readable, and the broker keeps serving.
 
-What is refused, and with which code, is what Apache Kafka 4.3.1 answers to the same bytes. Where that one says UNKNOWN_SERVER_ERROR, this
-broker says what is wrong.
+The error codes are those that Apache Kafka 4.3.1 returns for the same bytes. Where it returns UNKNOWN_SERVER_ERROR, this broker returns a
+specific error.
 """
 
 from __future__ import annotations

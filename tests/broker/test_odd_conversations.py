@@ -1,5 +1,7 @@
-"""Odd requests of clients that are in a group, a transaction or a share session: each is answered, none fails for an unforeseen reason,
-and what they have left behind is loaded again after a kill. (`test_odd_requests` has those of strangers.)
+"""Fuzzes requests from clients that are inside a group, a transaction or a share session.
+
+Each request must get a response without an unexpected error, and the resulting state must load after a crash. `test_odd_requests.py` fuzzes
+clients without such state.
 """
 
 from __future__ import annotations
@@ -30,7 +32,7 @@ SUBJECTS = {
     "topics": """CreateTopics CreatePartitions DeleteTopics AlterConfigs IncrementalAlterConfigs DescribeConfigs Metadata Produce Fetch
         AlterUserScramCredentials DescribeUserScramCredentials AlterPartitionReassignments ElectLeaders FindCoordinator""",
 }
-"""The APIs that one client speaks; what is named twice comes twice as often."""
+"""The APIs that a client uses in each scenario. An API that is listed twice is sent twice as often."""
 CLIENTS = 12
 REQUESTS_PER_CLIENT = 80
 PATIENCE_MS = 120_000

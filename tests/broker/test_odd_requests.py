@@ -1,4 +1,4 @@
-"""No request ends a node, or is answered by chance: every API that is served gets odd requests in each of its versions."""
+"""Fuzzes every version of every supported API. No request may crash the node or cause an unexpected error."""
 
 from __future__ import annotations
 
@@ -22,8 +22,9 @@ from tests.broker.records import produce_values
 
 
 def busy_node() -> tuple[OneNode, bytes]:
-    """A node with records and a group, and the id of its topic, which is the same each time."""
-    node = OneNode(broker_session_timeout_ms="9000", broker_heartbeat_interval_ms="2000")  # Kafka's, since much time passes here
+    """Returns a node that has records and a group, and the id of its topic, which is the same on every call."""
+    # Kafka's defaults, because these tests run for a long virtual time
+    node = OneNode(broker_session_timeout_ms="9000", broker_heartbeat_interval_ms="2000")
     topic_id = node.create_topic("t", partitions=2)
     produce_values(node, "t", b"a", b"b")
     node.request(FindCoordinatorRequest(key="g"), FindCoordinatorResponse, version=3)

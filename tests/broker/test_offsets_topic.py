@@ -1,4 +1,4 @@
-"""The log of committed offsets stays as small as what is committed, and requests of a connection take effect in order."""
+"""Compaction keeps the offsets topic small."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What a controller asks for by itself: a vote, the end of the vote of its lost directory, new endpoints; and when it asks for nothing."""
+"""A controller adds itself as a voter, removes the voter of its lost directory, and updates its endpoints, each only when allowed."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ REQUESTS = {80: AddRaftVoterRequest, 81: RemoveRaftVoterRequest, 82: UpdateRaftV
 
 
 class Controller:
-    """Node 4, which was formatted without a vote, and hears the leader say who votes."""
+    """Node 4, which was formatted as an observer and learns the voter set from the leader."""
 
     def __init__(self, *, joins: bool = True, formatted: bool = True) -> None:
         disk = SimDisk()
@@ -57,7 +57,7 @@ class Controller:
         return True
 
     def hears(self, *sets: VoterSet, committed: int | None = None) -> None:
-        """The leader's next entries, one set of voters each; all are committed unless it says otherwise."""
+        """Replicates one entry per voter set from the leader. All are committed unless `committed` sets another high watermark."""
         base = self.raft.state.log.end_offset
         entries = tuple(Entry(base + i, 1, EntryKind.VOTERS, encode_voters(voters), True) for i, voters in enumerate(sets))
         self.raft.receive(
@@ -73,7 +73,7 @@ class Controller:
         )
 
     def asks(self, now_ms: int = 0) -> list[Any]:
-        """What it asks for when it has heard news."""
+        """Notifies the component of a change, and returns the requests that it has sent."""
         self.own_vote.news(now_ms)
         self.own_vote.tick(now_ms)
         return [read_message(REQUESTS[each.api_key], each.api_version, each.body)[0] for _, each in self.sent]
@@ -106,7 +106,7 @@ def test_one_question_at_a_time_and_after_a_refusal_again() -> None:
 
 
 def test_vote_of_the_lost_directory_goes_first() -> None:
-    """KIP-853: a voter of this id with another directory is a disk that is gone."""
+    """KIP-853: a voter with this node id and another directory id belongs to a replaced disk."""
     controller = Controller()
     controller.hears({**LEADER_ALONE, OWN: Voter(directory_id=OTHER_DIRECTORY)})
     (asked,) = controller.asks()
@@ -147,7 +147,7 @@ def test_voters_of_the_properties_are_left_alone() -> None:
 
 
 def test_who_is_removed_while_it_runs_stays_out() -> None:
-    """As Apache Kafka 4.3: a controller joins at most once while its process runs."""
+    """As in Apache Kafka 4.3, a controller process joins at most once."""
     controller = Controller()
     controller.hears({**LEADER_ALONE, OWN: Voter(directory_id=OWN_DIRECTORY, endpoints=HERE)})
     assert controller.asks() == []

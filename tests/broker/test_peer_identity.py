@@ -1,4 +1,4 @@
-"""Which requests identify another node, and whose claim to be a node is believed."""
+"""A request identifies another node only if its connection is authenticated and authorized."""
 
 from __future__ import annotations
 

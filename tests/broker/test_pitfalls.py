@@ -1,6 +1,7 @@
-"""Pitfalls of the protocol that others fell into, each with a number, on a whole node.
+"""Known pitfalls of the Kafka protocol, numbered and tested on a complete node.
 
-Those about encodings alone (1, 9, 10, 18) are in tests/protocol; 20 needs two brokers and is in tests/cluster/test_leader_hints.py.
+The pitfalls that concern only encoding (1, 9, 10, 18) are in tests/protocol. Number 20 needs two brokers and is in
+tests/cluster/test_leader_hints.py.
 """
 
 from __future__ import annotations
@@ -234,7 +235,7 @@ def test_17_a_member_is_given_its_id_before_it_may_join(cluster: OneNode) -> Non
 
 
 def test_19_a_partition_without_a_live_leader_says_leader_not_available(cluster: OneNode) -> None:
-    """librdkafka gives a partition up for ever when it is told leader -1 without an error (librdkafka#5430)."""
+    """librdkafka abandons a partition forever if it gets leader -1 without an error (librdkafka#5430)."""
     response = cluster.request(MetadataRequest(topics=[MetadataRequestTopic(name="orders")]), MetadataResponse, version=9)
     for partition in response.topics[0].partitions:
         assert (partition.leader_id == -1) == (partition.error_code == ErrorCode.LEADER_NOT_AVAILABLE)
@@ -256,7 +257,7 @@ def test_kip_1242_a_client_of_another_cluster_or_node_must_bootstrap_again(clust
 
 
 def test_bytes_after_the_end_of_a_body_are_ignored(cluster: OneNode) -> None:
-    """librdkafka sends a longer count than the compact form has when it asks for all topics (librdkafka#5049); Kafka ignores the rest."""
+    """librdkafka encodes the topic count with extra bytes when it requests all topics (librdkafka#5049). Kafka ignores the surplus."""
     connection = cluster.connect()
     cluster.send(connection, encode_request(60, 0, 1, "test", DescribeClusterRequest())[4:] + b"\x00")
     assert len(cluster.frames(connection)) == 1

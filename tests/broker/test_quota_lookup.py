@@ -1,4 +1,4 @@
-"""Which quota holds for a client: the order of KIP-55, and who shares it."""
+"""Quota lookup follows the precedence of KIP-55, and determines which clients share a quota."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ IN_ORDER: list[tuple[list[tuple[str, str | None]], tuple[str, str]]] = [
     ([("client-id", "c")], ("", "c")),
     ([("client-id", None)], ("", "c")),
 ]
-"""Entities, the most particular first, with who shares the quota that the client `u`, `c` has by it."""
+"""The entities from most to least specific, each with the (user, client id) pair that shares the quota of client `u`, `c`."""
 
 
 @pytest.mark.parametrize("first", range(len(IN_ORDER)))

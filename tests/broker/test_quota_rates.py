@@ -1,4 +1,4 @@
-"""Rates against quotas: over any time, who waits as he is told takes what the quota allows, and no more (KIP-13, KIP-219, KIP-599)."""
+"""Over any period, a client that obeys its throttle times gets its quota and no more (KIP-13, KIP-219, KIP-599)."""
 
 from __future__ import annotations
 

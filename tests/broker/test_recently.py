@@ -1,4 +1,4 @@
-"""How much counts have grown by in the last minute, found out only when somebody asks."""
+"""The growth of counters over the last minute, which is computed only at a scrape."""
 
 from __future__ import annotations
 

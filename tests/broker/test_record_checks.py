@@ -1,4 +1,4 @@
-"""What a broker refuses of the records it is sent, which of them it names, and what it writes itself: as Apache Kafka 4.3.1 answers."""
+"""Record validation: the error codes, the reported record indexes and the broker's timestamps match Apache Kafka 4.3.1."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ def node() -> OneNode:
 
 
 def at(*offsets_ms: int) -> list[Record]:
-    """Records with times that are so far from the broker's."""
+    """Returns records whose timestamps differ from the broker's clock by these amounts."""
     return [record(b"value", key=b"key", timestamp=START_MS + 1_000 + offset_ms) for offset_ms in offsets_ms]
 
 

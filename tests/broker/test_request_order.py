@@ -1,4 +1,4 @@
-"""A client sees what it has written: its next request begins when the change before it is answered."""
+"""A client reads its own writes: a request starts only after the earlier writes on its connection have completed."""
 
 from __future__ import annotations
 
@@ -45,7 +45,7 @@ def test_question_behind_a_change_is_asked_when_the_change_is_answered() -> None
 
 
 class Client:
-    """A connection whose answers a test gives."""
+    """A connection whose responses the test completes."""
 
     def __init__(self) -> None:
         self.connection = Connection(listener="PLAINTEXT", peer="127.0.0.1:50000")
@@ -91,6 +91,6 @@ def test_changes_wait_for_each_other() -> None:
 
 
 def test_nobody_waits_for_a_description() -> None:
-    """A new API that only tells something belongs to `READS`."""
+    """A new read-only API must be added to `READS`."""
     telling = {key for key in SERVED if "Describe" in APIS[key].name or APIS[key].name.startswith("List")}
     assert telling <= READS

@@ -1,4 +1,4 @@
-"""Rights to records on one node in virtual time: what counts at each fetch, and who may speak as another broker."""
+"""ACL enforcement on one node, including fetch sessions, forwarded requests and clients that claim to be brokers."""
 
 from __future__ import annotations
 
@@ -118,7 +118,7 @@ def test_a_client_that_fetches_as_a_broker_is_refused_and_moves_nothing() -> Non
 
 
 NODES_ONLY = (52, 53, 54, 56, 58, 59, 62, 63, 67, 70, 73, 82)
-"""Of Raft, registration, ISRs and Envelope: Apache Kafka's nodes ask each other for these, and ours have a protocol of their own."""
+"""The Raft, registration, ISR and Envelope APIs. Apache Kafka's nodes use them between each other, whereas ours use control frames."""
 
 
 def test_a_client_that_speaks_as_a_node_is_refused_and_moves_nothing() -> None:
@@ -145,7 +145,7 @@ def test_a_client_that_speaks_as_a_node_is_refused_and_moves_nothing() -> None:
 
 
 def test_the_controller_asks_for_the_rights_of_who_is_behind_a_forward() -> None:
-    """Also when a broker has let the request pass, as one does that has not heard of a change yet."""
+    """This holds even if the broker allowed the request, as it would before it learns of an ACL change."""
     node = closed_node()
     allow(node, "bob", Operation.CREATE, "his", host="10.0.0.1")
     peer = node.connect("CONTROLLER")
@@ -168,7 +168,7 @@ def test_the_controller_asks_for_the_rights_of_who_is_behind_a_forward() -> None
 
 
 def test_a_key_store_is_looked_at_for_who_may_change_settings_only() -> None:
-    """Else anybody could ask which files there are (CVE-2026-112375)."""
+    """Otherwise any client could probe which files exist (CVE-2026-112375)."""
     node = closed_node()
     looked_at: list[str] = []
 
@@ -211,7 +211,7 @@ def test_a_pattern_of_a_consumer_finds_what_its_user_may_know() -> None:
     known = node.create_topic("his")
     allow(node, "bob", Operation.READ, "his")
     allow(node, "bob", Operation.READ, "readers", AclResource.GROUP)
-    node.request(FindCoordinatorRequest(key="readers"), FindCoordinatorResponse, version=3)  # makes the topic of offsets
+    node.request(FindCoordinatorRequest(key="readers"), FindCoordinatorResponse, version=3)  # creates the offsets topic
     node.run(1_000)
     request = ConsumerGroupHeartbeatRequest(
         group_id="readers",
@@ -319,7 +319,7 @@ def test_pages_of_topics_pass_over_those_that_a_client_may_not_know() -> None:
 def test_refused_topics_are_not_compared_with_each_other(
     api_key: int, version: int, topic_class: type, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """With the thousands that fit into a request that would take minutes."""
+    """With the thousands of topics that fit into a request, that would take minutes."""
     node = closed_node()
     allow(node, "bob", Operation.ALL, "g", AclResource.GROUP)
     compared: list[object] = []

@@ -52,7 +52,7 @@ def test_a_decoy_looks_real_and_survives_restarts_and_password_changes() -> None
 @pytest.mark.slow
 def test_a_decoy_cannot_be_computed_from_the_cluster_id() -> None:
     first, second = closed_node(mechanisms=MECHANISM), closed_node(mechanisms=MECHANISM)
-    second.restart()  # at another time, which seeds its generator differently
+    second.restart()  # a different start time gives it a different random seed
     second.run(15_000)
     for node in (first, second):
         add_user(node, "alice", JAVA_SALT)

@@ -1,4 +1,4 @@
-"""Whatever a user asks, by each API in each of its versions, no answer holds a record or a name that he has no right to."""
+"""No response of any API version contains a record or a name that the principal is not authorized to see."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ REQUESTS_PER_VERSION = 12
 
 
 def node_with_secrets() -> tuple[OneNode, list[bytes]]:
-    """Bob may do everything with `t`, write to `u`, and knows only the id of a third topic, which others in his groups read."""
+    """Returns a node on which bob has ALL on `t` and WRITE on `u`. He knows only the id of a third topic, which his groups read."""
     node = OneNode(authorizer_class_name=STANDARD_AUTHORIZER, super_users="User:ANONYMOUS", **SMALL)
     topic_ids = [node.create_topic(name) for name in ("t", "u", HIDDEN_TOPIC)]
     for topic in ("u", HIDDEN_TOPIC):

@@ -9,7 +9,7 @@ from raftkafka.broker.quorum.controller_channel import FAR_FUTURE_MS
 
 TIMEOUT_MS = 3_000
 LEASE_MS = 2_400
-"""What is left of a session when the clocks here are slow and the controller's are fast."""
+"""The lease is shorter than the timeout, in case this broker's clock is slow and the controller's is fast."""
 
 
 @attrs.define(eq=False)
@@ -48,7 +48,7 @@ def test_lease_follows_the_granted_timeout() -> None:
 
 
 def test_fenced_broker_regains_its_session_only_with_the_metadata_that_says_so() -> None:
-    """Its image still names it as a leader when the first response comes."""
+    """Its metadata image still names it as a leader when the first response arrives."""
     broker = Broker()
     broker.session.answered(9_000, timeout_ms=TIMEOUT_MS, fencing_offset=12)
     assert broker.session.is_lost(9_010)

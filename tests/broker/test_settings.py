@@ -1,4 +1,4 @@
-"""Settings through a whole node: described for every kind of resource, checked by the broker that is asked, in effect at once."""
+"""Configs on a complete node: every resource type can be described, and changes are validated by the broker and apply at once."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Clients that ask and do not read get less and less: their records stay in the files. Questions have a size that others can bear."""
+"""Fetch responses shrink for a client that does not read them, and the size of requests is limited."""
 
 from __future__ import annotations
 
@@ -52,7 +52,7 @@ def test_an_answer_holds_what_the_client_has_room_for(node: OneNode) -> None:
 
 
 def test_what_is_answered_at_once_is_bounded_together(node: OneNode) -> None:
-    """A client that has many fetches wait for the end of the log gets the next records once, not as often as it has asked."""
+    """A client with many fetches waiting at the end of the log gets the next records once, not once per fetch."""
     connection = node.connect()
     connection.room = lambda: 1_000
     for number in range(100):

@@ -1,4 +1,4 @@
-"""How a node ends: what the marker of a clean stop says, and what keeps a node from starting."""
+"""The clean shutdown marker across a shutdown and a startup."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ WITHOUT_OTHERS = {**PROPERTIES, "controller.quorum.voters": "1@127.0.0.1:9093,2@
 
 
 def node_on(disk: SimDisk) -> BrokerNode:
-    """A node that finds no other voter."""
+    """Starts a node that cannot reach any other voter."""
     meta = MetaProperties(node_id=NodeId(1), directory_id=DirectoryId(b"d" * 16), cluster_id=CLUSTER_ID)
     node = BrokerNode(config=config_from_properties(WITHOUT_OTHERS), disk=disk, rng=random.Random(1), meta=meta)
     node.start(START_MS, START_MS)
@@ -47,7 +47,7 @@ def process_pending(node: BrokerNode, disk: SimDisk) -> None:
 
 
 def test_a_process_that_never_registered_leaves_the_marker_as_it_found_it() -> None:
-    """Else a broker that is stopped again before its controllers are up would lose its place as an eligible leader (KIP-966)."""
+    """Otherwise a broker that is stopped again before the controllers are up would stop being an eligible leader replica (KIP-966)."""
     disk = stopped_cleanly_in(epoch=7)
     node = node_on(disk)
     process_pending(node, disk)

@@ -1,4 +1,4 @@
-"""docs/protocol.md says what is served, and says it truly."""
+"""The table of supported APIs in the docs is up to date."""
 
 from __future__ import annotations
 

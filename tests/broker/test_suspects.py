@@ -1,4 +1,4 @@
-"""An answer that would name a leader which has just gone waits for the election, but not for ever."""
+"""A Metadata response that would name a crashed leader waits for the election, up to a time limit."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Transactions on one whole node, request by request, as clients of both generations send them."""
+"""Transactions on a complete node, request by request, with both versions of the transaction protocol."""
 
 from __future__ import annotations
 
@@ -85,7 +85,7 @@ class Client:
 @pytest.mark.parametrize("has_own_epoch", [True, False])
 @pytest.mark.slow
 def test_a_thousand_quick_transactions_meet_no_error(has_own_epoch: bool) -> None:
-    """Apache Kafka answers CONCURRENT_TRANSACTIONS to most that begin so soon (KAFKA-5482)."""
+    """Apache Kafka returns CONCURRENT_TRANSACTIONS for most transactions that begin this quickly (KAFKA-5482)."""
     client = Client(has_own_epoch=has_own_epoch)
     for number in range(1_000):
         if not has_own_epoch:
@@ -156,7 +156,7 @@ def test_kip_664_an_open_transaction_can_be_seen_and_ended_by_hand() -> None:
 
 
 def test_t6_a_transaction_that_no_coordinator_knows_is_aborted_in_the_end() -> None:
-    """Such as the logs of other brokers may hold."""
+    """Logs that were written by other brokers may contain such transactions."""
     client = Client(has_own_epoch=True, transaction_max_timeout_ms="60000")
     (partition,) = [each for each in client.cluster.node.components.replicas.hosted.values() if each.topic == "orders"]
     batch = build_batch([Record(0, START_MS, None, b"v")], producer_id=999, producer_epoch=3, base_sequence=0, is_transactional=True)
@@ -186,7 +186,7 @@ def test_a_marker_that_fails_for_an_unforeseen_reason_is_written_again(monkeypat
 def test_a_batch_that_fails_when_its_coordinator_has_answered_can_be_sent_again(monkeypatch: pytest.MonkeyPatch) -> None:
     client = Client(has_own_epoch=True)
     monkeypatch.setattr("raftkafka.replication.transactional_produce.TransactionalProduce._apply_verification", lambda *_: 1 / 0)
-    with pytest.raises(AssertionError):  # no answer comes
+    with pytest.raises(AssertionError):  # there is no response
         client.send()
     monkeypatch.undo()
     assert client.send() == 0

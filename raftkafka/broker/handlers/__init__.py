@@ -102,7 +102,7 @@ Handle = Callable[[Services, Any, RequestContext, Respond], None]
 
 @attrs.frozen
 class Handler:
-    """The two functions of a handler module."""
+    """The two entry points of a handler module."""
 
     handle: Handle
     refuse: Refuse

@@ -56,7 +56,7 @@ def committed_from(node: OneNode, offset: int) -> dict[int, bytes]:
 
 
 @pytest.mark.parametrize(("restarts", "step"), [(False, 1), (True, 5)])
-def test_aborted_records_stay_hidden_wherever_the_log_begins(restarts: bool, step: int) -> None:
+def test_aborted_records_stay_hidden_for_every_log_start_offset(restarts: bool, step: int) -> None:
     """The log start offset falls inside transactions and segments. A restart rebuilds the producer state from the remaining log."""
     client = Client(has_own_epoch=True, segment_bytes=200)
     committed = write_transactions(client)
@@ -73,7 +73,7 @@ def test_aborted_records_stay_hidden_wherever_the_log_begins(restarts: bool, ste
     assert client.stable == (end_offset, end_offset)
 
 
-def test_a_transaction_goes_on_when_its_first_records_are_deleted() -> None:
+def test_open_transaction_survives_deletion_of_its_first_records() -> None:
     """The last stable offset stays at the log start offset until the transaction commits."""
     client = Client(has_own_epoch=True, segment_bytes=200)
     for sequence in range(4):

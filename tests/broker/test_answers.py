@@ -54,12 +54,12 @@ def metadata(node: OneNode, *names: str | None, version: int = 13, creates: bool
 
 
 @pytest.mark.parametrize("creates", [False, True])
-def test_nobody_waits_for_a_topic_whose_name_is_impossible(node: OneNode, creates: bool) -> None:
+def test_metadata_rejects_invalid_topic_names(node: OneNode, creates: bool) -> None:
     codes = {topic.name: topic.error_code for topic in metadata(node, *IMPOSSIBLE_NAMES, creates=creates).topics}
     assert codes == dict.fromkeys(IMPOSSIBLE_NAMES, ErrorCode.INVALID_TOPIC_EXCEPTION)
 
 
-def test_descriptions_tell_an_impossible_name_from_a_missing_topic(node: OneNode) -> None:
+def test_describe_topic_partitions_distinguishes_invalid_from_unknown_topics(node: OneNode) -> None:
     request = DescribeTopicPartitionsRequest(topics=[TopicRequest(name="a b"), TopicRequest(name="missing")], response_partition_limit=10)
     response = node.request(request, DescribeTopicPartitionsResponse, version=0)
     codes = {topic.name: topic.error_code for topic in response.topics}
@@ -67,13 +67,13 @@ def test_descriptions_tell_an_impossible_name_from_a_missing_topic(node: OneNode
 
 
 @pytest.mark.parametrize("cursor", [Cursor(topic_name="orders", partition_index=-1), Cursor(topic_name="other", partition_index=0)])
-def test_a_page_begins_in_a_topic_that_was_asked_for(node: OneNode, cursor: Cursor) -> None:
+def test_cursor_must_point_into_a_requested_topic(node: OneNode, cursor: Cursor) -> None:
     request = DescribeTopicPartitionsRequest(topics=[TopicRequest(name="orders")], cursor=cursor)
     (topic,) = node.request(request, DescribeTopicPartitionsResponse, version=0).topics
     assert (topic.error_code, topic.partitions) == (ErrorCode.INVALID_REQUEST, [])
 
 
-def test_producers_of_a_topic_whose_name_is_impossible_are_not_asked_for_again(node: OneNode) -> None:
+def test_describe_producers_distinguishes_invalid_from_unknown_topics(node: OneNode) -> None:
     topics = [ProducersOfTopic(name=name, partition_indexes=[0]) for name in ("a b", "missing")]
     response = node.request(DescribeProducersRequest(topics=topics), DescribeProducersResponse, version=0)
     codes = [topic.partitions[0].error_code for topic in response.topics]
@@ -81,7 +81,7 @@ def test_producers_of_a_topic_whose_name_is_impossible_are_not_asked_for_again(n
 
 
 @pytest.mark.parametrize(("version", "code"), [(3, ErrorCode.NOT_LEADER_OR_FOLLOWER), (4, ErrorCode.KAFKA_STORAGE_ERROR)])
-def test_old_producers_send_again_when_a_log_has_failed(node: OneNode, version: int, code: ErrorCode) -> None:
+def test_old_produce_versions_get_not_leader_for_a_storage_error(node: OneNode, version: int, code: ErrorCode) -> None:
     """Source: KIP-112."""
     for log in node.node.components.logs:
         log.failed(CorruptRecord("a batch is damaged"))
@@ -92,7 +92,7 @@ def test_old_producers_send_again_when_a_log_has_failed(node: OneNode, version: 
 
 
 @pytest.mark.parametrize(("version", "code"), [(5, ErrorCode.NOT_LEADER_OR_FOLLOWER), (6, ErrorCode.KAFKA_STORAGE_ERROR)])
-def test_old_consumers_look_for_the_leader_when_a_log_has_failed(node: OneNode, version: int, code: ErrorCode) -> None:
+def test_old_fetch_versions_get_not_leader_for_a_storage_error(node: OneNode, version: int, code: ErrorCode) -> None:
     """Source: KIP-112."""
     for log in node.node.components.logs:
         log.failed(CorruptRecord("a batch is damaged"))
@@ -101,18 +101,18 @@ def test_old_consumers_look_for_the_leader_when_a_log_has_failed(node: OneNode, 
     assert response.responses[0].partitions[0].error_code == code
 
 
-def test_a_topic_that_is_asked_for_twice_is_answered_once(node: OneNode) -> None:
+def test_metadata_lists_a_duplicated_topic_once(node: OneNode) -> None:
     names = [topic.name for topic in metadata(node, "orders", "missing", "orders", "missing").topics]
     assert names == ["orders", "missing"]
 
 
-def test_a_name_that_is_missing_is_refused_in_words_that_old_clients_can_read(node: OneNode) -> None:
+def test_null_topic_name_is_rejected_before_metadata_version_12(node: OneNode) -> None:
     (topic,) = metadata(node, None, version=11).topics
     assert (topic.name, topic.error_code) == ("", ErrorCode.INVALID_REQUEST)
 
 
 @pytest.mark.parametrize(("version", "code"), [(4, ErrorCode.LEADER_NOT_AVAILABLE), (5, ErrorCode.OFFSET_NOT_AVAILABLE)])
-def test_old_clients_get_an_error_that_they_try_again_after(
+def test_old_list_offsets_versions_get_leader_not_available(
     node: OneNode, monkeypatch: pytest.MonkeyPatch, version: int, code: ErrorCode
 ) -> None:
     def not_known_yet(*args: object, **settings: object) -> None:
@@ -124,7 +124,7 @@ def test_old_clients_get_an_error_that_they_try_again_after(
     assert response.topics[0].partitions[0].error_code == code
 
 
-def test_what_is_to_be_deleted_twice_stays_and_is_answered_once(node: OneNode) -> None:
+def test_delete_topics_rejects_a_duplicated_topic_once(node: OneNode) -> None:
     node.create_topic("payments")
     node.create_topic("both-ways")
     by_id = next(topic.topic_id for topic in metadata(node, "both-ways").topics)
@@ -136,7 +136,7 @@ def test_what_is_to_be_deleted_twice_stays_and_is_answered_once(node: OneNode) -
 
 
 @pytest.mark.parametrize("key", [76, 77, 78, 79, 83, 84, 85, 86, 87, 90, 91, 92])
-def test_share_groups_that_are_off_are_refused_and_not_missing(node: OneNode, key: int) -> None:
+def test_disabled_share_apis_return_unsupported_version(node: OneNode, key: int) -> None:
     """If the API were not advertised, a client would wait forever for a broker that supports it. An error is reported to the user."""
     update = FeatureUpdateKey(feature="share.version", max_version_level=0, upgrade_type=2)
     node.request(UpdateFeaturesRequest(timeout_ms=1_000, feature_updates=[update]), UpdateFeaturesResponse, version=2)
@@ -154,13 +154,13 @@ def test_share_groups_that_are_off_are_refused_and_not_missing(node: OneNode, ke
         assert refused.error_code == ErrorCode.UNSUPPORTED_VERSION
 
 
-def test_every_api_has_a_file_that_names_its_key() -> None:
+def test_every_handler_module_declares_its_api_key() -> None:
     for key, name in {**SERVED, **OWN}.items():
         module = importlib.import_module(f"raftkafka.broker.handlers.{name}")
         assert key in getattr(module, "API_KEYS", ()) or key == module.API_KEY
 
 
-def test_a_state_of_a_record_that_does_not_exist_is_refused(node: OneNode) -> None:
+def test_write_share_state_rejects_unknown_delivery_state(node: OneNode) -> None:
     batch = StateBatch(first_offset=0, last_offset=0, delivery_state=9, delivery_count=1)
     part = WrittenState(partition=0, state_batches=[batch])
     request = WriteShareGroupStateRequest(group_id="g", topics=[WriteStateData(topic_id=bytes(16), partitions=[part])])

@@ -59,7 +59,7 @@ def test_a_muted_connection_is_served_when_its_quota_is_lifted(key: str, limit: 
     assert len(node.frames(connection)) == 1
 
 
-def test_a_doubled_quota_halves_the_remaining_wait() -> None:
+def test_doubling_a_quota_halves_the_remaining_wait() -> None:
     node, connection = throttled_by("producer_byte_rate", 1_000)  # about 40 s
     node.run(10_000)
     alter(node, "producer_byte_rate", 2_000)

@@ -48,7 +48,7 @@ def test_a_request_waits_until_there_is_a_controller() -> None:
     assert net.answers == [REPLY]
 
 
-def test_a_request_goes_again_when_the_asked_node_is_no_controller() -> None:
+def test_request_is_retried_after_not_controller() -> None:
     net = Net()
     net.channel.controller_changed(NodeId(2))
     net.ask()
@@ -58,7 +58,7 @@ def test_a_request_goes_again_when_the_asked_node_is_no_controller() -> None:
     assert net.answers == []
 
 
-def test_a_repeatable_request_follows_the_controller_to_its_new_place() -> None:
+def test_repeatable_request_is_resent_to_the_new_controller() -> None:
     net = Net()
     net.channel.controller_changed(NodeId(2))
     net.ask()
@@ -70,7 +70,7 @@ def test_a_repeatable_request_follows_the_controller_to_its_new_place() -> None:
     assert net.answers == [REPLY], "the second answer belongs to nobody"
 
 
-def test_a_request_that_must_not_be_repeated_ends_when_its_controller_changes() -> None:
+def test_non_repeatable_request_fails_when_the_controller_changes() -> None:
     """The old controller may have applied the request, so a retry could return a wrong error."""
     net = Net()
     net.channel.controller_changed(NodeId(2))
@@ -80,7 +80,7 @@ def test_a_request_that_must_not_be_repeated_ends_when_its_controller_changes() 
     assert [to for to, _ in net.sent] == [2]
 
 
-def test_a_request_without_a_way_goes_when_a_connection_opens() -> None:
+def test_unsent_request_is_sent_when_a_connection_opens() -> None:
     net = Net()
     net.reachable = False
     net.channel.controller_changed(NodeId(2))
@@ -90,7 +90,7 @@ def test_a_request_without_a_way_goes_when_a_connection_opens() -> None:
     assert [to for to, _ in net.sent] == [2]
 
 
-def test_what_was_sent_on_a_lost_connection_is_sent_again() -> None:
+def test_request_is_retried_after_connection_loss() -> None:
     net = Net()
     net.channel.controller_changed(NodeId(2))
     net.ask()
@@ -99,7 +99,7 @@ def test_what_was_sent_on_a_lost_connection_is_sent_again() -> None:
     assert [to for to, _ in net.sent] == [2, 2]
 
 
-def test_every_request_ends_at_its_deadline() -> None:
+def test_request_fails_at_its_deadline() -> None:
     net = Net()
     net.ask()
     assert net.channel.next_deadline_ms() == 1000
@@ -109,7 +109,7 @@ def test_every_request_ends_at_its_deadline() -> None:
     assert net.sent == []
 
 
-def test_no_client_waits_at_a_broker_that_is_cut_off() -> None:
+def test_requests_for_clients_fail_at_once_on_an_isolated_broker() -> None:
     """The client can use another broker. The broker's own requests keep waiting."""
     net = Net()
     net.ask()
@@ -148,7 +148,7 @@ def test_two_processes_of_a_node_do_not_use_the_same_correlation_ids() -> None:
     assert len(set.union(*used)) == 400
 
 
-def test_producers_that_are_more_than_a_block_holds_get_the_next_block() -> None:
+def test_next_producer_id_block_is_requested_when_one_is_not_enough() -> None:
     net = Net()
     net.channel.controller_changed(NodeId(2))
     ids: list[int | ApiError] = []

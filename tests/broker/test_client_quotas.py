@@ -55,14 +55,14 @@ def fetch(node: OneNode, connection: Connection, offset: int, *, replica_id: int
     return node.request(request, FetchResponse, version=11, connection=connection)
 
 
-def test_without_a_quota_nothing_is_counted(node: OneNode) -> None:
+def test_usage_is_not_measured_without_a_quota(node: OneNode) -> None:
     quotas = node.node.components.services.quotas
     assert not (quotas.limits_produce or quotas.limits_fetch or quotas.limits_requests)
     response, _ = produce(node, node.connect(), 100_000)
     assert response.throttle_time_ms == 0
 
 
-def test_a_producer_beyond_its_quota_is_answered_at_once_and_then_not_listened_to(node: OneNode) -> None:
+def test_producer_above_quota_gets_its_response_and_is_then_muted(node: OneNode) -> None:
     alter(node, "producer_byte_rate", 1_000)
     connection = node.connect()
     response, took_ms = produce(node, connection, 12_000)
@@ -71,13 +71,13 @@ def test_a_producer_beyond_its_quota_is_answered_at_once_and_then_not_listened_t
     assert took_ms >= response.throttle_time_ms - 10
 
 
-def test_other_clients_go_on(node: OneNode) -> None:
+def test_quota_does_not_affect_other_client_ids(node: OneNode) -> None:
     alter(node, "producer_byte_rate", 1_000, ("client-id", "other"))
     response, _ = produce(node, node.connect(), 50_000)
     assert response.throttle_time_ms == 0, "the client id of the tests is another"
 
 
-def test_a_quota_that_is_removed_holds_nobody_back_any_more(node: OneNode) -> None:
+def test_removed_quota_no_longer_throttles(node: OneNode) -> None:
     alter(node, "producer_byte_rate", 1_000)
     produce(node, node.connect(), 50_000)
     alter(node, "producer_byte_rate", None)
@@ -85,14 +85,14 @@ def test_a_quota_that_is_removed_holds_nobody_back_any_more(node: OneNode) -> No
     assert response.throttle_time_ms == 0
 
 
-def test_clients_of_a_user_share_his_quota(node: OneNode) -> None:
+def test_clients_of_a_user_share_the_user_quota(node: OneNode) -> None:
     alter(node, "producer_byte_rate", 1_000, ("user", None))
     produce(node, node.connect(), 9_000)
     response, _ = produce(node, node.connect(), 3_000)
     assert response.throttle_time_ms > 1_000
 
 
-def test_requests_of_a_muted_connection_are_served_in_their_order_when_the_time_is_over(node: OneNode) -> None:
+def test_muted_requests_are_served_in_order_after_the_throttle_time(node: OneNode) -> None:
     alter(node, "producer_byte_rate", 1_000)
     connection = node.connect()
     response, _ = produce(node, connection, 12_000)
@@ -114,7 +114,7 @@ def test_a_muted_connection_that_closes_is_forgotten(node: OneNode) -> None:
     assert node.frames(connection) == []
 
 
-def test_a_producer_who_wants_no_answer_is_muted_too(node: OneNode) -> None:
+def test_acks_0_producer_is_muted_too(node: OneNode) -> None:
     alter(node, "producer_byte_rate", 1_000)
     connection = node.connect()
     data = TopicProduceData(name="t", partition_data=[PartitionProduceData(index=0, records=build_batch([record(b"x" * 20_000)]))])
@@ -122,7 +122,7 @@ def test_a_producer_who_wants_no_answer_is_muted_too(node: OneNode) -> None:
     assert connection.muted
 
 
-def test_a_consumer_beyond_its_quota_gets_its_records_and_waits_for_more(node: OneNode) -> None:
+def test_consumer_above_quota_gets_its_records_and_is_then_muted(node: OneNode) -> None:
     for _ in range(5):
         produce_values(node, "t", b"x" * 5_000)
     alter(node, "consumer_byte_rate", 1_000)
@@ -137,7 +137,7 @@ def test_a_consumer_beyond_its_quota_gets_its_records_and_waits_for_more(node: O
     assert node.now_ms - sent_ms >= second.throttle_time_ms - 10
 
 
-def test_a_follower_is_not_held_back(node: OneNode) -> None:
+def test_follower_is_not_throttled(node: OneNode) -> None:
     alter(node, "consumer_byte_rate", 1)
     alter(node, "request_percentage", 0.001)
     services: Any = node.node.components.services
@@ -161,7 +161,7 @@ class Ticks:
         return self._now_ns
 
 
-def test_a_client_whose_requests_take_too_long_is_held_back_for_at_most_a_window(node: OneNode) -> None:
+def test_request_percentage_throttles_for_at_most_one_window(node: OneNode) -> None:
     services: Any = node.node.components.services
     services.request_timer = Ticks()
     alter(node, "request_percentage", 5)
@@ -175,7 +175,7 @@ def test_a_client_whose_requests_take_too_long_is_held_back_for_at_most_a_window
     assert 40 * 100 / elapsed_ms < 0.2, "4 s of work, of which one in twenty is allowed after ten windows' worth"
 
 
-def test_without_a_timer_no_time_is_counted(node: OneNode) -> None:
+def test_request_percentage_is_not_measured_without_a_timer(node: OneNode) -> None:
     alter(node, "request_percentage", 0.001)
     connection = node.connect()
     for _ in range(5):

@@ -14,7 +14,7 @@ from raftkafka.protocol.messages.describe_configs import DescribeConfigsRequest,
 from tests.broker.one_node import OneNode
 
 
-def test_every_config_with_an_effect_has_a_sentence() -> None:
+def test_every_config_with_an_effect_is_documented() -> None:
     assert sorted({*(ACTING_KEYS & BROKER_DEFS.keys()), *DYNAMIC_ONLY_DEFS} - BROKER_DOCS.keys()) == []
     assert TOPIC_DOCS.keys() == {name for name in TOPIC_DEFS if not name.startswith(("remote.", "local.", "preallocate"))}
     assert GROUP_DOCS.keys() == {name for name in GROUP_DEFS if not name.startswith("streams.")}
@@ -26,7 +26,7 @@ def test_each_text_is_one_sentence_about_a_config_that_exists() -> None:
         assert re.fullmatch(r"[A-Z].*\.", text) and ". " not in text, text
 
 
-def test_a_config_of_one_listener_has_the_sentence_of_the_plain_config() -> None:
+def test_per_listener_config_has_the_documentation_of_the_base_config() -> None:
     assert documentation(ResourceType.BROKER, "listener.name.external.ssl.client.auth") == BROKER_DOCS["ssl.client.auth"]
 
 

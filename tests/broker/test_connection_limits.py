@@ -36,25 +36,25 @@ def connection_quota(rate: float, address: str | None = None) -> ClientQuotasIma
     return ClientQuotasImage(by_entity={entity: {"connection_creation_rate": rate}})
 
 
-def test_counts_are_limited() -> None:
+def test_connection_counts_are_limited() -> None:
     assert admit(limits(max_connections="3"), open_count=2).refusal == ""
     assert admit(limits(max_connections="3"), open_count=3).refusal == "max.connections (3) reached"
     assert admit(limits(max_connections_per_ip="2"), open_from_address=2).refusal == "max.connections.per.ip (2) reached"
 
 
-def test_an_address_may_have_a_limit_of_its_own() -> None:
+def test_per_ip_override_replaces_the_default_limit() -> None:
     of = limits(max_connections_per_ip="2", max_connections_per_ip_overrides="10.0.0.9:5,10.0.0.8:0")
     assert admit(of, "10.0.0.9", open_from_address=4).refusal == ""
     assert admit(of, "10.0.0.8").refusal == "max.connections.per.ip (0) reached"
 
 
-def test_controllers_are_never_kept_out() -> None:
+def test_controller_listener_is_exempt() -> None:
     of = limits(connection_quota(1), max_connections="0", max_connection_creation_rate="1")
     for _ in range(50):
         assert admit(of, listener="CONTROLLER") == Admission()
 
 
-def test_an_address_that_opens_too_many_is_held_back_until_it_may_come_again() -> None:
+def test_address_above_its_creation_rate_is_throttled() -> None:
     of = limits(connection_quota(5))
     assert all(admit(of).refusal == "" for _ in range(50)), "ten seconds' worth is free"
     refused = admit(of)
@@ -63,7 +63,7 @@ def test_an_address_that_opens_too_many_is_held_back_until_it_may_come_again() -
     assert admit(of, now_ms=11_000).refusal == "", "the first ones are out of all windows"
 
 
-def test_connections_that_were_refused_do_not_count() -> None:
+def test_rejected_connections_do_not_count_towards_the_rate() -> None:
     of = limits(connection_quota(5))
     for _ in range(50):
         admit(of)
@@ -71,19 +71,19 @@ def test_connections_that_were_refused_do_not_count() -> None:
     assert max(waits) == min(waits)
 
 
-def test_only_the_address_that_is_named_is_held_back() -> None:
+def test_ip_quota_does_not_affect_other_addresses() -> None:
     of = limits(connection_quota(1, "10.0.0.1"))
     for _ in range(100):
         assert admit(of, "10.0.0.2").refusal == ""
 
 
-def test_above_the_rate_of_all_nobody_is_accepted_for_a_while() -> None:
+def test_broker_wide_creation_rate_pauses_accepting() -> None:
     of = limits(max_connection_creation_rate="10")
     assert all(admit(of).pause_ms == 0 for _ in range(100))
     assert admit(of, "10.0.0.2").pause_ms == 100
 
 
-def test_limits_act_as_soon_as_they_are_changed() -> None:
+def test_changed_limits_apply_at_once() -> None:
     node = OneNode()
     connections = node.node.components.services.connections
     assert admit(connections, open_count=7).refusal == ""

@@ -82,7 +82,7 @@ def metadata(node: OneNode, connection: Connection | None = None) -> MetadataRes
     return node.request(request, MetadataResponse, version=12, connection=connection)
 
 
-def test_a_handler_that_fails_answers_so_and_its_connection_goes_on(node: OneNode, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_handler_exception_returns_an_error_and_keeps_the_connection(node: OneNode, monkeypatch: pytest.MonkeyPatch) -> None:
     connection = node.connect()
     handler(describe_cluster.API_KEY)  # imports the handler module
     with costs_one_failure(node):
@@ -94,7 +94,7 @@ def test_a_handler_that_fails_answers_so_and_its_connection_goes_on(node: OneNod
     assert node.closed == []
 
 
-def test_an_answer_that_cannot_be_encoded_costs_itself(node: OneNode, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_encoding_error_fails_only_its_request(node: OneNode, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(node.node.components.services, "cluster_id", 17)
     response = node.request(DescribeClusterRequest(), DescribeClusterResponse, version=0)
     assert response.error_code == ErrorCode.UNKNOWN_SERVER_ERROR
@@ -102,7 +102,7 @@ def test_an_answer_that_cannot_be_encoded_costs_itself(node: OneNode, monkeypatc
 
 
 @pytest.mark.parametrize(("names", "version", "closes"), [(None, 9, True), (["t"], 9, False), (None, 13, False)])
-def test_no_failure_is_answered_as_if_there_were_nothing(
+def test_failure_is_never_returned_as_an_empty_result(
     node: OneNode, monkeypatch: pytest.MonkeyPatch, names: list[str] | None, version: int, closes: bool
 ) -> None:
     """A response without topics would tell a consumer that all of them were deleted."""
@@ -114,7 +114,7 @@ def test_no_failure_is_answered_as_if_there_were_nothing(
     assert len(node.frames(connection)) == (0 if closes else 1)
 
 
-def test_a_request_whose_answer_cannot_say_so_ends_its_connection(node: OneNode, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_connection_is_closed_if_no_error_response_is_possible(node: OneNode, monkeypatch: pytest.MonkeyPatch) -> None:
     bad, good = node.connect(), node.connect()
     monkeypatch.setattr("raftkafka.broker.handlers.produce.decode_produce_request", fail)
     node.send(bad, encode_request(0, 9, 1, "test", ProduceRequest(acks=1, timeout_ms=0, topic_data=[]))[4:])
@@ -123,7 +123,7 @@ def test_a_request_whose_answer_cannot_say_so_ends_its_connection(node: OneNode,
     assert metadata(node, good).topics
 
 
-def test_requests_that_waited_for_the_start_fail_alone(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_exception_in_an_early_request_is_contained(monkeypatch: pytest.MonkeyPatch) -> None:
     node = OneNode(is_up=False)
     connection = node.connect()
     handler(describe_cluster.API_KEY)
@@ -136,7 +136,7 @@ def test_requests_that_waited_for_the_start_fail_alone(monkeypatch: pytest.Monke
     assert metadata(node).brokers
 
 
-def test_what_a_handler_does_later_fails_alone(node: OneNode, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_exception_in_a_handler_continuation_is_contained(node: OneNode, monkeypatch: pytest.MonkeyPatch) -> None:
     """FindCoordinator continues when the offsets topic exists, while the node is processing the controller's response."""
     with costs_one_failure(node):
         with monkeypatch.context() as patch:
@@ -146,7 +146,7 @@ def test_what_a_handler_does_later_fails_alone(node: OneNode, monkeypatch: pytes
 
 
 @pytest.mark.parametrize("max_wait_ms", [0, 100])
-def test_a_log_that_cannot_be_read_costs_its_own_partition(node: OneNode, monkeypatch: pytest.MonkeyPatch, max_wait_ms: int) -> None:
+def test_read_exception_fails_only_its_partition(node: OneNode, monkeypatch: pytest.MonkeyPatch, max_wait_ms: int) -> None:
     read = fetch_service.read
 
     def read_but_the_first(replicas: Any, fetched: Any, **limits: Any) -> Any:
@@ -161,7 +161,7 @@ def test_a_log_that_cannot_be_read_costs_its_own_partition(node: OneNode, monkey
         assert codes == {0: ErrorCode.UNKNOWN_SERVER_ERROR, 1: ErrorCode.NONE}
 
 
-def test_a_long_poll_that_fails_when_data_comes_leaves_the_producer_alone(node: OneNode, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_exception_in_a_long_poll_does_not_affect_the_producer(node: OneNode, monkeypatch: pytest.MonkeyPatch) -> None:
     connection = node.connect()
     asked = [FetchPartition(partition=0, fetch_offset=2, partition_max_bytes=1_000)]
     request = FetchRequest(max_wait_ms=10_000, min_bytes=1, max_bytes=1_000, topics=[FetchTopic(topic="t", partitions=asked)])
@@ -172,7 +172,7 @@ def test_a_long_poll_that_fails_when_data_comes_leaves_the_producer_alone(node: 
         assert len(node.frames(connection)) == 1
 
 
-def test_a_question_that_a_log_cannot_answer_is_refused(node: OneNode, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_exception_in_list_offsets_returns_an_error(node: OneNode, monkeypatch: pytest.MonkeyPatch) -> None:
     asked = [ListOffsetsTopic(name="t", partitions=[ListOffsetsPartition(partition_index=0, timestamp=-3)])]
     with costs_one_failure(node), monkeypatch.context() as patch:
         patch.setattr(PartitionLog, "offset_of_max_timestamp", fail)
@@ -180,13 +180,13 @@ def test_a_question_that_a_log_cannot_answer_is_refused(node: OneNode, monkeypat
         assert response.topics[0].partitions[0].error_code == ErrorCode.UNKNOWN_SERVER_ERROR
 
 
-def test_records_that_cannot_be_appended_are_refused(node: OneNode, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_exception_before_an_append_returns_an_error(node: OneNode, monkeypatch: pytest.MonkeyPatch) -> None:
     with costs_one_failure(node), monkeypatch.context() as patch:
         patch.setattr("raftkafka.storage.partition_log.read_produced_batch", fail)
         assert produce_values(node, "t", b"c").error_code == ErrorCode.UNKNOWN_SERVER_ERROR
 
 
-def test_a_log_that_fails_half_way_goes_offline_alone(node: OneNode, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_exception_during_an_append_takes_only_that_log_offline(node: OneNode, monkeypatch: pytest.MonkeyPatch) -> None:
     node.create_topic("bad")
     with costs_one_failure(node), monkeypatch.context() as patch:
         patch.setattr("raftkafka.storage.segment.LogSegment.append", fail)
@@ -195,7 +195,7 @@ def test_a_log_that_fails_half_way_goes_offline_alone(node: OneNode, monkeypatch
 
 
 @pytest.mark.parametrize("place", ["log_retention.LogRetention._apply", "cleaner.LogCleaner._best_plan", "cleaner.LogCleaner._work"])
-def test_background_work_that_fails_at_a_log_ends_nothing(monkeypatch: pytest.MonkeyPatch, place: str) -> None:
+def test_exception_in_retention_or_compaction_is_contained(monkeypatch: pytest.MonkeyPatch, place: str) -> None:
     node = OneNode(log_retention_check_interval_ms="1000", log_cleaner_backoff_ms="1000")
     node.create_topic("t", cleanup_policy="compact", segment_ms="1", min_cleanable_dirty_ratio="0")
     with monkeypatch.context() as patch:
@@ -207,7 +207,7 @@ def test_background_work_that_fails_at_a_log_ends_nothing(monkeypatch: pytest.Mo
     assert produce(node, "t", build_batch([record(b"a", key=b"k")])).error_code == ErrorCode.NONE
 
 
-def test_a_log_that_cannot_be_opened_costs_its_own_partition(node: OneNode, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_exception_while_opening_a_log_fails_only_its_partition(node: OneNode, monkeypatch: pytest.MonkeyPatch) -> None:
     node.create_topic("good")
     opening_log = log_loading.opening_log
 
@@ -223,7 +223,7 @@ def test_a_log_that_cannot_be_opened_costs_its_own_partition(node: OneNode, monk
     assert len(told(node)) == 1
 
 
-def test_deleted_records_whose_answer_fails(node: OneNode, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_records_stay_deleted_if_building_the_response_fails(node: OneNode, monkeypatch: pytest.MonkeyPatch) -> None:
     request = DeleteRecordsRequest(
         topics=[DeleteRecordsTopic(name="t", partitions=[DeleteRecordsPartition(partition_index=0, offset=1)])], timeout_ms=1_000
     )
@@ -246,7 +246,9 @@ def test_deleted_records_whose_answer_fails(node: OneNode, monkeypatch: pytest.M
         "raftkafka.broker.quorum.controller_host._add_refused",
     ],
 )
-def test_a_change_that_cannot_be_decided_is_refused_and_leaves_nothing(node: OneNode, monkeypatch: pytest.MonkeyPatch, place: str) -> None:
+def test_controller_exception_returns_an_error_and_leaves_no_partial_change(
+    node: OneNode, monkeypatch: pytest.MonkeyPatch, place: str
+) -> None:
     request = CreateTopicsRequest(topics=[CreatableTopic(name="new", num_partitions=1, replication_factor=1)], timeout_ms=5_000)
     offset = node.node.components.services.image.offset
     with costs_one_failure(node), monkeypatch.context() as patch:
@@ -258,7 +260,7 @@ def test_a_change_that_cannot_be_decided_is_refused_and_leaves_nothing(node: One
         assert node.request(request, CreateTopicsResponse, version=7).topics[0].error_code == ErrorCode.NONE
 
 
-def test_a_balance_that_cannot_be_found_is_looked_for_later(node: OneNode, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_balancer_is_retried_after_an_exception(node: OneNode, monkeypatch: pytest.MonkeyPatch) -> None:
     with monkeypatch.context() as patch:
         patch.setattr("raftkafka.controller.balancer.Balancer.decide", fail)
         node.run(10_000)
@@ -290,9 +292,7 @@ def coordinator(node: OneNode) -> OneNode:
     return node
 
 
-def test_a_commit_that_fails_is_refused_and_the_groups_begin_again_from_the_log(
-    coordinator: OneNode, monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_exception_in_offset_commit_reloads_the_groups_from_the_log(coordinator: OneNode, monkeypatch: pytest.MonkeyPatch) -> None:
     with costs_one_failure(coordinator), monkeypatch.context() as patch:
         patch.setattr("raftkafka.group.commits.offset_record", fail)
         assert commit(coordinator, "g", 5) == ErrorCode.UNKNOWN_SERVER_ERROR
@@ -300,7 +300,7 @@ def test_a_commit_that_fails_is_refused_and_the_groups_begin_again_from_the_log(
     assert commit(coordinator, "g", 6) == ErrorCode.NONE
 
 
-def test_a_join_that_fails_half_way_leaves_no_half_member(coordinator: OneNode, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_exception_in_join_group_leaves_no_partial_member(coordinator: OneNode, monkeypatch: pytest.MonkeyPatch) -> None:
     with costs_one_failure(coordinator), monkeypatch.context() as patch:
         patch.setattr("raftkafka.group.rebalance.prepare_rebalance", fail)
         assert join(coordinator, "g").error_code == ErrorCode.NOT_COORDINATOR  # like every request that waited on this coordinator
@@ -310,7 +310,7 @@ def test_a_join_that_fails_half_way_leaves_no_half_member(coordinator: OneNode, 
     assert [member.member_id for member in joined.members] == [joined.member_id]
 
 
-def test_a_timer_of_a_group_that_fails_ends_nothing(coordinator: OneNode, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_exception_in_a_group_timer_is_contained(coordinator: OneNode, monkeypatch: pytest.MonkeyPatch) -> None:
     assert join(coordinator, "g").error_code == ErrorCode.NONE
     with costs_one_failure(coordinator), monkeypatch.context() as patch:
         patch.setattr("raftkafka.group.rebalance.remove_member", fail)
@@ -319,7 +319,7 @@ def test_a_timer_of_a_group_that_fails_ends_nothing(coordinator: OneNode, monkey
     assert commit(coordinator, "g", 7) == ErrorCode.NONE
 
 
-def test_one_failure_that_repeats_does_not_fill_the_log() -> None:
+def test_repeated_exception_does_not_flood_the_log() -> None:
     lines: list[Observed] = []
     failures = Failures(lines.append)
     for _ in range(1_000):

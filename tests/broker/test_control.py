@@ -76,14 +76,14 @@ EXAMPLES: tuple[ControlMessage, ...] = (
 
 
 @pytest.mark.parametrize("message", EXAMPLES, ids=lambda message: type(message).__name__)
-def test_a_message_survives_the_wire(message: ControlMessage) -> None:
+def test_message_round_trips(message: ControlMessage) -> None:
     frame = encode_control(message, correlation_id=42)
     assert int.from_bytes(frame[:4], "big") == len(frame) - 4
     assert decode_control(memoryview(frame)[4:]) == (message, 42)
 
 
 @given(st.sampled_from(EXAMPLES), st.data())
-def test_a_changed_bit_is_noticed(message: ControlMessage, data: st.DataObject) -> None:
+def test_flipped_bit_is_detected(message: ControlMessage, data: st.DataObject) -> None:
     frame = bytearray(encode_control(message)[4:])
     position = data.draw(st.integers(0, len(frame) - 1))
     frame[position] ^= 1 << data.draw(st.integers(0, 7))
@@ -97,7 +97,7 @@ def test_garbage_is_a_peer_error(garbage: bytes) -> None:
         decode_control(memoryview(garbage))
 
 
-def test_a_heartbeat_of_an_older_node_says_nothing_of_traffic() -> None:
+def test_heartbeat_from_an_older_node_decodes_without_traffic() -> None:
     old = msgpack.packb([1, 5, 42, [1, 3, 17, False, False, []]])
     frame = xxhash.xxh3_64_intdigest(old).to_bytes(8, "big") + old
     heartbeat, _ = decode_control(memoryview(frame))

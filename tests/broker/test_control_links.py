@@ -50,14 +50,14 @@ class Net:
         return connection
 
 
-def test_a_link_that_stood_is_dialed_again_at_once() -> None:
+def test_long_lived_link_is_redialed_at_once() -> None:
     net = Net()
     net.links.link_opened(TO_2, 1_000)
     assert net.links.link_closed(TO_2, refused=False, now_ms=1_000 + REDIAL_BACKOFF_MS) == 2
     assert net.dialed() == [TO_2]
 
 
-def test_a_peer_that_closes_every_connection_at_once_is_not_dialed_without_a_pause() -> None:
+def test_peer_that_closes_every_connection_is_redialed_with_backoff() -> None:
     net = Net()
     now_ms = 1_000
     attempts = 0
@@ -73,7 +73,7 @@ def test_a_peer_that_closes_every_connection_at_once_is_not_dialed_without_a_pau
     assert attempts <= 1_000 // REDIAL_BACKOFF_MS + 1
 
 
-def test_one_probe_at_a_time_is_under_way_to_a_node() -> None:
+def test_only_one_probe_per_node_is_in_flight() -> None:
     net = Net()
     net.links.probe(NodeId(4), "127.0.0.1", 9004)
     net.links.probe(NodeId(4), "127.0.0.1", 9004)
@@ -86,7 +86,7 @@ def test_one_probe_at_a_time_is_under_way_to_a_node() -> None:
     assert net.dialed() == [PROBE_4]
 
 
-def test_another_process_at_the_other_end_tells_which_one_is_gone() -> None:
+def test_new_incarnation_id_reports_a_restart() -> None:
     net = Net()
     net.greeted_by(2, b"a" * 16)
     net.greeted_by(2, b"a" * 16)
@@ -95,7 +95,7 @@ def test_another_process_at_the_other_end_tells_which_one_is_gone() -> None:
     assert net.gone == [(2, b"a" * 16)]
 
 
-def test_a_refused_connection_tells_that_nobody_is_there() -> None:
+def test_refused_connection_reports_the_peer_unreachable() -> None:
     net = Net()
     net.links.link_closed(TO_2, refused=True, now_ms=0)
     net.links.link_closed(PROBE_4, refused=True, now_ms=0)
@@ -106,7 +106,7 @@ def hello_of(node_id: int, cluster_id: str = "c") -> memoryview:
     return memoryview(encode_control(Hello(cluster_id=cluster_id, node_id=NodeId(node_id), incarnation_id=b"x" * 16))[4:])
 
 
-def test_a_contact_that_says_who_it_is_gets_a_link_of_its_own() -> None:
+def test_identified_contact_gets_its_own_link() -> None:
     net = Net(voters=(), contacts=[("127.0.0.1", 9005)])
     net.start()
     assert net.dialed() == [CONTACT]
@@ -117,7 +117,7 @@ def test_a_contact_that_says_who_it_is_gets_a_link_of_its_own() -> None:
     assert net.learned == [5]
 
 
-def test_what_a_contact_sends_behind_its_name_is_left_to_the_link_of_its_own() -> None:
+def test_frames_from_a_contact_after_its_hello_are_ignored() -> None:
     net = Net(voters=(), contacts=[("127.0.0.1", 9005)])
     net.start()
     net.links.link_opened(CONTACT, 0)
@@ -126,7 +126,7 @@ def test_what_a_contact_sends_behind_its_name_is_left_to_the_link_of_its_own() -
     assert net.learned == [5]
 
 
-def test_a_contact_that_does_not_answer_is_dialed_again() -> None:
+def test_unreachable_contact_is_redialed() -> None:
     net = Net(voters=(), contacts=[("127.0.0.1", 9005)])
     net.start()
     net.dialed()
@@ -136,7 +136,7 @@ def test_a_contact_that_does_not_answer_is_dialed_again() -> None:
     assert net.gone == []
 
 
-def test_an_address_of_its_own_among_the_contacts_is_forgotten() -> None:
+def test_own_address_is_dropped_from_the_contacts() -> None:
     net = Net(voters=(), contacts=[("127.0.0.1", 9001)])
     net.start()
     net.links.link_opened(CONTACT, 0)
@@ -144,7 +144,7 @@ def test_an_address_of_its_own_among_the_contacts_is_forgotten() -> None:
     assert (net.learned, net.links.next_deadline_ms() > 1_000_000) == ([], True)
 
 
-def test_who_becomes_a_voter_is_dialed_and_who_loses_its_vote_is_not_dialed_again() -> None:
+def test_added_voter_is_dialed_and_removed_voter_is_not_redialed() -> None:
     net = Net()
     net.start()
     net.dialed()
@@ -158,7 +158,7 @@ def test_who_becomes_a_voter_is_dialed_and_who_loses_its_vote_is_not_dialed_agai
     assert net.links.dials(NodeId(4))
 
 
-def test_a_node_that_gets_its_vote_back_is_dialed_again_when_its_link_had_ended() -> None:
+def test_re_added_voter_is_dialed_if_its_link_has_closed() -> None:
     net = Net()
     net.start()
     net.dialed()
@@ -175,7 +175,7 @@ def test_a_node_that_gets_its_vote_back_is_dialed_again_when_its_link_had_ended(
     assert net.dialed() == []
 
 
-def test_a_voter_with_another_address_is_dialed_there() -> None:
+def test_voter_is_dialed_at_its_new_address() -> None:
     net = Net()
     net.start()
     net.dialed()
@@ -184,7 +184,7 @@ def test_a_voter_with_another_address_is_dialed_there() -> None:
     assert net.dialed() == [TO_2]
 
 
-def test_contacts_are_left_alone_while_voters_are_known_and_one_of_them_leads() -> None:
+def test_contacts_are_not_dialed_while_a_leader_is_known() -> None:
     net = Net(voters=(), contacts=[("127.0.0.1", 9005)])
     net.start(voters=(2,))
     assert net.dialed() == [TO_2]
@@ -193,7 +193,7 @@ def test_contacts_are_left_alone_while_voters_are_known_and_one_of_them_leads() 
     assert net.dialed() == []
 
 
-def test_contacts_are_asked_when_the_known_voters_have_had_no_leader_for_a_while() -> None:
+def test_contacts_are_dialed_after_a_period_without_a_leader() -> None:
     net = Net(voters=(), contacts=[("127.0.0.1", 9005)])
     net.start(voters=(2,))
     net.dialed()
@@ -202,7 +202,7 @@ def test_contacts_are_asked_when_the_known_voters_have_had_no_leader_for_a_while
     assert net.dialed() == [CONTACT]
 
 
-def test_a_node_that_has_opened_two_connections_is_reached_on_the_one_that_is_left() -> None:
+def test_node_with_two_connections_is_reached_on_the_remaining_one() -> None:
     """The peer knows this node both as a contact and as a voter. When its newer connection closes, it keeps using the older one."""
     net = Net()
     first, second = net.greeted_by(4, b"4" * 16), net.greeted_by(4, b"4" * 16)
@@ -215,7 +215,7 @@ def test_a_node_that_has_opened_two_connections_is_reached_on_the_one_that_is_le
     assert net.links.connection_closed(first) == 4
 
 
-def test_a_connection_of_an_earlier_process_is_no_way_to_the_one_that_runs() -> None:
+def test_connection_of_a_previous_incarnation_is_not_used() -> None:
     net = Net()
     net.greeted_by(4, b"4" * 16)
     later = net.greeted_by(4, b"5" * 16)

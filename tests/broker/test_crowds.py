@@ -32,7 +32,7 @@ def _joining(number: int) -> bytes:
     return encode_request(HEARTBEAT, 1, number, "test", request)[4:]
 
 
-def test_a_crowd_of_members_lets_producers_through() -> None:
+def test_producers_are_served_during_a_burst_of_heartbeats() -> None:
     node = _with_coordinator(OneNode())
     crowd = [node.connect() for _ in range(MEMBERS)]
     for number, connection in enumerate(crowd):
@@ -51,7 +51,7 @@ def test_a_crowd_of_members_lets_producers_through() -> None:
 
 
 @pytest.mark.parametrize("modules", [CODE[HEARTBEAT], ("group.missing", "group.lost")])
-def test_producers_are_served_while_the_code_for_a_first_member_is_loaded(monkeypatch: pytest.MonkeyPatch, modules: tuple[str]) -> None:
+def test_producers_are_served_while_group_modules_are_imported(monkeypatch: pytest.MonkeyPatch, modules: tuple[str]) -> None:
     monkeypatch.setitem(CODE, HEARTBEAT, modules)
     node = _with_coordinator(OneNode(request_timer=lambda: 0))
     first, later = node.connect(), node.connect()
@@ -67,7 +67,7 @@ def test_producers_are_served_while_the_code_for_a_first_member_is_loaded(monkey
 
 
 @pytest.mark.parametrize("module", sorted(set(itertools.chain(*CODE.values()))))
-def test_what_is_loaded_for_a_first_member_exists(module: str) -> None:
+def test_lazily_imported_modules_exist(module: str) -> None:
     assert importlib.import_module(f"raftkafka.{module}").__file__
 
 

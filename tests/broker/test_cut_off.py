@@ -43,22 +43,22 @@ def is_sent_away(node: OneNode, request: object, *, api_key: int, version: int) 
     return [each for each, _ in node.closed] == [connection] and node.frames(connection) == []
 
 
-def test_who_asks_for_a_topic_by_name_is_disconnected_and_tries_others() -> None:
+def test_metadata_request_for_a_named_topic_is_disconnected() -> None:
     """librdkafka keeps querying the same broker as long as it has no connection to another one."""
     assert is_sent_away(cut_off_node(in_sync=(1, 2, 3)), NAMED, api_key=API_KEY, version=VERSION)
 
 
-def test_who_asks_for_a_topic_that_has_to_be_created_tries_others() -> None:
+def test_metadata_request_that_needs_auto_creation_is_disconnected() -> None:
     request = MetadataRequest(topics=[MetadataRequestTopic(name="new")], allow_auto_topic_creation=True)
     assert is_sent_away(cut_off_node(in_sync=(1, 2, 3)), request, api_key=API_KEY, version=VERSION)
 
 
-def test_new_producer_tries_others_when_there_is_no_id_left() -> None:
+def test_new_producer_is_disconnected_when_no_ids_are_left() -> None:
     """The broker cannot get the next block of ids from the controller."""
     assert is_sent_away(cut_off_node(in_sync=(1, 2, 3)), NEW_PRODUCER, api_key=22, version=4)
 
 
-def test_new_producer_gets_an_id_as_long_as_there_are_some() -> None:
+def test_new_producer_gets_an_id_while_the_block_lasts() -> None:
     node = OneNode()
     first = node.request(NEW_PRODUCER, InitProducerIdResponse, version=4)
     lose_session(node)
@@ -66,7 +66,7 @@ def test_new_producer_gets_an_id_as_long_as_there_are_some() -> None:
     assert (second.error_code, second.producer_id) == (ErrorCode.NONE, first.producer_id + 1)
 
 
-def test_who_looks_for_a_coordinator_that_may_be_replaced_tries_others() -> None:
+def test_find_coordinator_is_disconnected_if_the_coordinator_may_have_moved() -> None:
     node = OneNode()
     request = FindCoordinatorRequest(key_type=0, coordinator_keys=["group"])
     assert node.request(request, FindCoordinatorResponse, version=4).coordinators[0].node_id == 1
@@ -74,13 +74,13 @@ def test_who_looks_for_a_coordinator_that_may_be_replaced_tries_others() -> None
     assert is_sent_away(node, request, api_key=10, version=4)
 
 
-def test_who_asks_for_everything_is_told_that_there_is_no_leader_here() -> None:
+def test_metadata_request_for_all_topics_gets_leader_not_available() -> None:
     node = cut_off_node(in_sync=(1, 2, 3))
     (topic,) = node.request(MetadataRequest(topics=None), MetadataResponse, version=VERSION).topics
     assert (topic.partitions[0].error_code, topic.partitions[0].leader_id) == (ErrorCode.LEADER_NOT_AVAILABLE, -1)
 
 
-def test_connection_on_which_answers_are_owed_stays() -> None:
+def test_connection_with_pending_responses_stays_open() -> None:
     """Otherwise a non-idempotent producer would resend records that may be committed."""
     node = cut_off_node(in_sync=(1, 2, 3))
     connection = node.connect()
@@ -92,7 +92,7 @@ def test_connection_on_which_answers_are_owed_stays() -> None:
     assert connection.out
 
 
-def test_leader_that_is_alone_in_sync_goes_on_naming_itself() -> None:
+def test_only_isr_member_still_names_itself_as_leader() -> None:
     node = cut_off_node(in_sync=(1,))
     (topic,) = node.request(NAMED, MetadataResponse, version=VERSION).topics
     assert topic.partitions[0].leader_id == 1

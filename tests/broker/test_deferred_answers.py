@@ -24,7 +24,7 @@ def one_of_two() -> OneNode:
 
 @pytest.mark.parametrize("version", [10, 11])
 @pytest.mark.parametrize("topic", [MetadataRequestTopic(name="t", topic_id=b"i" * 16), MetadataRequestTopic(name=None)])
-def test_a_topic_cannot_be_asked_for_by_id_before_version_12(one_of_two: OneNode, version: int, topic: MetadataRequestTopic) -> None:
+def test_topic_ids_are_rejected_before_metadata_version_12(one_of_two: OneNode, version: int, topic: MetadataRequestTopic) -> None:
     request = MetadataRequest(topics=[topic], allow_auto_topic_creation=False)
     response = one_of_two.request(request, MetadataResponse, version=version)
     assert [topic.error_code for topic in response.topics] in ([ErrorCode.INVALID_REQUEST], [])

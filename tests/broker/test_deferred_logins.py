@@ -71,7 +71,7 @@ def test_without_keys_the_connection_is_closed_without_a_fatal_error() -> None:
     assert [(each, "JWKS has not been fetched" in reason) for each, reason in node.closed] == [(connection, True)]
 
 
-def test_after_a_rotation_the_fetch_decides_about_tokens_with_unknown_keys() -> None:
+def test_token_with_an_unknown_key_waits_for_the_jwks_refresh() -> None:
     node, keys = oauth_node()
     keys.load(jwks("old"))
     rotated, unknown = send_token(node, "new"), send_token(node, "never published")

@@ -42,12 +42,12 @@ def earliest(node: OneNode) -> int:
 
 
 @pytest.mark.parametrize("version", [0, 1, 2])
-def test_records_before_the_offset_are_gone(node: OneNode, version: int) -> None:
+def test_records_before_the_offset_are_deleted(node: OneNode, version: int) -> None:
     assert delete(node, "events", 2, version=version) == (ErrorCode.NONE, 2)
     assert earliest(node) == 2
 
 
-def test_refusals(node: OneNode) -> None:
+def test_invalid_deletions_are_rejected(node: OneNode) -> None:
     assert delete(node, "events", 4) == (ErrorCode.OFFSET_OUT_OF_RANGE, -1)
     assert delete(node, "nothing", 0) == (ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, -1)
     assert delete(node, "events", 0, partition=7) == (ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, -1)
@@ -57,7 +57,7 @@ def test_refusals(node: OneNode) -> None:
     assert delete(node, "__consumer_offsets", 0) == (ErrorCode.INVALID_TOPIC_EXCEPTION, -1)
 
 
-def test_deleted_records_stay_deleted_when_the_process_is_killed_soon_after(node: OneNode) -> None:
+def test_log_start_offset_is_checkpointed_soon_after_a_deletion(node: OneNode) -> None:
     delete(node, "events", 2)
     node.run(150)
     assert b"events 0 2" in node.disk.read_file("data/log-start-offset-checkpoint")

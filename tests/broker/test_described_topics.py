@@ -15,7 +15,7 @@ def described(node: OneNode, version: int = 12) -> MetadataResponseTopic:
     return topic
 
 
-def test_what_has_not_changed_is_described_once() -> None:
+def test_unchanged_topic_is_served_from_the_cache() -> None:
     node = OneNode()
     node.create_topic("large", partitions=LEAST_PARTITIONS)
     first = described(node)
@@ -26,14 +26,14 @@ def test_what_has_not_changed_is_described_once() -> None:
     assert [kept] == list(node.node.components.services.described_topics._kept.values())
 
 
-def test_versions_differ_in_what_they_hold_of_the_same_description() -> None:
+def test_cached_description_is_encoded_for_each_version() -> None:
     node = OneNode()
     node.create_topic("large", partitions=LEAST_PARTITIONS)
     assert {each.leader_epoch for each in described(node, version=6).partitions} == {-1}
     assert {each.leader_epoch for each in described(node, version=7).partitions} == {0}
 
 
-def test_a_change_is_told_at_once() -> None:
+def test_changed_topic_invalidates_the_cache() -> None:
     node = OneNode()
     node.create_topic("large", partitions=LEAST_PARTITIONS)
     before = described(node)

@@ -79,7 +79,7 @@ class Told:
         return replica.directory, replica.made_anew
 
 
-def test_assignment_is_told_again_until_it_is_taken() -> None:
+def test_assignment_is_resent_until_it_is_accepted() -> None:
     told = Told()
     told.logs.create(KEY, "events", LogConfig(), 0, is_new=False)
     told.reports.process_pending(0)
@@ -92,7 +92,7 @@ def test_assignment_is_told_again_until_it_is_taken() -> None:
     assert (len(told.sent), told.last()) == (2, (A, True))
 
 
-def test_log_that_was_made_anew_is_told_of_once_though_it_moves_before_that_is_seen() -> None:
+def test_recreated_log_is_reported_once_even_if_it_moves() -> None:
     """The replica may have caught up in the meantime, and a second report would make it ineligible for leadership again."""
     told = Told()
     told.logs.create(KEY, "events", LogConfig(), 0, is_new=False)
@@ -104,7 +104,7 @@ def test_log_that_was_made_anew_is_told_of_once_though_it_moves_before_that_is_s
     assert told.last() == (B, False)
 
 
-def test_node_that_cannot_tell_of_a_failed_directory_ends_in_time() -> None:
+def test_node_exits_if_it_cannot_report_a_failed_directory_in_time() -> None:
     """The cluster still relies on the replicas in that directory."""
     node = Node()
     node.own.components.channel._send = lambda *request: False  # the controller is unreachable

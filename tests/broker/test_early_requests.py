@@ -18,7 +18,7 @@ def test_request_before_the_broker_is_unfenced_waits_and_sees_the_brokers() -> N
     assert [broker.node_id for broker in response.brokers] == [1]
 
 
-def test_nonsense_that_waited_closes_its_connection_when_its_turn_comes() -> None:
+def test_invalid_held_request_closes_its_connection_when_released() -> None:
     cluster = OneNode(is_up=False)
     connection = cluster.connect()
     cluster.send(connection, b"\x7f\xff\x00\x00\x00\x00\x00\x01")
@@ -36,7 +36,7 @@ def test_closed_connections_are_forgotten() -> None:
     assert not early
 
 
-def test_what_waits_is_bounded() -> None:
+def test_held_bytes_are_bounded() -> None:
     early = EarlyRequests()
     connection = Connection(listener="PLAINTEXT", peer="127.0.0.1:1")
     early.hold(connection, memoryview(bytes(MAX_HELD_BYTES)))

@@ -32,7 +32,7 @@ def halts(effects: list[NodeEffect]) -> list[str]:
     return [effect.reason for effect in effects if isinstance(effect, Halt)]
 
 
-def test_a_node_whose_only_log_directory_is_full_ends_and_answers_nobody() -> None:
+def test_node_exits_without_responding_when_its_only_directory_is_full() -> None:
     """Otherwise it would remain the leader of a log that it cannot write, while other replicas could take over."""
     node = OneNode()
     node.create_topic("orders")
@@ -42,7 +42,7 @@ def test_a_node_whose_only_log_directory_is_full_ends_and_answers_nobody() -> No
     assert not says_anything(effects)
 
 
-def test_a_node_whose_only_log_directory_cannot_be_synced_ends() -> None:
+def test_node_exits_when_fsync_fails_in_its_only_directory() -> None:
     node = OneNode()
     node.create_topic("orders", flush_messages="1")
     effects = produce(node)
@@ -55,7 +55,7 @@ def test_a_node_whose_only_log_directory_cannot_be_synced_ends() -> None:
     assert len(halts(node.node.process_pending(node.now_ms))) == 1
 
 
-def test_a_node_with_another_log_directory_goes_on() -> None:
+def test_node_with_another_log_directory_keeps_running() -> None:
     node = OneNode(log_dirs="data,more", metadata_log_dir="metadata")
     node.create_topic("orders")
     node.disk.failing = ("more",) if node.disk.exists("more/orders-0") else ("data",)
@@ -64,7 +64,7 @@ def test_a_node_with_another_log_directory_goes_on() -> None:
     assert says_anything(effects)
 
 
-def test_damaged_bytes_of_one_log_do_not_end_the_node() -> None:
+def test_one_corrupt_log_does_not_stop_the_node() -> None:
     """The disk still works, so the other logs are served."""
     node = OneNode()
     node.create_topic("orders")
@@ -73,7 +73,7 @@ def test_damaged_bytes_of_one_log_do_not_end_the_node() -> None:
     assert halts(node.node.process_pending(node.now_ms)) == []
 
 
-def test_a_clean_stop_goes_on_when_a_disk_fails_and_leaves_no_marker() -> None:
+def test_graceful_shutdown_completes_despite_a_disk_failure() -> None:
     node = OneNode()
     node.create_topic("orders", flush_messages="1")
     produce(node)
@@ -86,7 +86,7 @@ def test_a_clean_stop_goes_on_when_a_disk_fails_and_leaves_no_marker() -> None:
 
 
 @pytest.mark.parametrize("room_bytes", range(0, 8_000, 400))
-def test_a_node_that_has_met_a_full_disk_comes_back_with_all_that_it_had_answered(room_bytes: int) -> None:
+def test_acknowledged_topics_survive_a_full_disk(room_bytes: int) -> None:
     """The node exits at any failed write, including the metadata log and its snapshots. It does not treat that as one request's error."""
     node = OneNode(metadata_log_max_record_bytes_between_snapshots="1000")
     answered: list[str] = []

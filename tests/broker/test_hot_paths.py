@@ -59,20 +59,20 @@ def calls(workload: Mapping[str, Any], *, duration_ms: int = 250) -> tuple[int, 
     return count, run.clients.recording.acknowledged_count - before
 
 
-def test_three_nodes_at_rest() -> None:
+def test_cost_of_three_idle_nodes() -> None:
     """Whole heartbeat intervals are counted, so that the result does not depend on where the heartbeats fall."""
     count, _ = calls({}, duration_ms=2_000)
     assert count < 17_300
 
 
-def test_a_lone_record_that_three_replicas_have() -> None:
+def test_cost_of_one_record_with_three_replicas() -> None:
     count, batches = calls({"producers": 1, "batches_per_second": 2_000})
     assert batches > 100
     assert count / batches < 535, "with what the nodes do at rest"
 
 
 @pytest.mark.slow
-def test_who_is_served_leaves_no_cycles_behind() -> None:
+def test_serving_requests_creates_no_reference_cycles() -> None:
     """A garbage collection pauses the broker in proportion to its heap. Without reference cycles, collections can be rare."""
     clients = {
         "producers": 2,

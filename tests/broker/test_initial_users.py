@@ -11,7 +11,7 @@ from raftkafka.security.scram import credential_from, salted_password
 from tests.broker.one_node import OneNode
 
 
-def test_they_are_in_the_metadata_from_the_beginning() -> None:
+def test_initial_users_are_written_to_the_metadata() -> None:
     node = OneNode(is_up=False)
     user = parse_user("SCRAM-SHA-512=[name=admin,password=secret,iterations=8192]")
     node.disk.replace_file(f"data/{INITIAL_USERS_FILE}", encode_batch([user]))
@@ -34,6 +34,6 @@ def test_they_are_in_the_metadata_from_the_beginning() -> None:
         ("SCRAM-SHA-256=[name=x,pasword=y]", "Unknown field pasword"),
     ],
 )
-def test_what_names_no_user_is_refused(text: str, reason: str) -> None:
+def test_invalid_user_specification_is_rejected(text: str, reason: str) -> None:
     with pytest.raises(BadUser, match=reason):
         parse_user(text)

@@ -15,7 +15,7 @@ from tests.broker.one_node import OneNode
 @pytest.mark.parametrize(
     ("software", "listed"), [("librdkafka", [1, 2]), ("confluent-kafka-python", [1, 2]), ("apache-kafka-java", [1]), ("kafka-python", [1])]
 )
-def test_a_fenced_broker_stays_listed_for_who_would_forget_it(software: str, listed: list[int]) -> None:
+def test_fenced_broker_is_listed_only_for_librdkafka(software: str, listed: list[int]) -> None:
     node = OneNode()
     services = node.node.components.services
     endpoint = Endpoint(name="PLAINTEXT", host="127.0.0.1", port=9094)

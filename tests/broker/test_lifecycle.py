@@ -68,7 +68,7 @@ class Life:
         return request
 
 
-def test_broker_that_stops_waits_until_the_controller_lets_it_go() -> None:
+def test_shutdown_waits_for_the_controller() -> None:
     life = Life()
     assert life.stop_at(100).want_shutdown
     life.answer(BrokerHeartbeatReply(is_caught_up=True, is_fenced=False))
@@ -78,21 +78,21 @@ def test_broker_that_stops_waits_until_the_controller_lets_it_go() -> None:
     assert life.lifecycle.state is BrokerState.STOPPED
 
 
-def test_broker_that_was_unregistered_has_nothing_to_wait_for_when_it_stops() -> None:
+def test_unregistered_broker_shuts_down_at_once() -> None:
     life = Life()
     life.stop_at(100)
     life.answer(BrokerHeartbeatReply(error=ErrorCode.BROKER_ID_NOT_REGISTERED))
     assert life.lifecycle.state is BrokerState.STOPPED
 
 
-def test_broker_that_was_unregistered_goes_on_until_it_is_stopped() -> None:
+def test_unregistered_broker_keeps_running_until_stopped() -> None:
     life = Life()
     life.lifecycle.tick(600)
     life.answer(BrokerHeartbeatReply(error=ErrorCode.BROKER_ID_NOT_REGISTERED))
     assert life.lifecycle.state is BrokerState.RUNNING
 
 
-def test_node_is_woken_when_its_session_is_over_and_says_so_once() -> None:
+def test_lapsed_session_wakes_the_node_and_is_logged_once() -> None:
     life = Life()
     life.lifecycle.outputs.clear()
     while life.lifecycle.next_deadline_ms() < 3_000:
@@ -107,7 +107,7 @@ def test_node_is_woken_when_its_session_is_over_and_says_so_once() -> None:
     assert len(life.lifecycle.outputs) == 1
 
 
-def test_controller_of_the_past_renews_nothing() -> None:
+def test_quorum_silence_shortens_the_lease() -> None:
     """A deposed controller responds until it notices that it has lost its majority. Its successor's session timer has already started."""
     life = Life()
     life.lifecycle.tick(1_000)
@@ -122,7 +122,7 @@ def test_broker_whose_logs_are_not_open_registers_and_wants_to_be_fenced() -> No
     assert request.want_fence
 
 
-def test_broker_that_finds_a_loss_when_it_opens_its_logs_takes_back_that_it_has_everything() -> None:
+def test_broker_retracts_its_clean_shutdown_when_log_recovery_finds_a_loss() -> None:
     life = Life(previous_broker_epoch=3, ready=False)
     (first,) = [request for _, request in life.sent if isinstance(request, RegisterBroker)]
     assert first.previous_broker_epoch == 3
@@ -136,7 +136,7 @@ def test_broker_that_finds_a_loss_when_it_opens_its_logs_takes_back_that_it_has_
     assert isinstance(life.sent[-1][1], BrokerHeartbeat)
 
 
-def test_the_session_goes_on_while_answers_are_slower_than_half_of_it() -> None:
+def test_session_survives_round_trips_longer_than_half_the_lease() -> None:
     """A lease lasts 2,400 ms from the heartbeat and a response takes 1,500 ms, so one heartbeat at a time would leave gaps."""
     life = Life()
     life.sent.clear()

@@ -13,7 +13,7 @@ PROTOCOLS = "LAN:PLAINTEXT,WAN:PLAINTEXT,CONTROLLER:PLAINTEXT"
 
 
 @pytest.mark.parametrize(("listener", "address"), [("LAN", ("10.0.0.1", 9092)), ("WAN", ("kafka.example.org", 443))])
-def test_client_is_told_the_address_of_its_own_listener(listener: str, address: tuple[str, int]) -> None:
+def test_client_gets_the_address_of_its_own_listener(listener: str, address: tuple[str, int]) -> None:
     node = OneNode(
         listeners=LISTENERS, advertised_listeners=ADVERTISED, listener_security_protocol_map=PROTOCOLS, inter_broker_listener_name="LAN"
     )

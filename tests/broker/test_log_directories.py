@@ -84,7 +84,7 @@ def partitions_of(result: DescribeLogDirsResult) -> list[int]:
     return sorted(partition.partition_index for topic in result.topics for partition in topic.partitions)
 
 
-def test_new_partitions_spread_over_the_directories_and_the_metadata_knows_where(node: Node) -> None:
+def test_new_partitions_are_spread_over_directories_and_reported(node: Node) -> None:
     assert sorted(len(node.partitions_in(directory)) for directory in "abc") == [2, 2, 2]
     ids = {each.path: each.directory_id for each in node.own.components.logs.placement.directories}
     assert node.own.components.services.image.brokers[NodeId(1)].directories == tuple(ids.values())
@@ -108,7 +108,7 @@ def test_directory_that_fails_takes_only_its_partitions_offline(node: Node) -> N
     assert described["b"].topics == []
 
 
-def test_replicas_in_a_directory_that_has_failed_are_offline_though_their_broker_lives(node: Node) -> None:
+def test_replicas_in_a_failed_directory_are_reported_offline(node: Node) -> None:
     failed = node.partitions_in("b")
     node.disk.failing = ("b",)
     node.produce(failed[0])
@@ -122,7 +122,7 @@ def test_replicas_in_a_directory_that_has_failed_are_offline_though_their_broker
     assert [partition.partition_index for partition in described.partitions if partition.offline_replicas] == failed
 
 
-def test_node_ends_when_the_last_directory_has_failed(node: Node) -> None:
+def test_node_exits_when_the_last_directory_fails(node: Node) -> None:
     node.disk.failing = ("a", "b", "c")
     for directory in "ab":
         assert node.produce(node.partitions_in(directory)[0]) == ErrorCode.KAFKA_STORAGE_ERROR
@@ -130,14 +130,14 @@ def test_node_ends_when_the_last_directory_has_failed(node: Node) -> None:
         node.produce(node.partitions_in("c")[0])
 
 
-def test_new_topics_go_to_the_directories_that_work(node: Node) -> None:
+def test_new_topics_avoid_failed_directories(node: Node) -> None:
     node.disk.failing = ("a",)
     node.create_topic("more", partitions=4)
     node.run(500)
     assert {log.directory.partition("/")[0] for log in node.own.components.logs if log.topic == "more"} <= {"b", "c"}
 
 
-def test_log_moves_to_another_directory_and_nobody_notices(node: Node) -> None:
+def test_log_moves_to_another_directory_without_affecting_clients(node: Node) -> None:
     (partition, *_) = node.partitions_in("a")
     for index in range(50):
         assert node.produce(partition, b"%d" % index) == ErrorCode.NONE
@@ -160,7 +160,7 @@ def _read_file(node: Node, log: PartitionLog) -> list[bytes]:
     return [node.disk.read_file(f"{log.directory}/00000000000000000000.log")]
 
 
-def test_limit_makes_a_move_slow_and_the_copy_is_seen_meanwhile(node: Node) -> None:
+def test_throttled_move_is_visible_as_a_future_replica(node: Node) -> None:
     (partition, *_) = node.partitions_in("a")
     for _ in range(20):
         node.produce(partition, bytes(1_000))
@@ -177,7 +177,7 @@ def test_limit_makes_a_move_slow_and_the_copy_is_seen_meanwhile(node: Node) -> N
     assert not [p for topic in node.describe()["b"].topics for p in topic.partitions if p.is_future_key]
 
 
-def test_refusals_of_a_move(node: Node) -> None:
+def test_invalid_moves_are_rejected(node: Node) -> None:
     (partition, *_) = node.partitions_in("a")
     assert node.move(partition, "nowhere") == ErrorCode.LOG_DIR_NOT_FOUND
     assert node.move(PARTITIONS, "a") == ErrorCode.REPLICA_NOT_AVAILABLE

@@ -34,7 +34,7 @@ def killed_with_a_large_log() -> tuple[OneNode, PartitionKey]:
     return node, key
 
 
-def test_quorum_and_registration_wait_for_no_log() -> None:
+def test_quorum_and_registration_do_not_wait_for_log_recovery() -> None:
     node, key = killed_with_a_large_log()
     while node.node.components.lifecycle.state is not BrokerState.RECOVERY:
         node.tick()
@@ -49,7 +49,7 @@ def test_quorum_and_registration_wait_for_no_log() -> None:
     assert partition.log.log_end_offset == BATCHES
 
 
-def test_no_bit_of_opening_and_closing_is_long_and_the_log_says_how_far_it_is() -> None:
+def test_logs_are_opened_and_closed_in_short_steps() -> None:
     node, _ = killed_with_a_large_log()
     node.run(5_000)
     node.node.begin_shutdown(node.now_ms)
@@ -61,13 +61,13 @@ def test_no_bit_of_opening_and_closing_is_long_and_the_log_says_how_far_it_is() 
     assert "closing-logs" in kinds
 
 
-def test_log_without_numbered_batches_is_looked_at_once() -> None:
+def test_log_without_idempotent_batches_is_scanned_once() -> None:
     node, _ = killed_with_a_large_log()
     node.run(5_000)
     assert node.node.components.slices.spent_us < 1.3 * BATCHES * BATCH_US
 
 
-def test_stop_does_not_wait_for_logs_that_are_not_open() -> None:
+def test_shutdown_does_not_wait_for_log_recovery() -> None:
     node, key = killed_with_a_large_log()
     node.tick()
     node.node.begin_shutdown(node.now_ms)
@@ -79,7 +79,7 @@ def test_stop_does_not_wait_for_logs_that_are_not_open() -> None:
     assert partition is not None and partition.log.log_end_offset == BATCHES
 
 
-def test_client_of_a_broker_that_opens_its_logs_for_long_waits_when_there_is_no_other() -> None:
+def test_client_waits_for_long_recovery_if_there_is_no_other_broker() -> None:
     node, _ = killed_with_a_large_log()
     client = node.connect()
     node.send(client, encode_request(3, 4, 1, "test", MetadataRequest(topics=[]))[4:])
@@ -89,7 +89,7 @@ def test_client_of_a_broker_that_opens_its_logs_for_long_waits_when_there_is_no_
     assert node.closed == []
 
 
-def test_client_of_a_broker_that_opens_its_logs_for_long_is_sent_elsewhere(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_client_is_disconnected_during_long_recovery_if_other_brokers_exist(monkeypatch: pytest.MonkeyPatch) -> None:
     """The client would otherwise wait until its request times out. A closed connection makes it try another broker."""
     node, _ = killed_with_a_large_log()
     node.node.components.slices.run = lambda now_ms: None  # type: ignore[method-assign]  # simulates a very long recovery

@@ -37,7 +37,7 @@ def log_in(node: OneNode, connection: Connection, token: bytes, *, mechanism: st
 
 
 @pytest.mark.parametrize("is_up", [True, False], ids=["up", "starting"])
-def test_before_a_login_every_other_request_ends_its_connection(is_up: bool) -> None:
+def test_other_requests_before_authentication_close_the_connection(is_up: bool) -> None:
     node = closed_node(is_up=is_up)
     for key in APIS.keys() - LOGIN:
         connection = node.connect("CLOSED")
@@ -46,20 +46,20 @@ def test_before_a_login_every_other_request_ends_its_connection(is_up: bool) -> 
         assert node.frames(connection) == []
 
 
-def test_which_versions_there_are_is_told_to_everybody() -> None:
+def test_api_versions_needs_no_authentication() -> None:
     node = closed_node()
     request = ApiVersionsRequest(client_software_name="a", client_software_version="1")
     assert node.request(request, ApiVersionsResponse, version=3, connection=node.connect("CLOSED")).api_keys
 
 
-def test_a_large_frame_is_refused_before_a_login() -> None:
+def test_large_frame_is_rejected_before_authentication() -> None:
     node = closed_node()
     connection = node.connect("CLOSED")
     with pytest.raises(PeerError, match="bytes before a login"):
         node.send(connection, encode_request(36, 2, 1, "nobody", SaslAuthenticateRequest(auth_bytes=bytes(600_000)))[4:])
 
 
-def test_a_wrong_password_and_an_unknown_user_are_told_the_same_after_the_same_time() -> None:
+def test_wrong_password_and_unknown_user_get_the_same_error_and_delay() -> None:
     told = []
     for token in (WRONG, NOBODY):
         node = closed_node()
@@ -73,7 +73,7 @@ def test_a_wrong_password_and_an_unknown_user_are_told_the_same_after_the_same_t
     assert told[0][2] >= 100
 
 
-def test_others_do_not_wait_for_who_guessed_wrong() -> None:
+def test_failed_authentication_does_not_delay_other_clients() -> None:
     node = closed_node()
     guesser = node.connect("CLOSED")
     node.request(SaslHandshakeRequest(mechanism="PLAIN"), SaslHandshakeResponse, version=1, connection=guesser)
@@ -82,7 +82,7 @@ def test_others_do_not_wait_for_who_guessed_wrong() -> None:
     assert node.frames(guesser) == [], "the one who has to wait was answered first"
 
 
-def test_a_mechanism_that_is_not_enabled_is_refused_with_those_that_are() -> None:
+def test_disabled_mechanism_is_rejected_with_the_enabled_list() -> None:
     node = closed_node(mechanisms="SCRAM-SHA-512")
     for mechanism in ("PLAIN", "SCRAM-SHA-256"):
         response = node.request(
@@ -91,7 +91,7 @@ def test_a_mechanism_that_is_not_enabled_is_refused_with_those_that_are() -> Non
         assert (response.error_code, response.mechanisms) == (ErrorCode.UNSUPPORTED_SASL_MECHANISM, ["SCRAM-SHA-512"])
 
 
-def test_after_the_oldest_handshake_tokens_come_without_a_header() -> None:
+def test_tokens_have_no_header_after_handshake_version_0() -> None:
     """sarama sends them this way with `Net.SASL.Version = 0`."""
     node = closed_node()
     for token, is_right in ((RIGHT, True), (WRONG, False)):
@@ -106,12 +106,12 @@ def test_after_the_oldest_handshake_tokens_come_without_a_header() -> None:
             assert node.request(MetadataRequest(topics=[]), MetadataResponse, version=9, connection=connection).brokers
 
 
-def test_a_login_where_nobody_logs_in_is_refused() -> None:
+def test_handshake_is_rejected_on_a_listener_without_sasl() -> None:
     response = closed_node().request(SaslHandshakeRequest(mechanism="PLAIN"), SaslHandshakeResponse, version=1)
     assert response.error_code == ErrorCode.ILLEGAL_SASL_STATE
 
 
-def test_a_session_that_has_ended_closes_its_connection_at_the_next_request() -> None:
+def test_expired_session_closes_the_connection_at_the_next_request() -> None:
     node = closed_node(connections_max_reauth_ms="5000")
     connection = node.connect("CLOSED")
     assert log_in(node, connection, RIGHT).session_lifetime_ms == 5_000
@@ -125,7 +125,7 @@ def test_a_session_that_has_ended_closes_its_connection_at_the_next_request() ->
         node.request(MetadataRequest(topics=[]), MetadataResponse, version=9, connection=connection)
 
 
-def test_nobody_goes_on_as_somebody_else() -> None:
+def test_reauthentication_cannot_change_the_principal() -> None:
     node = closed_node()
     connection = node.connect("CLOSED")
     assert log_in(node, connection, RIGHT).error_code == ErrorCode.NONE
@@ -134,12 +134,12 @@ def test_nobody_goes_on_as_somebody_else() -> None:
         log_in(node, connection, b"\0bob\0other")
 
 
-def test_a_login_that_comes_while_the_node_starts_is_taken_when_it_serves() -> None:
+def test_authentication_during_startup_completes_when_the_node_is_up() -> None:
     node = closed_node(is_up=False)
     assert log_in(node, node.connect("CLOSED"), RIGHT).error_code == ErrorCode.NONE
 
 
-def test_a_login_that_fails_for_an_unforeseen_reason_costs_its_connection(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_exception_during_authentication_closes_only_its_connection(monkeypatch: pytest.MonkeyPatch) -> None:
     node = closed_node()
     monkeypatch.setattr("raftkafka.security.plain.PlainServer.step", lambda *_: 1 / 0)
     with pytest.raises(PeerError, match="its login failed"):

@@ -19,7 +19,7 @@ def created(node: OneNode) -> int:
     return len(node.node.components.replicas.hosted)
 
 
-def test_logs_are_created_a_few_at_a_time_and_the_answer_waits_for_all() -> None:
+def test_logs_are_created_in_steps_and_the_response_waits_for_all() -> None:
     node = OneNode()
     connection = node.connect()
     topic = CreatableTopic(name="many", num_partitions=MANY, replication_factor=1)
@@ -37,7 +37,7 @@ def test_logs_are_created_a_few_at_a_time_and_the_answer_waits_for_all() -> None
     assert len(node.frames(connection)) == 1
 
 
-def test_a_topic_is_deleted_before_all_its_logs_were_created() -> None:
+def test_topic_can_be_deleted_while_its_logs_are_being_created() -> None:
     node = OneNode()
     components = node.node.components
     connection = node.connect()

@@ -40,7 +40,7 @@ def in_bits(work: Generator[int, None, Result]) -> tuple[Result, list[int]]:
             return done.value, bits
 
 
-def test_long_log_is_replayed_in_bits() -> None:
+def test_long_log_is_replayed_in_steps() -> None:
     empty, topics = MetadataImage(cluster_id="c"), [records_of_topic(number) for number in range(TOPICS)]
     entries = [Entry(offset, 1, EntryKind.DATA, encode_batch(records), True) for offset, records in enumerate(topics)]
     entries.append(Entry(TOPICS, 2, EntryKind.LEADER_CHANGE, b"", True))
@@ -51,13 +51,13 @@ def test_long_log_is_replayed_in_bits() -> None:
     assert max(bits) <= BIT_US
 
 
-def test_one_large_decision_is_replayed_in_bits_too() -> None:
+def test_one_large_entry_is_replayed_in_steps() -> None:
     records = [record for number in range(TOPICS) for record in records_of_topic(number)]
     _, bits = in_bits(replay_entries(MetadataImage(cluster_id="c"), [Entry(0, 1, EntryKind.DATA, encode_batch(records), True)]))
     assert len(bits) > TOPICS
 
 
-def test_snapshot_is_written_and_read_in_bits() -> None:
+def test_snapshot_is_written_and_read_in_steps() -> None:
     image, _ = MetadataImage(cluster_id="c").apply([record for number in range(TOPICS) for record in records_of_topic(number)], 7, 3)
     data, bits = in_bits(write_snapshot(image))
     assert data == to_snapshot(image)
@@ -67,7 +67,7 @@ def test_snapshot_is_written_and_read_in_bits() -> None:
     assert max(*bits, *more) <= BIT_US
 
 
-def test_replicas_take_up_their_roles_in_bits() -> None:
+def test_replica_roles_are_applied_in_steps() -> None:
     """The replicas are first hosted without a leader, because the broker is fenced. They then become leaders again."""
     node = OneNode()
     for number in range(3):

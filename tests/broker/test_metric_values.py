@@ -42,7 +42,7 @@ def fetch_later(node: OneNode, topic: str, *, wait_ms: int, session_epoch: int =
     return connection
 
 
-def test_a_fetch_that_waits_for_data_has_its_time_under_remote_and_total() -> None:
+def test_fetch_wait_counts_as_remote_and_total_time() -> None:
     node = OneNode()
     node.create_topic("orders")
     fetch_later(node, "orders", wait_ms=300)
@@ -57,7 +57,7 @@ def test_a_fetch_that_waits_for_data_has_its_time_under_remote_and_total() -> No
     assert samples['kafka_server_delayedoperationpurgatory_numdelayedoperations{delayedOperation="Fetch"}'] == 0
 
 
-def test_work_is_what_the_clock_says_at_the_end_of_a_turn() -> None:
+def test_local_time_is_measured_at_the_end_of_the_turn() -> None:
     node = OneNode()
     node.create_topic("orders")
     requests: Any = node.node.components.services.requests
@@ -69,20 +69,20 @@ def test_work_is_what_the_clock_says_at_the_end_of_a_turn() -> None:
     assert samples[f'{REQUESTS}_remotetimems{{request="Produce",quantile="0.50"}}'] == 0
 
 
-def test_what_is_not_counted_of_a_number_is_less_than_a_sixtieth() -> None:
+def test_rounding_error_is_at_most_one_64th() -> None:
     assert [rounded(number) for number in (-1, 0, 1, 127, 128, 129, 1_000)] == [0, 0, 1, 127, 128, 128, 1_000]
     for number in range(1, 300_000, 7):
         assert number & ROUNDED[number.bit_length()] == rounded(number)
         assert 0 <= number - rounded(number) <= number / 64
 
 
-def test_a_quantile_is_the_smallest_value_that_enough_do_not_exceed() -> None:
+def test_quantiles_use_the_nearest_rank() -> None:
     counts = {1: 50, 2: 45, 90: 5}
     assert [value_at(counts, share) for share in (0.5, 0.51, 0.95, 0.96, 0.999)] == [1, 2, 2, 90, 90]
     assert str(value_at({}, 0.5)) == "nan"
 
 
-def test_a_request_is_as_long_as_its_frame() -> None:
+def test_request_bytes_is_the_frame_size() -> None:
     node = OneNode()
     node.create_topic("orders")
     sizes = []
@@ -95,7 +95,7 @@ def test_a_request_is_as_long_as_its_frame() -> None:
     assert samples[f'{REQUESTS}_requestbytes{{request="Produce",quantile="0.99"}}'] == sizes[2] > 1_000
 
 
-def test_errors_are_counted_by_their_names_and_answers_without_one_as_none() -> None:
+def test_errors_are_counted_by_name_and_successes_as_none() -> None:
     node = OneNode()
     node.create_topic("orders")
     produce_values(node, "orders", b"a")
@@ -109,7 +109,7 @@ def test_errors_are_counted_by_their_names_and_answers_without_one_as_none() -> 
     assert samples[f'{REQUESTS}_errors_total{{request="Metadata",error="NONE"}}'] == 0
 
 
-def test_errors_are_found_wherever_a_message_has_them() -> None:
+def test_nested_error_codes_are_found() -> None:
     from raftkafka.protocol.messages.metadata import MetadataResponsePartition, MetadataResponseTopic
 
     message = MetadataResponse(
@@ -139,7 +139,7 @@ def flawed(change: str) -> bytes:
         ("no key", "nokeycompactedtopicrecords"),
     ],
 )
-def test_refused_records_are_counted_by_what_is_wrong_with_them(change: str, name: str) -> None:
+def test_rejected_records_are_counted_by_reason(change: str, name: str) -> None:
     node = OneNode()
     node.create_topic("orders", **({"cleanup_policy": "compact"} if change == "no key" else {}))
     assert produce(node, "orders", flawed(change)).error_code
@@ -149,7 +149,7 @@ def test_refused_records_are_counted_by_what_is_wrong_with_them(change: str, nam
     assert counts == {**dict.fromkeys(names, 0), name: 2 if change == "no key" else 1}
 
 
-def test_a_batch_that_is_too_large_is_rejected_and_no_failure() -> None:
+def test_oversized_batch_counts_as_rejected_bytes_but_not_as_failed() -> None:
     node = OneNode()
     node.create_topic("orders", max_message_bytes="100")
     batch = build_batch([record(b"x" * 200)])
@@ -159,7 +159,7 @@ def test_a_batch_that_is_too_large_is_rejected_and_no_failure() -> None:
     assert samples[f"{TRAFFIC}_failedproducerequests_total"] == 0
 
 
-def test_requests_count_by_topic_and_those_that_failed_again() -> None:
+def test_total_and_failed_requests_are_counted_by_topic() -> None:
     node = OneNode()
     node.create_topic("orders", cleanup_policy="compact")
     assert produce(node, "orders", flawed("no key")).error_code == ErrorCode.INVALID_RECORD
@@ -214,7 +214,7 @@ def test_connections_are_counted_by_listener() -> None:
     assert samples[f"kafka_server_socket_server_metrics_connection_creation_total{labels}"] == 3
 
 
-def test_commits_of_metadata_have_a_rate_and_a_time() -> None:
+def test_metadata_commits_have_a_rate_and_a_latency() -> None:
     node = OneNode()
     before = scrape(node)
     node.run(70_000)
@@ -229,7 +229,7 @@ def test_commits_of_metadata_have_a_rate_and_a_time() -> None:
     assert samples[committed] > before[committed]
 
 
-def test_a_transaction_that_should_have_ended_is_told() -> None:
+def test_late_transaction_is_counted() -> None:
     node = OneNode()
     topic_id = node.create_topic("orders")
     batch = build_batch([record(b"a", timestamp=node.now_ms)], producer_id=7, producer_epoch=0, base_sequence=0, is_transactional=True)
@@ -252,7 +252,7 @@ def test_flushes_are_counted() -> None:
     assert scrape(node)[name] > before
 
 
-def test_a_busy_thread_is_not_idle() -> None:
+def test_idle_ratio_reflects_busy_time() -> None:
     node = OneNode()
     services: Any = node.node.components.services
     busy_ns = [0]
@@ -264,7 +264,7 @@ def test_a_busy_thread_is_not_idle() -> None:
     assert scrape(node)[name] == pytest.approx(0.75, abs=0.02)
 
 
-def test_cleaning_a_log_tells_what_was_left_of_it() -> None:
+def test_log_cleaning_updates_the_recopy_percent() -> None:
     node = OneNode(log_cleaner_backoff_ms="100")
     node.create_topic("orders", cleanup_policy="compact", segment_ms="1000", min_cleanable_dirty_ratio="0")
     for _ in range(8):
@@ -274,7 +274,7 @@ def test_cleaning_a_log_tells_what_was_left_of_it() -> None:
     assert 0 < samples["kafka_log_logcleaner_cleaner_recopy_percent"] < 100
 
 
-def test_events_that_people_are_told_are_counted() -> None:
+def test_logged_events_are_counted() -> None:
     node = OneNode()
     events = node.node.components.counts.events
     before = scrape(node)
@@ -291,7 +291,7 @@ def test_events_that_people_are_told_are_counted() -> None:
     assert samples["kafka_controller_kafkacontroller_metadataerrorcount"] == 1
 
 
-def test_the_controller_tells_how_long_requests_waited_and_took(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_controller_reports_queue_and_processing_time(monkeypatch: pytest.MonkeyPatch) -> None:
     node = OneNode()
     into_the_turn_ms = itertools.cycle([2, 7])
     monkeypatch.setattr(node.node, "_clock_ms", lambda: node.now_ms + next(into_the_turn_ms))

@@ -44,7 +44,7 @@ def consume(node: OneNode, topic: str) -> None:
     assert node.request(request, FetchResponse, version=11).responses[0].partitions[0].error_code == 0
 
 
-def test_a_page_of_many_bits_is_the_same_page(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_chunk_size_does_not_change_the_page(monkeypatch: pytest.MonkeyPatch) -> None:
     node = OneNode()
     node.create_topic("orders", partitions=9)
     at_once = scrape(node)
@@ -55,7 +55,7 @@ def test_a_page_of_many_bits_is_the_same_page(monkeypatch: pytest.MonkeyPatch) -
     assert at_once["kafka_controller_kafkacontroller_globalpartitioncount"] == 9
 
 
-def test_traffic_is_counted_once_and_outlives_its_topic() -> None:
+def test_traffic_is_counted_once_and_totals_survive_topic_deletion() -> None:
     node = OneNode()
     node.create_topic("orders")
     size = len(build_batch([record(b"a"), record(b"b")]))
@@ -89,7 +89,7 @@ def test_requests_are_counted_by_api_and_version() -> None:
         assert samples[f'kafka_network_requestmetrics_requests_total{{request="{request}",version="11"}}'] == count
 
 
-def test_who_asks_for_one_time_gets_the_same_as_who_asks_for_all() -> None:
+def test_single_metric_matches_the_full_page() -> None:
     node = OneNode()
     node.create_topic("orders")
     consume(node, "orders")
@@ -101,7 +101,7 @@ def test_who_asks_for_one_time_gets_the_same_as_who_asks_for_all() -> None:
 
 
 @pytest.mark.parametrize("is_watched", [False, True])
-def test_counts_go_on_through_elections_and_changes_of_the_isr(is_watched: bool, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_counts_survive_elections_and_isr_changes(is_watched: bool, monkeypatch: pytest.MonkeyPatch) -> None:
     world = World()
     world.create_topic(1, 2, 3)
     world.run()
@@ -130,7 +130,7 @@ def test_counts_go_on_through_elections_and_changes_of_the_isr(is_watched: bool,
     assert (counts.isr_shrinks, counts.isr_expands) == (1, 1)
 
 
-def test_a_controller_that_is_no_broker_has_no_metrics_of_one() -> None:
+def test_dedicated_controller_has_no_broker_metrics() -> None:
     node = OneNode(process_roles="controller", listeners="CONTROLLER://127.0.0.1:9093")
     names = {name.partition("{")[0] for name in scrape(node)}
     assert "kafka_controller_controllerstats_uncleanleaderelections_total" in names

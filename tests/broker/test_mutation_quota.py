@@ -42,7 +42,7 @@ def codes(response: CreateTopicsResponse) -> dict[str, int]:
     return {topic.name: topic.error_code for topic in response.topics}
 
 
-def test_what_is_begun_with_tokens_left_is_done_and_the_next_is_refused(node: OneNode) -> None:
+def test_changes_are_accepted_until_the_bucket_is_overdrawn(node: OneNode) -> None:
     response = create(node, ("a", 20), ("b", 10), ("c", 1))
     assert codes(response) == {"a": 0, "b": 0, "c": EXCEEDED}
     assert 3_900 <= response.throttle_time_ms <= 4_000, "22 tokens were there, 30 were taken, two come in a second"
@@ -52,7 +52,7 @@ def test_what_is_begun_with_tokens_left_is_done_and_the_next_is_refused(node: On
     assert codes(create(node, ("c", 1))) == {"c": 0}
 
 
-def test_the_connection_is_muted_for_the_time_that_was_told(node: OneNode) -> None:
+def test_connection_is_muted_for_the_throttle_time(node: OneNode) -> None:
     connection = node.connect()
     wanted = CreateTopicsRequest(topics=[CreatableTopic(name="a", num_partitions=30, replication_factor=1)], timeout_ms=5_000)
     response = node.request(wanted, CreateTopicsResponse, version=5, connection=connection)
@@ -61,26 +61,26 @@ def test_the_connection_is_muted_for_the_time_that_was_told(node: OneNode) -> No
     assert not connection.muted
 
 
-def test_who_was_accepted_is_not_held_back(node: OneNode) -> None:
+def test_accepted_request_of_a_new_version_is_not_throttled(node: OneNode) -> None:
     connection = node.connect()
     wanted = CreateTopicsRequest(topics=[CreatableTopic(name="a", num_partitions=30, replication_factor=1)], timeout_ms=5_000)
     response = node.request(wanted, CreateTopicsResponse, version=7, connection=connection)
     assert response.throttle_time_ms == 0 and not connection.muted
 
 
-def test_an_old_client_gets_what_it_wants_and_waits(node: OneNode) -> None:
+def test_request_of_an_old_version_is_accepted_and_throttled(node: OneNode) -> None:
     create(node, ("a", 30))
     response = create(node, ("b", 2), version=5)
     assert codes(response) == {"b": 0} and response.throttle_time_ms > 3_900
 
 
-def test_what_exists_already_or_is_only_validated_costs_nothing(node: OneNode) -> None:
+def test_existing_topic_and_validate_only_cost_nothing(node: OneNode) -> None:
     create(node, ("a", 30))
     assert codes(create(node, ("a", 30))) == {"a": ErrorCode.TOPIC_ALREADY_EXISTS}
     assert codes(create(node, ("b", 30), validate_only=True)) == {"b": 0}
 
 
-def test_growing_and_deleting_cost_too(node: OneNode) -> None:
+def test_create_partitions_and_delete_topics_cost_tokens(node: OneNode) -> None:
     create(node, ("a", 20), ("b", 10))
     grow = CreatePartitionsRequest(topics=[CreatePartitionsTopic(name="a", count=21, assignments=None)], timeout_ms=5_000)
     assert node.request(grow, CreatePartitionsResponse, version=3).results[0].error_code == EXCEEDED
@@ -90,11 +90,11 @@ def test_growing_and_deleting_cost_too(node: OneNode) -> None:
     assert node.request(delete, DeleteTopicsResponse, version=6).responses[0].error_code == 0
 
 
-def test_an_answer_that_has_no_place_for_a_throttle_is_given_too(node: OneNode) -> None:
+def test_response_without_a_throttle_field_is_forwarded(node: OneNode) -> None:
     assert node.request(DescribeQuorumRequest(), DescribeQuorumResponse, version=2).error_code == 0
 
 
-def test_without_the_quota_nobody_is_held_back(node: OneNode) -> None:
+def test_removed_quota_no_longer_limits_mutations(node: OneNode) -> None:
     create(node, ("a", 30))
     entry = EntryData(
         entity=[EntityData(entity_type="client-id", entity_name="test")], ops=[OpData(key="controller_mutation_rate", remove=True)]

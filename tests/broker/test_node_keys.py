@@ -12,7 +12,7 @@ def kinds(node: OneNode) -> list[str]:
     return [event.kind for event in node.observed]
 
 
-def test_broker_that_nobody_registers_in_time_ends() -> None:
+def test_broker_exits_if_it_cannot_register_in_time() -> None:
     """Tests initial.broker.registration.timeout.ms. The other voter never starts, so there is no controller."""
     node = OneNode(
         is_up=False,
@@ -39,7 +39,7 @@ def test_metadata_snapshot_is_taken_by_age() -> None:
     assert kinds(node).count("metadata-snapshot") == 1
 
 
-def test_topic_is_created_by_the_question_for_it_where_the_broker_and_the_client_allow_it() -> None:
+def test_topic_is_auto_created_only_if_broker_and_client_allow_it() -> None:
     """Tests auto.create.topics.enable, num.partitions, and the client's `allow.auto.create.topics`."""
 
     def partitions(node: OneNode, name: str, *, allowed: bool = True) -> int:

@@ -29,7 +29,7 @@ LATEST = -1
 @pytest.mark.parametrize(
     "configs", [{}, {"cleanup_policy": "compact"}, {"compression_type": "zstd"}, {"message_timestamp_type": "LogAppendTime"}]
 )
-def test_damaged_batches_are_refused(configs: dict[str, str]) -> None:
+def test_malformed_batches_are_rejected(configs: dict[str, str]) -> None:
     node = OneNode()
     node.create_topic("events", **configs)
     for what, batch in damaged_batches(TIME).items():
@@ -39,7 +39,7 @@ def test_damaged_batches_are_refused(configs: dict[str, str]) -> None:
 
 
 @pytest.mark.parametrize("configs", [{}, {"compression_type": "gzip"}])
-def test_odd_batches_are_stored_and_found_by_time(configs: dict[str, str]) -> None:
+def test_unusual_batches_are_stored_and_found_by_timestamp(configs: dict[str, str]) -> None:
     for number, (what, batch) in enumerate(odd_batches(TIME).items()):
         if number % 10 == 0:
             node = OneNode()
@@ -56,7 +56,7 @@ def test_odd_batches_are_stored_and_found_by_time(configs: dict[str, str]) -> No
         assert produce(node, topic, build_batch([Record(0, TIME, b"key", b"next")])).error_code == ErrorCode.NONE
 
 
-def test_flag_of_the_brokers_time_is_refused_where_the_broker_sets_it() -> None:
+def test_log_append_time_flag_from_a_producer_is_rejected() -> None:
     node = OneNode()
     node.create_topic("events", message_timestamp_type="LogAppendTime")
     answer = produce(node, "events", altered(build_batch([Record(0, TIME, b"key", b"value")]), attributes=8))
@@ -81,20 +81,20 @@ def test_flag_of_the_brokers_time_is_refused_where_the_broker_sets_it() -> None:
         ({"magic": 3}, ErrorCode.CORRUPT_MESSAGE),
     ],
 )
-def test_fields_of_the_header(fields: dict[str, int], code: ErrorCode) -> None:
+def test_batch_header_fields_are_validated(fields: dict[str, int], code: ErrorCode) -> None:
     node = OneNode()
     node.create_topic("events")
     assert produce(node, "events", altered(build_batch([Record(0, TIME, b"key", b"value")]), **fields)).error_code == code
 
 
-def test_producer_without_epoch_may_go_on_anywhere_and_is_known_when_it_sends_again() -> None:
+def test_producer_without_an_epoch_may_skip_sequences_and_is_deduplicated() -> None:
     node = OneNode()
     node.create_topic("events")
     sent = [altered(build_batch([Record(0, TIME, b"key", b"v")]), producer_id=7, base_sequence=sequence) for sequence in (0, 5, 5)]
     assert [produce(node, "events", batch).base_offset for batch in sent] == [0, 1, 1]
 
 
-def test_zstd_needs_a_version_whose_clients_know_it() -> None:
+def test_zstd_requires_produce_version_7() -> None:
     node = OneNode()
     node.create_topic("events")
     batch = build_batch([Record(0, TIME, b"key", b"value")], compression=Compression.ZSTD)
@@ -106,7 +106,7 @@ def test_zstd_needs_a_version_whose_clients_know_it() -> None:
     "configs",
     [{}, *(pytest.param(each, marks=pytest.mark.slow) for each in ({"compression_type": "zstd"}, {"cleanup_policy": "compact"}))],
 )
-def test_few_bytes_that_stand_for_many_are_refused_so_that_the_producer_divides_them(configs: dict[str, str]) -> None:
+def test_batch_that_decompresses_too_far_gets_message_too_large(configs: dict[str, str]) -> None:
     node = OneNode()
     node.create_topic("events", **configs)
     for codec in (Compression.GZIP, Compression.LZ4, Compression.ZSTD):
@@ -120,7 +120,7 @@ def test_few_bytes_that_stand_for_many_are_refused_so_that_the_producer_divides_
     assert produce(node, "events", many).error_code == ErrorCode.MESSAGE_TOO_LARGE
 
 
-def test_part_of_another_batch_is_left_out() -> None:
+def test_trailing_partial_batch_is_ignored() -> None:
     node = OneNode()
     node.create_topic("events")
     batch = build_batch([Record(0, TIME, b"key", b"value")])
@@ -128,7 +128,7 @@ def test_part_of_another_batch_is_left_out() -> None:
     assert produce(node, "events", batch + batch).error_code == ErrorCode.INVALID_RECORD
 
 
-def test_refusals_of_records_say_where_the_log_starts() -> None:
+def test_record_errors_include_the_log_start_offset() -> None:
     node = OneNode()
     node.create_topic("events")
     good = build_batch([Record(0, TIME, b"key", b"value")])
@@ -166,7 +166,7 @@ def fetched(node: OneNode, topic: str, offset: int, isolation_level: int) -> Fet
         ]
     ),
 )
-def test_whatever_clients_send_every_question_is_answered(sent: list[str], configs: dict[str, str]) -> None:
+def test_log_stays_readable_after_any_sequence_of_batches(sent: list[str], configs: dict[str, str]) -> None:
     node = OneNode(log_retention_check_interval_ms="1000", log_cleaner_backoff_ms="100")
     node.create_topic("events", segment_bytes="1048576", segment_ms="500", **configs)
     batches = {**damaged_batches(TIME), **odd_batches(TIME)}

@@ -46,7 +46,7 @@ SMALL = {
 @pytest.mark.slow
 @pytest.mark.parametrize("seed", range(3))
 @pytest.mark.parametrize("subject", SUBJECTS)
-def test_everything_is_answered_and_nothing_fails(subject: str, seed: int) -> None:
+def test_every_request_gets_a_response_without_unexpected_errors(subject: str, seed: int) -> None:
     converse(SUBJECTS[subject].split(), random.Random(seed))
 
 

@@ -42,7 +42,7 @@ TOPIC_ID = busy_node()[1]
 @pytest.mark.parametrize("api_key", [*SERVED, *OWN], ids=lambda key: APIS[key].name)
 @given(data=st.data())
 @settings(max_examples=max(1, settings.default.max_examples * 6 // 100))
-def test_odd_requests_are_answered_or_refused(api_key: int, data: st.DataObject) -> None:
+def test_unusual_requests_cause_no_unexpected_error(api_key: int, data: st.DataObject) -> None:
     api = APIS[api_key]
     versions = st.integers(api.min_version, api.max_version)
     asked = data.draw(
@@ -64,14 +64,14 @@ def test_odd_requests_are_answered_or_refused(api_key: int, data: st.DataObject)
 LONGEST_NAME = "한" * (MAX_STRING_BYTES // 3)
 
 
-def test_a_refusal_that_quotes_the_longest_name_is_cut_to_fit() -> None:
+def test_error_message_with_the_longest_name_is_truncated_to_fit() -> None:
     node, _ = busy_node()
     (group,) = node.request(DescribeGroupsRequest(groups=[LONGEST_NAME]), DescribeGroupsResponse, version=6).groups
     assert (group.error_code, group.group_id) == (ErrorCode.GROUP_ID_NOT_FOUND, LONGEST_NAME)
     assert group.error_message.endswith("한")
 
 
-def test_a_member_with_the_longest_name_gets_an_id_that_can_be_written() -> None:
+def test_member_id_for_the_longest_instance_id_can_be_encoded() -> None:
     node, _ = busy_node()
     protocols = [JoinGroupRequestProtocol(name="range", metadata=b"")]
     request = JoinGroupRequest(

@@ -31,7 +31,7 @@ def commit(node: OneNode, offset: int, connection: Connection) -> None:
 
 
 @pytest.mark.slow
-def test_commits_that_later_ones_replaced_are_compacted_away() -> None:
+def test_overwritten_commits_are_compacted_away() -> None:
     node = OneNode()
     node.create_topic("t")
     node.request(FindCoordinatorRequest(coordinator_keys=["g"]), FindCoordinatorResponse, version=4)

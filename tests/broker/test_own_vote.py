@@ -84,7 +84,7 @@ class Controller:
         self.channel.reply(correlation_id, ForwardReply(body=body), 0)
 
 
-def test_observer_that_has_caught_up_asks_for_a_vote() -> None:
+def test_caught_up_observer_sends_add_voter() -> None:
     controller = Controller()
     assert controller.asks() == []
     controller.hears(LEADER_ALONE)
@@ -94,7 +94,7 @@ def test_observer_that_has_caught_up_asks_for_a_vote() -> None:
     assert [(each.name, each.host, each.port) for each in asked.listeners] == list(HERE)
 
 
-def test_one_question_at_a_time_and_after_a_refusal_again() -> None:
+def test_one_request_is_in_flight_and_is_retried_after_an_error() -> None:
     controller = Controller()
     controller.hears(LEADER_ALONE)
     assert len(controller.asks(100)) == 1
@@ -105,7 +105,7 @@ def test_one_question_at_a_time_and_after_a_refusal_again() -> None:
     assert len(controller.sent) == 1
 
 
-def test_vote_of_the_lost_directory_goes_first() -> None:
+def test_voter_with_a_lost_directory_is_removed_first() -> None:
     """KIP-853: a voter with this node id and another directory id belongs to a replaced disk."""
     controller = Controller()
     controller.hears({**LEADER_ALONE, OWN: Voter(directory_id=OTHER_DIRECTORY)})
@@ -118,7 +118,7 @@ def test_vote_of_the_lost_directory_goes_first() -> None:
     assert isinstance(then, AddRaftVoterRequest)
 
 
-def test_nothing_is_asked_without_the_whole_log_or_while_a_change_is_open() -> None:
+def test_no_request_before_catching_up_or_during_a_voter_change() -> None:
     controller = Controller()
     controller.hears(LEADER_ALONE, committed=9)
     assert controller.asks() == []
@@ -128,14 +128,14 @@ def test_nothing_is_asked_without_the_whole_log_or_while_a_change_is_open() -> N
     assert other.own_vote.next_deadline_ms() < FAR_FUTURE_MS
 
 
-def test_without_auto_join_nothing_is_asked() -> None:
+def test_no_request_without_auto_join() -> None:
     controller = Controller(joins=False)
     controller.hears(LEADER_ALONE)
     assert controller.asks() == []
     assert controller.own_vote.next_deadline_ms() == FAR_FUTURE_MS
 
 
-def test_voters_of_the_properties_are_left_alone() -> None:
+def test_no_request_in_a_static_quorum() -> None:
     controller = Controller(formatted=False)
     controller.raft.receive(
         LEADER,
@@ -146,7 +146,7 @@ def test_voters_of_the_properties_are_left_alone() -> None:
     assert controller.own_vote.next_deadline_ms() == FAR_FUTURE_MS
 
 
-def test_who_is_removed_while_it_runs_stays_out() -> None:
+def test_removed_voter_does_not_rejoin_until_it_restarts() -> None:
     """As in Apache Kafka 4.3, a controller process joins at most once."""
     controller = Controller()
     controller.hears({**LEADER_ALONE, OWN: Voter(directory_id=OWN_DIRECTORY, endpoints=HERE)})
@@ -156,7 +156,7 @@ def test_who_is_removed_while_it_runs_stays_out() -> None:
     assert controller.own_vote.next_deadline_ms() == FAR_FUTURE_MS
 
 
-def test_voter_tells_where_it_listens_now_and_which_directory_it_has() -> None:
+def test_voter_updates_its_endpoints_and_directory_id() -> None:
     elsewhere = (("CONTROLLER", "there", 9093),)
     for known in (Voter(directory_id=OWN_DIRECTORY, endpoints=elsewhere), Voter(endpoints=HERE)):
         controller = Controller(joins=False)

@@ -61,7 +61,7 @@ def fetch_request(
     )
 
 
-def test_1_api_versions_is_answered_with_header_version_0_in_every_version(cluster: OneNode) -> None:
+def test_1_api_versions_response_always_has_header_version_0(cluster: OneNode) -> None:
     for version in range(6):
         connection = cluster.connect()
         cluster.send(connection, encode_request(18, version, 77, "test", introduction())[4:])
@@ -72,7 +72,7 @@ def test_1_api_versions_is_answered_with_header_version_0_in_every_version(clust
         assert response.error_code == 0
 
 
-def test_2_an_unknown_api_versions_version_is_answered_in_version_0_with_the_own_range(cluster: OneNode) -> None:
+def test_2_unknown_api_versions_version_gets_a_version_0_response(cluster: OneNode) -> None:
     connection = cluster.connect()
     cluster.send(connection, struct.pack(">hhih", 18, 99, 5, 4) + b"test" + b"\x00whatever follows in a version of the future")
     (frame,) = cluster.frames(connection)
@@ -83,12 +83,12 @@ def test_2_an_unknown_api_versions_version_is_answered_in_version_0_with_the_own
 
 
 @pytest.mark.parametrize("name", ["", "-starts-with-dash", "ends-with-dot.", "has space", "snowman\N{SNOWMAN}"])
-def test_3_a_client_must_have_a_proper_software_name(cluster: OneNode, name: str) -> None:
+def test_3_invalid_client_software_name_is_rejected(cluster: OneNode, name: str) -> None:
     request = ApiVersionsRequest(client_software_name=name, client_software_version="1.0")
     assert cluster.request(request, ApiVersionsResponse, version=3).error_code == ErrorCode.INVALID_REQUEST
 
 
-def test_4_produce_is_advertised_from_0_although_it_is_refused_below_3(cluster: OneNode) -> None:
+def test_4_produce_is_advertised_from_0_but_rejected_below_3(cluster: OneNode) -> None:
     response = cluster.request(introduction(), ApiVersionsResponse, version=3)
     advertised = {api.api_key: (api.min_version, api.max_version) for api in response.api_keys}
     assert advertised[0] == (0, 13)
@@ -103,7 +103,7 @@ def test_5_features_with_minimum_0_are_left_out_before_version_4(cluster: OneNod
     assert any(feature.min_version == 0 for feature in new.supported_features)
 
 
-def test_6_the_epoch_of_finalized_features_never_goes_back(cluster: OneNode) -> None:
+def test_6_finalized_features_epoch_never_decreases(cluster: OneNode) -> None:
     before = cluster.request(introduction(), ApiVersionsResponse, version=4)
     cluster.create_topic("features-epoch")
     after = cluster.request(introduction(), ApiVersionsResponse, version=4)
@@ -111,14 +111,14 @@ def test_6_the_epoch_of_finalized_features_never_goes_back(cluster: OneNode) -> 
     assert {feature.name: feature.max_version_level for feature in after.finalized_features}["metadata.version"] == 30
 
 
-def test_7_unstable_versions_and_unserved_apis_are_not_advertised(cluster: OneNode) -> None:
+def test_7_unstable_versions_and_unsupported_apis_are_not_advertised(cluster: OneNode) -> None:
     response = cluster.request(introduction(), ApiVersionsResponse, version=4)
     advertised = {api.api_key: api.max_version for api in response.api_keys}
     assert advertised[22] == 5
     assert set(advertised) == set(SERVED)
 
 
-def test_8_a_recreated_topic_is_another_topic(cluster: OneNode) -> None:
+def test_8_recreated_topic_has_a_new_id(cluster: OneNode) -> None:
     old_id = cluster.create_topic("reborn")
     topic = DeleteTopicState(name=None, topic_id=old_id)
     assert (
@@ -132,7 +132,7 @@ def test_8_a_recreated_topic_is_another_topic(cluster: OneNode) -> None:
     assert cluster.request(by_id, MetadataResponse, version=12).topics[0].error_code == ErrorCode.UNKNOWN_TOPIC_ID
 
 
-def test_8_metadata_before_version_12_does_not_act_on_topic_ids(cluster: OneNode) -> None:
+def test_8_metadata_before_version_12_rejects_topic_ids(cluster: OneNode) -> None:
     topic_id = cluster.request(MetadataRequest(topics=None), MetadataResponse, version=12).topics[0].topic_id
     request = MetadataRequest(topics=[MetadataRequestTopic(name="orders", topic_id=topic_id)])
     assert cluster.request(request, MetadataResponse, version=11).topics[0].error_code == ErrorCode.INVALID_REQUEST
@@ -164,7 +164,7 @@ def test_12_acks_0_gets_no_response_at_all(cluster: OneNode) -> None:
     assert [struct.unpack_from(">i", frame)[0] for frame in cluster.frames(connection)] == [2]
 
 
-def test_12_a_refused_acks_0_request_closes_the_connection(cluster: OneNode) -> None:
+def test_12_rejected_acks_0_request_closes_the_connection(cluster: OneNode) -> None:
     connection = cluster.connect()
     data = TopicProduceData(name="missing", partition_data=[PartitionProduceData(index=0, records=build_batch([record(b"lost")]))])
     cluster.send(connection, encode_request(0, 9, 1, "test", ProduceRequest(acks=0, timeout_ms=1000, topic_data=[data]))[4:])
@@ -180,14 +180,14 @@ def test_13_a_fetch_into_the_middle_of_a_batch_returns_the_whole_batch(cluster: 
     assert struct.unpack_from(">q", records) == (0,), "the batch begins before the offset that was asked for"
 
 
-def test_13_at_least_one_batch_is_returned_whatever_the_limit(cluster: OneNode) -> None:
+def test_13_at_least_one_batch_is_returned_regardless_of_the_limit(cluster: OneNode) -> None:
     cluster.create_topic("limits")
     produce(cluster, topic="limits", size=5000)
     response = cluster.request(fetch_request("limits", bytes(16), 0, limit_bytes=1), FetchResponse, version=11)
     assert len(response.responses[0].partitions[0].records or b"") > 5000
 
 
-def test_14_wrong_sessions_are_told_so(cluster: OneNode) -> None:
+def test_14_unknown_fetch_session_and_wrong_epoch_get_errors(cluster: OneNode) -> None:
     unknown = cluster.request(fetch_request("orders", bytes(16), 0, session_id=12345, session_epoch=1), FetchResponse, version=11)
     assert unknown.error_code == ErrorCode.FETCH_SESSION_ID_NOT_FOUND
     opened = cluster.request(fetch_request("orders", bytes(16), 0, session_id=0, session_epoch=0), FetchResponse, version=11)
@@ -234,14 +234,14 @@ def test_17_a_member_is_given_its_id_before_it_may_join(cluster: OneNode) -> Non
     assert [member.error_code for member in cluster.request(leave, LeaveGroupResponse, version=3).members] == [0]
 
 
-def test_19_a_partition_without_a_live_leader_says_leader_not_available(cluster: OneNode) -> None:
+def test_19_partition_without_a_leader_has_leader_not_available(cluster: OneNode) -> None:
     """librdkafka abandons a partition forever if it gets leader -1 without an error (librdkafka#5430)."""
     response = cluster.request(MetadataRequest(topics=[MetadataRequestTopic(name="orders")]), MetadataResponse, version=9)
     for partition in response.topics[0].partitions:
         assert (partition.leader_id == -1) == (partition.error_code == ErrorCode.LEADER_NOT_AVAILABLE)
 
 
-def test_21_what_is_off_is_refused_in_words_and_not_left_hanging(cluster: OneNode) -> None:
+def test_21_unsupported_feature_gets_a_non_retriable_error(cluster: OneNode) -> None:
     request = FindCoordinatorRequest(key_type=3, coordinator_keys=["streams"])
     answer = cluster.request(request, FindCoordinatorResponse, version=6).coordinators[0]
     assert answer.error_code == ErrorCode.INVALID_REQUEST, "a code that clients do not retry"
@@ -263,21 +263,21 @@ def test_bytes_after_the_end_of_a_body_are_ignored(cluster: OneNode) -> None:
     assert len(cluster.frames(connection)) == 1
 
 
-def test_header_of_a_response_is_flexible_where_its_body_is(cluster: OneNode) -> None:
+def test_flexible_response_has_a_flexible_header(cluster: OneNode) -> None:
     connection = cluster.connect()
     cluster.send(connection, encode_request(60, 0, 9, "test", DescribeClusterRequest())[4:])
     (frame,) = cluster.frames(connection)
     assert read_response_header(memoryview(frame), 60, 0) == (9, 5)
 
 
-def test_no_client_writes_into_the_topic_of_the_group_coordinator() -> None:
+def test_clients_cannot_produce_to_the_offsets_topic() -> None:
     cluster = OneNode()
     cluster.create_topic("__consumer_offsets")
     response = produce(cluster, topic="__consumer_offsets")
     assert response.responses[0].partition_responses[0].error_code == ErrorCode.INVALID_TOPIC_EXCEPTION
 
 
-def test_transactional_records_without_a_transaction_do_not_hold_consumers_back_for_ever(cluster: OneNode) -> None:
+def test_transactional_records_without_a_transactional_id_are_rejected(cluster: OneNode) -> None:
     cluster.create_topic("hanging")
     batch = build_batch([record(b"x")], producer_id=7, producer_epoch=0, base_sequence=0, is_transactional=True)
     unknown = TopicProduceData(name="unknown", partition_data=[PartitionProduceData(index=0, records=batch)])

@@ -22,19 +22,19 @@ IN_ORDER: list[tuple[list[tuple[str, str | None]], tuple[str, str]]] = [
 
 
 @pytest.mark.parametrize("first", range(len(IN_ORDER)))
-def test_the_most_particular_quota_holds(first: int) -> None:
+def test_most_specific_quota_applies(first: int) -> None:
     by_entity = {quota_entity(parts): {KEY: float(1 + index)} for index, (parts, _) in enumerate(IN_ORDER) if index >= first}
     quotas = ClientQuotasImage(by_entity=by_entity)
     assert quota_of(quotas, KEY, user="u", client_id="c") == SharedQuota(float(1 + first), IN_ORDER[first][1])
 
 
-def test_an_entity_with_another_key_only_is_passed_over() -> None:
+def test_entity_with_only_another_quota_type_is_skipped() -> None:
     quotas = ClientQuotasImage(by_entity={(("user", "u"),): {"consumer_byte_rate": 1.0}, (("client-id", None),): {KEY: 2.0}})
     assert quota_of(quotas, KEY, user="u", client_id="c") == SharedQuota(2.0, ("", "c"))
     assert quota_of(quotas, "request_percentage", user="u", client_id="c") is None
 
 
-def test_an_address_has_its_own_rate_or_that_of_all() -> None:
+def test_address_has_its_own_rate_or_the_default() -> None:
     quotas = ClientQuotasImage(
         by_entity={(("ip", "10.0.0.1"),): {"connection_creation_rate": 5.0}, (("ip", None),): {"connection_creation_rate": 7.0}}
     )

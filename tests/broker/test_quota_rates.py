@@ -15,7 +15,7 @@ def sampled_rate() -> SampledRate:
     return SampledRate(window_count=WINDOW_COUNT, window_ms=WINDOW_MS)
 
 
-def test_a_burst_of_ten_windows_is_free_and_the_next_piece_waits_for_its_time() -> None:
+def test_burst_of_ten_windows_is_free_and_more_is_throttled() -> None:
     rate = sampled_rate()
     rate.record(10_000, 0)
     assert rate.wait_ms(1_000, 0) == 0
@@ -23,20 +23,20 @@ def test_a_burst_of_ten_windows_is_free_and_the_next_piece_waits_for_its_time() 
     assert rate.wait_ms(1_000, 0) == 1_000
 
 
-def test_a_piece_larger_than_all_windows_waits_until_the_rate_is_down() -> None:
+def test_amount_larger_than_all_windows_waits_until_the_rate_falls() -> None:
     rate = sampled_rate()
     rate.record(30_000, 0)
     assert rate.wait_ms(1_000, 0) == 20_000, "30,000 at 1,000 a second take 30 s, and 10 s are free"
 
 
-def test_what_is_older_than_all_windows_is_forgotten() -> None:
+def test_samples_older_than_all_windows_expire() -> None:
     rate = sampled_rate()
     rate.record(5_000, 0)
     assert rate.per_second(5_000) == 500
     assert rate.per_second(WINDOW_COUNT * WINDOW_MS) == 0
 
 
-def test_what_is_taken_back_does_not_count() -> None:
+def test_negative_amount_undoes_a_sample() -> None:
     rate = sampled_rate()
     rate.record(50_000, 0)
     rate.record(-50_000, 0)
@@ -47,7 +47,7 @@ def test_what_is_taken_back_does_not_count() -> None:
     quota=st.integers(1, 10_000),
     pieces=st.lists(st.tuples(st.integers(0, 3_000), st.floats(0.001, 3)), min_size=1, max_size=60),
 )
-def test_over_any_time_no_more_than_the_quota_and_all_windows_and_one_piece(quota: int, pieces: list[tuple[int, float]]) -> None:
+def test_usage_never_exceeds_quota_plus_burst_plus_one_request(quota: int, pieces: list[tuple[int, float]]) -> None:
     rate = sampled_rate()
     now_ms = 0
     taken: list[tuple[int, float]] = []
@@ -66,7 +66,7 @@ def test_over_any_time_no_more_than_the_quota_and_all_windows_and_one_piece(quot
 
 
 @given(quota=st.integers(100, 10_000), piece=st.floats(0.01, 2))
-def test_who_takes_all_he_may_gets_the_quota_in_the_long_run(quota: int, piece: float) -> None:
+def test_greedy_client_gets_its_quota_in_the_long_run(quota: int, piece: float) -> None:
     rate = sampled_rate()
     now_ms, total = 0, 0.0
     for _ in range(300):
@@ -87,7 +87,7 @@ def test_a_bucket_is_full_at_first_and_may_be_overdrawn_once() -> None:
 
 
 @given(quota=st.floats(0.1, 100), pieces=st.lists(st.tuples(st.integers(0, 3_000), st.floats(0.1, 3)), min_size=1, max_size=60))
-def test_a_bucket_gives_no_more_than_its_size_and_what_came(quota: float, pieces: list[tuple[int, float]]) -> None:
+def test_bucket_gives_no_more_than_its_capacity_plus_refills(quota: float, pieces: list[tuple[int, float]]) -> None:
     bucket = TokenBucket(window_count=WINDOW_COUNT, window_ms=WINDOW_MS, quota=quota, now_ms=0)
     now_ms, total = 0, 0.0
     for pause_ms, share in pieces:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from raftkafka.broker.metrics.recently import Recently
 
 
-def test_an_answer_speaks_of_the_last_minute_however_often_others_ask() -> None:
+def test_window_is_one_minute_with_frequent_scrapes() -> None:
     recently, counts = Recently(), {"a": 0}
     for second in range(1, 301):
         counts["a"] = 3 * second if second <= 100 else 300 + 5 * (second - 100)
@@ -15,12 +15,12 @@ def test_an_answer_speaks_of_the_last_minute_however_often_others_ask() -> None:
     assert grown.span_ms >= 60_000
 
 
-def test_who_asks_rarely_hears_of_the_time_since_the_last_answer() -> None:
+def test_window_reaches_back_to_the_last_scrape_with_rare_scrapes() -> None:
     recently = Recently()
     assert recently.growth("x", {"a": 10}, started_ms=0, now_ms=600_000) == ({"a": 10}, 600_000)
     assert recently.growth("x", {"a": 16, "b": 1}, started_ms=0, now_ms=900_000) == ({"a": 6, "b": 1}, 300_000)
     assert recently.growth("x", {"a": 16, "b": 1}, started_ms=0, now_ms=1_200_000) == ({}, 300_000)
 
 
-def test_the_first_answer_of_a_node_that_has_just_started_has_no_rate() -> None:
+def test_rate_is_zero_right_after_startup() -> None:
     assert Recently().growth("x", {"a": 10}, started_ms=5, now_ms=5).per_second("a") == 0

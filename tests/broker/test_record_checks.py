@@ -43,7 +43,7 @@ def offset_for(node: OneNode, topic: str, timestamp: int, *, version: int = 11) 
     return response.topics[0].partitions[0]
 
 
-def test_records_of_the_far_future_are_named(node: OneNode) -> None:
+def test_records_with_far_future_timestamps_are_listed_in_the_error(node: OneNode) -> None:
     node.create_topic("events")
     response = produce(node, "events", build_batch(at(0, 2 * HOUR_MS, 0, 3 * HOUR_MS)))
     assert response.error_code == ErrorCode.INVALID_TIMESTAMP
@@ -55,7 +55,7 @@ def test_records_of_the_far_future_are_named(node: OneNode) -> None:
 
 
 @pytest.mark.parametrize("compression", [Compression.NONE, Compression.LZ4])
-def test_old_records_are_named_where_the_topic_has_a_bound(node: OneNode, compression: Compression) -> None:
+def test_records_older_than_the_topic_limit_are_listed_in_the_error(node: OneNode, compression: Compression) -> None:
     node.create_topic("events", message_timestamp_before_max_ms="10000")
     response = produce(node, "events", build_batch(at(0, -20_000, -9_000), compression=compression))
     assert response.error_code == ErrorCode.INVALID_TIMESTAMP
@@ -63,7 +63,7 @@ def test_old_records_are_named_where_the_topic_has_a_bound(node: OneNode, compre
     assert produce(node, "events", build_batch([record(b"no time", timestamp=-1)])).error_code == ErrorCode.NONE
 
 
-def test_topic_with_the_brokers_time_takes_any_time_of_the_producer(node: OneNode) -> None:
+def test_log_append_time_topic_accepts_any_producer_timestamp(node: OneNode) -> None:
     node.create_topic("events", message_timestamp_type="LogAppendTime")
     response = produce(node, "events", build_batch(at(-HOUR_MS, 9 * HOUR_MS)))
     assert (response.error_code, response.log_append_time_ms) == (ErrorCode.NONE, node.now_ms)
@@ -71,7 +71,7 @@ def test_topic_with_the_brokers_time_takes_any_time_of_the_producer(node: OneNod
     assert (found.offset, found.timestamp) == (0, node.now_ms)
 
 
-def test_records_without_key_are_named_where_the_topic_is_compacted(node: OneNode) -> None:
+def test_records_without_a_key_are_rejected_on_a_compacted_topic(node: OneNode) -> None:
     node.create_topic("state", cleanup_policy="compact")
     response = produce(node, "state", build_batch([record(b"a", key=b"k"), record(b"b"), record(b"c"), record(b"d"), record(b"e")]))
     text = "Compacted topic cannot accept message without key in topic partition state-0"
@@ -82,7 +82,7 @@ def test_records_without_key_are_named_where_the_topic_is_compacted(node: OneNod
     assert response.error_message == f"{start}[{shown}]"
 
 
-def test_batch_must_not_exceed_the_topics_size_before_or_after_the_broker_compresses_it(node: OneNode) -> None:
+def test_max_message_bytes_applies_before_and_after_recompression(node: OneNode) -> None:
     node.create_topic("small", max_message_bytes="300")
     assert produce(node, "small", build_batch([record(bytes(300))])).error_code == ErrorCode.MESSAGE_TOO_LARGE
     node.create_topic("compressed", max_message_bytes="300", compression_type="gzip")
@@ -97,7 +97,7 @@ def test_batch_must_fit_into_a_segment(node: OneNode) -> None:
     assert produce(node, "segments", build_batch([record(bytes(1_000))])).error_code == ErrorCode.RECORD_LIST_TOO_LARGE
 
 
-def test_special_timestamps_belong_to_versions(node: OneNode) -> None:
+def test_special_timestamps_require_their_api_version(node: OneNode) -> None:
     node.create_topic("events")
     for offset_ms in (0, 500, 200):
         produce(node, "events", build_batch(at(offset_ms)))

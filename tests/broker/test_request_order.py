@@ -22,7 +22,7 @@ def read(frame: bytes, api_key: int, version: int) -> Any:
     return read_message(APIS[api_key].response, version, frame, start)[0]
 
 
-def test_question_behind_a_change_is_asked_when_the_change_is_answered() -> None:
+def test_read_after_a_write_waits_for_the_write() -> None:
     node = OneNode(group_initial_rebalance_delay_ms="1000")
     node.request(FindCoordinatorRequest(coordinator_keys=["g"]), FindCoordinatorResponse, version=4)
     join = JoinGroupRequest(
@@ -68,7 +68,7 @@ class Client:
             self.order.go_on(0, 0)
 
 
-def test_only_changes_are_waited_for() -> None:
+def test_requests_wait_only_for_writes() -> None:
     client = Client()
     client.ask("first question", changes=False)
     change = client.ask("change", changes=True)
@@ -79,7 +79,7 @@ def test_only_changes_are_waited_for() -> None:
     assert client.begun == ["first question", "change", "second question", "third question"]
 
 
-def test_changes_wait_for_each_other() -> None:
+def test_writes_wait_for_each_other() -> None:
     client = Client()
     first, second = client.ask("first", changes=True), client.ask("second", changes=True)
     client.ask("question", changes=False)
@@ -90,7 +90,7 @@ def test_changes_wait_for_each_other() -> None:
     assert not client.order.can_go_on([client.connection])
 
 
-def test_nobody_waits_for_a_description() -> None:
+def test_describe_and_list_apis_count_as_reads() -> None:
     """A new read-only API must be added to `READS`."""
     telling = {key for key in SERVED if "Describe" in APIS[key].name or APIS[key].name.startswith("List")}
     assert telling <= READS

@@ -95,7 +95,7 @@ def fetch(node: OneNode, connection: Connection, offset: int | None = 0, **other
     return node.request(request, FetchResponse, version=12, connection=connection)
 
 
-def test_a_right_that_is_taken_away_ends_with_the_next_fetch_of_a_session() -> None:
+def test_revoked_acl_applies_to_the_next_fetch_of_a_session() -> None:
     node = closed_node()
     allow(node, "bob", Operation.READ)
     assert write(node) == 0
@@ -109,7 +109,7 @@ def test_a_right_that_is_taken_away_ends_with_the_next_fetch_of_a_session() -> N
     assert not second.responses[0].partitions[0].records
 
 
-def test_a_client_that_fetches_as_a_broker_is_refused_and_moves_nothing() -> None:
+def test_client_cannot_fetch_as_a_follower() -> None:
     node = closed_node()
     allow(node, "bob", Operation.READ)
     response = fetch(node, connect(node, "bob"), 5, replica_id=1)
@@ -121,7 +121,7 @@ NODES_ONLY = (52, 53, 54, 56, 58, 59, 62, 63, 67, 70, 73, 82)
 """The Raft, registration, ISR and Envelope APIs. Apache Kafka's nodes use them between each other, whereas ours use control frames."""
 
 
-def test_a_client_that_speaks_as_a_node_is_refused_and_moves_nothing() -> None:
+def test_client_cannot_act_as_a_node() -> None:
     node = closed_node()
     allow(node, "bob", Operation.ALL)
     for key in NODES_ONLY:
@@ -144,7 +144,7 @@ def test_a_client_that_speaks_as_a_node_is_refused_and_moves_nothing() -> None:
     assert fetch(node, connect(node, "bob")).responses[0].partitions[0].high_watermark == 0
 
 
-def test_the_controller_asks_for_the_rights_of_who_is_behind_a_forward() -> None:
+def test_controller_authorizes_the_principal_of_a_forwarded_request() -> None:
     """This holds even if the broker allowed the request, as it would before it learns of an ACL change."""
     node = closed_node()
     allow(node, "bob", Operation.CREATE, "his", host="10.0.0.1")
@@ -167,7 +167,7 @@ def test_the_controller_asks_for_the_rights_of_who_is_behind_a_forward() -> None
     assert forwarded("User:bob", "/10.0.0.1") == 0
 
 
-def test_a_key_store_is_looked_at_for_who_may_change_settings_only() -> None:
+def test_key_store_is_read_only_after_authorization() -> None:
     """Otherwise any client could probe which files exist (CVE-2026-112375)."""
     node = closed_node()
     looked_at: list[str] = []
@@ -189,7 +189,7 @@ def test_a_key_store_is_looked_at_for_who_may_change_settings_only() -> None:
     assert ask(None) == (ErrorCode.INVALID_REQUEST, "/etc/secret cannot be read: Permission denied.")
 
 
-def test_writing_and_reading_are_two_rights() -> None:
+def test_write_and_read_are_separate_permissions() -> None:
     node = closed_node()
     allow(node, "ann", Operation.WRITE)
     assert write(node, connect(node, "ann")) == 0
@@ -197,7 +197,7 @@ def test_writing_and_reading_are_two_rights() -> None:
     assert write(node, connect(node, "bob")) == DENIED
 
 
-def test_who_may_write_to_a_topic_may_not_do_so_in_anybodys_transaction() -> None:
+def test_topic_write_permission_does_not_cover_transactional_ids() -> None:
     node = closed_node()
     allow(node, "ann", Operation.WRITE)
     data = TopicProduceData(name=TOPIC, partition_data=[PartitionProduceData(index=0, records=build_batch([record(b"x")]))])
@@ -206,7 +206,7 @@ def test_who_may_write_to_a_topic_may_not_do_so_in_anybodys_transaction() -> Non
     assert response.responses[0].partition_responses[0].error_code == ErrorCode.TRANSACTIONAL_ID_AUTHORIZATION_FAILED
 
 
-def test_a_pattern_of_a_consumer_finds_what_its_user_may_know() -> None:
+def test_regex_subscription_matches_only_authorized_topics() -> None:
     node = closed_node()
     known = node.create_topic("his")
     allow(node, "bob", Operation.READ, "his")
@@ -226,7 +226,7 @@ def test_a_pattern_of_a_consumer_finds_what_its_user_may_know() -> None:
     assert [each.topic_id for each in joined.assignment.topic_partitions] == [known]
 
 
-def test_nobody_finds_out_which_topics_there_are() -> None:
+def test_metadata_does_not_reveal_unauthorized_topics() -> None:
     node = closed_node()
     allow(node, "bob", Operation.DESCRIBE, "his")
     node.create_topic("his")
@@ -242,7 +242,7 @@ def test_nobody_finds_out_which_topics_there_are() -> None:
 
 
 @pytest.mark.parametrize("version", range(4, 19))
-def test_who_may_only_write_reads_nothing_by_name_or_by_id(version: int) -> None:
+def test_write_permission_does_not_allow_fetch_by_name_or_id(version: int) -> None:
     node = closed_node()
     allow(node, "ann", Operation.WRITE)
     assert write(node) == 0
@@ -255,14 +255,14 @@ def id_of_topic(node: OneNode) -> bytes:
     return node.node.components.services.image.topics.by_name[TOPIC].topic_id
 
 
-def test_a_client_does_not_go_on_in_the_session_of_a_broker() -> None:
+def test_client_cannot_use_the_fetch_session_of_a_follower() -> None:
     node = closed_node()
     allow(node, "bob", Operation.READ)
     session_id = fetch(node, node.connect(), replica_id=2, session_epoch=0).session_id
     assert fetch(node, connect(node, "bob"), session_id=session_id, session_epoch=1).error_code == ErrorCode.FETCH_SESSION_ID_NOT_FOUND
 
 
-def test_who_only_claims_to_be_a_broker_keeps_the_limits_of_a_client() -> None:
+def test_client_that_claims_to_be_a_follower_keeps_client_limits() -> None:
     node = closed_node()
     connection = connect(node, "bob")
     fetch(node, connection, replica_id=2)
@@ -282,7 +282,7 @@ def member_with_a_record(node: OneNode) -> Member:
     return member
 
 
-def test_a_right_that_is_taken_away_ends_with_the_next_request_of_a_share_session() -> None:
+def test_revoked_acl_applies_to_the_next_request_of_a_share_session() -> None:
     node = closed_node()
     member = member_with_a_record(node)
     forbid(node, "bob")
@@ -294,7 +294,7 @@ def test_a_right_that_is_taken_away_ends_with_the_next_request_of_a_share_sessio
     assert member.say((0, 0, ACCEPT)) == DENIED
 
 
-def test_a_broker_that_may_not_know_the_rights_sends_members_of_share_groups_away(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_broker_with_stale_acls_disconnects_share_consumers(monkeypatch: pytest.MonkeyPatch) -> None:
     node = closed_node()
     member = member_with_a_record(node)
     monkeypatch.setattr(node.node.components.services, "has_current_acls", lambda now_ms: False)
@@ -303,7 +303,7 @@ def test_a_broker_that_may_not_know_the_rights_sends_members_of_share_groups_awa
     assert node.frames(member.connection) == []
 
 
-def test_pages_of_topics_pass_over_those_that_a_client_may_not_know() -> None:
+def test_topic_pages_skip_unauthorized_topics() -> None:
     node = closed_node()
     for name in ("a", "z"):
         node.create_topic(name)
@@ -316,9 +316,7 @@ def test_pages_of_topics_pass_over_those_that_a_client_may_not_know() -> None:
 @pytest.mark.parametrize(
     ("api_key", "version", "topic_class"), [(9, 7, OffsetFetchRequestTopic), (47, 0, OffsetDeleteRequestTopic)], ids=["fetch", "delete"]
 )
-def test_refused_topics_are_not_compared_with_each_other(
-    api_key: int, version: int, topic_class: type, monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_denied_topics_are_not_compared_pairwise(api_key: int, version: int, topic_class: type, monkeypatch: pytest.MonkeyPatch) -> None:
     """With the thousands of topics that fit into a request, that would take minutes."""
     node = closed_node()
     allow(node, "bob", Operation.ALL, "g", AclResource.GROUP)
@@ -330,14 +328,14 @@ def test_refused_topics_are_not_compared_with_each_other(
 
 
 @pytest.mark.parametrize(("creates", "code"), [("true", DENIED), ("false", ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)])
-def test_the_right_to_create_is_asked_for_only_where_topics_are_made_by_asking(creates: str, code: int) -> None:
+def test_create_permission_is_checked_only_with_auto_creation_enabled(creates: str, code: int) -> None:
     node = OneNode(authorizer_class_name=STANDARD_AUTHORIZER, super_users="User:ANONYMOUS", auto_create_topics_enable=creates)
     allow(node, "bob", Operation.DESCRIBE)
     request = MetadataRequest(topics=[MetadataRequestTopic(name=TOPIC)], allow_auto_topic_creation=True)
     assert node.request(request, MetadataResponse, version=12, connection=connect(node, "bob")).topics[0].error_code == code
 
 
-def test_a_topic_whose_share_offsets_may_not_be_changed_is_named_with_its_error() -> None:
+def test_share_offset_changes_report_the_unauthorized_topic() -> None:
     node, alter, delete = closed_node(), alter_share_group_offsets, delete_share_group_offsets
     allow(node, "bob", Operation.ALL, "g", AclResource.GROUP)
     bob = connect(node, "bob")
@@ -349,7 +347,7 @@ def test_a_topic_whose_share_offsets_may_not_be_changed_is_named_with_its_error(
     assert [(each.topic_name, each.error_code) for each in deleted.responses] == [(TOPIC, DENIED)]
 
 
-def test_a_client_cannot_end_a_link_between_brokers_by_using_its_client_id() -> None:
+def test_client_cannot_close_an_inter_broker_link_by_using_its_client_id() -> None:
     node = closed_node()
     client, broker = connect(node, "alice"), node.connect()
     node.send(client, encode_request(3, 9, 1, f"{CLIENT_PREFIX}2/a/99", MetadataRequest())[4:])
@@ -358,7 +356,7 @@ def test_a_client_cannot_end_a_link_between_brokers_by_using_its_client_id() -> 
 
 
 @pytest.mark.parametrize("name", [None, "", TOPIC])
-def test_a_metadata_request_by_id_is_authorized_by_the_id_whatever_its_name_says(name: str | None) -> None:
+def test_metadata_request_by_id_is_authorized_by_id_and_not_by_name(name: str | None) -> None:
     node = closed_node()
     hidden_id = node.create_topic("hidden")
     allow(node, "alice", Operation.DESCRIBE)
@@ -395,7 +393,7 @@ def test_unauthorized_groups_and_resources_keep_their_place_in_the_response() ->
     assert [each.resource_name for each in ask(IncrementalAlterConfigsRequest(resources=resources), 1).responses] == ["hidden", TOPIC]
 
 
-def test_a_transactional_offset_commit_by_topic_id_needs_the_right_to_read_the_topic() -> None:
+def test_transactional_offset_commit_by_topic_id_needs_read_permission() -> None:
     node = closed_node()
     hidden_id = node.create_topic("hidden")
     allow(node, "alice", Operation.WRITE, "t", AclResource.TRANSACTIONAL_ID)

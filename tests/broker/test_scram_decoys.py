@@ -90,6 +90,6 @@ def test_the_decoy_key_is_not_a_user_and_is_kept_in_snapshots() -> None:
     assert list(records_of(MetadataImage(cluster_id="c", scram=replay.finish())))[-2:] == decoy_key_records(b"key")
 
 
-def test_the_parts_of_a_real_node_use_the_operating_systems_random_source() -> None:
+def test_components_of_a_real_node_use_the_system_random_source() -> None:
     assert isinstance(child_rng(random.SystemRandom()), random.SystemRandom)
     assert child_rng(random.Random(1)).random() == child_rng(random.Random(1)).random()

@@ -51,7 +51,7 @@ def node_with_secrets() -> tuple[OneNode, list[bytes]]:
 
 @pytest.mark.slow
 @pytest.mark.parametrize("api_key", [*SERVED, *OWN], ids=lambda key: APIS[key].name)
-def test_no_answer_holds_a_secret(api_key: int) -> None:
+def test_no_response_leaks_a_secret(api_key: int) -> None:
     api, rng = APIS[api_key], random.Random(api_key)
     node, topic_ids = node_with_secrets()
     connection = connect(node, "bob")

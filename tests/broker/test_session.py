@@ -31,7 +31,7 @@ class Broker:
         return self.session.state
 
 
-def test_session_counts_from_when_the_answered_heartbeat_was_sent() -> None:
+def test_lease_counts_from_when_the_heartbeat_was_sent() -> None:
     broker = Broker()
     broker.session.answered(1_000, timeout_ms=TIMEOUT_MS, fencing_offset=5)
     assert broker.session.deadline_ms == 1_000 + LEASE_MS
@@ -47,7 +47,7 @@ def test_lease_follows_the_granted_timeout() -> None:
     assert broker.session.deadline_ms == 10_000
 
 
-def test_fenced_broker_regains_its_session_only_with_the_metadata_that_says_so() -> None:
+def test_fenced_broker_regains_its_session_only_after_applying_the_fencing() -> None:
     """Its metadata image still names it as a leader when the first response arrives."""
     broker = Broker()
     broker.session.answered(9_000, timeout_ms=TIMEOUT_MS, fencing_offset=12)

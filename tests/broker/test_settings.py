@@ -55,7 +55,7 @@ def alter(node: OneNode, kind: int, name: str, *changes: tuple[str, int, str | N
     return node.request(request, IncrementalAlterConfigsResponse, version=1).responses[0]
 
 
-def test_what_topics_fall_back_to_acts_on_their_logs_at_once(node: OneNode) -> None:
+def test_changed_broker_defaults_apply_to_logs_at_once(node: OneNode) -> None:
     (partition,) = node.node.components.replicas.hosted.values()
     for name, key, attribute, value in (
         ("1", "message.max.bytes", "max_message_bytes", 999),
@@ -72,14 +72,14 @@ def test_what_topics_fall_back_to_acts_on_their_logs_at_once(node: OneNode) -> N
     assert partition.log.config.max_message_bytes == 1_048_588
 
 
-def test_no_limit_of_retention_in_any_words_leaves_the_node_alive(node: OneNode) -> None:
+def test_any_negative_retention_means_unlimited(node: OneNode) -> None:
     assert alter(node, BROKER, "1", ("log.retention.ms", SET, "-2")).error_code == 0
     assert shown(node, BROKER, "1", "log.retention.ms") == {"log.retention.ms": "-2"}
     assert shown(node, TOPIC, "t", "retention.ms") == {"retention.ms": "-1"}
     assert alter(node, BROKER, "1", ("log.roll.ms", SET, "-5")).error_code == ErrorCode.INVALID_REQUEST
 
 
-def test_a_broker_is_asked_about_itself_only(node: OneNode) -> None:
+def test_broker_rejects_the_config_resource_of_another_broker(node: OneNode) -> None:
     assert describe(node, BROKER, "9").error_message == "Unexpected broker id, expected 1 or empty string, but received 9"
     assert describe(node, BROKER, "x").error_message == "Broker id must be an integer, but it is: x"
     assert describe(node, LOGGER, "9").error_message == "Unexpected broker id, expected 1 but received 9"
@@ -91,7 +91,7 @@ def test_a_broker_has_its_id_under_both_names(node: OneNode) -> None:
     assert shown(node, BROKER, "1", "node.id", "broker.id") == {"node.id": "1", "broker.id": "1"}
 
 
-def test_what_nobody_knows_may_be_a_secret(node: OneNode) -> None:
+def test_values_of_unknown_configs_are_hidden(node: OneNode) -> None:
     alter(node, BROKER, "1", ("no.such.key", SET, "5"), ("leader.replication.throttled.rate", SET, "1000"))
     assert shown(node, BROKER, "1", "no.such.key", "leader.replication.throttled.rate") == {
         "no.such.key": None,
@@ -109,12 +109,12 @@ def test_listeners_cannot_be_changed_while_the_broker_runs(node: OneNode) -> Non
     assert alter(node, BROKER, "1", ("listeners", SET, own)).error_code == 0
 
 
-def test_directories_that_are_cordoned_must_exist(node: OneNode) -> None:
+def test_cordoned_directories_must_exist(node: OneNode) -> None:
     assert alter(node, BROKER, "1", ("cordoned.log.dirs", SET, "/none")).error_code == ErrorCode.INVALID_REQUEST
     assert alter(node, BROKER, "1", ("cordoned.log.dirs", SET, "data")).error_code == 0
 
 
-def test_groups_and_client_metrics_have_settings_before_they_exist(node: OneNode) -> None:
+def test_groups_and_client_metrics_can_be_configured_before_they_exist(node: OneNode) -> None:
     assert len(describe(node, GROUP, "g").configs) == 17
     assert alter(node, GROUP, "g", ("consumer.session.timeout.ms", SET, "100")).error_code == ErrorCode.INVALID_CONFIG
     assert alter(node, GROUP, "g", ("consumer.session.timeout.ms", SET, "50000")).error_code == 0
@@ -143,7 +143,7 @@ def test_resources_are_listed(node: OneNode) -> None:
     assert refused.error_code == ErrorCode.UNSUPPORTED_VERSION
 
 
-def test_levels_of_loggers_change_until_the_broker_stops(node: OneNode) -> None:
+def test_log_levels_can_be_changed_and_reset(node: OneNode) -> None:
     levels = node.node.components.services.log_levels
     assert alter(node, LOGGER, "1", (PEERS, SET, "ERROR"), validate_only=True).error_code == 0
     assert levels.passes(PEERS, "WARN")
@@ -167,11 +167,11 @@ def test_levels_of_loggers_change_until_the_broker_stops(node: OneNode) -> None:
         ),
     ],
 )
-def test_refusals_about_loggers(node: OneNode, change: tuple[str, int, str | None], message: str) -> None:
+def test_invalid_log_level_changes_are_rejected(node: OneNode, change: tuple[str, int, str | None], message: str) -> None:
     assert alter(node, LOGGER, "1", change).error_message == message
 
 
-def test_resources_named_twice_are_refused_and_the_others_decided(node: OneNode) -> None:
+def test_duplicated_resources_are_rejected_and_the_others_applied(node: OneNode) -> None:
     def resource(kind: int, name: str, key: str, value: str | None) -> AlterConfigsResource:
         config = AlterableConfig(name=key, config_operation=SET, value=value)
         return AlterConfigsResource(resource_type=kind, resource_name=name, configs=[config])
@@ -196,7 +196,7 @@ def test_resources_named_twice_are_refused_and_the_others_decided(node: OneNode)
     ]
 
 
-def test_the_older_form_has_the_same_checks(node: OneNode) -> None:
+def test_alter_configs_has_the_same_checks(node: OneNode) -> None:
     def refused(kind: int, name: str, key: str, value: str | None) -> str | None:
         config = legacy.AlterableConfig(name=key, value=value)
         resource = legacy.AlterConfigsResource(resource_type=kind, resource_name=name, configs=[config])
@@ -225,7 +225,7 @@ def quotas(node: OneNode, *components: tuple[str, int, str | None], strict: bool
     ]
 
 
-def test_quotas_are_found_by_exact_name_default_or_either(node: OneNode) -> None:
+def test_quota_filter_matches_exact_name_default_or_any(node: OneNode) -> None:
     for entity in ([("user", "a")], [("user", None)], [("user", "a"), ("client-id", "c")], [("client-id", None)], [("ip", "1.2.3.4")]):
         key = "connection_creation_rate" if entity[0][0] == "ip" else "producer_byte_rate"
         entities = [AlteredEntity(entity_type=kind, entity_name=name) for kind, name in entity]
@@ -262,13 +262,13 @@ def test_quotas_are_found_by_exact_name_default_or_either(node: OneNode) -> None
         ),
     ],
 )
-def test_filters_of_quotas_that_are_refused(
+def test_invalid_quota_filters_are_rejected(
     node: OneNode, components: list[tuple[str, int, str | None]], refusal: tuple[ErrorCode, str]
 ) -> None:
     assert quotas(node, *components) == refusal
 
 
-def test_nobody_has_scram_credentials(node: OneNode) -> None:
+def test_describe_scram_credentials_of_unknown_users(node: OneNode) -> None:
     def ask(*names: str) -> list[tuple[str, int]]:
         users = [UserName(name=name) for name in names] or None
         request = DescribeUserScramCredentialsRequest(users=users)
@@ -280,7 +280,7 @@ def test_nobody_has_scram_credentials(node: OneNode) -> None:
 
 
 @pytest.mark.parametrize("prefix", ["", "listener.name.plaintext."])
-def test_a_mistyped_key_of_security_is_refused_while_the_broker_runs_too(node: OneNode, prefix: str) -> None:
+def test_mistyped_security_key_is_rejected_in_a_dynamic_change(node: OneNode, prefix: str) -> None:
     refused = alter(node, 4, "1", (f"{prefix}ssl.client.aut", 0, "required"))
     assert refused.error_message == f"{prefix}ssl.client.aut: unknown key. Did you mean {prefix}ssl.client.auth?"
     assert alter(node, 4, "1", (f"{prefix}ssl.client.aut", 1, None)).error_code == 0, "it can be deleted"

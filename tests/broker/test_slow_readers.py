@@ -38,7 +38,7 @@ def fetched_bytes(node: OneNode, connection: Connection, *, min_bytes: int = 1) 
     return len(response.responses[0].partitions[0].records or b"")
 
 
-def test_an_answer_holds_what_the_client_has_room_for(node: OneNode) -> None:
+def test_fetch_response_is_limited_to_the_room_of_its_connection(node: OneNode) -> None:
     connection = node.connect()
     assert fetched_bytes(node, connection) > 20_000
     connection.room = lambda: 5_000
@@ -51,7 +51,7 @@ def test_an_answer_holds_what_the_client_has_room_for(node: OneNode) -> None:
     assert fetched_bytes(node, connection) == 0
 
 
-def test_what_is_answered_at_once_is_bounded_together(node: OneNode) -> None:
+def test_simultaneous_responses_share_one_limit(node: OneNode) -> None:
     """A client with many fetches waiting at the end of the log gets the next records once, not once per fetch."""
     connection = node.connect()
     connection.room = lambda: 1_000
@@ -67,7 +67,7 @@ def test_what_is_answered_at_once_is_bounded_together(node: OneNode) -> None:
     assert connection.owed_bytes == 0
 
 
-def test_a_question_beyond_all_measure_closes_its_connection(node: OneNode) -> None:
+def test_oversized_request_closes_its_connection(node: OneNode) -> None:
     names = [MetadataRequestTopic(name=f"{number:0100}") for number in range(MAX_REQUEST_BYTES // 100)]
     with pytest.raises(DecodeError, match="ask for less"):
         node.send(node.connect(), encode_request(3, 9, 1, "x", MetadataRequest(topics=names))[4:])

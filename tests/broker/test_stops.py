@@ -46,7 +46,7 @@ def process_pending(node: BrokerNode, disk: SimDisk) -> None:
         effects = node.process_pending(START_MS)
 
 
-def test_a_process_that_never_registered_leaves_the_marker_as_it_found_it() -> None:
+def test_process_that_never_registered_restores_the_marker() -> None:
     """Otherwise a broker that is stopped again before the controllers are up would stop being an eligible leader replica (KIP-966)."""
     disk = stopped_cleanly_in(epoch=7)
     node = node_on(disk)
@@ -58,7 +58,7 @@ def test_a_process_that_never_registered_leaves_the_marker_as_it_found_it() -> N
     assert decode_clean_shutdown(disk.read_file(MARKER)) == 7
 
 
-def test_a_node_that_cannot_withdraw_the_marker_of_the_last_stop_does_not_serve() -> None:
+def test_node_halts_if_it_cannot_clear_the_marker_at_startup() -> None:
     disk = stopped_cleanly_in(epoch=7)
     node = node_on(disk)
     node.tick(START_MS)

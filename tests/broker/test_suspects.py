@@ -21,14 +21,14 @@ def ask(suspects: Suspects, now_ms: int) -> list[str]:
     return answers
 
 
-def test_an_answer_waits_for_its_grace_only_when_nobody_is_suspected() -> None:
+def test_response_waits_only_for_the_grace_period_without_suspects() -> None:
     suspects = Suspects()
     answers = ask(suspects, 0)
     suspects.tick(GRACE_MS)
     assert answers == ["answered"]
 
 
-def test_an_answer_waits_until_the_suspected_leader_is_fenced() -> None:
+def test_response_waits_until_the_suspected_leader_is_fenced() -> None:
     suspects = Suspects()
     answers = ask(suspects, 0)
     suspects.suspect(LEADER, 1)
@@ -39,7 +39,7 @@ def test_an_answer_waits_until_the_suspected_leader_is_fenced() -> None:
     assert answers == ["answered"]
 
 
-def test_an_answer_leaves_when_the_leader_turns_out_to_live() -> None:
+def test_response_is_sent_when_the_leader_reconnects() -> None:
     suspects = Suspects()
     suspects.suspect(LEADER, 0)
     answers = ask(suspects, 0)
@@ -48,7 +48,7 @@ def test_an_answer_leaves_when_the_leader_turns_out_to_live() -> None:
     assert answers == ["answered"]
 
 
-def test_a_suspicion_that_is_never_settled_holds_an_answer_for_a_bounded_time() -> None:
+def test_unresolved_suspicion_times_out() -> None:
     suspects = Suspects()
     suspects.suspect(LEADER, 0)
     answers = ask(suspects, 0)
@@ -58,7 +58,7 @@ def test_a_suspicion_that_is_never_settled_holds_an_answer_for_a_bounded_time() 
     assert answers == ["answered"]
 
 
-def test_other_leaders_are_not_waited_for() -> None:
+def test_suspect_that_is_not_a_leader_causes_no_wait() -> None:
     suspects = Suspects()
     suspects.suspect(NodeId(3), 0)
     answers = ask(suspects, 0)
@@ -66,7 +66,7 @@ def test_other_leaders_are_not_waited_for() -> None:
     assert answers == ["answered"]
 
 
-def test_a_crowd_is_answered_a_few_at_a_time() -> None:
+def test_burst_of_responses_is_sent_a_few_at_a_time() -> None:
     suspects = Suspects()
     answers = [ask(suspects, 0) for _ in range(3 * AT_ONCE)]
     for step in (1, 2, 3):
@@ -75,7 +75,7 @@ def test_a_crowd_is_answered_a_few_at_a_time() -> None:
         assert sum(map(len, answers)) == step * AT_ONCE
 
 
-def test_a_crowd_that_waited_for_an_election_is_answered_a_few_at_a_time() -> None:
+def test_responses_held_for_an_election_are_sent_a_few_at_a_time() -> None:
     suspects = Suspects()
     suspects.suspect(LEADER, 0)
     answers = [ask(suspects, 0) for _ in range(3 * AT_ONCE)]

@@ -84,7 +84,7 @@ class Client:
 
 @pytest.mark.parametrize("has_own_epoch", [True, False])
 @pytest.mark.slow
-def test_a_thousand_quick_transactions_meet_no_error(has_own_epoch: bool) -> None:
+def test_back_to_back_transactions_get_no_errors(has_own_epoch: bool) -> None:
     """Apache Kafka returns CONCURRENT_TRANSACTIONS for most transactions that begin this quickly (KAFKA-5482)."""
     client = Client(has_own_epoch=has_own_epoch)
     for number in range(1_000):
@@ -96,7 +96,7 @@ def test_a_thousand_quick_transactions_meet_no_error(has_own_epoch: bool) -> Non
     assert client.stable == (2_000, 2_000)
 
 
-def test_a_batch_of_an_old_client_needs_its_partition_in_the_transaction() -> None:
+def test_old_protocol_requires_add_partitions_before_produce() -> None:
     client = Client(has_own_epoch=False)
     assert client.send() == ErrorCode.TRANSACTION_ABORTABLE
     assert client.add() == 0
@@ -104,7 +104,7 @@ def test_a_batch_of_an_old_client_needs_its_partition_in_the_transaction() -> No
     assert client.stable == (0, 1)
 
 
-def test_whoever_takes_over_fences_the_one_before() -> None:
+def test_new_producer_fences_the_previous_one() -> None:
     client = Client(has_own_epoch=True)
     assert client.send() == 0
     successor = client.init()
@@ -114,7 +114,7 @@ def test_whoever_takes_over_fences_the_one_before() -> None:
     assert client.end() == ErrorCode.PRODUCER_FENCED
 
 
-def test_a_restart_finishes_what_was_decided() -> None:
+def test_open_transaction_can_be_committed_after_a_restart() -> None:
     client = Client(has_own_epoch=True)
     assert client.send() == 0
     client.cluster.restart()
@@ -124,7 +124,7 @@ def test_a_restart_finishes_what_was_decided() -> None:
     assert client.stable == (2, 2)
 
 
-def test_offsets_of_a_group_can_be_added_before_there_was_any_group() -> None:
+def test_add_offsets_creates_the_offsets_topic() -> None:
     client = Client(has_own_epoch=False)
     request = AddOffsetsToTxnRequest(
         transactional_id="t", producer_id=client.producer.producer_id, producer_epoch=client.producer.epoch, group_id="g"
@@ -133,7 +133,7 @@ def test_offsets_of_a_group_can_be_added_before_there_was_any_group() -> None:
     assert codes == [ErrorCode.COORDINATOR_NOT_AVAILABLE, 0]
 
 
-def test_kip_664_an_open_transaction_can_be_seen_and_ended_by_hand() -> None:
+def test_kip_664_open_transaction_can_be_described_and_aborted_manually() -> None:
     client = Client(has_own_epoch=True)
     client.send()
     request = DescribeProducersRequest(topics=[TopicRequest(name="orders", partition_indexes=[0])])
@@ -155,7 +155,7 @@ def test_kip_664_an_open_transaction_can_be_seen_and_ended_by_hand() -> None:
     assert client.stable == (2, 2)
 
 
-def test_t6_a_transaction_that_no_coordinator_knows_is_aborted_in_the_end() -> None:
+def test_hanging_transaction_is_eventually_aborted() -> None:
     """Logs that were written by other brokers may contain such transactions."""
     client = Client(has_own_epoch=True, transaction_max_timeout_ms="60000")
     (partition,) = [each for each in client.cluster.node.components.replicas.hosted.values() if each.topic == "orders"]
@@ -168,11 +168,11 @@ def test_t6_a_transaction_that_no_coordinator_knows_is_aborted_in_the_end() -> N
     assert client.send() == 0, "one that is known is left alone"
 
 
-def test_no_client_has_markers_written_into_the_log_of_a_coordinator() -> None:
+def test_clients_cannot_add_an_internal_topic_to_a_transaction() -> None:
     assert Client(has_own_epoch=False).add("__transaction_state") == ErrorCode.TOPIC_AUTHORIZATION_FAILED
 
 
-def test_a_marker_that_fails_for_an_unforeseen_reason_is_written_again(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_marker_is_retried_after_an_unexpected_error(monkeypatch: pytest.MonkeyPatch) -> None:
     client = Client(has_own_epoch=True)
     assert client.send() == 0
     monkeypatch.setattr("raftkafka.storage.producers.ProducerStates.check_marker", lambda *_, **__: 1 / 0)
@@ -183,7 +183,7 @@ def test_a_marker_that_fails_for_an_unforeseen_reason_is_written_again(monkeypat
     assert client.stable == (2, 2)
 
 
-def test_a_batch_that_fails_when_its_coordinator_has_answered_can_be_sent_again(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_batch_can_be_retried_after_an_unexpected_error_in_verification(monkeypatch: pytest.MonkeyPatch) -> None:
     client = Client(has_own_epoch=True)
     monkeypatch.setattr("raftkafka.replication.transactional_produce.TransactionalProduce._apply_verification", lambda *_: 1 / 0)
     with pytest.raises(AssertionError):  # there is no response

@@ -24,7 +24,7 @@ class Area(enum.Enum):
     REPLICATION = "replication"
     STORAGE = "storage"
     COORDINATOR = "coordinator"
-    RIGHTS = "rights"
+    AUTHORIZATION = "rights"
     TRANSACTIONS = "transactions"
 
 
@@ -117,7 +117,7 @@ RULE_TEXTS: Mapping[Rule, RuleText] = {
         "A node that has lost its log and its vote keeps voting, and helps to elect a leader that is missing committed entries.",
         "KIP-853 (Q3, Q7, Q16)",
     ),
-    Rule.ANSWER_AFTER_COMMIT: RuleText(
+    Rule.RESPOND_AFTER_COMMIT: RuleText(
         Area.CONTROLLER,
         "The controller responds to a request only after the resulting records are committed.",
         "If the controller is deposed before the commit, a created topic disappears or a block of producer ids is allocated twice.",
@@ -159,7 +159,7 @@ RULE_TEXTS: Mapping[Rule, RuleText] = {
         "A replica that may have lost acknowledged records is elected.",
         "KIP-966 (D9)",
     ),
-    Rule.REFUSE_STALE_PROPOSALS: RuleText(
+    Rule.REJECT_STALE_PROPOSALS: RuleText(
         Area.CONTROLLER,
         "The controller accepts an ISR change only from the current leader, and only with the current partition epoch.",
         "A deposed leader, or a leader with stale metadata, adds a replica to the ISR that is missing committed records.",
@@ -171,7 +171,7 @@ RULE_TEXTS: Mapping[Rule, RuleText] = {
         "A broker restarts with lost data, and joins the ISR because of a fetch from its previous process.",
         "KIP-903 (D2, D9)",
     ),
-    Rule.REFUSE_FENCED_IN_ISR: RuleText(
+    Rule.REJECT_FENCED_IN_ISR: RuleText(
         Area.CONTROLLER,
         "A broker that is fenced or shutting down cannot join an ISR.",
         "A leader re-adds a broker that the controller has just removed. That broker does not fetch, so the high watermark stalls.",
@@ -243,7 +243,7 @@ RULE_TEXTS: Mapping[Rule, RuleText] = {
         "The leader fails before any follower has fetched the records, so acknowledged records are lost.",
         "the Produce API (D1)",
     ),
-    Rule.ANSWERS_OUTLIVE_LEADERSHIP: RuleText(
+    Rule.RESOLVE_ACKS_AS_FOLLOWER: RuleText(
         Area.REPLICATION,
         "A replaced leader responds to pending produce requests only after it learns, as a follower, whether their records were committed.",
         "A deposed leader rejects pending requests, and a non-idempotent producer duplicates records that the new leader already has.",
@@ -279,7 +279,7 @@ RULE_TEXTS: Mapping[Rule, RuleText] = {
         "A new leader has no producer state, and duplicates a batch that its predecessor appended but did not acknowledge.",
         "KIP-98 (D16)",
     ),
-    Rule.NAME_LATEST_TIME: RuleText(
+    Rule.SET_MAX_TIMESTAMP: RuleText(
         Area.STORAGE,
         "The leader sets a batch's max timestamp from its records, regardless of the value that the producer sent.",
         "Some clients omit the max timestamp. Their records cannot be found by timestamp, and expire too early or never.",
@@ -297,13 +297,13 @@ RULE_TEXTS: Mapping[Rule, RuleText] = {
         "The power fails after the shutdown, and the broker reports a clean shutdown although it has lost its last records.",
         "KIP-966; the storage layout's invariants (D9)",
     ),
-    Rule.WITHDRAW_MARKER: RuleText(
+    Rule.CLEAR_SHUTDOWN_MARKER: RuleText(
         Area.STORAGE,
         "A broker durably clears the clean shutdown marker before it serves requests.",
         "After a crash, the broker finds the old marker and skips log recovery.",
         "KIP-966; Apache Kafka's .kafka_cleanshutdown file (D9)",
     ),
-    Rule.TELL_KILLS_FROM_POWER_CUTS: RuleText(
+    Rule.DETECT_REBOOTS: RuleText(
         Area.STORAGE,
         "After an unclean shutdown, a broker assumes that no data was lost only if its machine has not rebooted.",
         "A replica that lost unsynced records in a power failure stays eligible, and is elected without acknowledged records.",
@@ -339,19 +339,19 @@ RULE_TEXTS: Mapping[Rule, RuleText] = {
         "After a power failure, the old segments are deleted and the new segment is empty or missing.",
         "Kafka's replaceSegments; Pillai et al., All File Systems Are Not Created Equal (OSDI 2014) (K1)",
     ),
-    Rule.ANSWER_COMMIT_WHEN_REPLICATED: RuleText(
+    Rule.REPLICATE_OFFSET_COMMITS: RuleText(
         Area.COORDINATOR,
         "The coordinator responds to an offset commit only after its record is replicated.",
         "The coordinator fails, and the group resumes from an older offset than the one that it committed.",
         "Kafka's offsets topic: commits are acks=all (C2)",
     ),
-    Rule.LOAD_BEFORE_ANSWERING: RuleText(
+    Rule.LOAD_BEFORE_SERVING: RuleText(
         Area.COORDINATOR,
         "A new coordinator serves requests only after it has loaded its log and all loaded records are committed.",
         "A new coordinator reports no committed offsets, so the group resets to the start or the end of the log.",
         "Kafka's COORDINATOR_LOAD_IN_PROGRESS (T10)",
     ),
-    Rule.ANSWER_WITHIN_SESSION: RuleText(
+    Rule.SERVE_WITHIN_SESSION: RuleText(
         Area.COORDINATOR,
         "A broker whose session has expired stops serving requests that need current state.",
         "A coordinator that was isolated and replaced keeps returning stale offsets to the clients that can still reach it.",
@@ -387,7 +387,7 @@ RULE_TEXTS: Mapping[Rule, RuleText] = {
         "A poison message, which every consumer crashes on or releases, is redelivered forever.",
         "KIP-932: group.share.delivery.count.limit (S4)",
     ),
-    Rule.HOLD_UNTIL_GIVEN_BACK: RuleText(
+    Rule.WAIT_FOR_REVOCATION: RuleText(
         Area.COORDINATOR,
         "A partition is reassigned only after its previous owner has acknowledged the revocation or left the group.",
         "Two members consume the same partition until the previous owner learns of the revocation in its next heartbeat.",
@@ -399,14 +399,14 @@ RULE_TEXTS: Mapping[Rule, RuleText] = {
         "A member that has lost a partition overwrites the progress of the new owner.",
         "KIP-848, KIP-1251: STALE_MEMBER_EPOCH (C2b)",
     ),
-    Rule.LOST_MEMBERS_JOIN_ANEW: RuleText(
+    Rule.UNKNOWN_MEMBERS_REJOIN: RuleText(
         Area.COORDINATOR,
         "A member that the coordinator no longer knows must give up its partitions and rejoin with an empty assignment.",
         "The member is readmitted with its old partitions, which now belong to other members.",
         "KIP-848: UNKNOWN_MEMBER_ID (C1a)",
     ),
-    Rule.ASK_AT_EVERY_FETCH: RuleText(
-        Area.RIGHTS,
+    Rule.AUTHORIZE_EVERY_FETCH: RuleText(
+        Area.AUTHORIZATION,
         "The broker checks ACLs on every fetch, including for session partitions that an incremental fetch omits.",
         "A consumer whose permission was revoked keeps reading until its fetch session ends.",
         "KIP-227 with KIP-11: a fetch session lists each partition only once",
@@ -435,7 +435,7 @@ RULE_TEXTS: Mapping[Rule, RuleText] = {
         "The consumer receives records whose transaction is later aborted.",
         "KIP-98: the last stable offset (D17)",
     ),
-    Rule.LATE_END_ENDS_NOTHING: RuleText(
+    Rule.REJECT_STALE_END_TXN: RuleText(
         Area.TRANSACTIONS,
         "An EndTxn request can end only the transaction for which it was sent.",
         "A delayed duplicate of a commit request commits part of the next transaction.",

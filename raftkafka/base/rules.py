@@ -38,16 +38,16 @@ class Rule(enum.Enum):
     VOTER_NEEDS_ITS_DIRECTORY = "voter-needs-its-directory"
 
     # The controller.
-    ANSWER_AFTER_COMMIT = "answer-after-commit"
+    RESPOND_AFTER_COMMIT = "answer-after-commit"
     CATCH_UP_BEFORE_CONTROLLING = "catch-up-before-controlling"
     BUMP_LEADER_EPOCH = "bump-leader-epoch-on-election"
     ELECT_FROM_ISR = "elect-only-from-isr"
     MOVE_INSIDE_ISR = "move-leaders-inside-isr"
     KEEP_REMOVED_IN_ELR = "keep-removed-replicas-in-elr"
     EXCLUDE_UNCLEAN_FROM_ELR = "exclude-uncleanly-restarted-from-elr"
-    REFUSE_STALE_PROPOSALS = "refuse-stale-isr-proposals"
+    REJECT_STALE_PROPOSALS = "refuse-stale-isr-proposals"
     REQUIRE_BROKER_EPOCH = "require-broker-epoch-on-isr-expansion"
-    REFUSE_FENCED_IN_ISR = "refuse-fenced-replicas-in-isr"
+    REJECT_FENCED_IN_ISR = "refuse-fenced-replicas-in-isr"
     FENCE_AND_MOVE_TOGETHER = "fence-and-move-leaders-together"
     CATCH_UP_BEFORE_REMOVING = "catch-up-before-removing-replicas"
     BUMP_EPOCH_ON_REMOVAL = "bump-leader-epoch-on-removal"
@@ -61,7 +61,7 @@ class Rule(enum.Enum):
     FREEZE_UNDER_MIN_ISR = "freeze-high-watermark-under-min-isr"
     COUNT_WHOLE_ISR = "count-every-isr-member"
     ACKS_ALL_WAITS = "acks-all-waits-for-the-high-watermark"
-    ANSWERS_OUTLIVE_LEADERSHIP = "answers-outlive-the-leadership"
+    RESOLVE_ACKS_AS_FOLLOWER = "answers-outlive-the-leadership"
     SERVE_BELOW_HIGH_WATERMARK = "serve-consumers-below-high-watermark"
     LATEST_AFTER_CATCH_UP = "list-latest-only-when-caught-up"
     KEEP_HIGH_WATERMARK = "never-lower-the-high-watermark"
@@ -69,11 +69,11 @@ class Rule(enum.Enum):
     # Storage.
     CHECK_SEQUENCE = "deduplicate-by-producer-sequence"
     REPLICATE_PRODUCER_STATE = "derive-producer-state-from-the-log"
-    NAME_LATEST_TIME = "name-the-latest-time-of-records"
+    SET_MAX_TIMESTAMP = "name-the-latest-time-of-records"
     RECORD_EPOCH_AT_ELECTION = "record-leader-epoch-at-election"
     SYNC_BEFORE_MARKER = "sync-before-the-clean-stop-marker"
-    WITHDRAW_MARKER = "withdraw-the-clean-stop-marker"
-    TELL_KILLS_FROM_POWER_CUTS = "tell-kills-from-power-cuts"
+    CLEAR_SHUTDOWN_MARKER = "withdraw-the-clean-stop-marker"
+    DETECT_REBOOTS = "tell-kills-from-power-cuts"
     SCAN_AFTER_CRASH = "check-batches-after-a-crash"
     CLEAN_BELOW_HIGH_WATERMARK = "clean-only-below-the-high-watermark"
     KEEP_TOMBSTONES = "keep-tombstones-for-a-while"
@@ -81,27 +81,27 @@ class Rule(enum.Enum):
     SWAP_ATOMICALLY = "swap-cleaned-segments-atomically"
 
     # Coordinators.
-    ANSWER_COMMIT_WHEN_REPLICATED = "answer-offset-commit-when-replicated"
-    LOAD_BEFORE_ANSWERING = "load-before-answering"
-    ANSWER_WITHIN_SESSION = "answer-only-within-the-session"
+    REPLICATE_OFFSET_COMMITS = "answer-offset-commit-when-replicated"
+    LOAD_BEFORE_SERVING = "load-before-answering"
+    SERVE_WITHIN_SESSION = "answer-only-within-the-session"
     FENCE_STALE_GENERATIONS = "fence-stale-generations"
     WAIT_FOR_ALL_MEMBERS = "wait-for-all-members"
     WRITE_ACKNOWLEDGEMENTS = "write-acknowledgements-before-answering"
     WRITE_SHARE_START = "write-the-start-before-giving-records"
     COUNT_RELEASES = "count-a-release-as-a-delivery"
-    HOLD_UNTIL_GIVEN_BACK = "hold-partitions-until-given-back"
+    WAIT_FOR_REVOCATION = "hold-partitions-until-given-back"
     FENCE_STALE_EPOCHS = "fence-stale-member-epochs"
-    LOST_MEMBERS_JOIN_ANEW = "lost-members-join-anew"
+    UNKNOWN_MEMBERS_REJOIN = "lost-members-join-anew"
 
     # Authorization.
-    ASK_AT_EVERY_FETCH = "ask-for-the-right-at-every-fetch"
+    AUTHORIZE_EVERY_FETCH = "ask-for-the-right-at-every-fetch"
 
     # Transactions.
     VERIFY_BEFORE_APPEND = "verify-before-the-first-append"
     DECIDE_BEFORE_MARKERS = "decide-before-writing-markers"
     FENCE_OLDER_EPOCH = "fence-the-older-epoch"
     HOLD_AT_STABLE_OFFSET = "hold-consumers-at-the-last-stable-offset"
-    LATE_END_ENDS_NOTHING = "a-late-end-ends-nothing"
+    REJECT_STALE_END_TXN = "a-late-end-ends-nothing"
     OFFSETS_WITH_TRANSACTION = "offsets-count-with-their-transaction"
 
 

@@ -21,9 +21,9 @@ from raftkafka.cli.sim_trace import merged, print_trace, shown
 from raftkafka.film.narrator import Narrator, TraceLine
 from raftkafka.film.phrases import What
 from raftkafka.simulation.events import US_PER_SECOND
-from raftkafka.simulation.film import Film, page_of
 from raftkafka.simulation.run import Result, run_seed
 from raftkafka.simulation.shrink import Failure
+from raftkafka.simulation.trace_recorder import RunRecorder, page_of
 from raftkafka.simulation.watch import Watcher
 from raftkafka.simulation.world import World
 
@@ -112,11 +112,11 @@ def _write_page(given: RunInput, path: Path, plan_file: str | None) -> None:
     print(f"page: {path}")
 
 
-def _run_with_trace(given: RunInput) -> tuple[Film, Result]:
-    recorders: list[Film] = []
+def _run_with_trace(given: RunInput) -> tuple[RunRecorder, Result]:
+    recorders: list[RunRecorder] = []
 
-    def watch(world: World) -> Film:
-        recorders.append(Film(world))
+    def watch(world: World) -> RunRecorder:
+        recorders.append(RunRecorder(world))
         return recorders[0]
 
     result = run(given, watch)

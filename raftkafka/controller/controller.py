@@ -150,7 +150,7 @@ class QuorumController:
         self._unreachable: dict[NodeId, bytes] = {}
         """The incarnation ids of the processes that refuse connections and have none to this node."""
         self._observed: list[Observed] = []
-        self._unsafe_respond_before_commit = settings.unsafe_skips(Rule.ANSWER_AFTER_COMMIT)
+        self._unsafe_respond_before_commit = settings.unsafe_skips(Rule.RESPOND_AFTER_COMMIT)
         self._unsafe_keep_leader_epochs = settings.unsafe_skips(Rule.BUMP_LEADER_EPOCH)
         self._unsafe_delay_leader_moves = settings.unsafe_skips(Rule.FENCE_AND_MOVE_TOGETHER)
         self._unsafe_delayed_moves_ms = FAR_FUTURE_MS

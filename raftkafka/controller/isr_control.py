@@ -63,7 +63,7 @@ def _decide_one(
     if partition is None:
         raise ApiError(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)
     _reject_newer_epochs(partition, item)
-    if not settings.unsafe_skips(Rule.REFUSE_STALE_PROPOSALS):
+    if not settings.unsafe_skips(Rule.REJECT_STALE_PROPOSALS):
         _reject_stale_proposal(partition, sender, item)
     _validate_isr(image, partition, sender, item, settings.disabled_rules)
     change = change_partition(
@@ -149,7 +149,7 @@ def why_ineligible(image: MetadataImage, member: IsrMember, disabled_rules: Rule
     broker = image.brokers.get(member.node_id)
     if broker is None:
         return "not registered"
-    if Rule.REFUSE_FENCED_IN_ISR not in disabled_rules:
+    if Rule.REJECT_FENCED_IN_ISR not in disabled_rules:
         if broker.in_controlled_shutdown:
             return "shutting down"
         if broker.fenced:

@@ -76,7 +76,7 @@ STALL_CHECK_MS = 2 * STALL_MS
 remove a member whose heartbeat is still in a socket buffer."""
 
 SLOW_CHUNK_BYTES, SLOW_PAUSE_MS = 1_024, 20
-"""The deliberately slow loading speed that is used when the safety rule `LOAD_BEFORE_ANSWERING` is disabled."""
+"""The deliberately slow loading speed that is used when the safety rule `LOAD_BEFORE_SERVING` is disabled."""
 
 Committed = Callable[[ApiError | None, Instant], None]
 
@@ -276,8 +276,8 @@ class CoordinatorRuntime(Generic[S]):
         disabled_rules: Rules = NO_RULES,
         failures: Failures | None = None,
     ) -> None:
-        self._answers_early = Rule.ANSWER_COMMIT_WHEN_REPLICATED in disabled_rules
-        self._serves_while_loading = Rule.LOAD_BEFORE_ANSWERING in disabled_rules
+        self._answers_early = Rule.REPLICATE_OFFSET_COMMITS in disabled_rules
+        self._serves_while_loading = Rule.LOAD_BEFORE_SERVING in disabled_rules
         self._topic = topic
         self._log = log
         self._open_shard = open_shard
@@ -696,7 +696,7 @@ class CoordinatorRuntime(Generic[S]):
         self._loader = None
 
     def _load(self, term: _Term[S]) -> Work:
-        """Reads the log to its end. If the safety rule `LOAD_BEFORE_ANSWERING` is disabled, it reads only one small chunk."""
+        """Reads the log to its end. If the safety rule `LOAD_BEFORE_SERVING` is disabled, it reads only one small chunk."""
         partition, spent_us = term.handle.partition, 0
         while data := self._log.read(partition, term.next_offset, SLOW_CHUNK_BYTES if self._serves_while_loading else LOAD_CHUNK_BYTES):
             for position, header in batches(data):

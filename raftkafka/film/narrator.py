@@ -91,7 +91,7 @@ class Narrator:
     def arrived(self, connection: int, source: str, target: str, data: bytes) -> None:
         """That something was sent is told; that it arrived shows in what comes of it."""
 
-    def settled(self, who: str, node: NodePort) -> None:
+    def processed(self, who: str, node: NodePort) -> None:
         for change in self._states.changes(who, node):
             self.changed(change)
 

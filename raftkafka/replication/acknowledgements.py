@@ -36,7 +36,7 @@ class Acknowledgements:
 
     def __init__(self, replicas: Replicas) -> None:
         self._replicas = replicas
-        self._unsafe_reject_on_leader_change = replicas.is_disabled(Rule.ANSWERS_OUTLIVE_LEADERSHIP)
+        self._unsafe_reject_on_leader_change = replicas.is_disabled(Rule.RESOLVE_ACKS_AS_FOLLOWER)
         self.deadlines: Deadlines[PendingProduce] = Deadlines(granularity_ms=16)
 
     def wait(self, pending: PendingProduce, deadline_ms: int, *, for_all: bool) -> None:

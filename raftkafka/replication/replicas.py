@@ -62,7 +62,7 @@ class Replicas:
         self.unsafe_ignore_divergence = self.is_disabled(Rule.CHECK_DIVERGENCE)
         self.unsafe_read_past_lso = self.is_disabled(Rule.HOLD_AT_STABLE_OFFSET)
         self.unsafe_serve_uncommitted = self.is_disabled(Rule.SERVE_BELOW_HIGH_WATERMARK)
-        self._unsafe_admit_fenced = self.is_disabled(Rule.REFUSE_FENCED_IN_ISR)
+        self._unsafe_admit_fenced = self.is_disabled(Rule.REJECT_FENCED_IN_ISR)
         self._unsafe_ignore_broker_epoch = self.is_disabled(Rule.REQUIRE_BROKER_EPOCH)
         self.rack_aware = rack_aware
         self.failures = failures or Failures()

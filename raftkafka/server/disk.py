@@ -122,7 +122,7 @@ class PosixFile:
         self._path = new_path
 
     def _reopen(self) -> int:
-        self._disk.refuse_failing(self._path)
+        self._disk.raise_if_failed(self._path)
         try:
             self._descriptor = os.open(self._disk.absolute(self._path), os.O_RDWR | os.O_CLOEXEC)
         except OSError as error:
@@ -156,7 +156,7 @@ class PosixDisk:
             file.release_descriptor()
             del self._open[file]
 
-    def refuse_failing(self, path: str) -> None:
+    def raise_if_failed(self, path: str) -> None:
         """Raises `DiskError` for a path in a directory that was made to fail."""
         if self._failing and self._fails(path):
             raise DiskError(path, "input/output error, on purpose")
@@ -166,7 +166,7 @@ class PosixDisk:
         return any(absolute == directory or absolute.startswith(f"{directory}/") for directory in self._failing)
 
     def open(self, path: str, *, create: bool = False) -> PosixFile:
-        self.refuse_failing(path)
+        self.raise_if_failed(path)
         file = PosixFile(self, path)
         is_new = create and not self.exists(path)
         file.attach(create=create)
@@ -180,7 +180,7 @@ class PosixDisk:
         return os.path.lexists(self.absolute(path)) and not (self._failing and self._fails(path))
 
     def list_dir(self, path: str) -> list[str]:
-        self.refuse_failing(path)
+        self.raise_if_failed(path)
         try:
             names = os.listdir(self.absolute(path))
         except FileNotFoundError:
@@ -190,7 +190,7 @@ class PosixDisk:
         return sorted(name for name in names if not name.endswith(REPLACING_SUFFIX))
 
     def make_dir(self, path: str) -> None:
-        self.refuse_failing(path)
+        self.raise_if_failed(path)
         absolute = self.absolute(path)
         if os.path.isdir(absolute):
             return
@@ -207,7 +207,7 @@ class PosixDisk:
         self._entry_changed(path)
 
     def read_file(self, path: str) -> bytes:
-        self.refuse_failing(path)
+        self.raise_if_failed(path)
         try:
             with open(self.absolute(path), "rb") as file:
                 return file.read()
@@ -218,8 +218,8 @@ class PosixDisk:
         self.persist(Persist(0, writes=(FileWrite(path, data),)))
 
     def rename(self, path: str, new_path: str) -> None:
-        self.refuse_failing(path)
-        self.refuse_failing(new_path)
+        self.raise_if_failed(path)
+        self.raise_if_failed(new_path)
         try:
             os.replace(self.absolute(path), self.absolute(new_path))
         except OSError as error:
@@ -229,7 +229,7 @@ class PosixDisk:
         self._rename_open_files(path, new_path)
 
     def delete(self, path: str) -> None:
-        self.refuse_failing(path)
+        self.raise_if_failed(path)
         absolute = self.absolute(path)
         try:
             if os.path.isdir(absolute) and not os.path.islink(absolute):
@@ -243,7 +243,7 @@ class PosixDisk:
         self._entry_changed(path)
 
     def space(self, path: str) -> tuple[int, int]:
-        self.refuse_failing(path)
+        self.raise_if_failed(path)
         try:
             found = os.statvfs(self.absolute(path))
         except OSError as error:
@@ -259,14 +259,14 @@ class PosixDisk:
                     self._write(write, sync)
             with sync_batch() as sync:
                 for path in persist.syncs:
-                    self.refuse_failing(path)
+                    self.raise_if_failed(path)
                     _sync_if_present(self.absolute(path), sync)
                     self._sync_directories(path, sync)
         except OSError as error:
             raise _disk_error(path, error) from error
 
     def _write(self, write: FileWrite, sync: Callable[[str], None]) -> None:
-        self.refuse_failing(write.path)
+        self.raise_if_failed(write.path)
         try:
             self._replace(write.path, write.data)
             self._sync_directories(write.path, sync)

@@ -160,7 +160,7 @@ class SimClient:
         else:
             data = encode_request(api_key, version, correlation_id, self.name, message)
         promise: Promise[Any] = Promise()
-        deadline = self.heap.after(timeout_ms * US_PER_MS, lambda: self._give_up(address, connection))
+        deadline = self.heap.after(timeout_ms * US_PER_MS, lambda: self._time_out(address, connection))
         connection.pending[correlation_id] = _Pending(api_key, version, promise, deadline)
         if connection.side is None:
             connection.unsent.append(data)
@@ -168,11 +168,11 @@ class SimClient:
             self._network.send(connection.side, data)
         return promise
 
-    async def ask(self, address: Address, api_key: int, message: object, *, timeout_ms: int = REQUEST_TIMEOUT_MS) -> Any:
+    async def call(self, address: Address, api_key: int, message: object, *, timeout_ms: int = REQUEST_TIMEOUT_MS) -> Any:
         """Sends a request to one broker and returns the response, or raises `RequestLost`."""
         return await self.request(address, api_key, message, timeout_ms=timeout_ms)
 
-    async def ask_any(self, api_key: int, message: object) -> Any:
+    async def call_any_broker(self, api_key: int, message: object) -> Any:
         """Sends a request to a random bootstrap broker and returns the response."""
         return await self.request(self.rng.choice(self.bootstrap), api_key, message)
 
@@ -190,13 +190,13 @@ class SimClient:
             self._close(address, connection, "the client crashed")
 
     def stop_reading(self) -> None:
-        """Stops reading from all connections. Responses stay buffered until `read_on` is called or the requests time out."""
+        """Stops reading from all connections. Responses stay buffered until `resume_reading` is called or the requests time out."""
         for side in self._address_of_side:
             self._network.stop_reading(side)
 
-    def read_on(self) -> None:
+    def resume_reading(self) -> None:
         for side in list(self._address_of_side):
-            self._network.read_on(side)
+            self._network.resume_reading(side)
 
     # Connections
 
@@ -215,7 +215,7 @@ class SimClient:
             connection.unsent.clear()
 
         def failed(refused: bool) -> None:
-            self._lose(address, connection, "refused" if refused else "no connection")
+            self._fail_pending(address, connection, "refused" if refused else "no connection")
 
         self._network.connect(self.name, address.host, address.port, opened=opened, failed=failed)
         return connection
@@ -240,9 +240,9 @@ class SimClient:
 
     def closed(self, side: Side) -> None:
         address = self._address_of_side.pop(side)
-        self._lose(address, self._connections[address], "closed")
+        self._fail_pending(address, self._connections[address], "closed")
 
-    def _give_up(self, address: Address, connection: _Connection) -> None:
+    def _time_out(self, address: Address, connection: _Connection) -> None:
         """Closes the whole connection after a request timeout, as Kafka's clients do."""
         self._close(address, connection, "timed out")
 
@@ -250,9 +250,9 @@ class SimClient:
         if connection.side is not None:
             self._network.close(connection.side)
             self._address_of_side.pop(connection.side, None)
-        self._lose(address, connection, why)
+        self._fail_pending(address, connection, why)
 
-    def _lose(self, address: Address, connection: _Connection, why: str) -> None:
+    def _fail_pending(self, address: Address, connection: _Connection, why: str) -> None:
         if self._connections.get(address) is connection:
             del self._connections[address]
         pending = list(connection.pending.values())

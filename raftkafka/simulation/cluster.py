@@ -47,20 +47,20 @@ class SimCluster:
     ) -> None:
         self.rng = random.Random(f"{seed}/cluster")
         self.cluster_id = id_to_text(random_id(self.rng))
-        self._founders, self._overrides = range(1, node_count + 1), overrides or {}
+        self._initial_nodes, self._overrides = range(1, node_count + 1), overrides or {}
         self._is_dynamic = dynamic_quorum
         self._timeouts = {} if default_timeouts else LONG_TIMEOUTS
-        self._everybody = range(1, node_count + spare_count + 1)
-        self.configs = {node_id: self._config(node_id, is_founder=node_id in self._founders) for node_id in self._everybody}
+        self._all_nodes = range(1, node_count + spare_count + 1)
+        self.configs = {node_id: self._config(node_id, is_initial=node_id in self._initial_nodes) for node_id in self._all_nodes}
         self._seed = seed
         self._directory_rngs: dict[tuple[int, str], random.Random] = {}
-        self._directory_ids = {node_id: DirectoryId(random_id(self.rng)) for node_id in self._founders}
+        self._directory_ids = {node_id: DirectoryId(random_id(self.rng)) for node_id in self._initial_nodes}
 
     def change(self, key: str, value: str) -> None:
         """Sets a property for all processes that start from now on."""
         self._overrides = {**self._overrides, key: value}
         self.configs = {
-            node_id: self._config(node_id, is_founder="controller.quorum.voters" in config.static)
+            node_id: self._config(node_id, is_initial="controller.quorum.voters" in config.static)
             for node_id, config in self.configs.items()
         }
 
@@ -68,8 +68,8 @@ class SimCluster:
         """Creates a node on the given disk, and formats the disk if it is new."""
         erasures = disk.erasures if isinstance(disk, SimDisk) else 0
         config = self.configs[node_id]
-        if erasures and node_id in self._founders:
-            config = self.configs[node_id] = self._config(node_id, is_founder=False)
+        if erasures and node_id in self._initial_nodes:
+            config = self.configs[node_id] = self._config(node_id, is_initial=False)
         for path in config.log_dirs:
             if path != LOG_DIR:
                 self._format(node_id, path, disk)
@@ -85,19 +85,19 @@ class SimCluster:
 
     def _write_initial_voters(self, node_id: int, disk: Disk, *, erasures: int) -> None:
         """Acts like kafka-storage format: --initial-controllers for the initial nodes, --no-initial-controllers for all others."""
-        founding = erasures == 0 and node_id in self._founders
+        founding = erasures == 0 and node_id in self._initial_nodes
         voters = {
             NodeId(founder): Voter(
                 directory_id=self._directory_ids[founder], endpoints=((CONTROLLER_LISTENER, f"n{founder}", CONTROLLER_PORT),)
             )
-            for founder in (self._founders if founding else ())
+            for founder in (self._initial_nodes if founding else ())
         }
         disk.make_dir(METADATA_DIR)
         disk.replace_file(f"{METADATA_DIR}/{INITIAL_VOTERS_FILE}", encode_initial_voters(voters))
 
     def _directory_id(self, node_id: int, *, erasures: int) -> DirectoryId:
         """Returns a directory id that stays the same if a crash forces the format to be repeated, and changes if the disk is replaced."""
-        if erasures == 0 and node_id in self._founders:
+        if erasures == 0 and node_id in self._initial_nodes:
             return self._directory_ids[node_id]
         return DirectoryId(random_id(random.Random(f"{self._seed}/disk/{node_id}/{erasures}")))
 
@@ -113,12 +113,12 @@ class SimCluster:
         meta = MetaProperties(node_id=NodeId(node_id), directory_id=DirectoryId(random_id(rng)), cluster_id=self.cluster_id)
         write_meta_properties(disk, path, meta)
 
-    def _config(self, node_id: int, *, is_founder: bool) -> BrokerConfig:
-        founders = self._founders
+    def _config(self, node_id: int, *, is_initial: bool) -> BrokerConfig:
+        initial_nodes = self._initial_nodes
         quorum = (
-            {"controller.quorum.voters": ",".join(f"{each}@n{each}:{CONTROLLER_PORT}" for each in founders)}
-            if is_founder and not self._is_dynamic
-            else {"controller.quorum.bootstrap.servers": ",".join(f"n{each}:{CONTROLLER_PORT}" for each in self._everybody)}
+            {"controller.quorum.voters": ",".join(f"{each}@n{each}:{CONTROLLER_PORT}" for each in initial_nodes)}
+            if is_initial and not self._is_dynamic
+            else {"controller.quorum.bootstrap.servers": ",".join(f"n{each}:{CONTROLLER_PORT}" for each in self._all_nodes)}
         )
         return config_from_properties(
             {
@@ -128,7 +128,7 @@ class SimCluster:
                 "controller.listener.names": CONTROLLER_LISTENER,
                 **quorum,
                 "log.dirs": LOG_DIR,
-                "offsets.topic.replication.factor": str(min(3, len(founders))),
+                "offsets.topic.replication.factor": str(min(3, len(initial_nodes))),
                 "offsets.topic.num.partitions": "2",
                 "transaction.state.log.num.partitions": "2",
                 "group.initial.rebalance.delay.ms": "0",

@@ -24,7 +24,7 @@ SNAPPY_LITERAL_OF_4_BYTES = 63 << 2
 
 
 @contextmanager
-def same_everywhere() -> Iterator[None]:
+def deterministic_codecs() -> Iterator[None]:
     """Replaces the real compressors with the deterministic ones for the duration of the context."""
     before = dict(COMPRESSORS)
     COMPRESSORS.update({codec: _without_level(frame) for codec, frame in FRAMES.items()})

@@ -48,37 +48,37 @@ class KilledMidStep(BaseException):
 
 
 class _Content:
-    """The contents of a file. Reads see `data`; the durable version is `data[:stable_size] + cut_stable_tail`."""
+    """The contents of a file. Reads see `data`; the durable version is `data[:durable_size] + truncated_durable_tail`."""
 
     __slots__ = ("cut_stable_tail", "data", "stable_size")
 
     def __init__(self, data: bytes = b"") -> None:
         self.data = bytearray(data)
-        self.stable_size = 0
-        self.cut_stable_tail = b""
+        self.durable_size = 0
+        self.truncated_durable_tail = b""
 
     def truncate(self, size_bytes: int) -> None:
-        if size_bytes < self.stable_size:
-            self.cut_stable_tail = bytes(self.data[size_bytes : self.stable_size]) + self.cut_stable_tail
-            self.stable_size = size_bytes
+        if size_bytes < self.durable_size:
+            self.truncated_durable_tail = bytes(self.data[size_bytes : self.durable_size]) + self.truncated_durable_tail
+            self.durable_size = size_bytes
         del self.data[size_bytes:]
 
-    def make_stable(self) -> None:
-        self.stable_size = len(self.data)
-        self.cut_stable_tail = b""
+    def make_durable(self) -> None:
+        self.durable_size = len(self.data)
+        self.truncated_durable_tail = b""
 
-    def lose_unstable(self, rng: random.Random) -> None:
+    def lose_unsynced(self, rng: random.Random) -> None:
         """Replaces the contents with a random state that a power failure could leave."""
-        if self.cut_stable_tail and rng.random() < 0.5:
-            self.data[self.stable_size :] = self.cut_stable_tail
+        if self.truncated_durable_tail and rng.random() < 0.5:
+            self.data[self.durable_size :] = self.truncated_durable_tail
         else:
-            unstable = len(self.data) - self.stable_size
+            unstable = len(self.data) - self.durable_size
             kept = rng.choice((0, unstable, rng.randint(0, unstable)))
-            del self.data[self.stable_size + kept :]
+            del self.data[self.durable_size + kept :]
             if kept and rng.random() < 0.25:
                 zeros = rng.randint(1, min(kept, 4096))
                 self.data[-zeros:] = bytes(zeros)
-        self.make_stable()
+        self.make_durable()
 
 
 class _Directory:
@@ -183,7 +183,7 @@ class _OpenFile:
         if self._generation != self._disk.generation:
             raise DiskError(self._path, "the file is closed")
         if self._disk.failing:
-            self._disk.refuse_failing(self._path)
+            self._disk.raise_if_failed(self._path)
 
 
 class SimDisk:
@@ -213,7 +213,7 @@ class SimDisk:
 
     def open(self, path: str, *, create: bool = False) -> DiskFile:
         """Opens a file; with `create` a missing one is created (its directory must exist)."""
-        self.refuse_failing(path)
+        self.raise_if_failed(path)
         parent, name = self._parent(path)
         child = parent.children.get(name)
         if child is None and create:
@@ -227,12 +227,12 @@ class SimDisk:
         return self._find(path) is not None and not self._fails(path)
 
     def list_dir(self, path: str) -> list[str]:
-        self.refuse_failing(path)
+        self.raise_if_failed(path)
         node = self._find(path)
         return sorted(node.children) if isinstance(node, _Directory) else []
 
     def make_dir(self, path: str) -> None:
-        self.refuse_failing(path)
+        self.raise_if_failed(path)
         node = self._root
         for part in _parts(path):
             child = node.children.get(part)
@@ -244,7 +244,7 @@ class SimDisk:
             node = child
 
     def read_file(self, path: str) -> bytes:
-        self.refuse_failing(path)
+        self.raise_if_failed(path)
         node = self._find(path)
         if not isinstance(node, _Content):
             raise DiskError(path, "no such file" if node is None else "is a directory")
@@ -265,13 +265,13 @@ class SimDisk:
         self.moved_bytes += len(data)
         parent, name = self._parent(path)
         content = _Content(data)
-        content.make_stable()
+        content.make_durable()
         self._link(parent, name, content)
         self._sync_directories(path)
 
     def rename(self, path: str, new_path: str) -> None:
-        self.refuse_failing(path)
-        self.refuse_failing(new_path)
+        self.raise_if_failed(path)
+        self.raise_if_failed(new_path)
         old_parent, old_name = self._parent(path)
         new_parent, new_name = self._parent(new_path)
         node = old_parent.children.get(old_name)
@@ -284,7 +284,7 @@ class SimDisk:
         self._change(_Entry(old_parent, old_name, node, None), _Entry(new_parent, new_name, replaced, node))
 
     def delete(self, path: str) -> None:
-        self.refuse_failing(path)
+        self.raise_if_failed(path)
         parent, name = self._parent(path)
         node = parent.children.get(name)
         if node is not None:
@@ -293,13 +293,13 @@ class SimDisk:
 
     def space(self, path: str) -> tuple[int, int]:
         """Returns (total bytes, usable bytes). A value of -1 means that there is no limit."""
-        self.refuse_failing(path)
+        self.raise_if_failed(path)
         return -1, -1 if self.capacity_bytes is None else self.capacity_bytes
 
     def persist(self, persist: Persist) -> None:
         """Performs a `Persist` immediately. This also syncs every directory on the path to each file."""
         for path in (*(write.path for write in persist.writes), *persist.syncs):
-            self.refuse_failing(path)
+            self.raise_if_failed(path)
         for write in persist.writes:
             if write.unless_gone and not isinstance(self._find(write.path.rpartition("/")[0]), _Directory):
                 continue
@@ -307,7 +307,7 @@ class SimDisk:
         for path in persist.syncs:
             node = self._find(path)
             if isinstance(node, _Content):
-                node.make_stable()
+                node.make_durable()
             self._sync_directories(path)
 
     def kill(self) -> None:
@@ -321,7 +321,7 @@ class SimDisk:
         self._crashes += 1
         self._lose_changes(rng)
         for content in self._root.contents():
-            content.lose_unstable(rng)
+            content.lose_unsynced(rng)
 
     def erase(self) -> None:
         """Replaces the disk with an empty one."""
@@ -330,10 +330,10 @@ class SimDisk:
         self._root = _Directory()
         self._pending.clear()
 
-    def unstable_range(self, path: str) -> tuple[int, int]:
+    def unsynced_range(self, path: str) -> tuple[int, int]:
         """Returns the start and end position of the bytes of a file that have never been synced."""
         node = self._find(path)
-        return (node.stable_size, len(node.data)) if isinstance(node, _Content) else (0, 0)
+        return (node.durable_size, len(node.data)) if isinstance(node, _Content) else (0, 0)
 
     def flip_bit(self, path: str, position: int, bit: int = 0) -> None:
         """Flips one bit of a file to simulate silent corruption."""
@@ -349,7 +349,7 @@ class SimDisk:
         if self.changes_before_kill is not None:
             self.changes_before_kill -= 1
 
-    def refuse_failing(self, path: str) -> None:
+    def raise_if_failed(self, path: str) -> None:
         """Raises `DiskError` for a path in a directory that has failed."""
         if self.failing and self._fails(path):
             raise DiskError(path, "input/output error")
@@ -359,7 +359,7 @@ class SimDisk:
 
     def take_space(self, path: str, size_bytes: int) -> None:
         """Reserves space for a write. Raises `DiskError` if the disk is full or the directory has failed."""
-        self.refuse_failing(path)
+        self.raise_if_failed(path)
         if self.capacity_bytes is not None:
             if size_bytes > self.capacity_bytes:
                 room_bytes, self.capacity_bytes = self.capacity_bytes, 0
@@ -396,9 +396,9 @@ class SimDisk:
             entry.directory.pending[change] = None
         self._pending[change] = None
         if len(self._pending) > PENDING_LIMIT:
-            self._settle(next(iter(self._pending)))
+            self._make_change_durable(next(iter(self._pending)))
 
-    def _settle(self, change: _Change) -> None:
+    def _make_change_durable(self, change: _Change) -> None:
         """Makes a change durable, together with all earlier changes to the same names."""
         del self._pending[change]
         for entry in change.entries:
@@ -406,7 +406,7 @@ class SimDisk:
         for entry in change.entries:
             for other in list(entry.directory.pending):
                 if other in self._pending and other.number < change.number and other.concerns(entry):
-                    self._settle(other)
+                    self._make_change_durable(other)
 
     def _sync_directories(self, path: str) -> None:
         node: _Directory | _Content | None = self._root
@@ -414,7 +414,7 @@ class SimDisk:
             if not isinstance(node, _Directory):
                 return
             while node.pending:
-                self._settle(next(iter(node.pending)))
+                self._make_change_durable(next(iter(node.pending)))
             node = node.children.get(part)
 
     def _lose_changes(self, rng: random.Random) -> None:

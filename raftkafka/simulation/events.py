@@ -51,13 +51,13 @@ class EventHeap:
         heappush(self._heap, (event.at_us, self._scheduled, event))
         return event
 
-    def surely_at(self, at_us: int, action: Callable[[], None]) -> None:
+    def schedule_at(self, at_us: int, action: Callable[[], None]) -> None:
         """Schedules an action that cannot be cancelled. This is cheaper than `at`, and sufficient for most events."""
         self._scheduled += 1
         heappush(self._heap, (at_us, self._scheduled, action))
 
-    def surely_after(self, delay_us: int, action: Callable[[], None]) -> None:
-        self.surely_at(self.now_us + delay_us, action)
+    def schedule_after(self, delay_us: int, action: Callable[[], None]) -> None:
+        self.schedule_at(self.now_us + delay_us, action)
 
     def after(self, delay_us: int, action: Callable[[], None]) -> Event:
         return self.at(self.now_us + delay_us, action)
@@ -90,13 +90,13 @@ class EventHeap:
     async def sleep(self, delay_ms: int) -> None:
         """Suspends the calling task for a period of virtual time."""
         promise: Promise[None] = Promise()
-        self.surely_after(delay_ms * US_PER_MS, partial(promise.resolve, None))
+        self.schedule_after(delay_ms * US_PER_MS, partial(promise.resolve, None))
         await promise
 
     def spawn(self, coroutine: Coroutine[Promise[Any], None, None]) -> Task:
         """Starts a task in a new event. The coroutine may await only promises."""
         task = Task(coroutine, self._tasks)
-        self.surely_after(0, task.go_on)
+        self.schedule_after(0, task.step)
         return task
 
 
@@ -106,25 +106,25 @@ class Promise(Generic[T]):
     __slots__ = ("_error", "_settled", "_then", "_value")
 
     def __init__(self) -> None:
-        self._settled = False
+        self._done = False
         self._value: T | None = None
         self._error: Exception | None = None
         self._then: Callable[[], None] | None = None
 
     @property
-    def settled(self) -> bool:
-        return self._settled
+    def done(self) -> bool:
+        return self._done
 
     def resolve(self, value: T) -> None:
-        if not self._settled:
+        if not self._done:
             self._value = value
-            self._settle()
+            self._complete()
 
     def fail(self, error: Exception) -> None:
         """Completes the promise with an exception, which is raised in the waiting task."""
-        if not self._settled:
+        if not self._done:
             self._error = error
-            self._settle()
+            self._complete()
 
     def then(self, action: Callable[[], None]) -> None:
         """Sets the callback to run on completion. The promise must not be complete yet."""
@@ -137,12 +137,12 @@ class Promise(Generic[T]):
         return self._value  # type: ignore[return-value]
 
     def __await__(self) -> Generator[Promise[Any], None, T]:
-        if not self._settled:
+        if not self._done:
             yield self
         return self.result()
 
-    def _settle(self) -> None:
-        self._settled = True
+    def _complete(self) -> None:
+        self._done = True
         if self._then is not None:
             self._then()
 
@@ -161,14 +161,14 @@ class Task:
     def ended(self) -> bool:
         return self not in self._running
 
-    def go_on(self) -> None:
+    def step(self) -> None:
         """Runs the coroutine until it awaits a promise or finishes."""
         try:
             promise = self._coroutine.send(None)
         except StopIteration:
             del self._running[self]
         else:
-            promise.then(self.go_on)
+            promise.then(self.step)
 
     def close(self) -> None:
         """Closes the coroutine without finishing it."""

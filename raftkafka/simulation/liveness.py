@@ -21,22 +21,22 @@ import attrs
 from raftkafka.controller.auto_reassignment import current_auto_move
 from raftkafka.controller.reassignment import is_reassigning
 from raftkafka.metadata.image import MetadataImage, PartitionRegistration
-from raftkafka.simulation.events import US_PER_MS
-from raftkafka.simulation.faults.nemesis import Nemesis
-from raftkafka.simulation.faults.values import LOSSY_ENDS
-from raftkafka.simulation.profiles import Profile
-from raftkafka.simulation.spectator import (
+from raftkafka.simulation.cluster_queries import (
     controller_of,
-    lost_votes,
+    lost_voters,
     machine_of,
     newest_image,
     partitions_of,
+    pending_voters,
     running_nodes,
-    without_vote,
 )
+from raftkafka.simulation.events import US_PER_MS
+from raftkafka.simulation.faults.nemesis import Nemesis
+from raftkafka.simulation.faults.values import DATA_LOSS_KINDS
+from raftkafka.simulation.profiles import Profile
 from raftkafka.simulation.world import Violation, World
 
-LOOK_EVERY_MS = 100
+POLL_INTERVAL_MS = 100
 INVARIANT = "progress"
 
 
@@ -67,7 +67,7 @@ class Liveness:
         world = self.world
         world.trace.line("world", f"heals the core {', '.join(core)} and leaves the rest dead")
         rest = [name for name in self.nodes if name not in core]
-        self.nemesis.end_all(but_of=rest)
+        self.nemesis.end_all(except_for=rest)
         self._kill(rest)
         world.network.heal_all()
         for name in core:
@@ -75,20 +75,20 @@ class Liveness:
             machine.heal_disk()
             machine.resume()
             machine.start()
-        self._demand(lambda: self._unknown(core), core)
+        self._require(lambda: self._unregistered(core), core)
         image = self._image_of_controller()
         if not self._suffices(core, image):
             world.trace.line("world", "the core does not suffice: it lacks the only replica with all records of some partition")
             return
         since_us = world.heap.now_us
-        self._demand(lambda: self._stuck(core, since_us), core)
+        self._require(lambda: self._stuck(core, since_us), core)
 
     def heal_all(self) -> None:
         """Heals all nodes. Raises `Violation` if the cluster does not fully recover."""
         self.nemesis.end_all()
         self.world.heal()
         since_us = self.world.heap.now_us
-        self._demand(lambda: self._stuck(self.nodes, since_us), ())
+        self._require(lambda: self._stuck(self.nodes, since_us), ())
 
     def _draw_core(self) -> tuple[str, ...] | None:
         image = newest_image(self.world)
@@ -110,7 +110,7 @@ class Liveness:
         """
         now_ms = (self.world.heap.now_us - self.world.start_us) // US_PER_MS
         reach_ms = self.profile.faults.power_off_distance_ms
-        is_near_loss = any(fault.kind in LOSSY_ENDS and fault.end_ms + reach_ms > now_ms for fault in self.nemesis.plan.faults)
+        is_near_loss = any(fault.kind in DATA_LOSS_KINDS and fault.end_ms + reach_ms > now_ms for fault in self.nemesis.plan.faults)
         for name in rest:
             machine = self.world.machines[name]
             if is_near_loss or self.rng.random() < 0.5:
@@ -126,7 +126,7 @@ class Liveness:
         assert controller is not None
         return controller.pending
 
-    def _demand(self, stuck: Callable[[], list[str]], core: tuple[str, ...]) -> None:
+    def _require(self, stuck: Callable[[], list[str]], core: tuple[str, ...]) -> None:
         """Runs the simulation until `stuck` returns nothing, or raises `Violation` on timeout. An empty `core` means all nodes."""
         until_us = self.world.heap.now_us + self.profile.liveness_ms * US_PER_MS
         while found := stuck():
@@ -134,9 +134,9 @@ class Liveness:
                 whole = f"the core {', '.join(core)}" if core else "all nodes"
                 text = f"{whole} had {self.profile.liveness_ms} ms without a fault, and still:"
                 raise Violation("\n  ".join([text, *found]), invariant=INVARIANT)
-            self.world.run_for(LOOK_EVERY_MS)
+            self.world.run_for(POLL_INTERVAL_MS)
 
-    def _unknown(self, core: tuple[str, ...]) -> list[str]:
+    def _unregistered(self, core: tuple[str, ...]) -> list[str]:
         """Returns the reasons why the core does not yet have a controller with which all its nodes have registered."""
         if controller_of(self.world) not in core:
             return ["the core has no active controller"]
@@ -161,26 +161,28 @@ class Liveness:
         ]
         for name, node in running_nodes(self.world):
             applied = node.components.services.image.offset
-            if name in nodes and applied + LAG < image.offset:
+            if name in nodes and applied + MAX_METADATA_LAG < image.offset:
                 found.append(f"{name} has applied the metadata up to {applied}, the controller {controller} up to {image.offset}")
         for name, partition in partitions_of(image):
             live = [node for node in partition.replicas if machine_of(node) in nodes]
             missing = [machine_of(node) for node in live if node not in partition.isr]
             if missing or partition.leader not in live:
-                found.append(f"{name} lacks {', '.join(missing) or 'a leader'} in its ISR: {_told(partition)}")
+                found.append(f"{name} lacks {', '.join(missing) or 'a leader'} in its ISR: {_describe(partition)}")
         if nodes == self.nodes:
             found += self._unmoved(image)
             found += (
                 [f"the controller does not end its move of a replica: {own.text}"] if (own := current_auto_move(image)) is not None else []
             )
-            found += [f"{name} does not join the quorum" for name in without_vote(self.world)]
-            found += [f"{name} has a vote with a disk that is gone" for name in lost_votes(self.world)]
+            found += [f"{name} does not join the quorum" for name in pending_voters(self.world)]
+            found += [f"{name} has a vote with a disk that is gone" for name in lost_voters(self.world)]
         return [*found, *self.clients_stuck(since_us)]
 
     def _unmoved(self, image: MetadataImage) -> list[str]:
         """Returns the unfinished reassignments, and the removed replicas that brokers still host."""
         found = [
-            f"{name} is still being reassigned: {_told(partition)}" for name, partition in partitions_of(image) if is_reassigning(partition)
+            f"{name} is still being reassigned: {_describe(partition)}"
+            for name, partition in partitions_of(image)
+            if is_reassigning(partition)
         ]
         for machine, node in running_nodes(self.world):
             for key, hosted in node.components.replicas.hosted.items():
@@ -190,11 +192,11 @@ class Liveness:
         return found
 
 
-LAG = 100
+MAX_METADATA_LAG = 100
 """The number of metadata records by which a node may lag, since some are always in flight."""
 
 
-def _told(partition: PartitionRegistration) -> str:
+def _describe(partition: PartitionRegistration) -> str:
     return (
         f"leader {partition.leader} of epoch {partition.leader_epoch}, ISR {list(partition.isr)}, ELR {list(partition.elr)}, "
         f"replicas {list(partition.replicas)}, partition epoch {partition.partition_epoch}"

@@ -29,11 +29,11 @@ from raftkafka.broker.node_port import NodePort
 from raftkafka.protocol.framing import frames_of
 from raftkafka.simulation.client import GUEST
 from raftkafka.simulation.clock import SimClock
+from raftkafka.simulation.cpu_time import MAX_COOPERATIVE_US, CpuTime
 from raftkafka.simulation.disk import FSYNCS_PER_REPLACE, KilledMidStep, SimDisk
 from raftkafka.simulation.events import Event, EventHeap
 from raftkafka.simulation.network import Network, Side
 from raftkafka.simulation.trace import Trace
-from raftkafka.simulation.work import MOST_SLICED_US, Work
 from raftkafka.storage.checkpoints import CLEAN_SHUTDOWN_FILE
 
 SCRIBBLE = b"\xa5"
@@ -49,13 +49,13 @@ class DiskBehaviour:
 
 
 @attrs.frozen(kw_only=True)
-class Surroundings:
-    """The objects that all machines of a world share. `broken` reports behaviour that a correct node never shows."""
+class MachineContext:
+    """The objects that all machines of a world share. `report_violation` reports behaviour that a correct node never shows."""
 
     heap: EventHeap
     network: Network
     trace: Trace
-    broken: Callable[[str], None]
+    report_violation: Callable[[str], None]
     changed: Callable[[Machine], None] = lambda machine: None
     """Called when a node has processed an event, a process has exited or a disk has lost data, so that checkers can run."""
 
@@ -67,7 +67,7 @@ class Machine:
         self,
         *,
         name: str,
-        surroundings: Surroundings,
+        context: MachineContext,
         listeners: dict[int, str],
         make_node: Callable[[Disk, random.Random], NodePort],
         rng: random.Random,
@@ -80,7 +80,7 @@ class Machine:
         self.listeners = listeners
         self.process: SimProcess | None = None
         self.rng = rng
-        self._surroundings = surroundings
+        self._context = context
         self._make_node = make_node
         self.ended_cleanly = True
         """Whether the last process shut down cleanly, or was killed after its clean shutdown marker became durable."""
@@ -96,7 +96,7 @@ class Machine:
         """Whether the machine belongs to the cluster. A machine that is out of service is never started."""
         self._powered = True
         self._start_again = False
-        surroundings.network.add_machine(name, self)
+        context.network.add_machine(name, self)
 
     # The `Acceptor` protocol, called by the network
 
@@ -123,7 +123,7 @@ class Machine:
             self._start_again = self.process.stopping
             return
         self._trace("starts")
-        process = SimProcess(self, self._surroundings, self._make_node(self.disk, random.Random(self.rng.getrandbits(64))))
+        process = SimProcess(self, self._context, self._make_node(self.disk, random.Random(self.rng.getrandbits(64))))
         self.process = process
         process.is_unclean_restart = not self.ended_cleanly
         self.ended_cleanly = False
@@ -139,17 +139,17 @@ class Machine:
         """Simulates a power failure. Unsynced data may be lost, and peers are not notified that their connections are dead."""
         if self._powered:
             self._trace("loses power")
-            self._surroundings.network.power_lost(self.name)
+            self._context.network.power_lost(self.name)
             self._end_process()
             self.disk.crash(self.rng)
             self._powered = False
             self.loss_count += 1
-            self._surroundings.changed(self)
+            self._context.changed(self)
 
-    def lost_something(self) -> None:
+    def record_data_loss(self) -> None:
         """Records that a fault removed data from the disk while no process was running."""
         self.loss_count += 1
-        self._surroundings.changed(self)
+        self._context.changed(self)
 
     def pause(self) -> None:
         """Pauses the process, like SIGSTOP. The machine still accepts TCP connections."""
@@ -172,7 +172,7 @@ class Machine:
         assert self.process is None, f"{self.name} runs"
         self._trace("has an empty disk")
         self.disk.erase()
-        self.lost_something()
+        self.record_data_loss()
 
     def heal_disk(self) -> None:
         """Restores normal disk latency and ends fsync failures."""
@@ -183,7 +183,7 @@ class Machine:
         if self.process is not None:
             self._trace("is told to stop")
             self.process.stopping = True
-            self.process.tell(self.process.node.begin_shutdown)
+            self.process.deliver(self.process.node.begin_shutdown)
 
     def process_stopped(self) -> None:
         """Handles the end of a graceful shutdown."""
@@ -192,31 +192,31 @@ class Machine:
         self._end_process()
         if self._start_again:
             self._start_again = False
-            self._surroundings.heap.after(0, self.start)
+            self._context.heap.after(0, self.start)
 
     def process_failed(self, reason: str) -> None:
         """Handles a fatal error in the node. This is a violation unless a disk fault is active."""
         self._trace(f"process ends: {reason}")
         self._end_process()
         if not self.may_fail:
-            self._surroundings.broken(f"{self.name}: {reason}")
+            self._context.report_violation(f"{self.name}: {reason}")
 
     def _end_process(self) -> None:
         if self.process is not None:
             self.process.ended = True
             self.process = None
-            self._surroundings.network.process_ended(self.name)
+            self._context.network.process_ended(self.name)
             self.disk.kill()
-            self._surroundings.changed(self)
+            self._context.changed(self)
 
     def _trace(self, text: str) -> None:
-        self._surroundings.trace.line(self.name, text)
+        self._context.trace.line(self.name, text)
 
 
 class SimProcess:
     """A process that runs a node. It is the `Receiver` of all its inbound and outbound connections."""
 
-    def __init__(self, machine: Machine, surroundings: Surroundings, node: NodePort) -> None:
+    def __init__(self, machine: Machine, context: MachineContext, node: NodePort) -> None:
         self.node = node
         self.ended = False
         self.paused = False
@@ -225,22 +225,22 @@ class SimProcess:
         self.now_ms = 0
         """The time on the machine's clock when the node last handled an event."""
         self._machine = machine
-        self._surroundings = surroundings
-        self._missed: deque[Callable[[int], None]] = deque()
+        self._context = context
+        self._queued_events: deque[Callable[[int], None]] = deque()
         self._connections: dict[Side, Connection] = {}
         self._links: dict[LinkId, Side | None] = {}
         self._link_of: dict[Side, LinkId] = {}
         self._link_attempts: dict[LinkId, int] = {}
         self._timer: Event | None = None
         slices = node.components.slices if isinstance(node, BrokerNode) else None
-        self._work = Work(heap=surroundings.heap, disk=machine.disk, slices=slices)
+        self._cpu_time = CpuTime(heap=context.heap, disk=machine.disk, slices=slices)
         self._busy = False
         self._busy_until_us = 0
         self._blocking_fsyncs = machine.disk.blocking_fsyncs
 
     def start(self) -> None:
         clock = self._machine.clock
-        self.tell(lambda now_ms: self.node.start(now_ms, now_ms + clock.wall_offset_ms))
+        self.deliver(lambda now_ms: self.node.start(now_ms, now_ms + clock.wall_offset_ms))
 
     def pause(self) -> None:
         self.paused = True
@@ -248,7 +248,7 @@ class SimProcess:
     def resume(self) -> None:
         """Resumes the process, and delivers the queued events in order."""
         self.paused = False
-        self._missed.append(lambda now_ms: None)  # an empty event lets the node process pending work
+        self._queued_events.append(lambda now_ms: None)  # an empty event lets the node process pending work
         self._catch_up()
 
     @property
@@ -258,27 +258,27 @@ class SimProcess:
 
     def stall(self, duration_us: int) -> None:
         """Stops the process from handling events for this long."""
-        heap = self._surroundings.heap
+        heap = self._context.heap
         self._busy = True
         self._busy_until_us = max(self._busy_until_us, heap.now_us + duration_us)
-        heap.surely_after(duration_us, self._rested)
+        heap.schedule_after(duration_us, self._end_stall)
 
-    def _rested(self) -> None:
+    def _end_stall(self) -> None:
         """Ends a stall, unless a later stall has extended it."""
-        if self._surroundings.heap.now_us >= self._busy_until_us:
+        if self._context.heap.now_us >= self._busy_until_us:
             self._busy = False
             self._catch_up()
 
     def _catch_up(self) -> None:
-        while self._missed and self.is_running:
-            self.tell(self._missed.popleft())
+        while self._queued_events and self.is_running:
+            self.deliver(self._queued_events.popleft())
 
-    def tell(self, event: Callable[[int], None]) -> None:
+    def deliver(self, event: Callable[[int], None]) -> None:
         """Delivers one event to the node, and executes the resulting effects."""
         if self.ended:
             return
         if self.paused or self._busy:
-            self._missed.append(event)
+            self._queued_events.append(event)
             return
         node, machine = self.node, self._machine
         now_ms = self.now_ms = machine.clock.now_ms()
@@ -287,30 +287,30 @@ class SimProcess:
             event(now_ms)
             effects = node.process_pending(now_ms)
         except KilledMidStep as interrupted:
-            self._surroundings.trace.line(machine.name, f"is interrupted before it changes {interrupted}")
+            self._context.trace.line(machine.name, f"is interrupted before it changes {interrupted}")
             machine.kill()
             return
         except (DiskError, CorruptRecord) as error:
             machine.process_failed(f"{type(error).__name__}: {error}")
             return
         except Exception as error:
-            self._surroundings.broken(f"{machine.name}: {type(error).__name__}: {error}\n{traceback.format_exc()}")
+            self._context.report_violation(f"{machine.name}: {type(error).__name__}: {error}\n{traceback.format_exc()}")
             machine.process_failed(f"{type(error).__name__}: {error}")
             return
         for effect in effects:
-            self._carry_out(effect)
+            self._execute(effect)
             if self.ended:
                 return
-        if self._surroundings.trace.watcher is not None:
-            self._surroundings.trace.watcher.settled(machine.name, node)
-        self._surroundings.changed(machine)
+        if self._context.trace.watcher is not None:
+            self._context.trace.watcher.processed(machine.name, node)
+        self._context.changed(machine)
         if node.stopped:
             machine.process_stopped()
             return
         self._set_timer(now_ms)
-        busy_us = self._work.take(machine.slowness)
-        if self._work.longest_slice_us > MOST_SLICED_US:
-            self._surroundings.broken(f"{machine.name}: one step did {self._work.longest_slice_us} µs of work in slices")
+        busy_us = self._cpu_time.take(machine.slowness)
+        if self._cpu_time.longest_cooperative_us > MAX_COOPERATIVE_US:
+            self._context.report_violation(f"{machine.name}: one step did {self._cpu_time.longest_cooperative_us} µs of work in slices")
         busy_us += (machine.disk.blocking_fsyncs - self._blocking_fsyncs) * machine.fsync_us
         self._blocking_fsyncs = machine.disk.blocking_fsyncs
         if busy_us:
@@ -325,13 +325,13 @@ class SimProcess:
             connection.principal = f"User:{GUEST}"
         side.receiver = self
         self._connections[side] = connection
-        self.tell(lambda now_ms: self.node.connection_opened(connection))
+        self.deliver(lambda now_ms: self.node.connection_opened(connection))
 
     def received(self, side: Side, data: bytes) -> None:
-        self.tell(partial(self._take_frames, side, data))
+        self.deliver(partial(self._take_frames, side, data))
 
     def closed(self, side: Side) -> None:
-        self.tell(partial(self._side_closed, side))
+        self.deliver(partial(self._side_closed, side))
 
     def _take_frames(self, side: Side, data: bytes, now_ms: int) -> None:
         connection, link_id = self._connections.get(side), self._link_of.get(side)
@@ -343,8 +343,8 @@ class SimProcess:
                 elif link_id is not None:
                     self.node.link_frame(link_id, memoryview(buffer), now_ms)
             except (DecodeError, PeerError) as error:
-                self._surroundings.trace.line(self._machine.name, f"closes connection {side.number}: {error}")
-                self._surroundings.network.close(side)
+                self._context.trace.line(self._machine.name, f"closes connection {side.number}: {error}")
+                self._context.network.close(side)
                 self._side_closed(side, now_ms)
                 return
             buffer[:] = SCRIBBLE * len(buffer)
@@ -361,8 +361,8 @@ class SimProcess:
 
     # Effects
 
-    def _carry_out(self, effect: NodeEffect) -> None:
-        network = self._surroundings.network
+    def _execute(self, effect: NodeEffect) -> None:
+        network = self._context.network
         match effect:
             case Flush():
                 connection = effect.connection
@@ -379,9 +379,9 @@ class SimProcess:
             case Persist():
                 self._begin_persist(effect)
             case Observed():
-                self._surroundings.trace.observed(self._machine.name, effect)
+                self._context.trace.observed(self._machine.name, effect)
                 if effect.kind == UNFORESEEN:  # the node contained the exception, but it is still a bug
-                    self._surroundings.broken(f"{self._machine.name}: {effect.fields['error']}\n{effect.fields['traceback']}")
+                    self._context.report_violation(f"{self._machine.name}: {effect.fields['error']}\n{effect.fields['traceback']}")
             case OpenLink():
                 self._open_link(effect)
             case CloseLink():
@@ -390,14 +390,14 @@ class SimProcess:
                 side = effect.connection.handle
                 assert isinstance(side, Side)
                 network.close(side)
-                self._surroundings.heap.after(0, lambda: self.closed(side))
+                self._context.heap.after(0, lambda: self.closed(side))
             case Halt():
                 self._machine.process_failed(f"halted: {effect.reason}")
 
     def _open_link(self, effect: OpenLink) -> None:
         link_id = effect.link_id
         if link_id in self._links:
-            self._surroundings.broken(f"{self._machine.name}: link {link_id} is opened twice")
+            self._context.report_violation(f"{self._machine.name}: link {link_id} is opened twice")
         self._links[link_id] = None
         attempt = self._link_attempts[link_id] = self._link_attempts.get(link_id, 0) + 1
 
@@ -406,18 +406,18 @@ class SimProcess:
 
         def opened(side: Side) -> None:
             if not is_current():
-                self._surroundings.network.close(side)
+                self._context.network.close(side)
                 return
             side.receiver = self
             self._links[link_id] = side
             self._link_of[side] = link_id
-            self.tell(lambda now_ms: self.node.link_opened(link_id, now_ms) if self._links.get(link_id) is side else None)
+            self.deliver(lambda now_ms: self.node.link_opened(link_id, now_ms) if self._links.get(link_id) is side else None)
 
         def failed(refused: bool) -> None:
             if is_current():
-                self.tell(lambda now_ms: self._link_failed(link_id, refused, now_ms))
+                self.deliver(lambda now_ms: self._link_failed(link_id, refused, now_ms))
 
-        self._surroundings.network.connect(self._machine.name, effect.host, effect.port, opened=opened, failed=failed)
+        self._context.network.connect(self._machine.name, effect.host, effect.port, opened=opened, failed=failed)
 
     def _link_failed(self, link_id: LinkId, refused: bool, now_ms: int) -> None:
         if self._links.pop(link_id, self) is None:
@@ -427,7 +427,7 @@ class SimProcess:
         side = self._links.pop(link_id, None)
         if side is not None:
             del self._link_of[side]
-            self._surroundings.network.close(side)
+            self._context.network.close(side)
 
     def _begin_persist(self, persist: Persist) -> None:
         """Starts an asynchronous fsync. The data becomes durable either at its start or at its end, chosen at random."""
@@ -443,11 +443,11 @@ class SimProcess:
                 return
             outcome = error if at_once else self._persist(persist)
             if outcome is None:
-                self.tell(lambda now_ms: self.node.persisted(persist.token, now_ms))
+                self.deliver(lambda now_ms: self.node.persisted(persist.token, now_ms))
             else:
-                self.tell(lambda now_ms: self.node.persist_failed(persist.token, outcome, now_ms))
+                self.deliver(lambda now_ms: self.node.persist_failed(persist.token, outcome, now_ms))
 
-        self._surroundings.heap.after(delay_us, complete)
+        self._context.heap.after(delay_us, complete)
 
     def _persist(self, persist: Persist) -> DiskError | None:
         error = self._machine.disk_behaviour.fail_persist(persist)
@@ -471,18 +471,18 @@ class SimProcess:
             if timer.at_us <= at_us:
                 return
             timer.cancel()
-        self._timer = self._surroundings.heap.at(at_us, self._tick)
+        self._timer = self._context.heap.at(at_us, self._tick)
 
     def _tick(self) -> None:
         if self._timer is not None:
             self._timer.cancel()
         now_ms = self._machine.clock.now_ms()
         if self.ended or self.paused or self._busy or self.node.next_deadline_ms() <= now_ms:
-            self.tell(self._tick_if_due)
+            self.deliver(self._tick_if_due)
         else:  # the deadline was postponed after the timer was set
             self._set_timer(now_ms)
 
     def _tick_if_due(self, now_ms: int) -> None:
         if self.node.next_deadline_ms() <= now_ms:
-            self._surroundings.trace.detail(self._machine.name, "tick")
+            self._context.trace.detail(self._machine.name, "tick")
             self.node.tick(now_ms)

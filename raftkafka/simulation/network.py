@@ -118,7 +118,7 @@ class Network:
         self._acceptors: dict[str, Acceptor] = {}
         self._sides: dict[Side, None] = {}
         self._cuts: dict[tuple[str, str], int] = {}
-        self._silent: dict[Side, None] = {}
+        self._not_reading: dict[Side, None] = {}
         """The connection ends whose owners have stopped reading."""
         self._tail = (settings.tail_share, settings.tail_us)
         self._extra_delay_us: dict[tuple[str, str], int] = {}
@@ -146,7 +146,7 @@ class Network:
 
     def close(self, side: Side) -> None:
         """Closes this end. The peer is notified after it has received all earlier data."""
-        if side in self._silent:
+        if side in self._not_reading:
             self._forget(side)
             self.reset(side)  # closing with unread data resets the connection
         elif side.open:
@@ -156,12 +156,12 @@ class Network:
     def stop_reading(self, side: Side) -> None:
         """Buffers all data that arrives at this end from now on."""
         if side.open:
-            self._silent[side] = None
+            self._not_reading[side] = None
 
-    def read_on(self, side: Side) -> None:
+    def resume_reading(self, side: Side) -> None:
         """Resumes reading. The buffered data is delivered first, and then the peer receives the data that it had stopped reading."""
-        if side in self._silent:
-            del self._silent[side]
+        if side in self._not_reading:
+            del self._not_reading[side]
             self._heap.after(0, lambda: self._deliver_held(side.peer))
             self._heap.after(self._delay_us(side.machine, side.peer_machine), lambda: self._deliver_held(side))
 
@@ -279,26 +279,26 @@ class Network:
         side._arrives_us = arrives_us
         if self._trace.watcher is not None:
             self._trace.watcher.sent(side.number, side.machine, side.peer_machine, data)
-        heap.surely_at(arrives_us, partial(self._deliver, side, data))
+        heap.schedule_at(arrives_us, partial(self._deliver, side, data))
 
     def _deliver(self, side: Side, data: bytes | None) -> None:
-        if side._held or (self._cuts and self._is_cut(side.machine, side.peer_machine)) or (self._silent and self._waits(side)):
+        if side._held or (self._cuts and self._is_cut(side.machine, side.peer_machine)) or (self._not_reading and self._is_blocked(side)):
             side._held.append(data)
         else:
-            self._hand_over(side, data)
+            self._receive(side, data)
 
-    def _waits(self, side: Side) -> bool:
+    def _is_blocked(self, side: Side) -> bool:
         """Returns whether the peer is not reading, either by choice or because this end has left too much data unread."""
         peer = side.peer
-        return peer in self._silent or (side in self._silent and sum(len(data or b"") for data in peer._held) > BUFFER_BYTES)
+        return peer in self._not_reading or (side in self._not_reading and sum(len(data or b"") for data in peer._held) > BUFFER_BYTES)
 
     def _deliver_held(self, side: Side) -> None:
-        if side.peer not in self._silent and not self._is_cut(side.machine, side.peer_machine):
+        if side.peer not in self._not_reading and not self._is_cut(side.machine, side.peer_machine):
             held, side._held = side._held, []
             for data in held:
-                self._hand_over(side, data)
+                self._receive(side, data)
 
-    def _hand_over(self, side: Side, data: bytes | None) -> None:
+    def _receive(self, side: Side, data: bytes | None) -> None:
         peer = side._peer
         assert peer is not None
         if data is None:
@@ -321,7 +321,7 @@ class Network:
 
     def _forget(self, side: Side) -> None:
         side.open = False
-        self._silent.pop(side, None)
+        self._not_reading.pop(side, None)
         self._sides.pop(side, None)
 
     def _sides_of(self, machine: str) -> list[Side]:

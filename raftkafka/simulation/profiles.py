@@ -22,9 +22,9 @@ from raftkafka.base.data_files import CONFIGS
 from raftkafka.base.formats import NewerFormat, require_known_format
 from raftkafka.base.text_files import UnreadableText, read_text_file
 from raftkafka.simulation.faults.draw import FaultSettings
-from raftkafka.simulation.faults.values import OF_OWN_PROFILES, FaultKind, UnknownFault, kind_named
+from raftkafka.simulation.faults.values import SPECIAL_KINDS, FaultKind, UnknownFault, kind_named
 from raftkafka.simulation.network import NetworkSettings
-from raftkafka.simulation.past import PastSettings
+from raftkafka.simulation.preload import PreloadSettings
 from raftkafka.simulation.workload.settings import WorkloadSettings
 
 DEFAULT = "default"
@@ -65,7 +65,7 @@ class Profile:
     duration_ms: int = 20_000
     network: NetworkSettings = attrs.field(factory=NetworkSettings)
     faults: FaultSettings = attrs.field(factory=FaultSettings)
-    past: PastSettings = attrs.field(factory=PastSettings)
+    past: PreloadSettings = attrs.field(factory=PreloadSettings)
     """The data to preload before the clients start."""
     workload: WorkloadSettings = attrs.field(factory=WorkloadSettings)
     properties: Mapping[str, str] = attrs.field(factory=dict)
@@ -187,7 +187,7 @@ def _value(before: Any, value: Any, of_type: Any, path: str) -> Any:
         return {key: tuple(_typed(each, list, f"{path}.{key}")) for key, each in _typed(value, dict, path).items()}
     if isinstance(before, tuple):
         if value == ALL_KINDS:
-            return tuple(kind for kind in FaultKind if kind not in OF_OWN_PROFILES)
+            return tuple(kind for kind in FaultKind if kind not in SPECIAL_KINDS)
         return tuple(kind_named(_typed(each, str, path)) for each in _typed(value, list, path))
     return _typed(value, of_type, path)
 

@@ -14,9 +14,9 @@ from raftkafka.protocol.messages.alter_partition_reassignments import (
 )
 from raftkafka.simulation.client import ALTER_PARTITION_REASSIGNMENTS_KEY, RequestLost
 from raftkafka.simulation.cluster import SimCluster
+from raftkafka.simulation.cluster_queries import newest_image, partitions_of
 from raftkafka.simulation.events import US_PER_MS
 from raftkafka.simulation.faults.settings import ACKS, ACKS_VALUES, REPLICATION_FACTOR
-from raftkafka.simulation.spectator import newest_image, partitions_of
 from raftkafka.simulation.workload.clients import Clients
 from raftkafka.simulation.workload.recording import error_name
 from raftkafka.simulation.world import World
@@ -61,7 +61,7 @@ class Reconfiguration:
                 timeout_ms=TIMEOUT_MS, topics=[ReassignableTopic(name=name, partitions=partitions) for name, partitions in topics.items()]
             )
             try:
-                response = await client.ask_any(ALTER_PARTITION_REASSIGNMENTS_KEY, request)
+                response = await client.call_any_broker(ALTER_PARTITION_REASSIGNMENTS_KEY, request)
             except RequestLost:
                 await client.retry_pause()
                 continue

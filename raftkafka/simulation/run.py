@@ -16,13 +16,14 @@ from jepsen_like.history import History
 from raftkafka.base.rules import BROKEN_RULES_KEY, Rule
 from raftkafka.simulation.checks import violations_of
 from raftkafka.simulation.cluster import SimCluster
-from raftkafka.simulation.codecs import same_everywhere
+from raftkafka.simulation.cluster_queries import log_start_offsets, nodes_with_stale_metadata, pending_directory_moves
+from raftkafka.simulation.codecs import deterministic_codecs
 from raftkafka.simulation.events import US_PER_MS
 from raftkafka.simulation.faults import Fault, FaultPlan, Nemesis, draw_plan
-from raftkafka.simulation.faults.settings import ACKS_OF_LEADER, rules_set_by
+from raftkafka.simulation.faults.settings import ACKS_ONE, rules_set_by
 from raftkafka.simulation.faults.values import FaultKind
 from raftkafka.simulation.invariants import Invariants
-from raftkafka.simulation.invariants.balance import balance_comes_to_rest
+from raftkafka.simulation.invariants.balance import balance_converges
 from raftkafka.simulation.invariants.failure_detection_checker import FailureDetectionChecker
 from raftkafka.simulation.invariants.registry import silenced
 from raftkafka.simulation.invariants.restated import restated_by
@@ -30,17 +31,16 @@ from raftkafka.simulation.invariants.shares import everything_is_read
 from raftkafka.simulation.liveness import Liveness
 from raftkafka.simulation.log_restarts import LogRestarts
 from raftkafka.simulation.offset_checks import stale_offsets
-from raftkafka.simulation.past import write_past
+from raftkafka.simulation.preload import preload_logs
 from raftkafka.simulation.profiles import DEFAULT, Profile, load_profile
 from raftkafka.simulation.reconfiguration import Reconfiguration
-from raftkafka.simulation.spectator import behind_in_metadata, first_offsets, unsettled_directories
 from raftkafka.simulation.watch import Watcher
 from raftkafka.simulation.workload.clients import Clients
 from raftkafka.simulation.world import MakeNode, Violation, World, WorldSettings
 
 LOST_WRITE = "lost-write"
 START_TIMEOUT_MS = 60_000
-MOVES_TO_REST = 3
+MAX_MOVES_PER_PARTITION = 3
 """The average number of moves per partition within which load balancing must converge."""
 
 
@@ -141,7 +141,7 @@ class Run:
         self.world.trace.listeners.append(self._log_restarts.observed)
         self.plan = plan if plan is not None else self._draw_plan()
         self.clients = Clients(self.world, profile.workload)
-        if any(fault.setting == ACKS_OF_LEADER for fault in self.plan.faults):
+        if any(fault.setting == ACKS_ONE for fault in self.plan.faults):
             self.clients.recording.options["acks"] = "1"  # A history is checked against the weakest `acks` in use.
         if self.clients.shares is not None:
             rates_ppm = (fault.amount for fault in self.plan.faults if fault.kind is FaultKind.CLOCK_RATE)
@@ -160,7 +160,7 @@ class Run:
     def run(self) -> Result:
         """Runs all phases and returns the result."""
         later_rules = (rule for fault in self.plan.faults for rule in rules_set_by(fault.setting))
-        with silenced({*restated_by((*self.broken_rules, *later_rules)), *self._overlooked}), same_everywhere():
+        with silenced({*restated_by((*self.broken_rules, *later_rules)), *self._overlooked}), deterministic_codecs():
             try:
                 return self._run()
             finally:
@@ -170,12 +170,12 @@ class Run:
         violations: list[Violation] = []
         try:
             self._start()
-            self._heal(self._disturb())
+            self._heal(self._inject_faults())
             violations += self._read_back()
-            violations += self._judge_history()
+            violations += self._check_history()
         except Violation as violation:
             violations.append(violation)
-        violations += self._judge_clients()
+        violations += self._check_clients()
         for each in violations:
             self.world.trace.line("world", f"VIOLATION {each}")
         return Result(
@@ -205,15 +205,15 @@ class Run:
         past = self.profile.past
         if not past.is_empty:
             self._finish(self.clients.create_past(past), START_TIMEOUT_MS, "the topics of the past were not created")
-            write_past(self.world, past)
+            preload_logs(self.world, past)
         self.clients.start()
         if self.is_cluster and self.clients.scaler is not None:
             self._invariants.memory.retired = self.clients.scaler.retired
 
-    def _disturb(self) -> Nemesis:
+    def _inject_faults(self) -> Nemesis:
         """Injects the plan's faults for the duration of the profile."""
         self.world.start_us = self.world.heap.now_us
-        nemesis = Nemesis(self.world, self.plan, told=self._record_fault)
+        nemesis = Nemesis(self.world, self.plan, on_change=self._record_fault)
         self.world.run_for(self.profile.duration_ms)
         return nemesis
 
@@ -229,13 +229,13 @@ class Run:
         clients = self.clients
         clients.calm_down()
         if self.is_cluster:
-            self._demand_progress(nemesis)
+            self._require_progress(nemesis)
         else:
             nemesis.end_all()
         clients.stop_writing()
         self._wait(clients.writing_finished, "a producer or the administrator did not finish after all had healed")
 
-    def _demand_progress(self, nemesis: Nemesis) -> None:
+    def _require_progress(self, nemesis: Nemesis) -> None:
         """Heals a core of the cluster and then all of it, and requires progress after each step."""
         clients = self.clients
         liveness = Liveness(
@@ -249,15 +249,15 @@ class Run:
         clients.recording.nemesis("heal", {"fault": "heal", "nodes": list(self.world.members), "phase": "begin"})
         liveness.heal_all()
         if self.profile.rest_ms:
-            self._demand_rest()
+            self._require_convergence()
 
-    def _demand_rest(self) -> None:
+    def _require_convergence(self) -> None:
         """Checks that load balancing converges now that the load is steady."""
-        world, eye, rest_ms = self.world, self._invariants.balance, self.profile.rest_ms
-        since_us, moves = world.heap.now_us, eye.moves
-        most = MOVES_TO_REST * len(self.clients.slots)
-        world.run_until(lambda: eye.rested_ms(since_us) >= rest_ms or eye.moves - moves > most, timeout_ms=self.profile.liveness_ms)
-        balance_comes_to_rest(eye.moves - moves, most, eye.rested_ms(since_us), rest_ms)
+        world, checker, rest_ms = self.world, self._invariants.balance, self.profile.rest_ms
+        since_us, moves = world.heap.now_us, checker.moves
+        most = MAX_MOVES_PER_PARTITION * len(self.clients.slots)
+        world.run_until(lambda: checker.idle_ms(since_us) >= rest_ms or checker.moves - moves > most, timeout_ms=self.profile.liveness_ms)
+        balance_converges(checker.moves - moves, most, checker.idle_ms(since_us), rest_ms)
 
     def _read_back(self) -> list[Violation]:
         """Reads every partition from start to end, with a standalone consumer and with the group, and returns the violations found."""
@@ -266,16 +266,16 @@ class Run:
         self._finish(reader.run(), liveness_ms, "the partitions could not be read to their ends")
         ends = {slot: log[-1][0] + 1 for slot, log in reader.logs.items() if log}
         self._wait(
-            lambda: clients.group_is_stable() and clients.group_committed(ends, first_offsets(self.world)),
+            lambda: clients.group_is_stable() and clients.group_committed(ends, log_start_offsets(self.world)),
             "the group did not commit what it should read",
         )
         if clients.shares is not None:
             shares = clients.shares
-            self.world.run_until(lambda: not shares.unread(reader.logs, first_offsets(self.world)), timeout_ms=liveness_ms)
-            everything_is_read(shares.unread(reader.logs, first_offsets(self.world)))
+            self.world.run_until(lambda: not shares.unread(reader.logs, log_start_offsets(self.world)), timeout_ms=liveness_ms)
+            everything_is_read(shares.unread(reader.logs, log_start_offsets(self.world)))
         clients.stop_reading()
         # the checks below may query any broker
-        self._wait(lambda: not behind_in_metadata(self.world), "not every broker came to know the newest metadata")
+        self._wait(lambda: not nodes_with_stale_metadata(self.world), "not every broker came to know the newest metadata")
         if clients.asker is not None:
             self._finish(clients.asker.check(reader.logs), liveness_ms, "the offsets of times could not be asked for")
         if clients.admin is not None:
@@ -291,12 +291,12 @@ class Run:
         if clients.reassigner is not None:
             self._finish(clients.reassigner.check(), liveness_ms, "where the partitions are could not be read")
         if clients.mover is not None:
-            self._wait(lambda: not unsettled_directories(self.world), "not every log is in a directory, and known to be there,")
+            self._wait(lambda: not pending_directory_moves(self.world), "not every log is in a directory, and known to be there,")
         if clients.limiter is not None:
             self._finish(clients.limiter.check(), liveness_ms, "the quotas could not be read")
         return [Violation(text, invariant="batches") for text in violations_of(clients.recording.sent, reader.logs)]
 
-    def _judge_history(self) -> list[Violation]:
+    def _check_history(self) -> list[Violation]:
         """Runs the history checker. This must follow the read-back, or unread records would count as lost."""
         found = findings(self.clients.recording.history())
         self._allowed_losses = sum(anomaly.kind == LOST_WRITE for anomaly in found.allowed)
@@ -306,18 +306,18 @@ class Run:
             if not self._log_restarts.explain(anomaly)
         ]
 
-    def _judge_clients(self) -> list[Violation]:
+    def _check_clients(self) -> list[Violation]:
         """Returns the problems that the clients reported, and any stale reads of committed offsets."""
         recording = self.clients.recording
-        told = [Violation(text, invariant="clients") for text in recording.problems]
-        return [*told, *(Violation(text, invariant="C2 commits-are-kept") for text in stale_offsets(recording.history()))]
+        on_change = [Violation(text, invariant="clients") for text in recording.problems]
+        return [*on_change, *(Violation(text, invariant="C2 commits-are-kept") for text in stale_offsets(recording.history()))]
 
-    def _finish(self, task: Coroutine[Any, Any, None], timeout_ms: int, complaint: str) -> None:
+    def _finish(self, task: Coroutine[Any, Any, None], timeout_ms: int, message: str) -> None:
         """Runs the simulation until the task finishes, or raises `Violation` on timeout."""
         running = self.world.heap.spawn(task)
         if not self.world.run_until(lambda: running.ended, timeout_ms=timeout_ms):
-            raise Violation(f"{complaint} within {timeout_ms} ms", invariant="progress")
+            raise Violation(f"{message} within {timeout_ms} ms", invariant="progress")
 
-    def _wait(self, condition: Callable[[], bool], complaint: str) -> None:
+    def _wait(self, condition: Callable[[], bool], message: str) -> None:
         if not self.world.run_until(condition, timeout_ms=self.profile.liveness_ms):
-            raise Violation(f"{complaint} within {self.profile.liveness_ms} ms", invariant="progress")
+            raise Violation(f"{message} within {self.profile.liveness_ms} ms", invariant="progress")

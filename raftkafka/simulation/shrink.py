@@ -122,7 +122,7 @@ def shrink(
     By default the cases run sequentially in this process; `evaluate` overrides that.
     """
     search = _Search(
-        evaluate=evaluate or OneByOne(seed, broken_rules, run=run),
+        evaluate=evaluate or SequentialEvaluator(seed, broken_rules, run=run),
         max_tries=(budget or Budget()).max_tries,
         progress=progress,
         case=Case(_with_numbers_chosen(profile, seed), plan),
@@ -154,7 +154,7 @@ def first_failure(result: Result) -> Failure | None:
     return None
 
 
-class OneByOne:
+class SequentialEvaluator:
     """Evaluates cases sequentially in this process."""
 
     width = 1

@@ -26,5 +26,5 @@ class Watcher(Protocol):
     def arrived(self, connection: int, source: str, target: str, data: bytes) -> None:
         """Called when frames reach a process, with the same object that was sent. It is never called for lost frames."""
 
-    def settled(self, who: str, node: NodePort) -> None:
+    def processed(self, who: str, node: NodePort) -> None:
         """Called after a node has processed an event, which may have changed its state."""

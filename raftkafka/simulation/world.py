@@ -23,7 +23,7 @@ from raftkafka.broker.node_port import NodePort
 from raftkafka.simulation.client import Address, SimClient
 from raftkafka.simulation.clock import SimClock
 from raftkafka.simulation.events import US_PER_MS, EventHeap
-from raftkafka.simulation.machine import Machine, Surroundings
+from raftkafka.simulation.machine import Machine, MachineContext
 from raftkafka.simulation.network import Network, NetworkSettings
 from raftkafka.simulation.trace import Trace
 
@@ -84,9 +84,11 @@ class World:
         """Called when a node has processed an event or its process has exited. They may raise `Violation`."""
         self.start_us = 0
         """The origin of the times in a fault plan. The run sets it once the cluster is ready."""
-        surroundings = Surroundings(heap=self.heap, network=self.network, trace=self.trace, broken=self._broken, changed=self._changed)
+        context = MachineContext(
+            heap=self.heap, network=self.network, trace=self.trace, report_violation=self._report_violation, changed=self._changed
+        )
         node_ids = range(1, self.settings.node_count + self.settings.spare_count + 1)
-        self.machines = {f"n{node_id}": self._make_machine(node_id, make_node, surroundings) for node_id in node_ids}
+        self.machines = {f"n{node_id}": self._make_machine(node_id, make_node, context) for node_id in node_ids}
         if self.settings.network.node_round_trip_ms:
             self.network.add_round_trip(self.machines, self.settings.network.node_round_trip_ms * US_PER_MS)
         self.bootstrap = [Address(name, CLIENT_PORT) for name, machine in self.machines.items() if machine.in_service]
@@ -173,13 +175,13 @@ class World:
             machine.resume()
             machine.start()
 
-    def _make_machine(self, node_id: int, make_node: MakeNode, surroundings: Surroundings) -> Machine:
+    def _make_machine(self, node_id: int, make_node: MakeNode, context: MachineContext) -> Machine:
         name = f"n{node_id}"
         rng = self.rng(name)
         drift, offset = self.settings.max_clock_drift_ppm, self.settings.max_wall_offset_ms
         machine = Machine(
             name=name,
-            surroundings=surroundings,
+            context=context,
             listeners={CLIENT_PORT: CLIENT_LISTENER, CONTROLLER_PORT: CONTROLLER_LISTENER},
             make_node=lambda disk, node_rng: make_node(node_id, disk, node_rng),
             rng=rng,
@@ -194,5 +196,5 @@ class World:
         for check in self.machine_checks:
             check(machine)
 
-    def _broken(self, what: str) -> None:
+    def _report_violation(self, what: str) -> None:
         raise Violation(what)

@@ -214,7 +214,7 @@ class LogManager:
         self._loading = False
         self._loaded = True
         progress.ended()
-        if Rule.WITHDRAW_MARKER not in self._settings.disabled_rules:
+        if Rule.CLEAR_SHUTDOWN_MARKER not in self._settings.disabled_rules:
             self._withdraw_markers()
         self.retention.begin()
         self._checkpoints.due_by(0)

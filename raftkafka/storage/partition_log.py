@@ -110,7 +110,7 @@ class PartitionLog:
         self.on_disk_failure: Callable[[PartitionLog], None] | None = None
         """Called when a failed disk operation has taken the log offline."""
         self._unsafe_skip_sequence_check = Rule.CHECK_SEQUENCE in disabled_rules
-        self._unsafe_keep_max_timestamp = Rule.NAME_LATEST_TIME in disabled_rules
+        self._unsafe_keep_max_timestamp = Rule.SET_MAX_TIMESTAMP in disabled_rules
         self._unsafe_skip_producer_state = Rule.REPLICATE_PRODUCER_STATE in disabled_rules
         self._disk = disk
         self._writes: tuple[FileWrite, ...] = ()

@@ -37,7 +37,7 @@ class RunningMarker:
     def __init__(self, disk: Disk, directories: Callable[[], Iterable[LogDirectory]], disabled_rules: Rules) -> None:
         self._disk = disk
         self._directories = directories
-        self._unsafe_ignore_reboot = Rule.TELL_KILLS_FROM_POWER_CUTS in disabled_rules
+        self._unsafe_ignore_reboot = Rule.DETECT_REBOOTS in disabled_rules
 
     def killed_epoch(self) -> int:
         """Returns the broker epoch of the previous process if it was killed without losing data, or -1 if data may be missing."""

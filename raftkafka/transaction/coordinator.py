@@ -361,7 +361,7 @@ class TransactionCoordinator:
                 client_version=client_version,
                 new_producer_id=new_producer_id,
                 wall_ms=at.wall_ms,
-                knows_late=self._settings.applies(Rule.LATE_END_ENDS_NOTHING),
+                knows_late=self._settings.applies(Rule.REJECT_STALE_END_TXN),
             )
 
         nobody = Producer(NO_PRODUCER_ID, NO_PRODUCER_EPOCH)

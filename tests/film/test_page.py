@@ -8,8 +8,8 @@ from pathlib import Path
 import pytest
 
 from raftkafka.base.rules import Rule
-from raftkafka.simulation.film import Film, page_of
 from raftkafka.simulation.run import run_seed
+from raftkafka.simulation.trace_recorder import RunRecorder, page_of
 from raftkafka.simulation.world import World
 from tests.film.browser import PHONE, expect, needs_browser, opened
 from tests.simulation.counterexample import read
@@ -21,10 +21,10 @@ pytestmark = [pytest.mark.slow, needs_browser]
 def address(tmp_path_factory: pytest.TempPathFactory) -> str:
     """A run without `deduplicate-by-producer-sequence`."""
     example = read(Rule.CHECK_SEQUENCE)
-    films: list[Film] = []
+    films: list[RunRecorder] = []
 
-    def watch(world: World) -> Film:
-        films.append(Film(world))
+    def watch(world: World) -> RunRecorder:
+        films.append(RunRecorder(world))
         return films[0]
 
     result = run_seed(example.seed, profile=example.case.profile, plan=example.case.plan, broken_rules=(example.rule,), watch=watch)

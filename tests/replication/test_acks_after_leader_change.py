@@ -288,7 +288,7 @@ def test_leader_changes_do_not_duplicate_non_idempotent_records(seed: int, pause
 
 
 def test_rejecting_on_leader_change_duplicates_records() -> None:
-    broken = ReplicaSettings(disabled_rules=frozenset({Rule.ANSWERS_OUTLIVE_LEADERSHIP}))
+    broken = ReplicaSettings(disabled_rules=frozenset({Rule.RESOLVE_ACKS_AS_FOLLOWER}))
     assert any(duplicates_after_leader_changes(seed, settings=broken, pause=60) for seed in range(3))
 
 

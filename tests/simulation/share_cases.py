@@ -42,8 +42,8 @@ SHARE_CASES: dict[str, tuple[Callable[[], object], Callable[[], object]]] = {
         lambda: shares.one_holder_of_a_record(5, given(), given(who="c2"), 3, 20_000),
     ),
     "S2": (
-        lambda: shares.done_is_done(5, 1_000, given(asked_us=1_000)),
-        lambda: shares.done_is_done(5, 999, given(asked_us=1_000)),
+        lambda: shares.no_redelivery_after_ack(5, 1_000, given(asked_us=1_000)),
+        lambda: shares.no_redelivery_after_ack(5, 999, given(asked_us=1_000)),
     ),
     "S3": (lambda: shares.everything_is_read([]), lambda: shares.everything_is_read(["jobs-0 from offset 1"])),
     "S4": (
@@ -51,7 +51,7 @@ SHARE_CASES: dict[str, tuple[Callable[[], object], Callable[[], object]]] = {
         lambda: shares.every_delivery_counts(5, given(is_held=False), given(who="c2"), 3),
     ),
     "T11d": (
-        lambda: shares.live_share_states_are_the_replay(0, 1, {KEY: STATE}, {KEY: STATE}),
-        lambda: shares.live_share_states_are_the_replay(0, 1, {KEY: STATE}, {KEY: attrs.evolve(STATE, start_offset=5)}),
+        lambda: shares.share_state_matches_log(0, 1, {KEY: STATE}, {KEY: STATE}),
+        lambda: shares.share_state_matches_log(0, 1, {KEY: STATE}, {KEY: attrs.evolve(STATE, start_offset=5)}),
     ),
 }

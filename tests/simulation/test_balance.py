@@ -10,7 +10,7 @@ import pytest
 
 from raftkafka.base.observed import Observed, observed
 from raftkafka.simulation.events import US_PER_MS, EventHeap
-from raftkafka.simulation.invariants.balance_eye import BalanceEye
+from raftkafka.simulation.invariants.balance_checker import BalanceChecker
 from raftkafka.simulation.profiles import Profile, load_profile
 from raftkafka.simulation.run import Run, run_seed
 from raftkafka.simulation.workload.skew import Skew
@@ -40,7 +40,7 @@ def test_leaders_move_by_load_and_rest_in_the_end() -> None:
 
 @pytest.mark.slow
 def test_leaders_that_never_rest_are_noticed(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(BalanceEye, "rested_ms", lambda self, since_us: 0)
+    monkeypatch.setattr(BalanceChecker, "rested_ms", lambda self, since_us: 0)
     result = run_seed(2, profile=calm(liveness_ms=3_000))
     assert [violation.invariant for violation in result.violations] == ["B5 balance-comes-to-rest"]
 

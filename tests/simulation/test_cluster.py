@@ -10,7 +10,7 @@ import sys
 
 import pytest
 
-from raftkafka.simulation.faults import UNCLEAN_ENDS, Fault, FaultKind, FaultPlan, FaultSettings, draw_plan
+from raftkafka.simulation.faults import UNCLEAN_SHUTDOWN_KINDS, Fault, FaultKind, FaultPlan, FaultSettings, draw_plan
 from raftkafka.simulation.profiles import Profile
 from raftkafka.simulation.run import run_seed
 
@@ -90,7 +90,7 @@ def test_near_a_power_failure_no_other_node_ends_uncleanly() -> None:
     settings = FaultSettings(duration_ms=400_000, kinds=(FaultKind.POWER_OFF, FaultKind.KILL, FaultKind.STOP))
     for seed in range(10):
         plan = draw_plan(random.Random(seed), settings, ("n1", "n2", "n3"))
-        unclean = [fault for fault in plan.faults if fault.kind in UNCLEAN_ENDS]
+        unclean = [fault for fault in plan.faults if fault.kind in UNCLEAN_SHUTDOWN_KINDS]
         for earlier, later in itertools.pairwise(unclean):
             if FaultKind.POWER_OFF in (earlier.kind, later.kind):
                 assert later.at_ms >= earlier.at_ms + earlier.duration_ms + settings.power_off_distance_ms

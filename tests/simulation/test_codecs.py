@@ -7,7 +7,7 @@ import hashlib
 import cramjam
 import pytest
 
-from raftkafka.simulation.codecs import FRAMES, same_everywhere, snappy_block
+from raftkafka.simulation.codecs import FRAMES, deterministic_codecs, snappy_block
 from raftkafka.storage.compression import Compression, compress, decompress
 
 SIZES = (0, 1, 60, 127, 128, 65_535, 65_536, 65_537, 131_072, 131_073, 300_000)
@@ -18,7 +18,7 @@ SAMPLE = bytes(range(256)) * 1_200
 @pytest.mark.parametrize("codec", FRAMES, ids=lambda codec: codec.name.lower())
 def test_a_frame_is_read_back_by_the_broker(codec: Compression, size: int) -> None:
     data = SAMPLE[:size]
-    with same_everywhere():
+    with deterministic_codecs():
         packed = compress(codec, data, 3)
     assert decompress(codec, packed) == data
 
@@ -37,6 +37,6 @@ def test_the_bytes_never_change() -> None:
 
 
 def test_outside_of_a_run_the_real_codecs_are_used() -> None:
-    with same_everywhere():
+    with deterministic_codecs():
         pass
     assert len(compress(Compression.ZSTD, bytes(10_000))) < 100

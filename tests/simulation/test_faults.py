@@ -9,13 +9,13 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from raftkafka.simulation.cluster_queries import newest_image, partitions_of, running_nodes
 from raftkafka.simulation.faults import FaultKind, FaultPlan, FaultSettings, UnknownFault, draw_plan
-from raftkafka.simulation.faults.nemesis import BEGINNINGS
+from raftkafka.simulation.faults.nemesis import INJECTORS
 from raftkafka.simulation.faults.values import KIND_TRAITS
 from raftkafka.simulation.network import NetworkSettings
 from raftkafka.simulation.profiles import Profile
 from raftkafka.simulation.run import run_seed
-from raftkafka.simulation.spectator import newest_image, partitions_of, running_nodes
 from raftkafka.simulation.world import World
 
 ALL = FaultSettings(kinds=tuple(FaultKind), kind_share=1.0, mean_interval_ms=300)
@@ -29,7 +29,7 @@ def test_a_plan_is_read_back_from_its_text(seed: int) -> None:
 
 
 def test_every_kind_has_traits_and_can_be_carried_out() -> None:
-    assert set(KIND_TRAITS) == set(BEGINNINGS) == set(FaultKind)
+    assert set(KIND_TRAITS) == set(INJECTORS) == set(FaultKind)
 
 
 @pytest.mark.parametrize(

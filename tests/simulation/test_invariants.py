@@ -33,7 +33,7 @@ from raftkafka.simulation.invariants import (
 )
 from raftkafka.simulation.invariants.memory import ClusterMemory, ProcessMemory, RaftMemory
 from raftkafka.simulation.invariants.mirror import Producer
-from raftkafka.simulation.invariants.producers import Written
+from raftkafka.simulation.invariants.producers import LastWrite
 from raftkafka.simulation.workload.meant_transactions import MeantTransaction
 from raftkafka.simulation.world import Violation
 from raftkafka.storage.record_batch import BatchHeader, Record, build_batch, read_header
@@ -108,7 +108,7 @@ def producer_batch(*, epoch: int, sequence: int = -1) -> BatchHeader:
     return read_header(build_batch([Record(0, 0, None, b"")], producer_id=7, producer_epoch=epoch, base_sequence=sequence))
 
 
-WRITTEN = Written(epoch=2, last_sequence=4, last_offset=9, coordinator_epoch=7)
+WRITTEN = LastWrite(epoch=2, last_sequence=4, last_offset=9, coordinator_epoch=7)
 OTHER_KEY = PartitionKey(KEY.topic_id, KEY.partition + 1)
 COMMIT = transactions.Marker(producer_id=7, producer_epoch=1, commits=True)
 ABORT = COMMIT._replace(commits=False)
@@ -217,8 +217,8 @@ CASES: dict[str, tuple[Call, Call]] = {
         lambda: metadata.elr_keeps_min_isr(NAME, registration(), registration(isr=(N1,), partition_epoch=1), 2, {N2: False, N3: False}),
     ),
     "R1": (
-        lambda: metadata.removal_keeps_copies(NAME, registration(), registration(replicas=(N1, N2), isr=(N1, N2), partition_epoch=1), 2),
-        lambda: metadata.removal_keeps_copies(NAME, registration(), registration(replicas=(N1, N2), isr=(N1,), partition_epoch=1), 2),
+        lambda: metadata.removal_keeps_min_isr(NAME, registration(), registration(replicas=(N1, N2), isr=(N1, N2), partition_epoch=1), 2),
+        lambda: metadata.removal_keeps_min_isr(NAME, registration(), registration(replicas=(N1, N2), isr=(N1,), partition_epoch=1), 2),
     ),
     "R2": (
         lambda: metadata.reassignment_well_formed(NAME, registration(adding_replicas=(N3,), removing_replicas=(N1,))),
@@ -239,15 +239,15 @@ CASES: dict[str, tuple[Call, Call]] = {
         ),
     ),
     "B2": (
-        lambda: balance.no_leader_is_taken_for_nothing(NAME, registration(), registration(leader=N2, leader_epoch=1), BROKERS),
-        lambda: balance.no_leader_is_taken_for_nothing(NAME, registration(), registration(leader=NO_NODE, leader_epoch=1), BROKERS),
+        lambda: balance.live_leader_is_replaced(NAME, registration(), registration(leader=N2, leader_epoch=1), BROKERS),
+        lambda: balance.live_leader_is_replaced(NAME, registration(), registration(leader=NO_NODE, leader_epoch=1), BROKERS),
     ),
     "B3": (
-        lambda: balance.moved_leaders_rest(NAME, 1_000, 1_000),
-        lambda: balance.moved_leaders_rest(NAME, 999, 1_000),
+        lambda: balance.move_cooldown(NAME, 1_000, 1_000),
+        lambda: balance.move_cooldown(NAME, 999, 1_000),
     ),
     "B4": (lambda: balance.rounds_are_bounded(N1, 2, 2), lambda: balance.rounds_are_bounded(N1, 3, 2)),
-    "B5": (lambda: balance.balance_comes_to_rest(9, 9, 500, 500), lambda: balance.balance_comes_to_rest(9, 9, 499, 500)),
+    "B5": (lambda: balance.balance_converges(9, 9, 500, 500), lambda: balance.balance_converges(9, 9, 499, 500)),
     "K1": (
         lambda: compaction.last_value_of_each_key(NAME, "a", "value 2", "value 2", is_right=True),
         lambda: compaction.last_value_of_each_key(NAME, "a", "value 1", "value 2", is_right=False),
@@ -261,8 +261,8 @@ CASES: dict[str, tuple[Call, Call]] = {
         lambda: compaction.clean_below_high_watermark(replica(), 11, partition()),
     ),
     "K4": (
-        lambda: compaction.cleaning_keeps_places(replica(), [batch(5, crc=8)], partition()),
-        lambda: compaction.cleaning_keeps_places(
+        lambda: compaction.cleaning_keeps_batch_offsets(replica(), [batch(5, crc=8)], partition()),
+        lambda: compaction.cleaning_keeps_batch_offsets(
             replica(), [batch(5)._replace(next_offset=8)], with_(partition(), batches={(5, 0): (batch(5), None)})
         ),
     ),
@@ -276,8 +276,8 @@ CASES: dict[str, tuple[Call, Call]] = {
     ),
     "D17": (lambda: replicas.offsets_in_order(replica()), lambda: replicas.offsets_in_order(replica(high_watermark=11))),
     "D18": (
-        lambda: replicas.deletion_needs_a_reason(replica(log_start_offset=3), with_(partition(), deletable_end=3)),
-        lambda: replicas.deletion_needs_a_reason(replica(log_start_offset=4), with_(partition(), deletable_end=3)),
+        lambda: replicas.deletion_was_requested(replica(log_start_offset=3), with_(partition(), deletable_end=3)),
+        lambda: replicas.deletion_was_requested(replica(log_start_offset=4), with_(partition(), deletable_end=3)),
     ),
     "D18a": (
         lambda: replicas.deleted_in_every_electable_log(0, NAME, with_(partition(), views={N1: replica(), N2: replica(N2)})),
@@ -302,8 +302,8 @@ CASES: dict[str, tuple[Call, Call]] = {
         lambda: raft.majority_holds_committed(voter(), with_(quorum(), durable={D1: (2, 1), D2: (1, 1)})),
     ),
     "Q7a": (
-        lambda: raft.stable_log_survives(voter(), raft_log(entry(0), entry(1)), (2, 1)),
-        lambda: raft.stable_log_survives(voter(), raft_log(entry(0)), (2, 1)),
+        lambda: raft.durable_log_survives(voter(), raft_log(entry(0), entry(1)), (2, 1)),
+        lambda: raft.durable_log_survives(voter(), raft_log(entry(0)), (2, 1)),
     ),
     "Q8": (
         lambda: raft.committed_never_changes(voter(), [entry(1), entry(2)], quorum()),
@@ -318,12 +318,12 @@ CASES: dict[str, tuple[Call, Call]] = {
         lambda: raft.leader_appends_only(voter(role=LEADER_ROLE), voter(role=LEADER_ROLE, log_end_offset=1)),
     ),
     "Q11": (
-        lambda: raft.one_stable_vote(candidate, D2, quorum()),
-        lambda: raft.one_stable_vote(candidate, D2, with_(quorum(), stable_votes={D2: (0, None)})),
+        lambda: raft.one_durable_vote(candidate, D2, quorum()),
+        lambda: raft.one_durable_vote(candidate, D2, with_(quorum(), stable_votes={D2: (0, None)})),
     ),
     "Q11a": (
-        lambda: raft.elected_by_stable_votes(voter(role=LEADER_ROLE), quorum()),
-        lambda: raft.elected_by_stable_votes(voter(role=LEADER_ROLE), with_(quorum(), stable_votes={D1: (1, N1)})),
+        lambda: raft.elected_by_durable_votes(voter(role=LEADER_ROLE), quorum()),
+        lambda: raft.elected_by_durable_votes(voter(role=LEADER_ROLE), with_(quorum(), stable_votes={D1: (1, N1)})),
     ),
     "Q12": (
         lambda: raft.commit_own_epoch(voter(role=LEADER_ROLE, high_watermark=1), voter(role=LEADER_ROLE)),
@@ -350,8 +350,8 @@ CASES: dict[str, tuple[Call, Call]] = {
         lambda: raft.check_quorum(voter(), [100, 0], 1000, 500),
     ),
     "Q17": (
-        lambda: raft.count_what_is_there(voter(matches=((N2, 2),)), quorum()),
-        lambda: raft.count_what_is_there(voter(matches=((N2, 3),)), quorum()),
+        lambda: raft.match_offsets_are_durable(voter(matches=((N2, 2),)), quorum()),
+        lambda: raft.match_offsets_are_durable(voter(matches=((N2, 3),)), quorum()),
     ),
     "Q16": (
         lambda: voters.one_voter_at_a_time(N1, 5, (D1, D2, D3), (D1, D2)),
@@ -362,22 +362,22 @@ CASES: dict[str, tuple[Call, Call]] = {
         lambda: voters.changes_wait_for_commit(voter(role=LEADER_ROLE, last_change=2), voter(role=LEADER_ROLE, last_change=3)),
     ),
     "Q16b": (
-        lambda: voters.leaders_have_a_vote(voter(role=LEADER_ROLE)),
-        lambda: voters.leaders_have_a_vote(voter(role=LEADER_ROLE, directory_id=b"another")),
+        lambda: voters.leader_is_a_voter(voter(role=LEADER_ROLE)),
+        lambda: voters.leader_is_a_voter(voter(role=LEADER_ROLE, directory_id=b"another")),
     ),
     "Q18": (lambda: raft.applied_is_committed(voter(), 2), lambda: raft.applied_is_committed(voter(), 3)),
     "Q18a": (
         lambda: raft.controller_has_caught_up(voter(role=leader(2)), 2),
         lambda: raft.controller_has_caught_up(voter(role=leader(2)), 1),
     ),
-    "Q18b": (lambda: raft.answered_is_committed(NAME, N1, 3, 3), lambda: raft.answered_is_committed(NAME, N1, 4, 3)),
+    "Q18b": (lambda: raft.broker_state_is_committed(NAME, N1, 3, 3), lambda: raft.broker_state_is_committed(NAME, N1, 4, 3)),
     "Q19": (
         lambda: raft.snapshot_install(voter(), raft_log(start_offset=2, start_epoch=1), quorum()),
         lambda: raft.snapshot_install(voter(), raft_log(start_offset=2, start_epoch=0), quorum()),
     ),
     "Q20": (
-        lambda: raft.decisions_are_whole(voter(), raft_log(entry(0), entry(1))),
-        lambda: raft.decisions_are_whole(voter(), raft_log(entry(0), entry(1, ends_batch=False))),
+        lambda: raft.operations_are_atomic(voter(), raft_log(entry(0), entry(1))),
+        lambda: raft.operations_are_atomic(voter(), raft_log(entry(0), entry(1, ends_batch=False))),
     ),
     "C1": (
         lambda: groups.one_owner("g", 1, {"a": [("records", 0)], "b": [("records", 1)]}),
@@ -387,10 +387,10 @@ CASES: dict[str, tuple[Call, Call]] = {
         lambda: groups.one_holder("g", 1, {"a": [KEY], "b": [OTHER_KEY]}),
         lambda: groups.one_holder("g", 1, {"a": [KEY], "b": [KEY]}),
     ),
-    "C2": (lambda: groups.stale_commits_refused(2, 2, ""), lambda: groups.stale_commits_refused(1, 2, "")),
+    "C2": (lambda: groups.stale_commits_rejected(2, 2, ""), lambda: groups.stale_commits_rejected(1, 2, "")),
     "C2a": (
-        lambda: groups.answered_commit_is_committed(NAME, 10, {10: 1}),
-        lambda: groups.answered_commit_is_committed(NAME, 11, {10: 1}),
+        lambda: groups.acknowledged_commit_is_replicated(NAME, 10, {10: 1}),
+        lambda: groups.acknowledged_commit_is_replicated(NAME, 11, {10: 1}),
     ),
     "C2b": (
         lambda: groups.lost_partitions_are_not_committed([], ""),
@@ -401,20 +401,20 @@ CASES: dict[str, tuple[Call, Call]] = {
         lambda: groups.generation_monotonic("g", members(2), members(1)),
     ),
     "L1": (
-        lambda: directories.leaders_where_disks_work(NAME, registration(directories=IN_THE_FIRST), in_directories(b"1", b"2")),
-        lambda: directories.leaders_where_disks_work(NAME, registration(directories=IN_THE_FIRST), in_directories(b"2")),
+        lambda: directories.no_leader_in_failed_directory(NAME, registration(directories=IN_THE_FIRST), in_directories(b"1", b"2")),
+        lambda: directories.no_leader_in_failed_directory(NAME, registration(directories=IN_THE_FIRST), in_directories(b"2")),
     ),
     "L2": (
-        lambda: directories.moved_logs_are_whole(NAME, N1, [batch(0), batch(5)], [batch(0), batch(5)]),
-        lambda: directories.moved_logs_are_whole(NAME, N1, [batch(0), batch(5)], [batch(0)]),
+        lambda: directories.moved_logs_are_complete(NAME, N1, [batch(0), batch(5)], [batch(0), batch(5)]),
+        lambda: directories.moved_logs_are_complete(NAME, N1, [batch(0), batch(5)], [batch(0)]),
     ),
     "T1": (
         lambda: producers.sequences_follow(NAME, WRITTEN, producer_batch(epoch=2, sequence=5)),
         lambda: producers.sequences_follow(NAME, WRITTEN, producer_batch(epoch=2, sequence=4)),
     ),
     "T2": (
-        lambda: producers.fenced_producers_are_silent(NAME, WRITTEN, producer_batch(epoch=3, sequence=0)),
-        lambda: producers.fenced_producers_are_silent(NAME, WRITTEN, producer_batch(epoch=1, sequence=5)),
+        lambda: producers.producer_epoch_monotonic(NAME, WRITTEN, producer_batch(epoch=3, sequence=0)),
+        lambda: producers.producer_epoch_monotonic(NAME, WRITTEN, producer_batch(epoch=1, sequence=5)),
     ),
     "T3": (
         lambda: producers.new_producers_begin_at_zero(NAME, producer_batch(epoch=0, sequence=0)),
@@ -425,12 +425,12 @@ CASES: dict[str, tuple[Call, Call]] = {
         lambda: transactions.decided_before_markers(NAME, 3, COMMIT, ABORT),
     ),
     "T4a": (
-        lambda: transactions.answered_commit_is_decided(meant(is_committed=True)),
-        lambda: transactions.answered_commit_is_decided(meant(is_commit_asked=True)),
+        lambda: transactions.acknowledged_commit_is_decided(meant(is_committed=True)),
+        lambda: transactions.acknowledged_commit_is_decided(meant(is_commit_asked=True)),
     ),
     "T5": (
-        lambda: producers.deposed_coordinators_end_nothing(NAME, WRITTEN, producer_batch(epoch=2), 7),
-        lambda: producers.deposed_coordinators_end_nothing(NAME, WRITTEN, producer_batch(epoch=2), 6),
+        lambda: producers.coordinator_epoch_monotonic(NAME, WRITTEN, producer_batch(epoch=2), 7),
+        lambda: producers.coordinator_epoch_monotonic(NAME, WRITTEN, producer_batch(epoch=2), 6),
     ),
     "T6": (lambda: transactions.committed_as_a_whole([]), lambda: transactions.committed_as_a_whole(["transaction 1 is torn"])),
     "T6a": (
@@ -442,8 +442,8 @@ CASES: dict[str, tuple[Call, Call]] = {
         lambda: transactions.known_to_its_coordinator(PLACE, producer_batch(epoch=2), transaction()),
     ),
     "T7": (
-        lambda: transactions.late_ends_end_nothing("writer", meant(is_commit_asked=True)),
-        lambda: transactions.late_ends_end_nothing("writer", meant()),
+        lambda: transactions.commit_was_requested("writer", meant(is_commit_asked=True)),
+        lambda: transactions.commit_was_requested("writer", meant()),
     ),
     "T8a": (
         lambda: transactions.held_at_open_transactions(NAME, 4, 5),
@@ -454,22 +454,22 @@ CASES: dict[str, tuple[Call, Call]] = {
         lambda: transactions.offsets_count_with_their_transaction(NAME, 7, [meant()]),
     ),
     "T10": (
-        lambda: coordinators.read_before_answering(NAME, 1, 5, 5),
-        lambda: coordinators.read_before_answering(NAME, 1, 4, 5),
+        lambda: coordinators.load_before_serving(NAME, 1, 5, 5),
+        lambda: coordinators.load_before_serving(NAME, 1, 4, 5),
     ),
     "T8": (lambda: transactions.reads_are_repeatable(NAME, 3, 10, 10), lambda: transactions.reads_are_repeatable(NAME, 3, 10, None)),
     "T9": (lambda: transactions.transformed_once(NAME, [1, 2], [1, 2]), lambda: transactions.transformed_once(NAME, [1, 2], [1, 1, 2])),
     "T11c": (
-        lambda: transactions.live_transactions_are_the_replay(0, 1, transaction_state(4), transaction_state(4)),
-        lambda: transactions.live_transactions_are_the_replay(0, 1, transaction_state(4), transaction_state(5)),
+        lambda: transactions.transaction_state_matches_log(0, 1, transaction_state(4), transaction_state(4)),
+        lambda: transactions.transaction_state_matches_log(0, 1, transaction_state(4), transaction_state(5)),
     ),
     "T11e": (
         lambda: coordinators.loaded_state_matches_log(NAME, 1, {"a": 1, "b": 2}, {"a": 1, "b": 2}),
         lambda: coordinators.loaded_state_matches_log(NAME, 1, {"a": 1}, {"a": 1, "b": 2}),
     ),
     "T11": (
-        lambda: groups.live_state_is_the_replay(0, 1, group_state(4, 5), group_state(4, 5)),
-        lambda: groups.live_state_is_the_replay(0, 1, group_state(4), group_state(4, 5)),
+        lambda: groups.group_state_matches_log(0, 1, group_state(4, 5), group_state(4, 5)),
+        lambda: groups.group_state_matches_log(0, 1, group_state(4), group_state(4, 5)),
     ),
     "T11b": (
         lambda: groups.served_offset_is_current(NAME, 11, {10: 1, 11: 2}, 2),
@@ -556,7 +556,7 @@ def test_an_unclean_leader_that_has_another_batch_than_was_committed_takes_that_
 
 def test_balance_that_moves_for_ever_is_found() -> None:
     with pytest.raises(Violation, match="balance made 10 moves"):
-        balance.balance_comes_to_rest(10, 9, 500, 500)
+        balance.balance_converges(10, 9, 500, 500)
 
 
 def test_an_unclean_leader_that_had_everything_takes_nothing_back() -> None:
@@ -570,7 +570,7 @@ def test_state_of_a_group_that_the_log_does_not_give_is_found() -> None:
     record = group_record("g", members(3))
     live.replay(LogRecord(0, record.key, record.value))
     with pytest.raises(Violation, match="another state of group g"):
-        groups.live_state_is_the_replay(0, 1, live, replayed)
+        groups.group_state_matches_log(0, 1, live, replayed)
 
 
 def test_the_epoch_of_another_leader_must_be_higher() -> None:

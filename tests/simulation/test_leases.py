@@ -5,10 +5,10 @@ from __future__ import annotations
 import attrs
 import pytest
 
+from raftkafka.simulation.cluster_queries import controller_of, newest_image, running_nodes
 from raftkafka.simulation.faults import FaultPlan
 from raftkafka.simulation.profiles import Profile
 from raftkafka.simulation.run import Run
-from raftkafka.simulation.spectator import controller_of, newest_image, running_nodes
 from tests.broker.test_hot_paths import QUIET
 
 REAL_TIMES = {"broker.session.timeout.ms": "1000", "broker.heartbeat.interval.ms": "100", "controller.quorum.election.timeout.ms": "400"}

@@ -7,7 +7,7 @@ from pathlib import Path
 import attrs
 import pytest
 
-from raftkafka.simulation.faults.values import LOSSY_ENDS
+from raftkafka.simulation.faults.values import DATA_LOSS_KINDS
 from raftkafka.simulation.profiles import Profile, ProfileError, load_profile, profile_from, profile_names
 from raftkafka.simulation.run import run_seed
 from raftkafka.simulation.settings_paths import changed_settings, with_settings
@@ -24,7 +24,7 @@ def test_all_stored_profiles_can_be_read_and_say_what_they_are() -> None:
 
 def test_what_groups_commit_survives_the_loss_of_one_disk_wherever_there_are_such_losses() -> None:
     profiles = [profile for profile in map(load_profile, profile_names()) if not profile.must_fail and profile.workload.group_members]
-    losing = [profile for profile in profiles if set(LOSSY_ENDS).intersection(profile.faults.kinds)]
+    losing = [profile for profile in profiles if set(DATA_LOSS_KINDS).intersection(profile.faults.kinds)]
     assert {"default", "power", "swarm"} <= {profile.name for profile in losing}
     assert [profile.name for profile in losing if int(profile.properties.get("min.insync.replicas", "1")) < 2] == []
 

@@ -12,8 +12,8 @@ from raftkafka.metadata.session_timeouts import granted_timeout_ms
 from raftkafka.protocol.messages.metadata import MetadataRequest, MetadataRequestTopic
 from raftkafka.protocol.messages.produce import PartitionProduceData, ProduceRequest, TopicProduceData
 from raftkafka.simulation.client import Address
+from raftkafka.simulation.cluster_queries import controller_of, newest_image, running_nodes
 from raftkafka.simulation.network import Route
-from raftkafka.simulation.spectator import controller_of, newest_image, running_nodes
 from raftkafka.simulation.world import CLIENT_PORT, CONTROLLER_PORT
 from tests.replication.world import batch
 from tests.simulation.test_leases import has_session, is_fenced, standing
@@ -43,10 +43,10 @@ class Cluster:
         """Returns a list in which the response arrives."""
         responses = []
 
-        async def ask():
-            responses.append(await self.client.ask(Address(name, CLIENT_PORT), api_key, request, timeout_ms=60_000))
+        async def call():
+            responses.append(await self.client.call(Address(name, CLIENT_PORT), api_key, request, timeout_ms=60_000))
 
-        self.world.heap.spawn(ask())
+        self.world.heap.spawn(call())
         return responses
 
     def produce(self, *, acks=-1, **producer):

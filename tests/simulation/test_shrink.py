@@ -11,7 +11,7 @@ from raftkafka.base.rules import Rule
 from raftkafka.simulation.faults import Fault, FaultKind, FaultPlan
 from raftkafka.simulation.profiles import Profile
 from raftkafka.simulation.run import Result
-from raftkafka.simulation.shrink import Budget, Case, Failure, NothingFails, OneByOne, Shrunk, shrink
+from raftkafka.simulation.shrink import Budget, Case, Failure, NothingFails, SequentialEvaluator, Shrunk, shrink
 from raftkafka.simulation.world import Violation
 
 Breaks = Callable[[Profile, FaultPlan], str | None]
@@ -39,7 +39,7 @@ def shrink_with(breaks: Breaks, plan: FaultPlan, *, max_tries: int = 5_000, widt
         findings = (Violation(f"with {len(plan.faults)} faults", invariant=invariant),) if invariant is not None else ()
         return _result(seed, profile, plan, findings)
 
-    evaluate = Wide(OneByOne(7, (), run=run), width)
+    evaluate = Wide(SequentialEvaluator(7, (), run=run), width)
     return shrink(7, profile or Profile(), plan, run=run, budget=Budget(max_tries=max_tries), evaluate=evaluate)
 
 
@@ -52,7 +52,7 @@ def _result(seed: int, profile: Profile, plan: FaultPlan, findings: tuple[Violat
 class Wide:
     """As if several runs went on at once."""
 
-    inner: OneByOne
+    inner: SequentialEvaluator
     width: int
 
     def __call__(self, cases: Sequence[Case]) -> Sequence[Failure | None]:

@@ -70,7 +70,7 @@ def test_what_is_not_read_waits_and_then_comes_in_order() -> None:
     pair.settle()
     assert pair.client.got == []
     assert pair.server.got == [b"more"]
-    pair.network.read_on(pair.client_side)
+    pair.network.resume_reading(pair.client_side)
     pair.settle()
     assert pair.client.got == [b"1", b"2"]
 
@@ -83,7 +83,7 @@ def test_a_server_takes_nothing_more_from_whoever_leaves_too_much_unread() -> No
     pair.network.send(pair.client_side, b"more")
     pair.settle()
     assert pair.server.got == []
-    pair.network.read_on(pair.client_side)
+    pair.network.resume_reading(pair.client_side)
     pair.settle()
     assert pair.server.got == [b"more"]
 

@@ -11,8 +11,8 @@ from raftkafka.base.ids import PartitionKey, TopicId, TopicPartition
 from raftkafka.coordinator.records import encode_batches
 from raftkafka.simulation.invariants.memory import PartitionMemory
 from raftkafka.simulation.invariants.mirror import Batch
-from raftkafka.simulation.invariants.producer_eye import ProducerEye
-from raftkafka.simulation.invariants.transaction_eye import TransactionEye
+from raftkafka.simulation.invariants.producer_checker import ProducerChecker
+from raftkafka.simulation.invariants.transaction_checker import TransactionChecker
 from raftkafka.simulation.workload.meant_transactions import MeantTransactions
 from raftkafka.simulation.world import Violation
 from raftkafka.storage.record_batch import (
@@ -68,7 +68,7 @@ class Watched:
 
     def __init__(self) -> None:
         self.meant = MeantTransactions()
-        self.eye = TransactionEye()
+        self.eye = TransactionChecker()
         self.eye.listen(self.meant)
         self._states, self._state_memory = WrittenLog(), PartitionMemory(STATES)
         self._log, self._memory = WrittenLog(), partition()
@@ -83,13 +83,13 @@ class Watched:
             self._state_memory.true_high_watermark = self._states.write(data).next_offset
         view = replica(name="__transaction_state-0", high_watermark=0)
         coordinator: Any = Silent()
-        self.eye.look(view, self._state_memory, self._states, coordinator)
+        self.eye.check(view, self._state_memory, self._states, coordinator)
 
     def append(self, *written: bytes) -> None:
         """The leader of the partition appends this."""
         new = [self._log.write(each) for each in written]
         self.eye.appended(replica(), self._memory, self._log, new)
-        self.eye.settled()
+        self.eye.check_appends()
 
 
 def data(*, sequence: int = 0) -> bytes:
@@ -151,9 +151,9 @@ def test_t7_commit_that_its_producer_has_not_asked_for_is_noticed() -> None:
         watched.decide(TransactionStatus.PREPARE_COMMIT, PLACE)
 
 
-def committed(*written: Sequence[bytes], has_own_epoch: bool = True) -> ProducerEye:
+def committed(*written: Sequence[bytes], bumps_epoch_per_transaction: bool = True) -> ProducerChecker:
     """All of it is committed, one part after the other."""
-    eye, log, memory = ProducerEye(lambda producer_id: has_own_epoch), WrittenLog(), PartitionMemory(KEY)
+    eye, log, memory = ProducerChecker(lambda producer_id: bumps_epoch_per_transaction), WrittenLog(), PartitionMemory(KEY)
     for part in written:
         end_offset = [log.write(each) for each in part][-1].next_offset
         eye.committed(replica(high_watermark=end_offset), memory, log)
@@ -162,7 +162,7 @@ def committed(*written: Sequence[bytes], has_own_epoch: bool = True) -> Producer
 
 
 def test_t3_only_a_producer_that_keeps_its_epoch_begins_in_the_middle() -> None:
-    committed([data(sequence=3)], has_own_epoch=False)
+    committed([data(sequence=3)], bumps_epoch_per_transaction=False)
     committed([data(), data(sequence=1)])
     with pytest.raises(Violation, match="T3") as caught:
         committed([data(sequence=3)])

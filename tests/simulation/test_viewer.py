@@ -13,9 +13,9 @@ import pytest
 from raftkafka.film.narrator import Narrator, TraceLine
 from raftkafka.film.phrases import What
 from raftkafka.simulation.faults import Fault, FaultKind, FaultPlan
-from raftkafka.simulation.film import Film, page_of
 from raftkafka.simulation.profiles import Profile
 from raftkafka.simulation.run import Result, run_seed
+from raftkafka.simulation.trace_recorder import RunRecorder, page_of
 from raftkafka.simulation.world import World
 
 SEED = 3
@@ -27,11 +27,11 @@ def run(watch: Any = None) -> Result:
     return run_seed(SEED, profile=PROFILE, plan=PLAN, watch=watch)
 
 
-def film() -> tuple[Film, Result]:
-    films: list[Film] = []
+def film() -> tuple[RunRecorder, Result]:
+    films: list[RunRecorder] = []
 
-    def watch(world: World) -> Film:
-        films.append(Film(world))
+    def watch(world: World) -> RunRecorder:
+        films.append(RunRecorder(world))
         return films[0]
 
     result = run(watch)
@@ -39,7 +39,7 @@ def film() -> tuple[Film, Result]:
 
 
 @cache
-def filmed() -> tuple[Film, Result]:
+def filmed() -> tuple[RunRecorder, Result]:
     """The same film for every test that only looks at it."""
     return film()
 

@@ -9,54 +9,54 @@ import pytest
 
 from raftkafka.base.slices import Slices
 from raftkafka.broker.node import BrokerNode
+from raftkafka.simulation.cluster_queries import newest_image
+from raftkafka.simulation.cpu_time import BYTES_PER_US, MIN_BUSY_US, CpuTime
 from raftkafka.simulation.disk import SimDisk
 from raftkafka.simulation.events import EventHeap
 from raftkafka.simulation.faults import FaultPlan
-from raftkafka.simulation.past import PastSettings
+from raftkafka.simulation.preload import PreloadSettings
 from raftkafka.simulation.profiles import Profile
 from raftkafka.simulation.run import Run
-from raftkafka.simulation.spectator import newest_image
-from raftkafka.simulation.work import BYTES_PER_US, LEAST_US, Work
 from raftkafka.simulation.world import Violation
 
 
 def test_work_in_slices_takes_time() -> None:
     def long(bits: int) -> Iterator[int]:
         for _ in range(bits):
-            yield LEAST_US
+            yield MIN_BUSY_US
 
     heap, disk, slices = EventHeap(), SimDisk(), Slices()
-    work = Work(heap=heap, disk=disk, slices=slices)
+    work = CpuTime(heap=heap, disk=disk, slices=slices)
     assert work.take(1) == 0
     slices.add(long(3))
     slices.run(0)
-    assert work.take(10) == 30 * LEAST_US
-    heap.now_us += 30 * LEAST_US
+    assert work.take(10) == 30 * MIN_BUSY_US
+    heap.now_us += 30 * MIN_BUSY_US
     slices.add(long(1))
     slices.run(0)
-    assert work.take(1) == LEAST_US
+    assert work.take(1) == MIN_BUSY_US
     slices.add(long(1))
     slices.run(0)
-    assert work.take(1) == 2 * LEAST_US, "the work before is not over"
+    assert work.take(1) == 2 * MIN_BUSY_US, "the work before is not over"
 
 
 def test_bytes_at_the_disk_take_time() -> None:
     disk = SimDisk()
-    work = Work(heap=EventHeap(), disk=disk, slices=None)
-    disk.replace_file("file", bytes(2 * BYTES_PER_US * LEAST_US))
-    assert work.take(1) == 2 * LEAST_US
-    disk.open("file").read(0, BYTES_PER_US * LEAST_US)
-    assert work.take(1) == 3 * LEAST_US
+    work = CpuTime(heap=EventHeap(), disk=disk, slices=None)
+    disk.replace_file("file", bytes(2 * BYTES_PER_US * MIN_BUSY_US))
+    assert work.take(1) == 2 * MIN_BUSY_US
+    disk.open("file").read(0, BYTES_PER_US * MIN_BUSY_US)
+    assert work.take(1) == 3 * MIN_BUSY_US
 
 
 def test_little_work_takes_no_time_until_it_adds_up() -> None:
     slices = Slices()
-    work = Work(heap=EventHeap(), disk=SimDisk(), slices=slices)
+    work = CpuTime(heap=EventHeap(), disk=SimDisk(), slices=slices)
     taken = []
     for _ in range(4):
-        slices.spent_us += LEAST_US // 4
+        slices.spent_us += MIN_BUSY_US // 4
         taken.append(work.take(1))
-    assert taken == [0, 0, 0, LEAST_US]
+    assert taken == [0, 0, 0, MIN_BUSY_US]
 
 
 def test_a_node_that_computes_for_longer_than_its_session_lasts_is_fenced() -> None:
@@ -94,7 +94,7 @@ def test_a_step_that_does_more_than_its_budget_is_a_fault() -> None:
 
 @pytest.mark.slow
 def test_a_past_is_written_to_every_replica() -> None:
-    past = PastSettings(archive_partitions=3, archive_kb=5, offsets_kb=5)
+    past = PreloadSettings(archive_partitions=3, archive_kb=5, offsets_kb=5)
     profile = Profile(duration_ms=500, past=past, workload=attrs.evolve(Profile().workload, admin_interval_ms=0))
     run = Run(1, profile=profile, plan=FaultPlan(), broken_rules=(), sink=None, detailed=False)
     assert run.run().violations == ()

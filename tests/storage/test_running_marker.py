@@ -144,4 +144,4 @@ def test_without_the_safety_rule_a_power_failure_looks_like_a_kill() -> None:
     manager.registered(17)
     disk.persist(Persist(0, syncs=(f"a/{RUNNING_FILE}", f"b/{RUNNING_FILE}")))
     disk.crash(random.Random(1))
-    assert epoch_after_restart(disk, frozenset([Rule.TELL_KILLS_FROM_POWER_CUTS])) == 17
+    assert epoch_after_restart(disk, frozenset([Rule.DETECT_REBOOTS])) == 17

@@ -6,8 +6,8 @@ import re
 
 import pytest
 
-from raftkafka.simulation.film import Film
 from raftkafka.simulation.run import run_seed
+from raftkafka.simulation.trace_recorder import RunRecorder
 from raftkafka.simulation.world import World
 from raftkafka.teaching.lessons import LANGUAGES, NAME, LessonError, Part, ends_as_said, events_of, lessons, parse_lesson, see
 from tests.film.program import HAS_NODE, left_in_english, roots, told
@@ -23,10 +23,10 @@ PARTS = [pytest.param(part, id=f"{lesson.number}-{place}") for lesson in lessons
 @pytest.mark.slow
 @pytest.mark.parametrize("part", PARTS)
 def test_what_a_lesson_says_happens(part: Part) -> None:
-    films: list[Film] = []
+    films: list[RunRecorder] = []
 
-    def watch(world: World) -> Film:
-        films.append(Film(world))
+    def watch(world: World) -> RunRecorder:
+        films.append(RunRecorder(world))
         return films[0]
 
     script = part.script

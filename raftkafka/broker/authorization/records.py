@@ -72,7 +72,7 @@ def readable(services: Services, context: RequestContext, request: FetchRequestD
     client = _client(services, context)
     if client.authorizer.is_super_user(client.principal):
         return None
-    if request.session_epoch > 0 and Rule.ASK_AT_EVERY_FETCH in services.config.disabled_rules:
+    if request.session_epoch > 0 and Rule.AUTHORIZE_EVERY_FETCH in services.config.disabled_rules:
         return None
     return lambda topic: client.may(Operation.READ, AclResource.TOPIC, topic)
 

@@ -60,7 +60,7 @@ class ControllerSession:
         self.state = SessionState.VALID
         self.timeout_ms = timeout_ms
         """The session timeout that the controller granted most recently."""
-        self._never_lapses = Rule.ANSWER_WITHIN_SESSION in disabled_rules
+        self._never_lapses = Rule.SERVE_WITHIN_SESSION in disabled_rules
         self._applied_offset = applied_offset
         self._is_irreplaceable = is_irreplaceable
         self._deadline_ms = FAR_FUTURE_MS

@@ -92,7 +92,7 @@ def heartbeat(
     if joins:
         take_place(draft, member_id, request.instance_id, is_classic=False, max_size=settings.max_size)
     else:
-        if not table.settings.applies(Rule.LOST_MEMBERS_JOIN_ANEW):
+        if not table.settings.applies(Rule.UNKNOWN_MEMBERS_REJOIN):
             _take_back(draft, member_id, request, owned)
         _check_member(draft.group, member_id, request, owned)
     before = draft.group.holding(member_id)
@@ -149,7 +149,7 @@ def _check_member(group: ConsumerGroup, member_id: str, request: ConsumerGroupHe
 
 
 def _take_back(draft: ConsumerDraft, member_id: str, request: ConsumerGroupHeartbeatRequest, owned: Partitions | None) -> None:
-    """Admits an unknown member with the partitions that it claims to own. This breaks the safety rule `LOST_MEMBERS_JOIN_ANEW`."""
+    """Admits an unknown member with the partitions that it claims to own. This breaks the safety rule `UNKNOWN_MEMBERS_REJOIN`."""
     if member_id not in draft.group.members and owned is not None:
         epoch = min(request.member_epoch, draft.group.epoch)
         holding = Holding(epoch=epoch, previous_epoch=epoch, assigned=dict.fromkeys(sorted(owned), epoch))

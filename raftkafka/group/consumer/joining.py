@@ -98,7 +98,7 @@ def speak(
         owned=owned,
         topics={table.topics.id_of(name) for name in group.wanted_by(member)},
         member_id=member_id,
-        owners=group.owners if table.settings.applies(Rule.HOLD_UNTIL_GIVEN_BACK) else {},
+        owners=group.owners if table.settings.applies(Rule.WAIT_FOR_REVOCATION) else {},
         subscription_changed=resubscribes,
     )
     after = next_step(holding, aim)

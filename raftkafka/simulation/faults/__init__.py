@@ -10,7 +10,16 @@ Read in this order:
 
 from raftkafka.simulation.faults.draw import BASIC_KINDS, FaultSettings, draw_plan
 from raftkafka.simulation.faults.nemesis import Nemesis
-from raftkafka.simulation.faults.values import ALL, LOSSY_ENDS, UNCLEAN_ENDS, Fault, FaultKind, FaultPlan, UnknownFault, kind_named
+from raftkafka.simulation.faults.values import (
+    ALL,
+    DATA_LOSS_KINDS,
+    UNCLEAN_SHUTDOWN_KINDS,
+    Fault,
+    FaultKind,
+    FaultPlan,
+    UnknownFault,
+    kind_named,
+)
 
 __all__ = [
     "ALL",

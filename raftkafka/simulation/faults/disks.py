@@ -1,6 +1,6 @@
 """Disk faults. Each function starts a fault and returns a function that ends it.
 
-A fault that destroys records is skipped unless another replica has those records (`others_have_all`).
+A fault that destroys records is skipped unless another replica has those records (`can_lose_records`).
 """
 
 from __future__ import annotations
@@ -11,10 +11,10 @@ from collections.abc import Callable
 
 from raftkafka.base.errors import CorruptRecord, DiskError
 from raftkafka.simulation.cluster import LOG_DIR
+from raftkafka.simulation.cluster_queries import can_lose_disk, can_lose_records, running_nodes
 from raftkafka.simulation.disk import SimDisk
 from raftkafka.simulation.events import US_PER_MS
 from raftkafka.simulation.faults.values import Fault
-from raftkafka.simulation.spectator import others_have_all, others_vote_with_their_disks, running_nodes
 from raftkafka.simulation.world import World
 from raftkafka.storage import recovery_checkpoint
 from raftkafka.storage.record_batch import CRC_START, batches
@@ -24,9 +24,9 @@ Undo = Callable[[], None]
 
 EPOCH_BYTES = range(12, 16)
 KEPT_BY_WIPE = ("__cluster_metadata-0", "meta.properties")
-REPLACED_OF = 4
+REPLACE_ONE_IN = 4
 """One in this many failed directories is replaced by an empty one."""
-SUPERVISED_AFTER_MS = 700
+RESTART_AFTER_MS = 700
 """The delay before a process that exited because of a full disk is restarted."""
 REPAIR_AFTER_MS = 1_000
 """The delay after a restart before the simulated operator notices a corrupt log."""
@@ -49,7 +49,7 @@ def slow_fsync(world: World, fault: Fault) -> Undo:
 
 def fail_sync(world: World, fault: Fault) -> Undo:
     """Makes every fsync fail. The page cache is undefined after a failed fsync, so the fault ends with a reboot."""
-    if _spared(world, fault):
+    if _must_skip(world, fault):
         return lambda: None
     machine = world.machines[fault.node]
     machine.may_fail = True
@@ -79,9 +79,9 @@ def disk_full(world: World, fault: Fault) -> Undo:
         if is_full:
             if machine.process is None and machine.powered():
                 machine.start()
-            world.heap.after(SUPERVISED_AFTER_MS * US_PER_MS, start_again)
+            world.heap.after(RESTART_AFTER_MS * US_PER_MS, start_again)
 
-    world.heap.after(SUPERVISED_AFTER_MS * US_PER_MS, start_again)
+    world.heap.after(RESTART_AFTER_MS * US_PER_MS, start_again)
 
     def undo() -> None:
         nonlocal is_full
@@ -110,14 +110,14 @@ def fail_directory(world: World, fault: Fault) -> Undo:
 
     def undo() -> None:
         has_space = machine.disk.capacity_bytes is None  # a new directory cannot be formatted on a full disk
-        is_replaced = fault.amount % REPLACED_OF == 0 and has_space and not _spared(world, fault)
+        is_replaced = fault.amount % REPLACE_ONE_IN == 0 and has_space and not _must_skip(world, fault)
         machine.kill()
         machine.disk.failing = tuple(each for each in machine.disk.failing if each != name)
         if is_replaced:
             world.trace.line(fault.node, f"the directory {name} is replaced by an empty one")
             machine.disk.delete(name)
             machine.disk.make_dir(name)
-            machine.lost_something()
+            machine.record_data_loss()
         machine.start()
 
     return undo
@@ -128,14 +128,14 @@ def wipe(world: World, fault: Fault) -> Undo:
 
     The metadata log, the vote and meta.properties are kept. A voter that has lost its vote must not return with the same identity.
     """
-    if _spared(world, fault):
+    if _must_skip(world, fault):
         return lambda: None
     machine = world.machines[fault.node]
     machine.kill()
     for name in machine.disk.list_dir(LOG_DIR):
         if name not in KEPT_BY_WIPE:
             machine.disk.delete(f"{LOG_DIR}/{name}")
-    machine.lost_something()
+    machine.record_data_loss()
     return machine.start
 
 
@@ -144,9 +144,9 @@ def lose_disk(world: World, fault: Fault) -> Undo:
 
     The fault is skipped if another voter has already lost its disk, because those two may be the only voters with a committed entry.
     """
-    if _spared(world, fault):
+    if _must_skip(world, fault):
         return lambda: None
-    if world.is_changing_voters or not others_vote_with_their_disks(world, fault.node):
+    if world.is_changing_voters or not can_lose_disk(world, fault.node):
         world.trace.line(fault.node, f"is spared from {fault.kind.value}: its vote is needed")
         return lambda: None
     machine = world.machines[fault.node]
@@ -157,20 +157,20 @@ def lose_disk(world: World, fault: Fault) -> Undo:
 
 def flip_bit(world: World, fault: Fault) -> Undo:
     """Kills the process and flips a bit in the unsynced part of a log. `amount` seeds the choice of log and position."""
-    if _spared(world, fault):
+    if _must_skip(world, fault):
         return lambda: None
     machine = world.machines[fault.node]
     machine.kill()
     rng = random.Random(fault.amount)
     paths = [f"{LOG_DIR}/{name}" for name in machine.disk.list_dir(LOG_DIR) if name not in KEPT_BY_WIPE]
     logs = [f"{path}/{file}" for path in paths for file in machine.disk.list_dir(path) if file.endswith(LOG_SUFFIX)]
-    soft = [(path, start, end) for path in logs for start, end in [_looked_at(machine.disk, path)] if start < end]
+    soft = [(path, start, end) for path in logs for start, end in [_scanned_range(machine.disk, path)] if start < end]
     if soft:
         path, start, end = rng.choice(soft)
-        position = _telling(machine.disk.read_file(path), rng.randrange(start, end))
+        position = _detectable_position(machine.disk.read_file(path), rng.randrange(start, end))
         machine.disk.flip_bit(path, position, rng.randrange(8))
         world.trace.line(fault.node, f"a bit of {path} flips at {position}")
-        machine.lost_something()
+        machine.record_data_loss()
 
     def undo() -> None:
         machine.start()
@@ -179,7 +179,7 @@ def flip_bit(world: World, fault: Fault) -> Undo:
     return undo
 
 
-def _telling(log: bytes, position: int) -> int:
+def _detectable_position(log: bytes, position: int) -> int:
     """Returns a nearby position at which corruption is detectable.
 
     It is undetectable in the leader epoch of the last batch: Kafka's CRC does not cover that field, and no later batch can contradict it.
@@ -191,9 +191,9 @@ def _telling(log: bytes, position: int) -> int:
     return position
 
 
-def _looked_at(disk: SimDisk, path: str) -> tuple[int, int]:
+def _scanned_range(disk: SimDisk, path: str) -> tuple[int, int]:
     """Returns the range of unsynced bytes that recovery scans after a kill, which is the part after the log's recovery checkpoint."""
-    start, end = disk.unstable_range(path)
+    start, end = disk.unsynced_range(path)
     directory, _, name = path.rpartition("/")
     landmark = recovery_checkpoint.find(disk, directory)
     base_offset = int(name.removesuffix(LOG_SUFFIX))
@@ -218,12 +218,12 @@ def _repair(world: World, name: str) -> None:
         machine.kill()
         for directory in damaged:
             machine.disk.delete(directory)
-        machine.lost_something()
+        machine.record_data_loss()
         machine.start()
 
 
-def _spared(world: World, fault: Fault) -> bool:
-    if others_have_all(world, fault.node):
+def _must_skip(world: World, fault: Fault) -> bool:
+    if can_lose_records(world, fault.node):
         return False
     world.trace.line(fault.node, f"is spared from {fault.kind.value}: it has records that no other running replica must have")
     return True

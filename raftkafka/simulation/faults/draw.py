@@ -4,7 +4,7 @@ Each plan first picks a subset of the fault kinds, and a fault rate. This also e
 2012).
 
 A plan always allows the cluster to recover:
-- Brokers acknowledge records from the page cache, so a node may lose acknowledged records in one of the `LOSSY_ENDS` faults and must fetch
+- Brokers acknowledge records from the page cache, so a node may lose acknowledged records in one of the `DATA_LOSS_KINDS` faults and must fetch
   them from other replicas. No other node shuts down uncleanly within `power_off_distance_ms` of such a fault, because KIP-966 makes no
   stronger guarantee.
 - A wipe keeps the metadata log and the vote. A voter that returned with an empty disk and the same identity could vote twice, or form a
@@ -19,7 +19,7 @@ import random
 
 import attrs
 
-from raftkafka.simulation.faults.values import ALL, KIND_TRAITS, LOSSY_ENDS, UNCLEAN_ENDS, Fault, FaultKind, FaultPlan
+from raftkafka.simulation.faults.values import ALL, DATA_LOSS_KINDS, KIND_TRAITS, UNCLEAN_SHUTDOWN_KINDS, Fault, FaultKind, FaultPlan
 
 BASIC_KINDS = (
     FaultKind.KILL,
@@ -51,7 +51,7 @@ class FaultSettings:
 
 def draw_plan(rng: random.Random, settings: FaultSettings, nodes: tuple[str, ...]) -> FaultPlan:
     """Returns a random fault plan."""
-    possible = [kind for kind in settings.kinds if KIND_TRAITS[kind].lowest_nodes <= len(nodes) and not KIND_TRAITS[kind].has_setting]
+    possible = [kind for kind in settings.kinds if KIND_TRAITS[kind].min_nodes <= len(nodes) and not KIND_TRAITS[kind].has_setting]
     if not possible:
         return FaultPlan()
     kinds = [kind for kind in possible if rng.random() < settings.kind_share] or [rng.choice(possible)]
@@ -65,8 +65,8 @@ def draw_plan(rng: random.Random, settings: FaultSettings, nodes: tuple[str, ...
         fault = _draw_fault(rng, settings, rng.choice(kinds), nodes, at_ms)
         if settings.distance_ms and faults and at_ms < faults[-1].end_ms + settings.distance_ms:
             continue
-        if fault.kind in UNCLEAN_ENDS:
-            is_lossy = fault.kind in LOSSY_ENDS
+        if fault.kind in UNCLEAN_SHUTDOWN_KINDS:
+            is_lossy = fault.kind in DATA_LOSS_KINDS
             if at_ms < (lossy_from_ms if is_lossy else unclean_from_ms):
                 continue
             lossy_from_ms = max(lossy_from_ms, fault.end_ms + settings.power_off_distance_ms)
@@ -84,4 +84,4 @@ def _draw_fault(rng: random.Random, settings: FaultSettings, kind: FaultKind, no
         duration_ms = rng.randint(settings.max_fault_ms // 4, settings.max_fault_ms)
     else:
         duration_ms = rng.choice((10, 300, 1_500, rng.randint(1, settings.max_fault_ms)))
-    return Fault(at_ms=at_ms, duration_ms=duration_ms, kind=kind, node=ALL if traits.is_of_all else node, peer=peer, amount=amount)
+    return Fault(at_ms=at_ms, duration_ms=duration_ms, kind=kind, node=ALL if traits.is_cluster_wide else node, peer=peer, amount=amount)

@@ -50,13 +50,13 @@ def kill_all(world: World, fault: Fault) -> Undo:
 def rolling_restart(world: World, fault: Fault) -> Undo:
     """Gracefully shuts down and restarts one node after another, with `amount` ms between steps."""
     step_us = fault.amount * US_PER_MS
-    to_come: list[Event] = []
+    scheduled: list[Event] = []
     for index, machine in enumerate(world.machines.values()):
-        to_come.append(world.heap.after(index * 2 * step_us, machine.stop))
-        to_come.append(world.heap.after((index * 2 + 1) * step_us, machine.start))
+        scheduled.append(world.heap.after(index * 2 * step_us, machine.stop))
+        scheduled.append(world.heap.after((index * 2 + 1) * step_us, machine.start))
 
     def undo() -> None:
-        for event in to_come:
+        for event in scheduled:
             event.cancel()
         for machine in world.machines.values():
             machine.start()

@@ -18,9 +18,9 @@ from raftkafka.simulation.faults.values import FaultKind as Kind
 from raftkafka.simulation.world import World
 
 Undo = Callable[[], None]
-Begin = Callable[[World, Fault], Undo]
+Injector = Callable[[World, Fault], Undo]
 
-BEGINNINGS: Mapping[Kind, Begin] = {
+INJECTORS: Mapping[Kind, Injector] = {
     Kind.KILL: machines.kill,
     Kind.POWER_OFF: machines.power_off,
     Kind.PAUSE: machines.pause,
@@ -68,25 +68,25 @@ BEGINNINGS: Mapping[Kind, Begin] = {
 
 
 class Nemesis:
-    """Injects the faults of a plan into a world. `told` is called with "begin" or "end" when a fault starts or ends."""
+    """Injects the faults of a plan into a world. `on_change` is called with "begin" or "end" when a fault starts or ends."""
 
-    def __init__(self, world: World, plan: FaultPlan, *, told: Callable[[Fault, str], None] = lambda fault, phase: None) -> None:
+    def __init__(self, world: World, plan: FaultPlan, *, on_change: Callable[[Fault, str], None] = lambda fault, phase: None) -> None:
         self.plan = plan
         self._world = world
-        self._told = told
-        self._in_force: dict[int, tuple[Fault, Undo]] = {}
-        self._to_come: list[Event] = []
+        self._told = on_change
+        self._active: dict[int, tuple[Fault, Undo]] = {}
+        self._scheduled: list[Event] = []
         for number, fault in enumerate(plan.faults):
             start_us = world.start_us + fault.at_ms * US_PER_MS
-            self._to_come.append(world.heap.at(start_us, partial(self._begin, number, fault)))
-            self._to_come.append(world.heap.at(start_us + fault.duration_ms * US_PER_MS, partial(self._end, number)))
+            self._scheduled.append(world.heap.at(start_us, partial(self._begin, number, fault)))
+            self._scheduled.append(world.heap.at(start_us + fault.duration_ms * US_PER_MS, partial(self._end, number)))
 
-    def end_all(self, *, but_of: Sequence[str] = ()) -> None:
-        """Ends active faults in start order and cancels future ones. Faults that affect only the machines in `but_of` stay active."""
-        for event in self._to_come:
+    def end_all(self, *, except_for: Sequence[str] = ()) -> None:
+        """Ends active faults in start order and cancels future ones. Faults that affect only the machines in `except_for` stay active."""
+        for event in self._scheduled:
             event.cancel()
-        for number, (fault, _) in list(self._in_force.items()):
-            if not fault.machines or any(name not in but_of for name in fault.machines):
+        for number, (fault, _) in list(self._active.items()):
+            if not fault.machines or any(name not in except_for for name in fault.machines):
                 self._end(number)
 
     def _begin(self, number: int, fault: Fault) -> None:
@@ -94,12 +94,12 @@ class Nemesis:
         self._told(fault, "begin")
         if any(not self._world.machines[name].in_service for name in fault.machines):
             self._world.trace.line(fault.node, f"is spared from {fault.kind.value}: it is out of service")
-            self._in_force[number] = fault, lambda: None
+            self._active[number] = fault, lambda: None
             return
-        self._in_force[number] = fault, BEGINNINGS[fault.kind](self._world, fault)
+        self._active[number] = fault, INJECTORS[fault.kind](self._world, fault)
 
     def _end(self, number: int) -> None:
-        standing = self._in_force.pop(number, None)
+        standing = self._active.pop(number, None)
         if standing is not None:
             fault, undo = standing
             self._world.trace.line(fault.node, f"fault ends: {fault}")

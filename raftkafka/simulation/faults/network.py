@@ -10,10 +10,10 @@ import random
 from collections.abc import Callable, Iterable
 from itertools import pairwise
 
+from raftkafka.simulation.cluster_queries import controller_of, leaders_of
 from raftkafka.simulation.events import US_PER_MS, Event
 from raftkafka.simulation.faults.values import Fault
 from raftkafka.simulation.network import Route
-from raftkafka.simulation.spectator import controller_of, leaders_of
 from raftkafka.simulation.world import World
 
 Undo = Callable[[], None]
@@ -80,16 +80,16 @@ def swizzle_clog(world: World, fault: Fault) -> Undo:
     rng = random.Random(fault.amount)
     nodes = rng.sample(list(world.machines), rng.randint(1, len(world.machines)))
     undos: dict[str, Undo] = {}
-    to_come: list[Event] = []
+    scheduled: list[Event] = []
 
     def begin(node: str) -> None:
         undos[node] = _clog(world, _both_ways([(node, other) for other in world.machines if other != node]))
 
     for index, node in enumerate(nodes):
-        to_come.append(world.heap.after(index * SWIZZLE_STEP_MS * US_PER_MS, lambda node=node: begin(node)))  # type: ignore[misc]
+        scheduled.append(world.heap.after(index * SWIZZLE_STEP_MS * US_PER_MS, lambda node=node: begin(node)))  # type: ignore[misc]
 
     def undo() -> None:
-        for event in to_come:
+        for event in scheduled:
             event.cancel()
         for index, node in enumerate(rng.sample(list(undos), len(undos))):
             world.heap.after(index * SWIZZLE_STEP_MS * US_PER_MS, undos[node])

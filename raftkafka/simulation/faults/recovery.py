@@ -16,7 +16,7 @@ from raftkafka.simulation.world import World
 
 Undo = Callable[[], None]
 
-MOST_CHANGES = 12
+MAX_CHANGES = 12
 """About as many file changes as the longest sequence has: the swap of a cleaned segment."""
 CHECKSUMMED = (".snapshot", "landmark")
 TEXT_FILES = ("leader-epoch-checkpoint", "replication-offset-checkpoint", "recovery-point-offset-checkpoint")
@@ -30,7 +30,7 @@ def kill_mid_step(world: World, fault: Fault) -> Undo:
     """
     machine = world.machines[fault.node]
     if machine.process is not None:
-        machine.disk.changes_before_kill = fault.amount % MOST_CHANGES
+        machine.disk.changes_before_kill = fault.amount % MAX_CHANGES
 
     def undo() -> None:
         machine.disk.changes_before_kill = None

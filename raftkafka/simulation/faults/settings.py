@@ -12,13 +12,13 @@ from raftkafka.metadata.config_defs import BROKER_DEFS, TOPIC_DEFS, InvalidValue
 
 ACKS = "acks"
 ACKS_VALUES = {"all": -1, "1": 1}
-ACKS_OF_LEADER = f"{ACKS}=1"
+ACKS_ONE = f"{ACKS}=1"
 REPLICATION_FACTOR = "replication.factor"
-OF_THE_WORLD = ("advertised.listeners", "controller.", "listeners", "log.dir", "metadata.log.dir", "node.id", "process.roles")
+SIMULATOR_PREFIXES = ("advertised.listeners", "controller.", "listeners", "log.dir", "metadata.log.dir", "node.id", "process.roles")
 """Prefixes of the configs that the simulator sets itself, which users cannot change."""
 
 
-def refusal_of(setting: str) -> str | None:
+def setting_error(setting: str) -> str | None:
     """Returns the reason why `key=value` cannot be set, or None if it is valid."""
     key, equals, value = setting.partition("=")
     if not equals:
@@ -39,7 +39,7 @@ def refusal_of(setting: str) -> str | None:
         except ApiError as error:
             return str(error)
         return None
-    if key not in BROKER_DEFS or key.startswith(OF_THE_WORLD):
+    if key not in BROKER_DEFS or key.startswith(SIMULATOR_PREFIXES):
         near = nearest_names(key, [ACKS, REPLICATION_FACTOR, *TOPIC_DEFS, *BROKER_DEFS])
         return f"there is no setting {key!r} to change{f'; did you mean {near[0]!r}?' if near and near[0] != key else ''}"
     try:

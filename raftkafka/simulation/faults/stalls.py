@@ -71,7 +71,7 @@ def _repeat(world: World, action: Callable[[], int]) -> Undo:
 
     def again() -> None:
         if not has_ended:
-            world.heap.surely_after(max(action(), US_PER_MS), again)
+            world.heap.schedule_after(max(action(), US_PER_MS), again)
 
     def undo() -> None:
         nonlocal has_ended

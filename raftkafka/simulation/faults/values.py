@@ -18,7 +18,7 @@ from collections.abc import Mapping
 
 import attrs
 
-from raftkafka.simulation.faults.settings import refusal_of
+from raftkafka.simulation.faults.settings import setting_error
 from raftkafka.simulation.world import CLIENT_PORT, CONTROLLER_PORT
 
 ALL = "all"
@@ -107,19 +107,19 @@ class FaultKind(enum.Enum):
 
 @attrs.frozen(kw_only=True)
 class KindTraits:
-    """The parameters of a fault kind. Random plans pick from `amounts`, and `lowest_nodes` is the minimum cluster size."""
+    """The parameters of a fault kind. Random plans pick from `amounts`, and `min_nodes` is the minimum cluster size."""
 
     has_peer: bool = False
-    is_of_all: bool = False
+    is_cluster_wide: bool = False
     amounts: tuple[int, ...] = ()
     unit: str = ""
-    lowest_nodes: int = 1
+    min_nodes: int = 1
     has_setting: bool = False
     is_lasting: bool = False
     """Whether the fault matters only if it lasts for seconds. Random plans then avoid very short durations."""
 
 
-_CHANCE = tuple(range(1, 1_000))
+_SELECTORS = tuple(range(1, 1_000))
 _STALLS_MS = (700, 850, 950, 1_050, 1_200, 1_600, 2_500, 3_200)
 """Stall lengths close to the default broker session timeout (1 s) and to the one that most profiles use (3 s)."""
 _PORTS = (0, CLIENT_PORT, CONTROLLER_PORT, CONTROLLER_PORT)
@@ -129,54 +129,54 @@ KIND_TRAITS: Mapping[FaultKind, KindTraits] = {
     FaultKind.POWER_OFF: KindTraits(),
     FaultKind.PAUSE: KindTraits(),
     FaultKind.STOP: KindTraits(),
-    FaultKind.CUT: KindTraits(has_peer=True, lowest_nodes=2),
-    FaultKind.CUT_ONE_WAY: KindTraits(has_peer=True, lowest_nodes=2),
-    FaultKind.DROP_CONNECTIONS: KindTraits(has_peer=True, lowest_nodes=2),
-    FaultKind.SLOW_NETWORK: KindTraits(has_peer=True, amounts=(5, 50, 500), unit="ms", lowest_nodes=2),
+    FaultKind.CUT: KindTraits(has_peer=True, min_nodes=2),
+    FaultKind.CUT_ONE_WAY: KindTraits(has_peer=True, min_nodes=2),
+    FaultKind.DROP_CONNECTIONS: KindTraits(has_peer=True, min_nodes=2),
+    FaultKind.SLOW_NETWORK: KindTraits(has_peer=True, amounts=(5, 50, 500), unit="ms", min_nodes=2),
     FaultKind.SLOW_DISK: KindTraits(amounts=(20, 200, 1_000), unit="ms"),
     FaultKind.WALL_CLOCK_JUMP: KindTraits(amounts=(-600_000, -5_000, 5_000, 600_000), unit="ms"),
-    FaultKind.KILL_ALL: KindTraits(is_of_all=True),
-    FaultKind.ROLLING_RESTART: KindTraits(is_of_all=True, amounts=(200, 1_000, 3_000), unit="ms"),
-    FaultKind.WIPE: KindTraits(lowest_nodes=3),
-    FaultKind.FLIP_BIT: KindTraits(amounts=_CHANCE, lowest_nodes=3),
-    FaultKind.LOSE_DISK: KindTraits(lowest_nodes=3),
-    FaultKind.KILL_MID_STEP: KindTraits(amounts=_CHANCE),
-    FaultKind.DAMAGE_DERIVED_FILES: KindTraits(amounts=_CHANCE),
+    FaultKind.KILL_ALL: KindTraits(is_cluster_wide=True),
+    FaultKind.ROLLING_RESTART: KindTraits(is_cluster_wide=True, amounts=(200, 1_000, 3_000), unit="ms"),
+    FaultKind.WIPE: KindTraits(min_nodes=3),
+    FaultKind.FLIP_BIT: KindTraits(amounts=_SELECTORS, min_nodes=3),
+    FaultKind.LOSE_DISK: KindTraits(min_nodes=3),
+    FaultKind.KILL_MID_STEP: KindTraits(amounts=_SELECTORS),
+    FaultKind.DAMAGE_DERIVED_FILES: KindTraits(amounts=_SELECTORS),
     FaultKind.FAIL_SYNC: KindTraits(),
     FaultKind.DISK_FULL: KindTraits(amounts=(0, 1_000, 20_000), unit="bytes"),
-    FaultKind.FAIL_DIRECTORY: KindTraits(amounts=_CHANCE),
-    FaultKind.ISOLATE: KindTraits(lowest_nodes=2),
-    FaultKind.ISOLATE_IN: KindTraits(lowest_nodes=2),
-    FaultKind.ISOLATE_OUT: KindTraits(lowest_nodes=2),
-    FaultKind.ISOLATE_LEADER: KindTraits(is_of_all=True, amounts=_CHANCE, lowest_nodes=2),
-    FaultKind.ISOLATE_CONTROLLER: KindTraits(is_of_all=True, lowest_nodes=2),
-    FaultKind.MINORITY: KindTraits(has_peer=True, lowest_nodes=5),
-    FaultKind.RING: KindTraits(is_of_all=True, amounts=_CHANCE, lowest_nodes=4),
-    FaultKind.BRIDGE: KindTraits(lowest_nodes=3),
-    FaultKind.CLOG: KindTraits(has_peer=True, lowest_nodes=2),
-    FaultKind.SWIZZLE_CLOG: KindTraits(is_of_all=True, amounts=_CHANCE, lowest_nodes=2),
-    FaultKind.HEAVY_TAILS: KindTraits(is_of_all=True, amounts=(20, 200, 2_000), unit="ms"),
+    FaultKind.FAIL_DIRECTORY: KindTraits(amounts=_SELECTORS),
+    FaultKind.ISOLATE: KindTraits(min_nodes=2),
+    FaultKind.ISOLATE_IN: KindTraits(min_nodes=2),
+    FaultKind.ISOLATE_OUT: KindTraits(min_nodes=2),
+    FaultKind.ISOLATE_LEADER: KindTraits(is_cluster_wide=True, amounts=_SELECTORS, min_nodes=2),
+    FaultKind.ISOLATE_CONTROLLER: KindTraits(is_cluster_wide=True, min_nodes=2),
+    FaultKind.MINORITY: KindTraits(has_peer=True, min_nodes=5),
+    FaultKind.RING: KindTraits(is_cluster_wide=True, amounts=_SELECTORS, min_nodes=4),
+    FaultKind.BRIDGE: KindTraits(min_nodes=3),
+    FaultKind.CLOG: KindTraits(has_peer=True, min_nodes=2),
+    FaultKind.SWIZZLE_CLOG: KindTraits(is_cluster_wide=True, amounts=_SELECTORS, min_nodes=2),
+    FaultKind.HEAVY_TAILS: KindTraits(is_cluster_wide=True, amounts=(20, 200, 2_000), unit="ms"),
     FaultKind.CLOCK_SKEW: KindTraits(amounts=(-5_000, -300, 300, 5_000), unit="ms"),
     FaultKind.CLOCK_RATE: KindTraits(amounts=(-100_000, -1_000, 1_000, 100_000), unit="ppm"),
     FaultKind.STALL: KindTraits(amounts=_STALLS_MS, unit="ms"),
-    FaultKind.STALL_ALL: KindTraits(is_of_all=True, amounts=_STALLS_MS, unit="ms"),
-    FaultKind.BUSY: KindTraits(is_of_all=True, amounts=(20, 50, 150), unit="ms", is_lasting=True),
-    FaultKind.SLOW_FSYNC: KindTraits(is_of_all=True, amounts=(100, 250, 500), unit="ms", is_lasting=True),
-    FaultKind.SLOW_LINKS: KindTraits(is_of_all=True, amounts=(100, 260, 500), unit="ms", lowest_nodes=2, is_lasting=True),
-    FaultKind.REFUSE: KindTraits(has_peer=True, amounts=_PORTS, lowest_nodes=2, is_lasting=True),
-    FaultKind.REFUSE_IN: KindTraits(amounts=_PORTS, lowest_nodes=2, is_lasting=True),
-    FaultKind.REFUSE_OUT: KindTraits(amounts=_PORTS, lowest_nodes=2, is_lasting=True),
-    FaultKind.REFUSE_NODE: KindTraits(amounts=_PORTS, lowest_nodes=2, is_lasting=True),
-    FaultKind.SET: KindTraits(is_of_all=True, has_setting=True),
+    FaultKind.STALL_ALL: KindTraits(is_cluster_wide=True, amounts=_STALLS_MS, unit="ms"),
+    FaultKind.BUSY: KindTraits(is_cluster_wide=True, amounts=(20, 50, 150), unit="ms", is_lasting=True),
+    FaultKind.SLOW_FSYNC: KindTraits(is_cluster_wide=True, amounts=(100, 250, 500), unit="ms", is_lasting=True),
+    FaultKind.SLOW_LINKS: KindTraits(is_cluster_wide=True, amounts=(100, 260, 500), unit="ms", min_nodes=2, is_lasting=True),
+    FaultKind.REFUSE: KindTraits(has_peer=True, amounts=_PORTS, min_nodes=2, is_lasting=True),
+    FaultKind.REFUSE_IN: KindTraits(amounts=_PORTS, min_nodes=2, is_lasting=True),
+    FaultKind.REFUSE_OUT: KindTraits(amounts=_PORTS, min_nodes=2, is_lasting=True),
+    FaultKind.REFUSE_NODE: KindTraits(amounts=_PORTS, min_nodes=2, is_lasting=True),
+    FaultKind.SET: KindTraits(is_cluster_wide=True, has_setting=True),
 }
 
-LOSSY_ENDS = (FaultKind.POWER_OFF, FaultKind.WIPE, FaultKind.LOSE_DISK, FaultKind.FLIP_BIT, FaultKind.FAIL_SYNC)
+DATA_LOSS_KINDS = (FaultKind.POWER_OFF, FaultKind.WIPE, FaultKind.LOSE_DISK, FaultKind.FLIP_BIT, FaultKind.FAIL_SYNC)
 """Faults after which a replica may be missing records that it acknowledged."""
 
 REFUSALS = (FaultKind.REFUSE, FaultKind.REFUSE_IN, FaultKind.REFUSE_OUT, FaultKind.REFUSE_NODE)
 """Faults that refuse connections to a live process."""
 
-OF_OWN_PROFILES = (
+SPECIAL_KINDS = (
     FaultKind.KILL_MID_STEP,
     FaultKind.DAMAGE_DERIVED_FILES,
     FaultKind.FAIL_DIRECTORY,
@@ -185,14 +185,14 @@ OF_OWN_PROFILES = (
 )
 """Faults that `kinds = "all"` excludes, because they need specially configured nodes or an explicit plan."""
 
-UNCLEAN_ENDS = (
+UNCLEAN_SHUTDOWN_KINDS = (
     FaultKind.KILL,
     FaultKind.KILL_MID_STEP,
     FaultKind.DAMAGE_DERIVED_FILES,
     FaultKind.KILL_ALL,
     FaultKind.DISK_FULL,
     FaultKind.FAIL_DIRECTORY,
-    *LOSSY_ENDS,
+    *DATA_LOSS_KINDS,
 )
 """Faults that end a process without a clean shutdown."""
 
@@ -255,7 +255,7 @@ class Fault:
         kind = kind_named(name)
         traits = KIND_TRAITS[kind]
         peer = rest.pop(0) if traits.has_peer and rest else ""
-        amount = _whole(rest.pop(0)) if rest and traits.amounts else 0
+        amount = _parse_int(rest.pop(0)) if rest and traits.amounts else 0
         setting = rest.pop(0) if traits.has_setting and rest else ""
         if rest and rest[0] == traits.unit:
             rest.pop(0)
@@ -263,11 +263,11 @@ class Fault:
             raise UnknownFault(f"{line.strip()!r}: nobody knows what {' '.join(rest)!r} means there")
         if traits.has_peer and not peer:
             raise UnknownFault(f"{line.strip()!r}: {kind.value} needs a second machine")
-        if traits.is_of_all != (node == ALL):
-            raise UnknownFault(f"{line.strip()!r}: {kind.value} happens to {ALL if traits.is_of_all else 'one machine'}")
-        if traits.has_setting and (refusal := refusal_of(setting)):
+        if traits.is_cluster_wide != (node == ALL):
+            raise UnknownFault(f"{line.strip()!r}: {kind.value} happens to {ALL if traits.is_cluster_wide else 'one machine'}")
+        if traits.has_setting and (refusal := setting_error(setting)):
             raise UnknownFault(f"{line.strip()!r}: {refusal}")
-        return cls(at_ms=_whole(at), duration_ms=_whole(duration), kind=kind, node=node, peer=peer, amount=amount, setting=setting)
+        return cls(at_ms=_parse_int(at), duration_ms=_parse_int(duration), kind=kind, node=node, peer=peer, amount=amount, setting=setting)
 
 
 @attrs.frozen
@@ -297,7 +297,7 @@ class FaultPlan:
         return FaultPlan(self.faults[:index] + self.faults[index + 1 :])
 
 
-def _whole(text: str) -> int:
+def _parse_int(text: str) -> int:
     try:
         return int(text)
     except ValueError:

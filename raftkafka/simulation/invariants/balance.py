@@ -30,7 +30,7 @@ def leaders_move_inside_the_isr(name: str, before: PartitionRegistration, after:
 
 
 @invariant("B2", "no-leader-is-taken-for-nothing")
-def no_leader_is_taken_for_nothing(
+def live_leader_is_replaced(
     name: str, before: PartitionRegistration, after: PartitionRegistration, brokers: Mapping[NodeId, BrokerRegistration]
 ) -> Breach | None:
     """A live, in-sync leader is never removed without a replacement.
@@ -47,7 +47,7 @@ def no_leader_is_taken_for_nothing(
 
 
 @invariant("B3", "moved-leaders-rest")
-def moved_leaders_rest(name: str, resting_ms: int, cooldown_ms: int) -> Breach | None:
+def move_cooldown(name: str, resting_ms: int, cooldown_ms: int) -> Breach | None:
     """A controller waits for leader.rebalance.load.cooldown.ms between two load-based leadership moves of the same partition.
 
     Hazard: leadership oscillates, and clients must rediscover the leader each time.
@@ -69,7 +69,7 @@ def rounds_are_bounded(node_id: NodeId, moves: int, most: int) -> Breach | None:
 
 
 @invariant("B5", "balance-comes-to-rest")
-def balance_comes_to_rest(moves: int, most: int, rested_ms: int, wanted_ms: int) -> Breach | None:
+def balance_converges(moves: int, most: int, idle_ms: int, wanted_ms: int) -> Breach | None:
     """Under a steady load and without faults, load balancing converges after a bounded number of moves.
 
     Hazard: leadership keeps moving although the load does not change.
@@ -77,8 +77,6 @@ def balance_comes_to_rest(moves: int, most: int, rested_ms: int, wanted_ms: int)
     """
     if moves > most:
         return Breach(f"balance made {moves} moves under a steady load", f"at most {most}", str(moves))
-    if rested_ms < wanted_ms:
-        return Breach(
-            "balance does not come to rest under a steady load", f"{wanted_ms} ms without a move", f"{rested_ms} ms, {moves} moves"
-        )
+    if idle_ms < wanted_ms:
+        return Breach("balance does not come to rest under a steady load", f"{wanted_ms} ms without a move", f"{idle_ms} ms, {moves} moves")
     return None

@@ -46,7 +46,7 @@ def clean_below_high_watermark(view: ReplicaView, clean_end_offset: int, memory:
 
 
 @invariant("K4", "cleaning-keeps-places")
-def cleaning_keeps_places(view: ReplicaView, new: Sequence[Batch], memory: PartitionMemory) -> Breach | None:
+def cleaning_keeps_batch_offsets(view: ReplicaView, new: Sequence[Batch], memory: PartitionMemory) -> Breach | None:
     """A compacted batch keeps its original base offset, last offset and leader epoch, however many of its records were removed.
 
     Hazard: the same offset refers to different records on the leader, on a follower and in a produce response.

@@ -11,15 +11,15 @@ from raftkafka.simulation.invariants.registry import Breach, invariant
 Key = TypeVar("Key")
 
 
-def look_at_reading(view: ReplicaView, memory: PartitionMemory, read_end_offset: int | None) -> None:
+def check_loaded(view: ReplicaView, memory: PartitionMemory, read_end_offset: int | None) -> None:
     """Checks T10 on the current leader of a coordinator partition. `read_end_offset` is None if it is not serving requests."""
     registration = memory.registration
     if read_end_offset is not None and registration is not None and registration.leader_epoch == view.leader_epoch:
-        read_before_answering(view.name, view.node_id, read_end_offset, memory.true_high_watermark)
+        load_before_serving(view.name, view.node_id, read_end_offset, memory.true_high_watermark)
 
 
 @invariant("T10", "read-before-answering")
-def read_before_answering(where: str, node_id: int, read_end_offset: int, committed_end_offset: int) -> Breach | None:
+def load_before_serving(where: str, node_id: int, read_end_offset: int, committed_end_offset: int) -> Breach | None:
     """A new coordinator serves requests only after it has loaded all committed records of its log.
 
     Hazard: the coordinator reports that an existing group or an open transaction does not exist.

@@ -11,7 +11,9 @@ from raftkafka.simulation.invariants.registry import Breach, invariant
 
 
 @invariant("L1", "leaders-where-disks-work")
-def leaders_where_disks_work(name: str, registration: PartitionRegistration, brokers: Mapping[NodeId, BrokerRegistration]) -> Breach | None:
+def no_leader_in_failed_directory(
+    name: str, registration: PartitionRegistration, brokers: Mapping[NodeId, BrokerRegistration]
+) -> Breach | None:
     """In the metadata, a replica in a failed log directory is neither the leader nor a member of the ISR.
 
     Hazard: clients are sent to a broker that can neither write nor read, and acknowledgements wait for it.
@@ -29,7 +31,7 @@ def leaders_where_disks_work(name: str, registration: PartitionRegistration, bro
 
 
 @invariant("L2", "moved-logs-are-whole")
-def moved_logs_are_whole(name: str, node_id: NodeId, before: Sequence[Batch], after: Sequence[Batch]) -> Breach | None:
+def moved_logs_are_complete(name: str, node_id: NodeId, before: Sequence[Batch], after: Sequence[Batch]) -> Breach | None:
     """A log that has moved to another directory contains exactly the same batches as before.
 
     Hazard: a leader or an in-sync replica loses acknowledged records during a move.

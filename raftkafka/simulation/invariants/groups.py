@@ -50,7 +50,7 @@ def one_holder(group_id: str, epoch: int, held: Mapping[str, Sequence[PartitionK
 
 
 @invariant("C2", "stale-commits-refused")
-def stale_commits_refused(generation: int, newest: int, text: str) -> Breach | None:
+def stale_commits_rejected(generation: int, newest: int, text: str) -> Breach | None:
     """The coordinator rejects an offset commit from an earlier generation once a later generation has started.
 
     `newest` is the latest generation for which any member had received its assignment when the commit was sent.
@@ -64,7 +64,7 @@ def stale_commits_refused(generation: int, newest: int, text: str) -> Breach | N
 
 
 @invariant("C2a", "answered-commit-is-committed")
-def answered_commit_is_committed(key: str, offset: int, committed: Mapping[int, int]) -> Breach | None:
+def acknowledged_commit_is_replicated(key: str, offset: int, committed: Mapping[int, int]) -> Breach | None:
     """An acknowledged offset commit is below the high watermark of `__consumer_offsets`.
 
     Hazard: the coordinator fails, and the group resumes from an older offset than the one that it committed.
@@ -92,15 +92,15 @@ def served_offset_is_committed(key: str, offset: int, committed: Mapping[int, in
 
 
 @invariant("T11b", "served-offset-is-current")
-def served_offset_is_current(key: str, offset: int, committed: Mapping[int, int], asked_after: int) -> Breach | None:
+def served_offset_is_current(key: str, offset: int, committed: Mapping[int, int], commits_at_request: int) -> Breach | None:
     """OffsetFetch never returns an offset that was overwritten before the request was sent.
 
-    `committed` maps each offset to the number of its latest commit. `asked_after` is the number of commits when the request was sent.
+    `committed` maps each offset to the number of its latest commit. `commits_at_request` is the number of commits when the request was sent.
 
     Hazard: a coordinator that was isolated and replaced rewinds a consumer to a stale offset.
     Source: the Raft paper, 8 (a leader confirms its leadership before it serves a read).
     """
-    current = max((number for number in committed.values() if number <= asked_after), default=0)
+    current = max((number for number in committed.values() if number <= commits_at_request), default=0)
     if committed.get(offset, current) >= current:
         return None
     newest = next(each for each, number in committed.items() if number == current)
@@ -137,7 +137,7 @@ def generation_monotonic(group_id: str, before: GroupMetadata | None, after: Gro
 
 
 @invariant("T11", "live-state-is-the-replay")
-def live_state_is_the_replay(partition: int, node_id: int, live: GroupState, replayed: GroupState) -> Breach | None:
+def group_state_matches_log(partition: int, node_id: int, live: GroupState, replayed: GroupState) -> Breach | None:
     """Once all its writes are committed, a group coordinator's state equals the result of replaying its log.
 
     Hazard: a failover changes a group's offsets or membership.

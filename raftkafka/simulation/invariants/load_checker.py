@@ -34,7 +34,7 @@ class LoadChecker:
         self._load_count = 0
         self._checked: dict[PartitionKey, State] = {}
 
-    def look(self) -> None:
+    def check(self) -> None:
         """Checks the shards that have become active since the last call; raises `Violation`."""
         components = self._components
         _, shares = components.services.share.in_use

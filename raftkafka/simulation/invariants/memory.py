@@ -105,7 +105,7 @@ class PartitionMemory:
     """The highest high watermark that any leader ever had. Records below it may have been acknowledged or consumed."""
     delivered: dict[int, int] = attrs.field(factory=dict)
     """The value that consumers received at each offset."""
-    ends_told: dict[int, int] = attrs.field(factory=dict)
+    returned_ends: dict[int, int] = attrs.field(factory=dict)
     """The highest end offset that ListOffsets returned in each leader epoch."""
     committed: dict[int, Batch] = attrs.field(factory=dict)
     """The batches below the true high watermark, by base offset."""
@@ -191,14 +191,14 @@ class ProcessMemory:
     node_id: NodeId
     incarnation_id: bytes = b""
     """The incarnation id that the process sends in its broker registration."""
-    owes: dict[PartitionKey, None] = attrs.field(factory=dict)
+    incomplete_partitions: dict[PartitionKey, None] = attrs.field(factory=dict)
     """The partitions in which the process may have lost records and has not yet caught up."""
-    began_damaged: bool = attrs.field(init=False)
+    started_with_loss: bool = attrs.field(init=False)
     must_retract_clean_shutdown: Callable[[], bool] = lambda: False
     """Returns whether the process has detected data loss that it has yet to report to the controller."""
 
     def __attrs_post_init__(self) -> None:
-        self.began_damaged = bool(self.owes)
+        self.started_with_loss = bool(self.incomplete_partitions)
 
 
 @attrs.define(eq=False)

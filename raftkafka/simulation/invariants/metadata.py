@@ -160,7 +160,7 @@ def elr_keeps_min_isr(
 
 
 @invariant("R1", "removal-keeps-copies")
-def removal_keeps_copies(name: str, before: PartitionRegistration, after: PartitionRegistration, min_isr: int) -> Breach | None:
+def removal_keeps_min_isr(name: str, before: PartitionRegistration, after: PartitionRegistration, min_isr: int) -> Breach | None:
     """A replica that holds all committed records is removed only if min.insync.replicas remaining replicas also hold them.
 
     Like D14, this is checked only for single changes.

@@ -58,15 +58,15 @@ class LogMirror:
         """Reads new batches. Returns the index of the first new batch, or 0 if batches that were already read have changed."""
         active = log.segments.active
         if active is not self._segment or (log.config.compact and log.segments.version != self._version):
-            return self._read_anew(log)
+            return self._reread(log)
         data = self._disk.peek(active.log_path)
-        if not self._goes_on(active, data):
-            return self._read_anew(log)
+        if not self._is_unchanged(active, data):
+            return self._reread(log)
         known = len(self.batches)
         self._read(active, data)
         return known
 
-    def read_what_is_left(self, log: PartitionLog, *, is_dense: bool = True) -> None:
+    def reread_after_loss(self, log: PartitionLog, *, is_dense: bool = True) -> None:
         """Rereads the log after data loss. Like recovery, it stops at the first invalid batch."""
         self.batches, self._bases, self._places = [], [], []
         for segment in log.segments:
@@ -76,7 +76,7 @@ class LogMirror:
                 follows = not self.batches or (
                     batch.base_offset == self.batches[-1].next_offset or (not is_dense and batch.base_offset > self.batches[-1].next_offset)
                 )
-                if not (is_whole and follows and _fits_checksum(data, position, size_bytes, batch.crc)):
+                if not (is_whole and follows and _has_valid_checksum(data, position, size_bytes, batch.crc)):
                     return
                 self.batches.append(batch)
                 self._bases.append(batch.base_offset)
@@ -104,7 +104,7 @@ class LogMirror:
     def holds(self, batch: Batch) -> bool:
         return self.batch_at(batch.base_offset) == batch
 
-    def _goes_on(self, active: LogSegment, data: bytearray) -> bool:
+    def _is_unchanged(self, active: LogSegment, data: bytearray) -> bool:
         """Returns whether the last batch that was read is still at the same position in the active segment."""
         if active.size_bytes < self._position:
             return False
@@ -113,7 +113,7 @@ class LogMirror:
         position = self._last_position
         return data[position : position + HEADER_SIZE] == self._last_header
 
-    def _read_anew(self, log: PartitionLog) -> int:
+    def _reread(self, log: PartitionLog) -> int:
         before = self.batches
         self.batches, self._bases, self._places, self.damaged = [], [], [], None
         self._version = log.segments.version
@@ -128,7 +128,7 @@ class LogMirror:
         position, end = self._position, segment.size_bytes
         while position + HEADER_SIZE <= end:
             batch, size_bytes, is_whole = _header(data, position)
-            if self.damaged is None and not (is_whole and _fits_checksum(data, position, size_bytes, batch.crc)):
+            if self.damaged is None and not (is_whole and _has_valid_checksum(data, position, size_bytes, batch.crc)):
                 self.damaged = batch
             if not is_whole:
                 break
@@ -171,5 +171,5 @@ def _header(data: bytearray, position: int) -> tuple[Batch, int, bool]:
     return Batch(base_offset, base_offset + delta + 1, epoch, crc), size_bytes, magic == MAGIC and size_bytes >= HEADER_SIZE
 
 
-def _fits_checksum(data: bytearray, position: int, size_bytes: int, crc: int) -> bool:
+def _has_valid_checksum(data: bytearray, position: int, size_bytes: int, crc: int) -> bool:
     return position + size_bytes <= len(data) and crc32c(data[position + CRC_START : position + size_bytes]) == crc

@@ -17,32 +17,32 @@ from raftkafka.broker.node import BrokerNode
 from raftkafka.broker.services import Services
 from raftkafka.controller.settings import ControllerSettings
 from raftkafka.metadata.image import MetadataImage
-from raftkafka.simulation.invariants.balance_eye import BalanceEye
-from raftkafka.simulation.invariants.client_eye import ClientEye
+from raftkafka.simulation.invariants.balance_checker import BalanceChecker
+from raftkafka.simulation.invariants.client_checker import ClientChecker
 from raftkafka.simulation.invariants.compaction_checker import CompactionChecker
-from raftkafka.simulation.invariants.group_eye import GroupEye
+from raftkafka.simulation.invariants.group_checker import GroupChecker
 from raftkafka.simulation.invariants.load_checker import LoadChecker
 from raftkafka.simulation.invariants.memory import ClusterMemory, ProcessMemory, RaftMemory
-from raftkafka.simulation.invariants.metadata_eye import MetadataEye
-from raftkafka.simulation.invariants.producer_eye import ProducerEye
-from raftkafka.simulation.invariants.raft_eye import RaftEye
-from raftkafka.simulation.invariants.replica_eye import ReplicaEye
-from raftkafka.simulation.invariants.share_eye import ShareMemberEye, ShareStateEye
-from raftkafka.simulation.invariants.transaction_eye import TransactionEye
+from raftkafka.simulation.invariants.metadata_checker import MetadataChecker
+from raftkafka.simulation.invariants.producer_checker import ProducerChecker
+from raftkafka.simulation.invariants.raft_checker import RaftChecker
+from raftkafka.simulation.invariants.replica_checker import ReplicaChecker
+from raftkafka.simulation.invariants.share_checker import ShareMemberChecker, ShareStateChecker
+from raftkafka.simulation.invariants.transaction_checker import TransactionChecker
 from raftkafka.simulation.machine import Machine, SimProcess
 from raftkafka.simulation.workload.clients import Clients
 from raftkafka.simulation.world import World
 
 
 @attrs.define(eq=False, kw_only=True)
-class _Seen:
+class _CheckedProcess:
     """An observed process and its checkers."""
 
     process: SimProcess
     node: BrokerNode
     services: Services
-    raft: RaftEye
-    replicas: ReplicaEye
+    raft: RaftChecker
+    replicas: ReplicaChecker
     loads: LoadChecker
     image: MetadataImage | None = None
     ended: bool = False
@@ -54,30 +54,30 @@ class Invariants:
     def __init__(self, world: World) -> None:
         voters = tuple((NodeId(number), None) for number in range(1, world.settings.node_count + 1))
         self.memory = ClusterMemory(raft=RaftMemory(voters), image=MetadataImage(cluster_id=""))
-        self._seen: dict[str, _Seen] = {}
+        self._seen: dict[str, _CheckedProcess] = {}
         self._losses: dict[str, int] = {}
         self._losses_at_start: dict[str, int] = {}
-        self._metadata: MetadataEye | None = None
-        self._groups = GroupEye()
-        self._transactions = TransactionEye()
-        self._producers = ProducerEye(self._transactions.has_own_epoch)
-        self._shares = ShareStateEye()
+        self._metadata: MetadataChecker | None = None
+        self._groups = GroupChecker()
+        self._transactions = TransactionChecker()
+        self._producers = ProducerChecker(self._transactions.bumps_epoch_per_transaction)
+        self._shares = ShareStateChecker()
         self._compaction = CompactionChecker()
-        self.balance = BalanceEye(world)
-        world.machine_checks.append(self.look)
+        self.balance = BalanceChecker(world)
+        world.machine_checks.append(self.check)
 
     def listen(self, clients: Clients) -> None:
         """Starts checking the responses that the clients receive."""
         recording = clients.recording
-        eye = ClientEye(self.memory, self._groups, self._producers, acks_all=recording.options["acks"] == "all")
+        checker = ClientChecker(self.memory, self._groups, self._producers, acks_all=recording.options["acks"] == "all")
         self._transactions.listen(recording.transactions)
-        recording.transactions.read = eye.committed_read
-        recording.told, recording.end_told, recording.commit_told = eye.told, eye.end_told, eye.commit_told
-        recording.ends_known, recording.deletion_told = eye.ends_known, eye.deletion_told
-        recording.commit_begins = eye.commit_begins
-        recording.commits_known, recording.offsets_told = eye.commits_known, eye.offsets_told
+        recording.transactions.read = checker.committed_read
+        recording.told, recording.end_told, recording.commit_told = checker.told, checker.end_told, checker.commit_told
+        recording.ends_known, recording.deletion_told = checker.ends_known, checker.deletion_told
+        recording.commit_begins = checker.commit_begins
+        recording.commits_known, recording.offsets_told = checker.commits_known, checker.offsets_told
         if clients.shares is not None:
-            clients.shares.book.listener = ShareMemberEye(eye, self._shares)
+            clients.shares.book.listener = ShareMemberChecker(checker, self._shares)
 
         def expired(name: str, offset: int) -> None:
             topic, _, index = name.rpartition("-")
@@ -85,7 +85,7 @@ class Invariants:
 
         self.memory.expired = expired
 
-    def look(self, machine: Machine) -> None:
+    def check(self, machine: Machine) -> None:
         """Checks a machine whose state may have changed. Raises `Violation`."""
         seen, process = self._seen.get(machine.name), machine.process
         if process is None:
@@ -96,50 +96,50 @@ class Invariants:
                 return
             self._ended(machine, seen)
             seen = self._seen[machine.name] = self._begin(machine, process, process.node)
-        seen.raft.look(process.now_ms)
+        seen.raft.check(process.now_ms)
         image = seen.services.image
         if image is not seen.image and self._metadata is not None:
             seen.image = image
-            self._metadata.look(seen.services.node_id, image)
-        if seen.replicas.touched:
-            seen.replicas.look()
-        seen.loads.look()
+            self._metadata.check(seen.services.node_id, image)
+        if seen.replicas.dirty:
+            seen.replicas.check()
+        seen.loads.check()
 
-    def _begin(self, machine: Machine, process: SimProcess, node: BrokerNode) -> _Seen:
+    def _begin(self, machine: Machine, process: SimProcess, node: BrokerNode) -> _CheckedProcess:
         """Creates the checkers for a newly started process."""
         memory, components = self.memory, node.components
         node_id = components.services.node_id
         if self._metadata is None:
             config = node.config
             settings = ControllerSettings(min_insync_replicas=config.min_insync_replicas)
-            self._metadata = MetadataEye(memory, settings)
+            self._metadata = MetadataChecker(memory, settings)
         memory.processes[node_id] = ProcessMemory(
             node_id,
             incarnation_id=components.links.incarnation_id,
-            owes=self._owed(machine, process, node_id),
+            incomplete_partitions=self._incomplete_partitions(machine, process, node_id),
             must_retract_clean_shutdown=lambda: components.lifecycle is not None and components.lifecycle.must_retract_clean_shutdown,
         )
-        return _Seen(
+        return _CheckedProcess(
             process=process,
             node=node,
             services=components.services,
-            raft=RaftEye(memory.raft, components.raft, components),
+            raft=RaftChecker(memory.raft, components.raft, components),
             loads=LoadChecker(components, machine.disk),
-            replicas=ReplicaEye(
+            replicas=ReplicaChecker(
                 memory,
                 memory.processes[node_id],
                 components,
                 machine.disk,
-                group_eye=self._groups,
-                transaction_eye=self._transactions,
-                producer_eye=self._producers,
-                share_eye=self._shares,
+                group_checker=self._groups,
+                transaction_checker=self._transactions,
+                producer_checker=self._producers,
+                share_checker=self._shares,
                 compaction_checker=self._compaction,
                 is_damaged=machine.may_fail,
             ),
         )
 
-    def _owed(self, machine: Machine, process: SimProcess, node_id: NodeId) -> dict[PartitionKey, None]:
+    def _incomplete_partitions(self, machine: Machine, process: SimProcess, node_id: NodeId) -> dict[PartitionKey, None]:
         """Returns the partitions in which this process may be missing records. A kill neither adds nor removes any."""
         lost_before, self._losses_at_start[machine.name] = self._losses_at_start.get(machine.name, 0), machine.loss_count
         if not process.is_unclean_restart:
@@ -147,9 +147,9 @@ class Invariants:
         if machine.loss_count != lost_before:
             return dict.fromkeys(key for key, each in self.memory.partitions.items() if node_id in each.mirrors)
         before = self.memory.processes.get(node_id)
-        return dict(before.owes) if before is not None else {}
+        return dict(before.incomplete_partitions) if before is not None else {}
 
-    def _ended(self, machine: Machine, seen: _Seen | None) -> None:
+    def _ended(self, machine: Machine, seen: _CheckedProcess | None) -> None:
         """Handles the exit of a machine's process, and any data loss on its disk."""
         if seen is not None and not seen.ended:
             seen.ended = True

@@ -8,7 +8,7 @@ from raftkafka.simulation.invariants.registry import Breach, invariant
 from raftkafka.storage.record_batch import MAX_SEQUENCE, BatchHeader
 
 
-class Written(NamedTuple):
+class LastWrite(NamedTuple):
     """The last batch or transaction marker written to a partition for one producer."""
 
     epoch: int
@@ -22,7 +22,7 @@ class Written(NamedTuple):
 
 
 @invariant("T1", "sequences-follow")
-def sequences_follow(where: str, before: Written, header: BatchHeader) -> Breach | None:
+def sequences_follow(where: str, before: LastWrite, header: BatchHeader) -> Breach | None:
     """The batches of an idempotent producer are committed exactly once, in sequence order.
 
     Hazard: a batch that is retried after a lost response is duplicated or reordered.
@@ -36,7 +36,7 @@ def sequences_follow(where: str, before: Written, header: BatchHeader) -> Breach
 
 
 @invariant("T2", "fenced-producers-are-silent")
-def fenced_producers_are_silent(where: str, before: Written, header: BatchHeader) -> Breach | None:
+def producer_epoch_monotonic(where: str, before: LastWrite, header: BatchHeader) -> Breach | None:
     """After a producer's epoch is bumped, no batch or marker with an older epoch is committed.
 
     Hazard: a zombie producer keeps writing alongside its replacement.
@@ -64,7 +64,7 @@ def new_producers_begin_at_zero(where: str, header: BatchHeader) -> Breach | Non
 
 
 @invariant("T5", "deposed-coordinators-end-nothing")
-def deposed_coordinators_end_nothing(where: str, before: Written, header: BatchHeader, coordinator_epoch: int) -> Breach | None:
+def coordinator_epoch_monotonic(where: str, before: LastWrite, header: BatchHeader, coordinator_epoch: int) -> Breach | None:
     """The coordinator epoch in a producer's transaction markers never decreases.
 
     Hazard: a delayed marker from a deposed coordinator ends a transaction that the new coordinator started.

@@ -115,7 +115,7 @@ def majority_holds_committed(view: RaftView, memory: RaftMemory) -> Breach | Non
 
 
 @invariant("Q7a", "stable-log-survives")
-def stable_log_survives(view: RaftView, log: RaftLog, durable: tuple[int, int]) -> Breach | None:
+def durable_log_survives(view: RaftView, log: RaftLog, durable: tuple[int, int]) -> Breach | None:
     """A restarted node still has every entry that was durable.
 
     Hazard: entries that the node acknowledged are lost.
@@ -175,7 +175,7 @@ def leader_appends_only(before: RaftView, view: RaftView) -> Breach | None:
 
 
 @invariant("Q11", "one-stable-vote")
-def one_stable_vote(candidate: RaftView, voter: Voter, memory: RaftMemory) -> Breach | None:
+def one_durable_vote(candidate: RaftView, voter: Voter, memory: RaftMemory) -> Breach | None:
     """A candidate counts a vote only if it is durable and is the voter's only vote in that epoch.
 
     The vote must be durable on the disk that identifies the voter.
@@ -198,7 +198,7 @@ def one_stable_vote(candidate: RaftView, voter: Voter, memory: RaftMemory) -> Br
 
 
 @invariant("Q11a", "elected-by-stable-votes")
-def elected_by_stable_votes(view: RaftView, memory: RaftMemory) -> Breach | None:
+def elected_by_durable_votes(view: RaftView, memory: RaftMemory) -> Breach | None:
     """A new leader has durable votes from a majority of its voter set.
 
     Hazard: a second leader is elected in the same epoch, as in Q11.
@@ -308,7 +308,7 @@ def check_quorum(view: RaftView, heard_ms: Sequence[int], now_ms: int, timeout_m
 
 
 @invariant("Q17", "count-what-is-there")
-def count_what_is_there(view: RaftView, memory: RaftMemory) -> Breach | None:
+def match_offsets_are_durable(view: RaftView, memory: RaftMemory) -> Breach | None:
     """A leader's match offset for a voter never exceeds that voter's durable end offset, unless the voter is in a higher epoch.
 
     Hazard: the leader counts an entry that a power failure then removes, so a committed entry is lost.
@@ -352,7 +352,7 @@ def controller_has_caught_up(view: RaftView, image_offset: int) -> Breach | None
 
 
 @invariant("Q18b", "answered-is-committed")
-def answered_is_committed(name: str, node_id: NodeId, partition_epoch: int, committed_epoch: int) -> Breach | None:
+def broker_state_is_committed(name: str, node_id: NodeId, partition_epoch: int, committed_epoch: int) -> Breach | None:
     """A broker's partition state is always committed, because the controller never responds with uncommitted changes.
 
     Hazard: a leader relies on an ISR that is never committed.
@@ -381,7 +381,7 @@ def snapshot_install(view: RaftView, log: RaftLog, memory: RaftMemory) -> Breach
 
 
 @invariant("Q20", "decisions-are-whole")
-def decisions_are_whole(view: RaftView, log: RaftLog) -> Breach | None:
+def operations_are_atomic(view: RaftView, log: RaftLog) -> Breach | None:
     """The records of one controller operation are committed atomically.
 
     The high watermark is therefore always at a batch boundary.
@@ -395,6 +395,6 @@ def decisions_are_whole(view: RaftView, log: RaftLog) -> Breach | None:
     return Breach(f"n{view.node_id} commits a batch in part", f"high watermark {end_offset}", str(view))
 
 
-def is_asking(view: RaftView) -> bool:
+def has_requested_votes(view: RaftView) -> bool:
     """Returns whether a node has requested votes in its current epoch."""
     return isinstance(view.role, Candidate) or (isinstance(view.role, Leader) and view.voted_for == view.node_id)

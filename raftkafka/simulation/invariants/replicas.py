@@ -209,7 +209,7 @@ def no_global_loss(name: str, memory: PartitionMemory) -> Breach | None:
         return None
     if wanted[0].base_offset < memory.deletable_end:
         return None
-    if any(mirror.holds(wanted[0]) or _starts_behind(mirror, wanted[0]) for mirror in memory.mirrors.values()):
+    if any(mirror.holds(wanted[0]) or _starts_after(mirror, wanted[0]) for mirror in memory.mirrors.values()):
         return None
     if memory.is_compacted and any(mirror.end_offset >= wanted[0].next_offset for mirror in memory.mirrors.values()):
         return None
@@ -218,7 +218,7 @@ def no_global_loss(name: str, memory: PartitionMemory) -> Breach | None:
     return Breach(text, f"committed {wanted[0]}, {memory.losses} losses of unsynced bytes", f"logs: {logs}")
 
 
-def _starts_behind(mirror: LogMirror, batch: Batch) -> bool:
+def _starts_after(mirror: LogMirror, batch: Batch) -> bool:
     """Returns whether the log starts after this batch, which means that the batch was deleted."""
     return bool(mirror.batches) and mirror.batches[0].base_offset > batch.base_offset
 
@@ -237,16 +237,16 @@ def high_watermark_monotonic(before: ReplicaView, view: ReplicaView, memory: Par
 
 
 @invariant("D7a", "latest-never-goes-back")
-def latest_never_goes_back(name: str, leader_epoch: int, end_offset: int, told_before: Mapping[int, int]) -> Breach | None:
+def latest_never_goes_back(name: str, leader_epoch: int, end_offset: int, returned_before: Mapping[int, int]) -> Breach | None:
     """The latest offset that ListOffsets returns is never lower than one returned earlier in the same or an earlier leader epoch.
 
-    `told_before` holds the offsets that were returned before this request was sent, by epoch. A leader that does not yet know that it was
+    `returned_before` holds the offsets that were returned before this request was sent, by epoch. A leader that does not yet know that it was
     deposed may return less than its successor.
 
     Hazard: a client receives end offset 100 and later 90, and misses the acknowledged records in between.
     Source: KIP-207.
     """
-    for epoch, told in told_before.items():
+    for epoch, told in returned_before.items():
         if epoch <= leader_epoch and told > end_offset:
             text = f"{name}: its end was said to be {told}, and is now said to be {end_offset}"
             return Breach(text, f"epoch {epoch}: end {told}", f"epoch {leader_epoch}: end {end_offset}")
@@ -329,7 +329,7 @@ def producers_follow_from_the_log(view: ReplicaView, derived: Mapping[int, Produ
 
 
 @invariant("D18", "deletion-needs-a-reason")
-def deletion_needs_a_reason(view: ReplicaView, memory: PartitionMemory) -> Breach | None:
+def deletion_was_requested(view: ReplicaView, memory: PartitionMemory) -> Breach | None:
     """If retention does not apply, a log start offset advances only as far as a DeleteRecords request specified.
 
     Hazard: committed records are silently deleted.

@@ -31,7 +31,7 @@ def one_holder_of_a_record(offset: int, before: GivenRecords, given: GivenRecord
 
 
 @invariant("S2", "done-is-done")
-def done_is_done(offset: int, done_us: int, given: GivenRecords) -> Breach | None:
+def no_redelivery_after_ack(offset: int, done_us: int, given: GivenRecords) -> Breach | None:
     """Once a broker has confirmed that a record was accepted or rejected, that record is never delivered again.
 
     Hazard: a record is processed twice although its acknowledgement was confirmed.
@@ -75,7 +75,7 @@ def every_delivery_counts(offset: int, before: GivenRecords, given: GivenRecords
 
 
 @invariant("T11d", "live-share-states-are-the-replay")
-def live_share_states_are_the_replay(
+def share_state_matches_log(
     partition: int, node_id: int, live: Mapping[ShareKey, ShareState], replayed: Mapping[ShareKey, ShareState]
 ) -> Breach | None:
     """Once all its writes are committed, a share coordinator's state equals the result of replaying its log.

@@ -42,7 +42,7 @@ def decided_before_markers(where: str, offset: int, marker: Marker, decision: Ma
 
 
 @invariant("T4a", "answered-commit-is-decided")
-def answered_commit_is_decided(meant: MeantTransaction) -> Breach | None:
+def acknowledged_commit_is_decided(meant: MeantTransaction) -> Breach | None:
     """A producer's commit succeeds only after the decision to commit is replicated in the transaction log.
 
     Hazard: the coordinator fails, and a transaction that was reported as committed is aborted.
@@ -97,7 +97,7 @@ def known_to_its_coordinator(
 
 
 @invariant("T7", "late-ends-end-nothing")
-def late_ends_end_nothing(transactional_id: str, meant: MeantTransaction) -> Breach | None:
+def commit_was_requested(transactional_id: str, meant: MeantTransaction) -> Breach | None:
     """A transaction is committed only at its producer's request, never by a delayed EndTxn request for an earlier transaction.
 
     Hazard: the next transaction is committed prematurely, and its remaining records are lost or form a separate transaction.
@@ -162,7 +162,7 @@ def offsets_count_with_their_transaction(where: str, position: int, made_by: Seq
 
 
 @invariant("T11c", "live-transactions-are-the-replay")
-def live_transactions_are_the_replay(partition: int, node_id: int, live: TransactionStates, replayed: TransactionStates) -> Breach | None:
+def transaction_state_matches_log(partition: int, node_id: int, live: TransactionStates, replayed: TransactionStates) -> Breach | None:
     """Once all its writes are committed, a transaction coordinator's state equals the result of replaying its log.
 
     Hazard: a failover changes the outcome of a transaction.

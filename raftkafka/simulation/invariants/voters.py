@@ -45,7 +45,7 @@ def changes_wait_for_commit(before: RaftView, view: RaftView) -> Breach | None:
 
 
 @invariant("Q16b", "leaders-have-a-vote")
-def leaders_have_a_vote(view: RaftView) -> Breach | None:
+def leader_is_a_voter(view: RaftView) -> Breach | None:
     """A node is elected only if it is a voter, or if its removal may not be committed yet.
 
     Hazard: a removed node, or a node with a replaced disk, becomes the controller.

@@ -240,7 +240,7 @@ class Admin:
         index = recording.invoke(self._process, f, value)
         error: str | None = None
         try:
-            code = code_of(await self._client.ask_any(api_key, request))
+            code = code_of(await self._client.call_any_broker(api_key, request))
         except RequestLost as lost:
             outcome, error = OpType.INFO if lost.sent else OpType.FAIL, "no answer"
         else:
@@ -266,8 +266,8 @@ class Admin:
         resource = DescribeConfigsResource(resource_type=TOPIC_RESOURCE, resource_name=topic, configuration_keys=[CONFIG_KEY])
         while True:
             try:
-                metadata = await self._client.ask_any(METADATA_KEY, request)
-                configs = await self._client.ask_any(DESCRIBE_CONFIGS_KEY, DescribeConfigsRequest(resources=[resource]))
+                metadata = await self._client.call_any_broker(METADATA_KEY, request)
+                configs = await self._client.call_any_broker(DESCRIBE_CONFIGS_KEY, DescribeConfigsRequest(resources=[resource]))
             except RequestLost:
                 await self._client.retry_pause()
                 continue

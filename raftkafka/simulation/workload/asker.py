@@ -89,7 +89,7 @@ class Asker:
         )
         self._client.versions[LIST_OFFSETS_KEY] = version
         try:
-            response: Any = await self._client.ask(leader.address, LIST_OFFSETS_KEY, request)
+            response: Any = await self._client.call(leader.address, LIST_OFFSETS_KEY, request)
         except RequestLost:
             self._known.suspect(slot)
             return None

@@ -11,8 +11,8 @@ from collections.abc import Mapping, Sequence
 from functools import partial
 
 from raftkafka.protocol.messages.create_topics import CreatableTopicConfig
+from raftkafka.simulation.cluster_queries import stable_ends
 from raftkafka.simulation.invariants import compaction
-from raftkafka.simulation.spectator import stable_ends
 from raftkafka.simulation.workload.committed_reader import CommittedReader
 from raftkafka.simulation.workload.known_cluster import Slot, key_of
 from raftkafka.simulation.workload.ledger import Ledger, Outcome

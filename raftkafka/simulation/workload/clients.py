@@ -30,7 +30,7 @@ from raftkafka.simulation.client import (
     RequestLost,
     SimClient,
 )
-from raftkafka.simulation.past import ARCHIVE, UNUSED_TOPIC_ID, PastSettings
+from raftkafka.simulation.preload import ARCHIVE, UNUSED_TOPIC_ID, PreloadSettings
 from raftkafka.simulation.workload.admin import Admin
 from raftkafka.simulation.workload.asker import Asker
 from raftkafka.simulation.workload.batch import build_payload
@@ -135,7 +135,7 @@ class Clients:
         if self.shares is not None:
             await self.shares.begin_at_the_start()
 
-    async def create_past(self, past: PastSettings) -> None:
+    async def create_past(self, past: PreloadSettings) -> None:
         """Until the topics exist that a run's past is in."""
         client = self._world.add_client()
         while past.archive_partitions and not await self._create_topic(client, ARCHIVE, partitions=past.archive_partitions):
@@ -254,7 +254,7 @@ class Clients:
         )
         while True:
             try:
-                response = await client.ask_any(INCREMENTAL_ALTER_CONFIGS_KEY, request)
+                response = await client.call_any_broker(INCREMENTAL_ALTER_CONFIGS_KEY, request)
             except RequestLost:
                 await client.retry_pause()
                 continue
@@ -445,7 +445,7 @@ class Clients:
         )
         request = CreateTopicsRequest(topics=[topic], timeout_ms=CREATE_TIMEOUT_MS)
         try:
-            response = await client.ask_any(CREATE_TOPICS_KEY, request)
+            response = await client.call_any_broker(CREATE_TOPICS_KEY, request)
         except RequestLost:
             return False
         code = response.topics[0].error_code

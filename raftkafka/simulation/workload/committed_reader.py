@@ -46,7 +46,7 @@ class CommittedReader:
             partitions=[part], max_wait_ms=MAX_WAIT_MS, min_bytes=1, max_bytes=MAX_BYTES, isolation_level=READ_COMMITTED
         )
         try:
-            response = await self._client.ask(leader.address, FETCH_KEY, request)
+            response = await self._client.call(leader.address, FETCH_KEY, request)
         except RequestLost:
             response = None
         if response is None or response.error_code or not response.partitions or response.partitions[0].error_code:

@@ -106,7 +106,7 @@ class ConsumerMember:
             topic_partitions=self._owned(),
         )
         try:
-            response = await self._coordinator.ask(CONSUMER_GROUP_HEARTBEAT_KEY, request)
+            response = await self._coordinator.call(CONSUMER_GROUP_HEARTBEAT_KEY, request)
         except RequestLost:
             self._says_all = True
             return False
@@ -181,6 +181,6 @@ class ConsumerMember:
                 group_id=self._coordinator.group, member_id=member.member_id, member_epoch=LEAVE, instance_id=member.instance_id
             )
             with contextlib.suppress(RequestLost):
-                await self._coordinator.ask(CONSUMER_GROUP_HEARTBEAT_KEY, request)
+                await self._coordinator.call(CONSUMER_GROUP_HEARTBEAT_KEY, request)
             self._recording.note(self._client.name, f"left the group as {member.member_id}")
         self._begin_anew()

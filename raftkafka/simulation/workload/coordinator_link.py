@@ -34,18 +34,18 @@ class CoordinatorLink:
             return False
         return True
 
-    async def ask(self, api_key: int, message: object, *, timeout_ms: int = 3_000) -> Any:
+    async def call(self, api_key: int, message: object, *, timeout_ms: int = 3_000) -> Any:
         """The coordinator's response; raises `RequestLost`, after which the coordinator is sought anew."""
         address = self._address or await self._find()
         try:
-            return await self._client.ask(address, api_key, message, timeout_ms=timeout_ms)
+            return await self._client.call(address, api_key, message, timeout_ms=timeout_ms)
         except RequestLost:
             self.forget()
             raise
 
     async def _find(self) -> Address:
         try:
-            response = await self._client.ask_any(
+            response = await self._client.call_any_broker(
                 FIND_COORDINATOR_KEY, FindCoordinatorRequest(key_type=self._key_type, coordinator_keys=[self.group])
             )
         except RequestLost as lost:

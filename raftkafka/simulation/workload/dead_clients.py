@@ -28,9 +28,9 @@ from raftkafka.protocol.messages.join_group import JoinGroupRequest, JoinGroupRe
 from raftkafka.protocol.messages.sync_group import SyncGroupRequest
 from raftkafka.simulation import client as apis
 from raftkafka.simulation.client import RequestLost
+from raftkafka.simulation.cluster_queries import newest_image, running_nodes
 from raftkafka.simulation.invariants import failure_detection
 from raftkafka.simulation.machine import Machine, SimProcess
-from raftkafka.simulation.spectator import newest_image, running_nodes
 from raftkafka.simulation.workload.coordinator_link import GROUP, TRANSACTION, CoordinatorLink
 from raftkafka.simulation.world import World
 from raftkafka.transaction.coordinator import TRANSACTIONS_TOPIC
@@ -144,7 +144,7 @@ class DeadClients:
             protocol_type="dead",
             protocols=[JoinGroupRequestProtocol(name="none", metadata=b"")],
         )
-        joined = _accepted(await link.ask(apis.JOIN_GROUP_KEY, join))
+        joined = _accepted(await link.call(apis.JOIN_GROUP_KEY, join))
         sync = SyncGroupRequest(
             group_id=name,
             generation_id=joined.generation_id,
@@ -153,10 +153,10 @@ class DeadClients:
             protocol_type=joined.protocol_type,
             protocol_name=joined.protocol_name,
         )
-        _accepted(await link.ask(apis.SYNC_GROUP_KEY, sync))
+        _accepted(await link.call(apis.SYNC_GROUP_KEY, sync))
 
         async def is_present() -> bool:
-            response = await link.ask(apis.DESCRIBE_GROUPS_KEY, DescribeGroupsRequest(groups=[name]))
+            response = await link.call(apis.DESCRIBE_GROUPS_KEY, DescribeGroupsRequest(groups=[name]))
             return bool(_accepted(response.groups[0]).members)
 
         check = failure_detection.dead_members_leave
@@ -167,10 +167,10 @@ class DeadClients:
         join = ConsumerGroupHeartbeatRequest(
             group_id=name, member_id=name, rebalance_timeout_ms=self._timeout_ms, subscribed_topic_names=[name], topic_partitions=[]
         )
-        _accepted(await link.ask(apis.CONSUMER_GROUP_HEARTBEAT_KEY, join))
+        _accepted(await link.call(apis.CONSUMER_GROUP_HEARTBEAT_KEY, join))
 
         async def is_present() -> bool:
-            response = await link.ask(apis.CONSUMER_GROUP_DESCRIBE_KEY, ConsumerGroupDescribeRequest(group_ids=[name]))
+            response = await link.call(apis.CONSUMER_GROUP_DESCRIBE_KEY, ConsumerGroupDescribeRequest(group_ids=[name]))
             group = response.groups[0]
             return group.error_code != ErrorCode.GROUP_ID_NOT_FOUND and bool(_accepted(group).members)
 
@@ -180,14 +180,14 @@ class DeadClients:
     async def _open_transaction(self, name: str) -> _DeadClient:
         link = CoordinatorLink(self._world.add_client(), name, key_type=TRANSACTION)
         init = InitProducerIdRequest(transactional_id=name, transaction_timeout_ms=self._timeout_ms)
-        producer = _accepted(await link.ask(apis.INIT_PRODUCER_ID_KEY, init))
+        producer = _accepted(await link.call(apis.INIT_PRODUCER_ID_KEY, init))
         add = AddOffsetsToTxnRequest(
             transactional_id=name, producer_id=producer.producer_id, producer_epoch=producer.producer_epoch, group_id=name
         )
-        _accepted(await link.ask(apis.ADD_OFFSETS_TO_TXN_KEY, add))
+        _accepted(await link.call(apis.ADD_OFFSETS_TO_TXN_KEY, add))
 
         async def is_present() -> bool:
-            response = await link.ask(apis.DESCRIBE_TRANSACTIONS_KEY, DescribeTransactionsRequest(transactional_ids=[name]))
+            response = await link.call(apis.DESCRIBE_TRANSACTIONS_KEY, DescribeTransactionsRequest(transactional_ids=[name]))
             return bool(_accepted(response.transaction_states[0]).transaction_state == "Ongoing")
 
         timeout_ms = self._timeout_ms + self._config.transaction_abort_timed_out_transaction_cleanup_interval_ms

@@ -63,7 +63,7 @@ class Deleter:
         what = ListOffsetsPartition(partition_index=partition, current_leader_epoch=leader.epoch, timestamp=which)
         request = ListOffsetsRequest(replica_id=-1, topics=[ListOffsetsTopic(name=topic, partitions=[what])])
         try:
-            response = await self._client.ask(leader.address, LIST_OFFSETS_KEY, request)
+            response = await self._client.call(leader.address, LIST_OFFSETS_KEY, request)
         except RequestLost:
             self._known.suspect(slot)
             return None
@@ -81,7 +81,7 @@ class Deleter:
         what = DeleteRecordsTopic(name=topic, partitions=[DeleteRecordsPartition(partition_index=partition, offset=offset)])
         error: str | None = None
         try:
-            response = await self._client.ask(
+            response = await self._client.call(
                 leader.address, DELETE_RECORDS_KEY, DeleteRecordsRequest(topics=[what], timeout_ms=TIMEOUT_MS)
             )
         except RequestLost as lost:

@@ -39,7 +39,7 @@ class DirectoryMover:
     async def _move_one(self) -> None:
         rng = self._client.rng
         address = rng.choice(self._client.bootstrap)
-        described: DescribeLogDirsResponse = await self._client.ask(address, DESCRIBE_LOG_DIRS_KEY, DescribeLogDirsRequest(topics=None))
+        described: DescribeLogDirsResponse = await self._client.call(address, DESCRIBE_LOG_DIRS_KEY, DescribeLogDirsRequest(topics=None))
         working = [result.log_dir for result in described.results if result.error_code == ErrorCode.NONE]
         replicas = [
             (topic.name, partition.partition_index, result.log_dir)
@@ -53,7 +53,7 @@ class DirectoryMover:
         target = rng.choice([path for path in working if path != source] or working)
         topic = AlterReplicaLogDirTopic(name=name, partitions=[index])
         request = AlterReplicaLogDirsRequest(dirs=[AlterReplicaLogDir(path=target, topics=[topic])])
-        answered = await self._client.ask(address, ALTER_REPLICA_LOG_DIRS_KEY, request)
+        answered = await self._client.call(address, ALTER_REPLICA_LOG_DIRS_KEY, request)
         code = ErrorCode(answered.results[0].partitions[0].error_code)
         self._recording.note(self._client.name, f"moves {name}-{index} on {address.host} from {source} to {target}: {code.name}")
         if code not in (ErrorCode.NONE, *EXPECTED_REFUSALS):

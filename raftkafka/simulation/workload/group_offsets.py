@@ -66,7 +66,7 @@ class GroupOffsets:
         begins = self._recording.commit_begins
         accepted = begins(self._coordinator.group, member.member_id, offsets) if begins is not None else None
         try:
-            response = await self._coordinator.ask(OFFSET_COMMIT_KEY, self._commit_request(offsets, member))
+            response = await self._coordinator.call(OFFSET_COMMIT_KEY, self._commit_request(offsets, member))
         except RequestLost as lost:
             outcome, error = OpType.INFO if lost.sent else OpType.FAIL, "no answer"
         else:
@@ -93,7 +93,7 @@ class GroupOffsets:
         found: dict[Slot, int] = {}
         error: str | None = None
         try:
-            response = await self._coordinator.ask(OFFSET_FETCH_KEY, self._fetch_request(slots))
+            response = await self._coordinator.call(OFFSET_FETCH_KEY, self._fetch_request(slots))
         except RequestLost:
             error = "no answer"
         else:

@@ -62,7 +62,7 @@ class Guest:
             partitions=wanted, max_wait_ms=MAX_WAIT_MS, min_bytes=1, max_bytes=MAX_BYTES, session_id=session_id, session_epoch=session_epoch
         )
         try:
-            response: FetchResponseData = await self._client.ask(leader.address, FETCH_KEY, request)
+            response: FetchResponseData = await self._client.call(leader.address, FETCH_KEY, request)
         except RequestLost:
             self._known.suspect(slot)
             return None
@@ -95,7 +95,7 @@ class Guest:
     async def _ask(self, text: str, api_key: int, request: object) -> bool:
         """Whether it has certainly happened."""
         try:
-            response = await self._host.ask_any(api_key, request)
+            response = await self._host.call_any_broker(api_key, request)
         except RequestLost:
             if isinstance(request, CreateAclsRequest):
                 self._given_late.update(creation.resource_name for creation in request.creations)

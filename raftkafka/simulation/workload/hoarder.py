@@ -42,7 +42,7 @@ class Hoarder:
             await client.heap.sleep(rng.randrange(LONGEST_SILENCE_MS))
             if rng.random() < 0.5:
                 client.crash()
-            client.read_on()
-            while not all(answer.settled for answer in answers):
+            client.resume_reading()
+            while not all(answer.done for answer in answers):
                 await client.retry_pause()
             self._known.suspect(slot)

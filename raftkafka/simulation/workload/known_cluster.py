@@ -116,7 +116,7 @@ class KnownCluster:
     async def _ask(self) -> None:
         request = MetadataRequest(topics=[MetadataRequestTopic(name=topic) for topic in self.topics], allow_auto_topic_creation=False)
         try:
-            response: MetadataResponse = await self._client.ask_any(METADATA_KEY, request)
+            response: MetadataResponse = await self._client.call_any_broker(METADATA_KEY, request)
         except RequestLost:
             pass
         else:

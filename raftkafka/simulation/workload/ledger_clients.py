@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
+from raftkafka.simulation.cluster_queries import stable_ends
 from raftkafka.simulation.invariants import transactions
-from raftkafka.simulation.spectator import stable_ends
 from raftkafka.simulation.workload.committed_reader import CommittedReader
 from raftkafka.simulation.workload.known_cluster import Slot, key_of
 from raftkafka.simulation.workload.ledger import Ledger

@@ -82,7 +82,9 @@ class Limiter:
         config = AlterableConfig(name=name, config_operation=DELETE if value is None else SET, value=value)
         resource = AlterConfigsResource(resource_type=ResourceType.BROKER, resource_name=CLUSTER_DEFAULT, configs=[config])
         try:
-            response = await self._client.ask_any(INCREMENTAL_ALTER_CONFIGS_KEY, IncrementalAlterConfigsRequest(resources=[resource]))
+            response = await self._client.call_any_broker(
+                INCREMENTAL_ALTER_CONFIGS_KEY, IncrementalAlterConfigsRequest(resources=[resource])
+            )
         except RequestLost:
             return
         self._note(f"{name}={value} for all brokers", response.responses[0].error_code)
@@ -97,7 +99,7 @@ class Limiter:
         while True:
             await self.lift()
             try:
-                response = await self._client.ask_any(DESCRIBE_CLIENT_QUOTAS_KEY, DescribeClientQuotasRequest())
+                response = await self._client.call_any_broker(DESCRIBE_CLIENT_QUOTAS_KEY, DescribeClientQuotasRequest())
             except RequestLost:
                 await self._client.retry_pause()
                 continue
@@ -113,7 +115,7 @@ class Limiter:
             by_entity.setdefault(entity, []).append(OpData(key=key, value=value or 0.0, remove=value is None))
         entries = [EntryData(entity=[EntityData(entity_type=entity, entity_name=None)], ops=ops) for entity, ops in by_entity.items()]
         try:
-            response = await self._client.ask_any(ALTER_CLIENT_QUOTAS_KEY, AlterClientQuotasRequest(entries=entries))
+            response = await self._client.call_any_broker(ALTER_CLIENT_QUOTAS_KEY, AlterClientQuotasRequest(entries=entries))
         except RequestLost:
             return False
         codes = [entry.error_code for entry in response.entries]

@@ -82,7 +82,7 @@ class Producer:
             await client.heap.sleep(client.rng.randint(1, longest_ms))
             client.stop_reading()
             await client.heap.sleep(client.rng.randint(1, longest_ms))
-            client.read_on()
+            client.resume_reading()
 
     # Writing
 
@@ -187,7 +187,7 @@ class Producer:
         request = InitProducerIdRequest(transactional_id=None, transaction_timeout_ms=60_000)
         while self._renewing:
             try:
-                response = await self._client.ask_any(INIT_PRODUCER_ID_KEY, request)
+                response = await self._client.call_any_broker(INIT_PRODUCER_ID_KEY, request)
             except RequestLost:
                 await self._client.retry_pause()
                 continue

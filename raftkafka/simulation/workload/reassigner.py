@@ -118,7 +118,7 @@ class Reassigner:
     async def elect(self) -> None:
         """Preferred leaders everywhere."""
         try:
-            response = await self._client.ask_any(
+            response = await self._client.call_any_broker(
                 ELECT_LEADERS_KEY, ElectLeadersRequest(election_type=0, topic_partitions=None, timeout_ms=TIMEOUT_MS)
             )
         except RequestLost:
@@ -135,7 +135,9 @@ class Reassigner:
         """Whether the broker certainly has this rate now. All must be lifted at the end: one may be below what the producers write."""
         resources = throttle_resources(node_id, rate, list(dict.fromkeys(topic for topic, _ in self._slots)))
         try:
-            response = await self._client.ask_any(INCREMENTAL_ALTER_CONFIGS_KEY, IncrementalAlterConfigsRequest(resources=resources))
+            response = await self._client.call_any_broker(
+                INCREMENTAL_ALTER_CONFIGS_KEY, IncrementalAlterConfigsRequest(resources=resources)
+            )
         except RequestLost:
             return False
         codes = [each.error_code for each in response.responses]
@@ -160,7 +162,7 @@ class Reassigner:
         text = ", ".join(key_of(slot) + (f" to {replicas}" if replicas else "") for slot, replicas in targets.items())
         begun_us = self._client.heap.now_us
         try:
-            response = await self._client.ask_any(ALTER_PARTITION_REASSIGNMENTS_KEY, request)
+            response = await self._client.call_any_broker(ALTER_PARTITION_REASSIGNMENTS_KEY, request)
         except RequestLost as lost:
             self._recording.note(self._client.name, f"{what} {text}: no answer")
             if lost.sent:
@@ -214,7 +216,7 @@ class Reassigner:
         request = MetadataRequest(topics=[MetadataRequestTopic(name=topic) for topic in topics], allow_auto_topic_creation=False)
         while topics:
             try:
-                response = await self._client.ask_any(METADATA_KEY, request)
+                response = await self._client.call_any_broker(METADATA_KEY, request)
             except RequestLost:
                 await self._client.retry_pause()
                 continue

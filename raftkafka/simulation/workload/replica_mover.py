@@ -83,7 +83,7 @@ class ReplicaMover:
 
     async def _ask_placement(self) -> Placement:
         request = MetadataRequest(topics=None, allow_auto_topic_creation=False)
-        response = await self.ask(METADATA_KEY, request)
+        response = await self.call(METADATA_KEY, request)
         brokers = [PlacedBroker(node_id=NodeId(broker.node_id), rack=broker.rack) for broker in response.brokers]
         partitions = [
             PlacedPartition(
@@ -145,7 +145,7 @@ class ReplicaMover:
             by_topic.setdefault(move.name.rpartition("-")[0], []).append(partition)
         topics = [ReassignableTopic(name=topic, partitions=partitions) for topic, partitions in by_topic.items()]
         request = AlterPartitionReassignmentsRequest(timeout_ms=TIMEOUT_MS, allow_replication_factor_change=False, topics=topics)
-        response = await self.ask(ALTER_PARTITION_REASSIGNMENTS_KEY, request, done=lambda response: not response.error_code)
+        response = await self.call(ALTER_PARTITION_REASSIGNMENTS_KEY, request, done=lambda response: not response.error_code)
         codes = [each.error_code for topic in response.responses for each in topic.partitions]
         text = ", ".join(f"{move.name} {list(move.old_replicas)} to {list(move.new_replicas)}" for move in moves)
         self._note(f"move {text}: {' '.join(map(error_name, codes))}")
@@ -153,7 +153,7 @@ class ReplicaMover:
     async def _are_moving(self, moves: Sequence[ReplicaMove]) -> bool:
         names = {move.name: None for move in moves}
         request = ListPartitionReassignmentsRequest(timeout_ms=TIMEOUT_MS, topics=None)
-        response = await self.ask(LIST_PARTITION_REASSIGNMENTS_KEY, request, done=lambda response: not response.error_code)
+        response = await self.call(LIST_PARTITION_REASSIGNMENTS_KEY, request, done=lambda response: not response.error_code)
         return any(f"{topic.name}-{each.partition_index}" in names for topic in response.topics for each in topic.partitions)
 
     async def _throttle(self, nodes: Sequence[NodeId], topics: Sequence[str], rate: str | None) -> None:
@@ -164,7 +164,7 @@ class ReplicaMover:
             codes = ""
             while address in self._client.bootstrap and not codes:
                 try:
-                    response = await self._client.ask(address, INCREMENTAL_ALTER_CONFIGS_KEY, request)
+                    response = await self._client.call(address, INCREMENTAL_ALTER_CONFIGS_KEY, request)
                 except RequestLost:
                     await self._client.retry_pause()
                     continue
@@ -173,11 +173,11 @@ class ReplicaMover:
                     await self._client.retry_pause()
             self._note(f"{f'throttle broker {node_id} to {rate}' if rate else f'lift the throttle of broker {node_id}'}: {codes}")
 
-    async def ask(self, api_key: int, request: object, *, done: Callable[[Any], bool] = lambda response: True) -> Any:
+    async def call(self, api_key: int, request: object, *, done: Callable[[Any], bool] = lambda response: True) -> Any:
         """The first response that is `done`, of some broker."""
         while True:
             try:
-                response = await self._client.ask_any(api_key, request)
+                response = await self._client.call_any_broker(api_key, request)
                 if done(response):
                     return response
             except RequestLost:

@@ -26,7 +26,7 @@ from raftkafka.simulation.client import (
     RequestLost,
     SimClient,
 )
-from raftkafka.simulation.spectator import others_have_all, others_vote_with_their_disks
+from raftkafka.simulation.cluster_queries import can_lose_disk, can_lose_records
 from raftkafka.simulation.workload.recording import Recording, error_name
 from raftkafka.simulation.workload.replica_mover import ReplicaMover
 from raftkafka.simulation.world import CONTROLLER_LISTENER, CONTROLLER_PORT, World
@@ -118,7 +118,7 @@ class Scaler:
         voters = [each.replica_id for each in (await self._quorum()).current_voters]
         if node_id in voters and len(voters) <= MIN_VOTERS:
             return  # the last ones stay: others must get a vote first
-        may_die = others_have_all(self._world, name) and others_vote_with_their_disks(self._world, name)
+        may_die = can_lose_records(self._world, name) and can_lose_disk(self._world, name)
         has_died = may_die and self._client.rng.random() < self._death_share
         if has_died:
             self._begin(f"scale in: {name} has died, and is drained")
@@ -143,7 +143,7 @@ class Scaler:
         self._begin(f"scale in: {name} is unregistered")
         decided = (ErrorCode.NONE, ErrorCode.BROKER_ID_NOT_REGISTERED)
         request = UnregisterBrokerRequest(broker_id=node_id)
-        await self._mover.ask(UNREGISTER_BROKER_KEY, request, done=lambda response: response.error_code in decided)
+        await self._mover.call(UNREGISTER_BROKER_KEY, request, done=lambda response: response.error_code in decided)
         await self._mover.drain(node_id)
         self.retired[node_id] = None
         self._recording.note(self._client.name, f"{name} is gone")
@@ -169,7 +169,7 @@ class Scaler:
 
     async def _change_voters(self, what: str, api_key: int, request: object) -> None:
         try:
-            response = await self._client.ask_any(api_key, request)
+            response = await self._client.call_any_broker(api_key, request)
         except RequestLost:
             self._recording.note(self._client.name, f"{what}: no answer")
             return
@@ -182,7 +182,7 @@ class Scaler:
         def is_known(response: Any) -> bool:
             return not response.error_code and bool(response.topics) and not response.topics[0].partitions[0].error_code
 
-        response = await self._mover.ask(DESCRIBE_QUORUM_KEY, DescribeQuorumRequest(topics=[topic]), done=is_known)
+        response = await self._mover.call(DESCRIBE_QUORUM_KEY, DescribeQuorumRequest(topics=[topic]), done=is_known)
         found: PartitionData = response.topics[0].partitions[0]
         return found
 

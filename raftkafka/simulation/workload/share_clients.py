@@ -44,7 +44,7 @@ class ShareClients:
         resource = AlterConfigsResource(resource_type=ResourceType.GROUP, resource_name=GROUP, configs=[setting])
         while True:
             try:
-                response = await client.ask_any(INCREMENTAL_ALTER_CONFIGS_KEY, IncrementalAlterConfigsRequest(resources=[resource]))
+                response = await client.call_any_broker(INCREMENTAL_ALTER_CONFIGS_KEY, IncrementalAlterConfigsRequest(resources=[resource]))
             except RequestLost:
                 pass
             else:

@@ -134,7 +134,7 @@ class ShareMember:
             subscribed_topic_names=self._topics if joins else None,
         )
         try:
-            response = await self._coordinator.ask(SHARE_GROUP_HEARTBEAT_KEY, request)
+            response = await self._coordinator.call(SHARE_GROUP_HEARTBEAT_KEY, request)
         except RequestLost:
             return False
         if response.error_code != ErrorCode.NONE:
@@ -160,7 +160,7 @@ class ShareMember:
         request = ShareGroupHeartbeatRequest(group_id=self._coordinator.group, member_id=self._member_id, member_epoch=LEAVE)
         if self._epoch != JOIN:
             with contextlib.suppress(RequestLost):
-                await self._coordinator.ask(SHARE_GROUP_HEARTBEAT_KEY, request)
+                await self._coordinator.call(SHARE_GROUP_HEARTBEAT_KEY, request)
         self._begin_anew()
 
     # The records
@@ -320,7 +320,7 @@ class ShareMember:
         for each in said:
             each.given.is_held = each.types[0] == RENEW
         try:
-            response = await self._client.ask(session.address, api_key, request)
+            response = await self._client.call(session.address, api_key, request)
         except RequestLost as lost:
             if lost.sent:
                 self._done_with(said, is_certain=False)

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from raftkafka.protocol.messages.create_topics import CreatableTopicConfig
-from raftkafka.simulation.spectator import running_nodes
+from raftkafka.simulation.cluster_queries import running_nodes
 from raftkafka.simulation.workload.known_cluster import Slot
 from raftkafka.simulation.workload.recording import Recording
 from raftkafka.simulation.workload.settings import WorkloadSettings

@@ -121,7 +121,7 @@ class TableReader:
 
     async def _ask(self, slot: Slot, leader: Leader, api_key: int, request: object) -> Any:
         try:
-            return await self._client.ask(leader.address, api_key, request)
+            return await self._client.call(leader.address, api_key, request)
         except RequestLost:
             return None
 

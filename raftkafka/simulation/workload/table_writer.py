@@ -101,7 +101,7 @@ class TableWriter:
         request = InitProducerIdRequest(transactional_id=None, transaction_timeout_ms=60_000)
         while True:
             try:
-                response = await self._client.ask_any(INIT_PRODUCER_ID_KEY, request)
+                response = await self._client.call_any_broker(INIT_PRODUCER_ID_KEY, request)
             except RequestLost:
                 await self._client.retry_pause()
                 continue

@@ -191,7 +191,7 @@ class TransactionalClient:
             )
             request = ProduceRequest(transactional_id=self._id, acks=-1, timeout_ms=PRODUCE_TIMEOUT_MS, topic_data=[data])
             try:
-                response = await self.client.ask(leader.address, PRODUCE_KEY, request, timeout_ms=self._request_ms)
+                response = await self.client.call(leader.address, PRODUCE_KEY, request, timeout_ms=self._request_ms)
             except RequestLost:
                 self.known.suspect(slot)
                 await self.client.retry_pause()
@@ -240,7 +240,7 @@ class TransactionalClient:
         is_unsure = False
         while self.client.heap.now_us < until_us:
             try:
-                response = await self._coordinator.ask(END_TXN_KEY, request, timeout_ms=self._end_ms)
+                response = await self._coordinator.call(END_TXN_KEY, request, timeout_ms=self._end_ms)
             except RequestLost as lost:
                 is_unsure |= lost.sent
                 await self.client.retry_pause()
@@ -287,7 +287,7 @@ class TransactionalClient:
 
     async def _ask_once(self, api_key: int, request: object, link: CoordinatorLink | None = None) -> Any:
         try:
-            response = await (link or self._coordinator).ask(api_key, request)
+            response = await (link or self._coordinator).call(api_key, request)
         except RequestLost:
             return None
         if api_key == INIT_PRODUCER_ID_KEY and response.error_code in WRONG_COORDINATOR:

@@ -110,7 +110,7 @@ class Transformer:
         request = OffsetFetchRequest(groups=[OffsetFetchRequestGroup(group_id=group.group, topics=topics)], require_stable=True)
         while True:
             try:
-                answer = (await group.ask(OFFSET_FETCH_KEY, request)).groups[0]
+                answer = (await group.call(OFFSET_FETCH_KEY, request)).groups[0]
             except RequestLost:
                 answer = None
             if answer is not None and answer.error_code == ErrorCode.NONE:

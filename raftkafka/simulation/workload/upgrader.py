@@ -41,7 +41,7 @@ class Upgrader:
         for way in (UPGRADE, SAFE_DOWNGRADE):
             update = FeatureUpdateKey(feature=FEATURE, max_version_level=level, upgrade_type=way)
             try:
-                response = await self._client.ask_any(UPDATE_FEATURES_KEY, UpdateFeaturesRequest(feature_updates=[update]))
+                response = await self._client.call_any_broker(UPDATE_FEATURES_KEY, UpdateFeaturesRequest(feature_updates=[update]))
             except RequestLost:
                 return False
             self._recording.note(self._client.name, f"{FEATURE}={level}: {error_name(response.error_code)}")

@@ -11,11 +11,11 @@ import attrs
 
 from raftkafka.base.rules import UnknownRule, rule_named
 from raftkafka.simulation.faults import FaultPlan
-from raftkafka.simulation.film import Film, judgement, title_of
 from raftkafka.simulation.profiles import DEFAULT, ProfileError, load_profile
 from raftkafka.simulation.run import Run
 from raftkafka.simulation.script import ScriptError, parse_script
 from raftkafka.simulation.settings_paths import UnknownSetting, with_settings
+from raftkafka.simulation.trace_recorder import RunRecorder, outcome_of, title_of
 from raftkafka.simulation.world import World
 from raftkafka.teaching.lessons import Lesson, LessonError, Part, events_of, filled, lessons, see
 
@@ -43,7 +43,7 @@ def run(script: str, is_drawn: bool, lesson: str, tell: Callable[[str], None]) -
     seed = 1 if given.seed is None else given.seed
     plan = None if is_drawn else given.plan
     made = Run(seed, profile=profile, plan=plan, broken_rules=rules, overlooked=given.overlooked, sink=None, detailed=False)
-    film = Film(made.world)
+    film = RunRecorder(made.world)
     made.world.trace.watcher = film
     pace = _Pace(lambda: say("more", **film.more(), faults=film.faults(made.plan, made.profile), start_us=made.world.start_us))
     made.world.checks.append(pace.event)
@@ -58,7 +58,7 @@ def run(script: str, is_drawn: bool, lesson: str, tell: Callable[[str], None]) -
     result = made.run()
     recorded = film.content(result, rules)
     say("more", **film.more(), faults=recorded["faults"], start_us=made.world.start_us)
-    say("end", **judgement(recorded, result, rules), seen=taught.steps(recorded) if taught is not None else None)
+    say("end", **outcome_of(recorded, result, rules), seen=taught.steps(recorded) if taught is not None else None)
 
 
 @attrs.frozen

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Any
 
 from raftkafka.base.rules import Rule
-from raftkafka.simulation.film import words_of
+from raftkafka.simulation.trace_recorder import words_of
 from raftkafka.teaching.lessons import LANGUAGES, Lesson, lessons
 
 

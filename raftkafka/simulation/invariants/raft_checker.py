@@ -20,7 +20,7 @@ PAUSE_MS = 400
 """A process that has handled no event for this long is assumed to have been paused."""
 
 
-class RaftEye:
+class RaftChecker:
     """Checks the Raft node of one process. All checkers share `memory`."""
 
     def __init__(self, memory: RaftMemory, driver: RaftDriver, components: Components) -> None:
@@ -38,7 +38,7 @@ class RaftEye:
         self._awake_since_ms = self._seen_ms = 0
         self._check_quorum_ms = 0
 
-    def look(self, now_ms: int) -> None:
+    def check(self, now_ms: int) -> None:
         """Checks the node after it has processed an event."""
         if now_ms - self._seen_ms > PAUSE_MS:
             self._awake_since_ms = now_ms
@@ -75,7 +75,7 @@ class RaftEye:
         if type(role) is Leader:
             self._leads(role, view, now_ms)
         elif type(role) is Candidate:
-            self._asks(role, view)
+            self._check_votes(role, view)
         image_offset = self._components.services.image.offset
         if image_offset != self._image_offset:
             self._image_offset = image_offset
@@ -90,7 +90,7 @@ class RaftEye:
         memory, node_id = self._memory, view.node_id
         log = self._state.log
         if before is None:
-            self._first_look(view, log)
+            self._check_restart(view, log)
         memory.views[node_id] = view
         memory.stable_votes[view.disk] = view.durable_vote
         self._note_durable(view, log)
@@ -102,12 +102,12 @@ class RaftEye:
             self._committed(before, view, log)
         if view.log_start_offset != (before.log_start_offset if before is not None else -1):
             raft.snapshot_install(view, log, memory)
-        if raft.is_asking(view):
+        if raft.has_requested_votes(view):
             memory.candidates.setdefault((view.epoch, node_id), (view.last_epoch, view.log_end_offset))
         if type(view.role) is Leader and (before is None or before.role is not view.role):
             raft.leader_completeness(view, log, memory)
-            raft.elected_by_stable_votes(view, memory)
-            voters.leaders_have_a_vote(view)
+            raft.elected_by_durable_votes(view, memory)
+            voters.leader_is_a_voter(view)
         if before is not None and type(before.role) is Leader and before.role is not view.role:
             self._note_transfer(before.role, before.epoch)
             if not view.is_voter:
@@ -122,14 +122,14 @@ class RaftEye:
             raft.pre_vote(before, view, memory)
             raft.no_votes_while_a_leader_lives(before, view, now_ms, self._state.config.election_timeout_min_ms, memory)
         if view.matches:
-            raft.count_what_is_there(view, memory)
+            raft.match_offsets_are_durable(view, memory)
 
-    def _first_look(self, view: RaftView, log: RaftLog) -> None:
+    def _check_restart(self, view: RaftView, log: RaftLog) -> None:
         memory = self._memory
         memory.directories[view.node_id] = view.directory_id
         durable = memory.durable.get(view.disk)
         if durable is not None:
-            raft.stable_log_survives(view, log, durable)
+            raft.durable_log_survives(view, log, durable)
         known = memory.stable_votes.get(view.disk)
         if known is not None:
             raft.epoch_monotonic(known, view)
@@ -185,7 +185,7 @@ class RaftEye:
         committed.extend([None] * (view.high_watermark - len(committed)))  # a snapshot may already have replaced them
         if type(view.role) is Leader and view.high_watermark == len(committed):
             memory.voters = view.voters
-        raft.decisions_are_whole(view, log)
+        raft.operations_are_atomic(view, log)
         if before is not None:
             raft.commit_own_epoch(before, view)
         raft.majority_holds_committed(view, memory)
@@ -212,11 +212,11 @@ class RaftEye:
         if able:
             self._memory.transfers[epoch] = max(able, key=lambda each: (each.match_offset, each.contact_ms, -each.node_id)).node_id
 
-    def _asks(self, role: Candidate, view: RaftView) -> None:
+    def _check_votes(self, role: Candidate, view: RaftView) -> None:
         directory_of = dict(view.voters)
         for voter, granted in role.votes.items():
             if granted and voter != view.node_id:
-                raft.one_stable_vote(view, (NodeId(voter), directory_of.get(voter)), self._memory)
+                raft.one_durable_vote(view, (NodeId(voter), directory_of.get(voter)), self._memory)
 
 
 def voters_view(voter_set: VoterSet) -> tuple[Voter, ...]:

@@ -14,7 +14,7 @@ from raftkafka.base.ids import PartitionKey
 from raftkafka.simulation.invariants import producers
 from raftkafka.simulation.invariants.memory import PartitionMemory, ReplicaView
 from raftkafka.simulation.invariants.mirror import LogMirror
-from raftkafka.simulation.invariants.producers import Written
+from raftkafka.simulation.invariants.producers import LastWrite
 from raftkafka.storage.record_batch import BatchHeader, batches, read_end_transaction_marker
 
 NOTHING = -1
@@ -26,16 +26,16 @@ class _Log:
 
     start_offset: int
     end_offset: int
-    producers: dict[int, Written] = attrs.field(factory=dict)
+    producers: dict[int, LastWrite] = attrs.field(factory=dict)
     open: dict[int, int] = attrs.field(factory=dict)
     """The first offset of each producer's open transaction."""
 
 
-class ProducerEye:
-    """Checks all producers. `has_own_epoch` returns whether a producer bumps its epoch for each transaction (KIP-890)."""
+class ProducerChecker:
+    """Checks all producers. `bumps_epoch_per_transaction` returns whether a producer bumps its epoch for each transaction (KIP-890)."""
 
-    def __init__(self, has_own_epoch: Callable[[int], bool]) -> None:
-        self._has_own_epoch = has_own_epoch
+    def __init__(self, bumps_epoch_per_transaction: Callable[[int], bool]) -> None:
+        self._bumps_epoch_per_transaction = bumps_epoch_per_transaction
         self._logs: dict[PartitionKey, _Log] = {}
 
     def stable_end(self, key: PartitionKey) -> int | None:
@@ -69,25 +69,25 @@ class ProducerEye:
             else:
                 if header.is_transactional:
                     log.open.setdefault(header.producer_id, header.base_offset)
-                if is_new and header.base_sequence > 0 and self._has_own_epoch(header.producer_id):
+                if is_new and header.base_sequence > 0 and self._bumps_epoch_per_transaction(header.producer_id):
                     producers.new_producers_begin_at_zero(view.name, header)
                 written = self._batch(view.name, before, header)
             log.producers[header.producer_id] = written
 
-    def _batch(self, where: str, before: Written | None, header: BatchHeader) -> Written:
+    def _batch(self, where: str, before: LastWrite | None, header: BatchHeader) -> LastWrite:
         if before is not None:
-            producers.fenced_producers_are_silent(where, before, header)
+            producers.producer_epoch_monotonic(where, before, header)
             if header.base_sequence >= 0:  # transactional offset commits have no sequence number
                 producers.sequences_follow(where, before, header)
         known = NOTHING if before is None else before.coordinator_epoch
-        return Written(header.producer_epoch, header.last_sequence, header.last_offset, known)
+        return LastWrite(header.producer_epoch, header.last_sequence, header.last_offset, known)
 
-    def _marker(self, where: str, before: Written | None, header: BatchHeader, data: bytes, position: int) -> Written:
+    def _marker(self, where: str, before: LastWrite | None, header: BatchHeader, data: bytes, position: int) -> LastWrite:
         marker = read_end_transaction_marker(data, position)
         coordinator_epoch = NOTHING if marker is None else marker.coordinator_epoch
         if before is None:
-            return Written(header.producer_epoch, NOTHING, header.last_offset, coordinator_epoch)
-        producers.fenced_producers_are_silent(where, before, header)
-        producers.deposed_coordinators_end_nothing(where, before, header, coordinator_epoch)
+            return LastWrite(header.producer_epoch, NOTHING, header.last_offset, coordinator_epoch)
+        producers.producer_epoch_monotonic(where, before, header)
+        producers.coordinator_epoch_monotonic(where, before, header, coordinator_epoch)
         last_sequence = before.last_sequence if header.producer_epoch == before.epoch else NOTHING
-        return Written(header.producer_epoch, last_sequence, header.last_offset, coordinator_epoch)
+        return LastWrite(header.producer_epoch, last_sequence, header.last_offset, coordinator_epoch)

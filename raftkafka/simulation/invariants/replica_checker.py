@@ -14,12 +14,12 @@ from raftkafka.replication.partition import Partition
 from raftkafka.simulation.disk import SimDisk
 from raftkafka.simulation.invariants import compaction, directories, metadata, raft, replicas
 from raftkafka.simulation.invariants.compaction_checker import CompactionChecker
-from raftkafka.simulation.invariants.group_eye import GroupEye
+from raftkafka.simulation.invariants.group_checker import GroupChecker
 from raftkafka.simulation.invariants.memory import ClusterMemory, PartitionMemory, ProcessMemory, ReplicaView
 from raftkafka.simulation.invariants.mirror import LogMirror, Producer
-from raftkafka.simulation.invariants.producer_eye import ProducerEye
-from raftkafka.simulation.invariants.share_eye import ShareStateEye
-from raftkafka.simulation.invariants.transaction_eye import TransactionEye
+from raftkafka.simulation.invariants.producer_checker import ProducerChecker
+from raftkafka.simulation.invariants.share_checker import ShareStateChecker
+from raftkafka.simulation.invariants.transaction_checker import TransactionChecker
 from raftkafka.storage.config import LogConfig
 from raftkafka.transaction.coordinator import TRANSACTIONS_TOPIC
 
@@ -39,7 +39,7 @@ class _Replica:
     clean_end_offset: int = -1
 
 
-class ReplicaEye:
+class ReplicaChecker:
     """Checks the replicas of one process. All checkers share `memory`."""
 
     def __init__(
@@ -49,10 +49,10 @@ class ReplicaEye:
         components: Components,
         disk: SimDisk,
         *,
-        group_eye: GroupEye,
-        transaction_eye: TransactionEye,
-        producer_eye: ProducerEye,
-        share_eye: ShareStateEye,
+        group_checker: GroupChecker,
+        transaction_checker: TransactionChecker,
+        producer_checker: ProducerChecker,
+        share_checker: ShareStateChecker,
         compaction_checker: CompactionChecker,
         is_damaged: bool,
     ) -> None:
@@ -65,22 +65,22 @@ class ReplicaEye:
         self._compacts = components.services.config.log_cleaner_enable
         self._hosted = components.replicas.hosted
         self._coordinator = components.groups
-        self._group_eye = group_eye
+        self._group_checker = group_checker
         self._transactions = components.transactions
-        self._transaction_eye = transaction_eye
-        self._producer_eye = producer_eye
+        self._transaction_checker = transaction_checker
+        self._producer_checker = producer_checker
         self._share = components.services.share
-        self._share_eye = share_eye
+        self._share_checker = share_checker
         self._compaction_checker = compaction_checker
-        self.touched: dict[Partition, None] = {}
+        self.dirty: dict[Partition, None] = {}
         """The partitions that have changed since the last check."""
         self._seen: dict[Partition, _Replica] = {}
-        components.replicas.on_processed = self._note_touched
+        components.replicas.on_processed = self._mark_dirty
 
-    def look(self) -> None:
+    def check(self) -> None:
         """Checks the changed replicas after the node has processed an event."""
-        touched, self.touched = self.touched, {}
-        for partition in touched:
+        dirty, self.dirty = self.dirty, {}
+        for partition in dirty:
             if self._hosted.get(partition.key) is not partition:
                 self._removed(partition)
                 continue
@@ -95,7 +95,7 @@ class ReplicaEye:
                 self._changed(partition, replica, view)
             if replica.memory.is_compacted and view.is_online and partition.log.clean_end_offset != replica.clean_end_offset:
                 self._cleaned(partition, replica, view)
-        self._transaction_eye.settled()
+        self._transaction_checker.check_appends()
 
     def _cleaned(self, partition: Partition, replica: _Replica, view: ReplicaView) -> None:
         """Checks a compacted log after a cleaner round, or after this process has opened it."""
@@ -103,8 +103,8 @@ class ReplicaEye:
         self._read_log(partition, view, replica.memory, is_first=False)
         self._compaction_checker.check(view, replica.memory, replica.memory.mirrors[self._node_id], partition.log)
 
-    def _note_touched(self, partitions: Iterable[Partition]) -> None:
-        self.touched.update(dict.fromkeys(partitions))
+    def _mark_dirty(self, partitions: Iterable[Partition]) -> None:
+        self.dirty.update(dict.fromkeys(partitions))
 
     def _moved(self, partition: Partition, replica: _Replica) -> None:
         """Checks a log that has moved to another directory."""
@@ -116,7 +116,7 @@ class ReplicaEye:
             return  # the cleaner may have removed batches since the mirror read them; the compaction invariants check the contents
         start_offset, before = partition.log.log_start_offset, mirror.batches
         mirror.update(partition.log)
-        directories.moved_logs_are_whole(
+        directories.moved_logs_are_complete(
             replica.name,
             self._node_id,
             [batch for batch in before if batch.next_offset > start_offset],
@@ -133,7 +133,7 @@ class ReplicaEye:
         for partition, replica in self._seen.items():
             mirror = replica.memory.mirrors.get(self._node_id)
             if mirror is not None:
-                mirror.read_what_is_left(partition.log, is_dense=not replica.memory.is_compacted)
+                mirror.reread_after_loss(partition.log, is_dense=not replica.memory.is_compacted)
                 replicas.no_global_loss(replica.name, replica.memory)
 
     def _removed(self, partition: Partition) -> None:
@@ -169,16 +169,16 @@ class ReplicaEye:
             self._leads(replica, view, log_or_commit_changed=cut or moved)
             mirror = memory.mirrors.get(self._node_id)
             if partition.topic == OFFSETS_TOPIC and mirror is not None:
-                self._group_eye.look(view, memory, mirror, self._coordinator)
+                self._group_checker.check(view, memory, mirror, self._coordinator)
             elif partition.topic == TRANSACTIONS_TOPIC and mirror is not None:
-                self._transaction_eye.look(view, memory, mirror, self._transactions)
+                self._transaction_checker.check(view, memory, mirror, self._transactions)
             elif partition.topic == SHARE_STATE_TOPIC and mirror is not None:
-                self._share_eye.look(view, memory, mirror, self._share.coordinator)
+                self._share_checker.check(view, memory, mirror, self._share.coordinator)
         if cut and self._is_registered:
             replicas.leader_candidate_completeness(view, memory)
         if cut and before is not None:
             replicas.no_global_loss(view.name, memory)
-        if self._process.owes:
+        if self._process.incomplete_partitions:
             self._note_caught_up(view, memory)
         if view.leads and (before is None or not before.leads):
             self._note_complete_followers(memory)
@@ -190,7 +190,7 @@ class ReplicaEye:
             if self._memory.expired is not None and partition.topic != OFFSETS_TOPIC:
                 self._memory.expired(view.name, view.log_start_offset)
         else:
-            replicas.deletion_needs_a_reason(view, memory)
+            replicas.deletion_was_requested(view, memory)
 
     def _leads(self, replica: _Replica, view: ReplicaView, *, log_or_commit_changed: bool) -> None:
         """Checks the leader invariants. Appends alone cannot violate them, so they are checked only when other state changes."""
@@ -231,11 +231,11 @@ class ReplicaEye:
         damaged = None if is_first and self._is_damaged else mirror.damaged
         replicas.sound_log(view, new, previous, damaged, is_dense=not memory.is_compacted)
         if memory.is_compacted:
-            compaction.cleaning_keeps_places(view, new, memory)
+            compaction.cleaning_keeps_batch_offsets(view, new, memory)
         else:
             replicas.log_matching(view, new, previous, memory)
         if view.leads:
-            self._transaction_eye.appended(view, memory, mirror, new)
+            self._transaction_checker.appended(view, memory, mirror, new)
 
     def _check_epochs(self, before: ReplicaView | None, view: ReplicaView, memory: PartitionMemory) -> None:
         if before is not None:
@@ -248,7 +248,7 @@ class ReplicaEye:
         registration = memory.registration
         # A change that was committed together with the deletion of its topic appears in no metadata image.
         if registration is not None and memory.key.topic_id in self._memory.image.topics.by_id:
-            raft.answered_is_committed(view.name, view.node_id, view.partition_epoch, registration.partition_epoch)
+            raft.broker_state_is_committed(view.name, view.node_id, view.partition_epoch, registration.partition_epoch)
 
     def _elected(self, view: ReplicaView, memory: PartitionMemory) -> None:
         mirror, log = memory.mirrors.get(self._node_id), self._hosted[memory.key].log
@@ -280,7 +280,7 @@ class ReplicaEye:
             for batch in mirror.between(memory.true_high_watermark, view.high_watermark):
                 memory.committed[batch.base_offset] = batch
                 memory.last_committed = batch
-            self._producer_eye.committed(view, memory, mirror)
+            self._producer_checker.committed(view, memory, mirror)
             if memory.is_compacted:
                 self._compaction_checker.committed(view, memory, mirror)
         memory.true_high_watermark = memory.losses_at[memory.losses] = view.high_watermark
@@ -294,12 +294,12 @@ class ReplicaEye:
 
     def _note_caught_up(self, view: ReplicaView, memory: PartitionMemory) -> None:
         """Records that a replica has caught up after an unclean restart."""
-        if memory.key in self._process.owes and memory.has_caught_up(view):
-            del self._process.owes[memory.key]
+        if memory.key in self._process.incomplete_partitions and memory.has_caught_up(view):
+            del self._process.incomplete_partitions[memory.key]
 
     def _note_complete_followers(self, memory: PartitionMemory) -> None:
         """Records which followers of a new leader have already caught up. If the log is empty, their fetches change nothing observable."""
         for node_id, process in self._memory.processes.items():
             other = memory.views.get(node_id)
-            if memory.key in process.owes and other is not None and memory.has_caught_up(other):
-                del process.owes[memory.key]
+            if memory.key in process.incomplete_partitions and other is not None and memory.has_caught_up(other):
+                del process.incomplete_partitions[memory.key]

@@ -38,7 +38,7 @@ MACHINE_STATES = {
 """Maps the prefix of a trace line to the state that the machine enters."""
 
 
-class Film:
+class RunRecorder:
     """A `Watcher` that records a whole run for the trace viewer."""
 
     def __init__(self, world: World) -> None:
@@ -47,7 +47,7 @@ class Film:
         self._states = ReplicaStates(world)
         self._narrator = Narrator(world, self._reel.event)
         self._reader = MessageReader(self._states.topic_name)
-        self._under_way: dict[tuple[int, str], deque[tuple[bytes, list[list[int]]]]] = {}
+        self._in_flight: dict[tuple[int, str], deque[tuple[bytes, list[list[int]]]]] = {}
 
     def line(self, who: str, text: str) -> None:
         if who in self._world.machines:
@@ -64,10 +64,10 @@ class Film:
             return
         now_us = self._world.now_us
         rows = [self._reel.message(now_us, source, target, message) for message in self._reader.read(connection, source, data)]
-        self._under_way.setdefault((connection, source), deque()).append((data, rows))
+        self._in_flight.setdefault((connection, source), deque()).append((data, rows))
 
     def arrived(self, connection: int, source: str, target: str, data: bytes) -> None:
-        under_way = self._under_way.get((connection, source))
+        under_way = self._in_flight.get((connection, source))
         while under_way:
             sent, rows = under_way.popleft()
             if sent is data:
@@ -75,7 +75,7 @@ class Film:
                     self._reel.arrived(row, self._world.now_us)
                 return
 
-    def settled(self, who: str, node: NodePort) -> None:
+    def processed(self, who: str, node: NodePort) -> None:
         for change in self._states.changes(who, node):
             self._reel.replica(self._world.now_us, change)
             self._narrator.changed(change)
@@ -87,7 +87,7 @@ class Film:
     def content(self, result: Result, broken_rules: Sequence[Rule] = ()) -> dict[str, Any]:
         """Returns the complete data for the viewer page."""
         recorded = self._reel.content(end_us=self._world.now_us, faults=self.faults(result.plan, result.profile.drawn(result.seed)))
-        return {**recorded, **judgement(recorded, result, broken_rules)}
+        return {**recorded, **outcome_of(recorded, result, broken_rules)}
 
     def faults(self, plan: FaultPlan, profile: Profile) -> list[list[Any]]:
         """Returns a row for each fault: start time, end time, affected machines, kind and text."""
@@ -105,7 +105,7 @@ class Film:
         ]
 
 
-def judgement(recorded: dict[str, Any], result: Result, broken_rules: Sequence[Rule]) -> dict[str, Any]:
+def outcome_of(recorded: dict[str, Any], result: Result, broken_rules: Sequence[Rule]) -> dict[str, Any]:
     """Returns the outcome of a recorded run for the viewer: verdict, violations, summary and disabled rules."""
     first = result.violations[0] if result.violations else None
     return {
@@ -124,7 +124,7 @@ def judgement(recorded: dict[str, Any], result: Result, broken_rules: Sequence[R
             for each in result.violations
         ],
         "figures": {"acknowledged": result.acknowledged, "lost": result.allowed_losses, "seconds": round(result.virtual_ms / 1000, 1)},
-        "rules": [words_of(rule) for rule in broken_rules],
+        "rules": [describe_rule(rule) for rule in broken_rules],
         "moment": decisive_moment(recorded, first.invariant if first else "", first.text if first else ""),
     }
 
@@ -135,7 +135,7 @@ def statement_of(invariant: str) -> str:
     return known.statement if known is not None and known.title == invariant else ""
 
 
-def words_of(rule: Rule) -> dict[str, str]:
+def describe_rule(rule: Rule) -> dict[str, str]:
     """Returns the English description of a safety rule. The viewer translates it."""
     text = RULE_TEXTS[rule]
     return {"name": rule.value, "sentence": text.sentence, "hazard": text.hazard}
@@ -151,8 +151,8 @@ def title_of(seed: int, profile: str, broken_rules: Sequence[str]) -> str:
     return ", ".join(shown)
 
 
-def page_of(film: Film, result: Result, *, broken_rules: Sequence[str] = (), command: str = "") -> str:
+def page_of(recorder: RunRecorder, result: Result, *, broken_rules: Sequence[str] = (), command: str = "") -> str:
     """Returns the viewer's HTML page for a recorded run. `command` is the command line that reproduces the run."""
     title = title_of(result.seed, result.profile.name, broken_rules)
-    content = {**film.content(result, [rule_named(name) for name in broken_rules]), "title": title, "command": command}
+    content = {**recorder.content(result, [rule_named(name) for name in broken_rules]), "title": title, "command": command}
     return page(f"raftkafka, seed {result.seed}", content)

@@ -11,7 +11,7 @@ from raftkafka.simulation.invariants import balance
 from raftkafka.simulation.world import World
 
 MOVED, COPIED, BEGAN = "leader-moved", "replica-moving", "controller-active"
-HOME = "is the preferred leader"
+PREFERRED_REASON = "is the preferred leader"
 """Identifies a preferred leader election by its logged reason. The cooldown and the limit per round do not apply to it."""
 
 
@@ -24,7 +24,7 @@ class _Controller:
     moves_of_round: int = 0
 
 
-class BalanceEye:
+class BalanceChecker:
     """Checks load balancing across the cluster. `moves` counts leader and replica moves, and `last_us` is the time of the latest one."""
 
     def __init__(self, world: World) -> None:
@@ -38,12 +38,12 @@ class BalanceEye:
         """Handles an event that a node has logged."""
         if what.kind == BEGAN:
             self._controllers[who] = _Controller()
-        elif what.kind == MOVED and HOME not in str(what.fields["why"]):
+        elif what.kind == MOVED and PREFERRED_REASON not in str(what.fields["why"]):
             self._moved(who, str(what.fields["partition"]))
         elif what.kind == COPIED:
             self._note()
 
-    def rested_ms(self, since_us: int) -> int:
+    def idle_ms(self, since_us: int) -> int:
         """Returns the time since the last load-based move, or since `since_us` if that is later."""
         return (self._world.heap.now_us - max(since_us, self.last_us)) // US_PER_MS
 
@@ -54,7 +54,7 @@ class BalanceEye:
         config, now_ms = process.node.config, process.now_ms
         moved_ms = controller.moved_ms.get(name)
         if moved_ms is not None:
-            balance.moved_leaders_rest(name, now_ms - moved_ms, config.leader_rebalance_load_cooldown_ms)
+            balance.move_cooldown(name, now_ms - moved_ms, config.leader_rebalance_load_cooldown_ms)
         controller.moved_ms[name] = now_ms
         controller.moves_of_round = controller.moves_of_round + 1 if controller.round_ms == now_ms else 1
         controller.round_ms = now_ms

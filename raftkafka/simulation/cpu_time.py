@@ -4,8 +4,8 @@ The time is estimated, never measured. Tasks of the cooperative scheduler report
 read from and written to the disk. The node handles its next event when that time has passed.
 
 Invariants
-- Work that totals less than `LEAST_US` takes no virtual time. Network latency absorbs it, and the simulation stays fast.
-- One step of a node spends at most `MOST_SLICED_US` in cooperative tasks, because their purpose is to keep steps short.
+- Work that totals less than `MIN_BUSY_US` takes no virtual time. Network latency absorbs it, and the simulation stays fast.
+- One step of a node spends at most `MAX_COOPERATIVE_US` in cooperative tasks, because their purpose is to keep steps short.
 """
 
 from __future__ import annotations
@@ -14,23 +14,23 @@ from raftkafka.base.slices import Slices
 from raftkafka.simulation.disk import SimDisk
 from raftkafka.simulation.events import EventHeap
 
-LEAST_US = 1_000
-MOST_SLICED_US = 10_000
+MIN_BUSY_US = 1_000
+MAX_COOPERATIVE_US = 10_000
 """Twice the cooperative scheduler's budget for one step."""
 BYTES_PER_US = 20
 """The rate at which a node checks, decodes and copies the bytes that it reads or writes, in Python."""
 
 
-class Work:
+class CpuTime:
     """Accumulates the estimated CPU time of one process."""
 
     def __init__(self, *, heap: EventHeap, disk: SimDisk, slices: Slices | None) -> None:
         self._heap = heap
         self._disk = disk
         self._slices = slices
-        self._sliced_us = 0
+        self._cooperative_us = 0
         self._moved_bytes = disk.moved_bytes
-        self.longest_slice_us = 0
+        self.longest_cooperative_us = 0
         """The longest time spent in cooperative tasks during one step."""
         self._done_us = 0
         """The virtual time at which all work so far is complete."""
@@ -41,14 +41,14 @@ class Work:
         """
         sliced_us = self._slices.spent_us if self._slices is not None else 0
         moved_bytes = self._disk.moved_bytes
-        if sliced_us == self._sliced_us and moved_bytes == self._moved_bytes:
+        if sliced_us == self._cooperative_us and moved_bytes == self._moved_bytes:
             return 0
-        if sliced_us != self._sliced_us:
-            self.longest_slice_us = max(self.longest_slice_us, sliced_us - self._sliced_us)
+        if sliced_us != self._cooperative_us:
+            self.longest_cooperative_us = max(self.longest_cooperative_us, sliced_us - self._cooperative_us)
         # A cooperative task's reported cost includes the bytes that it reads, and it often reads ahead for later steps.
-        cost_us = sliced_us - self._sliced_us or (moved_bytes - self._moved_bytes) // BYTES_PER_US
-        self._sliced_us, self._moved_bytes = sliced_us, moved_bytes
+        cost_us = sliced_us - self._cooperative_us or (moved_bytes - self._moved_bytes) // BYTES_PER_US
+        self._cooperative_us, self._moved_bytes = sliced_us, moved_bytes
         now_us = self._heap.now_us
         self._done_us = max(self._done_us, now_us) + cost_us * slowness
         busy_us = self._done_us - now_us
-        return busy_us if busy_us >= LEAST_US else 0
+        return busy_us if busy_us >= MIN_BUSY_US else 0

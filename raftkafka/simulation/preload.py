@@ -38,7 +38,7 @@ UNUSED_TOPIC_ID = TopicId(b"an-unused-topic.")
 
 
 @attrs.frozen(kw_only=True)
-class PastSettings:
+class PreloadSettings:
     """The amount of data to preload. Sizes are per partition."""
 
     archive_partitions: int = 0
@@ -55,7 +55,7 @@ class PastSettings:
         return not (self.archive_partitions or self.offsets_kb or self.transactional_ids or self.share_partitions)
 
 
-def write_past(world: World, settings: PastSettings) -> None:
+def preload_logs(world: World, settings: PreloadSettings) -> None:
     """Kills all nodes, writes to their logs, and restarts them. The topics must exist and be empty."""
     for machine in world.machines.values():
         machine.kill()
@@ -87,7 +87,7 @@ def committed_offsets(size_kb: int) -> bytes:
     while len(log) < size_kb * BYTES_PER_KB:
         records = [offset_record(f"gone-{end_offset}", ARCHIVE, partition, commit) for partition in range(OFFSETS_PER_GROUP)]
         for batch, written in encode_batches(records, wall_ms=EPOCH_MS):
-            log += _numbered(batch, end_offset)
+            log += _with_base_offset(batch, end_offset)
             end_offset += len(written)
     return bytes(log)
 
@@ -111,7 +111,7 @@ def unused_share_states(count: int) -> bytes:
 def _log_of(records: Iterable[CoordinatorRecord]) -> bytes:
     log, end_offset = bytearray(), 0
     for batch, written in encode_batches(records, wall_ms=EPOCH_MS):
-        log += _numbered(batch, end_offset)
+        log += _with_base_offset(batch, end_offset)
         end_offset += len(written)
     return bytes(log)
 
@@ -121,10 +121,10 @@ def old_records(size_kb: int) -> bytes:
     """Returns the log of a partition of `ARCHIVE`."""
     batch = build_batch([Record(0, EPOCH_MS, b"key", b"." * 50)] * RECORDS_PER_BATCH)
     count = 1 + size_kb * BYTES_PER_KB // len(batch)
-    return b"".join(_numbered(batch, number * RECORDS_PER_BATCH) for number in range(count))
+    return b"".join(_with_base_offset(batch, number * RECORDS_PER_BATCH) for number in range(count))
 
 
-def _numbered(batch: bytes, base_offset: int) -> bytes:
+def _with_base_offset(batch: bytes, base_offset: int) -> bytes:
     numbered = bytearray(batch)
     patch_offset_and_epoch(numbered, 0, base_offset=base_offset, leader_epoch=0)
     return bytes(numbered)

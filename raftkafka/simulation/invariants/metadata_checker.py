@@ -13,14 +13,14 @@ KEPT_IMAGES = 256
 """The number of recent metadata images to keep. A node that lags further behind is not compared."""
 
 
-class MetadataEye:
+class MetadataChecker:
     """Checks the metadata of the whole cluster. All controllers must use `settings`."""
 
     def __init__(self, memory: ClusterMemory, settings: ControllerSettings) -> None:
         self._memory = memory
         self._settings = settings
 
-    def look(self, node_id: NodeId, image: MetadataImage) -> None:
+    def check(self, node_id: NodeId, image: MetadataImage) -> None:
         """Checks a metadata image that a node has just applied."""
         memory = self._memory
         known = memory.images.get(image.offset)
@@ -75,13 +75,15 @@ class MetadataEye:
         partition.registration, partition.min_isr = after, min_isrs[1]
         metadata.isr_and_elr_well_formed(name, after, self._memory.image.brokers, min_isrs[1])
         metadata.reassignment_well_formed(name, after)
-        directories.leaders_where_disks_work(name, after, self._memory.image.brokers)
+        directories.no_leader_in_failed_directory(name, after, self._memory.image.brokers)
         if before is not None and before is not after:
             metadata.partition_epochs_monotonic(name, before, after)
             balance.leaders_move_inside_the_isr(name, before, after)
-            balance.no_leader_is_taken_for_nothing(name, before, after, self._memory.image.brokers)
-            metadata.elr_keeps_min_isr(name, before, after, min(min_isrs), restarted | self._made_anew(before, after) | self._damaged())
-            metadata.removal_keeps_copies(name, before, after, min(min_isrs))
+            balance.live_leader_is_replaced(name, before, after, self._memory.image.brokers)
+            metadata.elr_keeps_min_isr(
+                name, before, after, min(min_isrs), restarted | self._recreated_replicas(before, after) | self._damaged()
+            )
+            metadata.removal_keeps_min_isr(name, before, after, min(min_isrs))
         if is_unclean(after) and (before is None or after.leader_epoch > before.leader_epoch):
             partition.unclean_epoch = after.leader_epoch
             partition.unclean = True
@@ -93,7 +95,7 @@ class MetadataEye:
                     replicas.replication_quorum_superset(view, partition)
                     replicas.leader_completeness(view, partition)
 
-    def _made_anew(self, before: PartitionRegistration, after: PartitionRegistration) -> dict[NodeId, bool]:
+    def _recreated_replicas(self, before: PartitionRegistration, after: PartitionRegistration) -> dict[NodeId, bool]:
         """Returns the replicas that were recreated in another directory after theirs failed. They are empty, and count as restarted."""
         found = {}
         for node_id in after.replicas if after.directories != before.directories else ():
@@ -104,15 +106,15 @@ class MetadataEye:
 
     def _damaged(self) -> dict[NodeId, bool]:
         """Returns the nodes whose process started with data loss. They may report it after registering, and then lose all eligibility."""
-        return {node_id: True for node_id, process in self._memory.processes.items() if process.began_damaged}
+        return {node_id: True for node_id, process in self._memory.processes.items() if process.started_with_loss}
 
     def _check_restarts(self, key: PartitionKey, name: str, registration: PartitionRegistration) -> None:
         for node_id, process in self._memory.processes.items():
-            if key in process.owes and self._memory.is_registered(node_id):
+            if key in process.incomplete_partitions and self._memory.is_registered(node_id):
                 partition = self._memory.partition(key)
                 view = partition.views.get(node_id)
                 elected_uncleanly = is_unclean(registration) and registration.leader == node_id
                 if elected_uncleanly or (view is not None and partition.has_caught_up(view)):
-                    del process.owes[key]
+                    del process.incomplete_partitions[key]
                 else:
                     metadata.unclean_exclusion(name, process, registration)

@@ -28,7 +28,7 @@ def newest_image(world: World) -> MetadataImage | None:
     return max(images, key=lambda image: image.offset, default=None)
 
 
-def behind_in_metadata(world: World) -> list[str]:
+def nodes_with_stale_metadata(world: World) -> list[str]:
     """Returns the nodes that have not yet applied the latest metadata, for example because of a slow disk. Their responses may be stale."""
     images = {name: node.components.services.image.offset for name, node in running_nodes(world)}
     return [name for name, offset in images.items() if offset < max(images.values())]
@@ -57,7 +57,7 @@ def leaders_of(world: World) -> list[str]:
     return [machine_of(partition.leader) for _, partition in partitions_of(image) if partition.leader >= 0] if image is not None else []
 
 
-def unsettled_directories(world: World) -> list[str]:
+def pending_directory_moves(world: World) -> list[str]:
     """Describes the logs that are still moving between directories, or whose directory differs from the metadata."""
     image = newest_image(world)
     found = []
@@ -71,7 +71,7 @@ def unsettled_directories(world: World) -> list[str]:
     return found
 
 
-def first_offsets(world: World) -> dict[str, int]:
+def log_start_offsets(world: World) -> dict[str, int]:
     """Returns the leader's log start offset, by partition name."""
     found = {}
     for _, node in running_nodes(world):
@@ -97,7 +97,7 @@ def stable_ends(world: World) -> dict[str, int]:
     return found
 
 
-def others_have_all(world: World, name: str) -> bool:
+def can_lose_records(world: World, name: str) -> bool:
     """Returns whether this node can safely lose its records, because each of its partitions has another in-sync replica.
 
     That replica must be running and registered. Until it registers, the ISR describes its previous process, whose records may be lost.
@@ -113,7 +113,7 @@ def others_have_all(world: World, name: str) -> bool:
     )
 
 
-def lost_votes(world: World) -> list[str]:
+def lost_voters(world: World) -> list[str]:
     """Returns the voters, according to any running node, that are out of service or whose directory no longer exists."""
     found: dict[str, None] = {}
     for _, node in running_nodes(world):
@@ -124,7 +124,7 @@ def lost_votes(world: World) -> list[str]:
     return list(found)
 
 
-def without_vote(world: World) -> list[str]:
+def pending_voters(world: World) -> list[str]:
     """Returns the controllers that have auto-join enabled but are not voters yet."""
     return [
         name
@@ -133,11 +133,11 @@ def without_vote(world: World) -> list[str]:
     ]
 
 
-def others_vote_with_their_disks(world: World, name: str) -> bool:
+def can_lose_disk(world: World, name: str) -> bool:
     """Returns whether this node can safely lose its disk: every known voter set keeps a majority, and no other voter has lost its disk."""
     sets = [[machine_of(node_id) for node_id in node.components.raft.state.voters] for _, node in running_nodes(world)]
     enough = all(len([voter for voter in voters if voter != name]) > len(voters) // 2 for voters in sets)
-    return bool(sets) and enough and all(lost == name for lost in lost_votes(world))
+    return bool(sets) and enough and all(lost == name for lost in lost_voters(world))
 
 
 def _directory_of(machine: Machine) -> bytes | None:

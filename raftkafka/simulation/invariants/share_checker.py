@@ -9,14 +9,14 @@ from raftkafka.coordinator.records import LogRecord, decode_batches
 from raftkafka.share.coordinator import ShareCoordinator
 from raftkafka.share.states import ShareStates
 from raftkafka.simulation.invariants import shares
-from raftkafka.simulation.invariants.client_eye import ClientEye
+from raftkafka.simulation.invariants.client_checker import ClientChecker
 from raftkafka.simulation.invariants.memory import PartitionMemory, ReplicaView
 from raftkafka.simulation.invariants.mirror import LogMirror
 from raftkafka.simulation.workload.known_cluster import Slot, key_of
 from raftkafka.simulation.workload.share_book import NO_LEADERSHIP, GivenRecords
 
 
-class ShareStateEye:
+class ShareStateChecker:
     """Replays the committed records of `__share_group_state`, and compares the result with all share coordinators."""
 
     def __init__(self) -> None:
@@ -24,7 +24,7 @@ class ShareStateEye:
         """Whether an unclean election may have lost share state. Acknowledged records may then be delivered again."""
         self._replays: dict[int, tuple[ShareStates, int]] = {}
 
-    def look(self, view: ReplicaView, memory: PartitionMemory, mirror: LogMirror, coordinator: ShareCoordinator) -> None:
+    def check(self, view: ReplicaView, memory: PartitionMemory, mirror: LogMirror, coordinator: ShareCoordinator) -> None:
         """Checks the leader of a `__share_group_state` partition after its state, such as its high watermark, has changed."""
         self.is_lost |= memory.unclean_epoch >= 0
         if self.is_lost:
@@ -41,7 +41,7 @@ class ShareStateEye:
         if view.high_watermark == view.log_end_offset == end_offset and view.log_start_offset == 0:
             shard = coordinator.active_shard(partition, view.leader_epoch)
             if shard is not None:
-                shares.live_share_states_are_the_replay(partition, view.node_id, shard.state.states, states.states)
+                shares.share_state_matches_log(partition, view.node_id, shard.state.states, states.states)
 
     def is_done_up_to(self, partition: PartitionKey, offset: int) -> bool:
         """Returns whether every share group that reads the partition has completed all records below `offset`."""
@@ -49,10 +49,10 @@ class ShareStateEye:
         return self.is_lost or all(state.start_offset >= offset for state in found)
 
 
-class ShareMemberEye:
+class ShareMemberChecker:
     """Checks the responses that share group members receive."""
 
-    def __init__(self, clients: ClientEye, states: ShareStateEye) -> None:
+    def __init__(self, clients: ClientChecker, states: ShareStateChecker) -> None:
         self._clients = clients
         self._states = states
         self._given: dict[Slot, dict[int, GivenRecords]] = {}
@@ -79,7 +79,7 @@ class ShareMemberEye:
             if offset in before:
                 shares.one_holder_of_a_record(offset, before[offset], given, leadership, now_us)
             if offset in done and keeps_states:
-                shares.done_is_done(offset, done[offset], given)
+                shares.no_redelivery_after_ack(offset, done[offset], given)
             delivery = (offset, given.delivery_count)
             if delivery in deliveries and keeps_states:
                 shares.every_delivery_counts(offset, deliveries[delivery], given, leadership)

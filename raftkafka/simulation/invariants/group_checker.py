@@ -25,7 +25,7 @@ class _Replay:
         self.end_offset = 0
 
 
-class GroupEye:
+class GroupChecker:
     """Checks all group coordinators in the cluster."""
 
     def __init__(self) -> None:
@@ -50,37 +50,37 @@ class GroupEye:
         holding = groups_now[0].holding(member_id)
         return {*holding.assigned, *holding.revoked}
 
-    def look(self, view: ReplicaView, memory: PartitionMemory, mirror: LogMirror, coordinator: GroupCoordinator) -> None:
+    def check(self, view: ReplicaView, memory: PartitionMemory, mirror: LogMirror, coordinator: GroupCoordinator) -> None:
         """Checks the leader of a `__consumer_offsets` partition after its state, such as its high watermark, has changed."""
         if memory.unclean_epoch >= 0:
             self._lost = True
         if self._lost:
             return
         partition = memory.key.partition
-        coordinators.look_at_reading(view, memory, coordinator.read_end_offset(partition))
+        coordinators.check_loaded(view, memory, coordinator.read_end_offset(partition))
         replay = self._replays.get(partition)
         if replay is None:
             replay = self._replays[partition] = _Replay()
         if replay.end_offset < memory.true_high_watermark <= mirror.end_offset:
-            self._go_on(replay, mirror.bytes_between(replay.end_offset, memory.true_high_watermark))
+            self._replay_committed(replay, mirror.bytes_between(replay.end_offset, memory.true_high_watermark))
             replay.end_offset = memory.true_high_watermark
         if view.high_watermark == view.log_end_offset == replay.end_offset and view.log_start_offset == 0:
             table = coordinator.active_table(partition, view.leader_epoch)
             if table is not None:
-                groups.live_state_is_the_replay(partition, NodeId(view.node_id), table.state, replay.state)
+                groups.group_state_matches_log(partition, NodeId(view.node_id), table.state, replay.state)
 
-    def _go_on(self, replay: _Replay, data: bytes) -> None:
+    def _replay_committed(self, replay: _Replay, data: bytes) -> None:
         records, _ = decode_batches(data)
         for record in records:
             if isinstance(record, LogRecord):
                 self._note(replay.state, record)
             replay.state.replay(record)
             if isinstance(record, LogRecord) and record.producer_id < 0 and is_consumer_group_key(record.key):
-                self._look_at_consumer_group(replay.state, record)
+                self._check_consumer_group(replay.state, record)
         if records:
             replay.state.committed(records[-1].offset + 1)
 
-    def _look_at_consumer_group(self, state: GroupState, record: LogRecord) -> None:
+    def _check_consumer_group(self, state: GroupState, record: LogRecord) -> None:
         from raftkafka.group.consumer.changes import HoldingChange, decode  # imported only if such groups exist
 
         group_id, change = decode(record.key, record.value)

@@ -40,17 +40,17 @@ class _Appended:
 
 
 @attrs.frozen
-class _Noted:
+class _PendingAppend:
     """A transactional batch or marker that a leader has appended and that has yet to be checked."""
 
     where: str
     key: PartitionKey
     header: BatchHeader
     marker: Marker | None = None
-    ends_something: bool = False
+    ends_transaction: bool = False
 
 
-class TransactionEye:
+class TransactionChecker:
     """Checks all transactions in the cluster."""
 
     def __init__(self) -> None:
@@ -64,7 +64,7 @@ class TransactionEye:
         self._appended: dict[PartitionKey, _Appended] = {}
         self._open: dict[tuple[PartitionKey, int], None] = {}
         """The (partition, producer id) pairs that have an open transaction."""
-        self._noted: list[_Noted] = []
+        self._pending: list[_PendingAppend] = []
         """The appends that have yet to be checked."""
         self._meant = MeantTransactions()
         self._lost = False
@@ -76,22 +76,22 @@ class TransactionEye:
 
     # --- the transaction log
 
-    def look(self, view: ReplicaView, memory: PartitionMemory, mirror: LogMirror, coordinator: TransactionCoordinator) -> None:
+    def check(self, view: ReplicaView, memory: PartitionMemory, mirror: LogMirror, coordinator: TransactionCoordinator) -> None:
         """Checks the leader of a `__transaction_state` partition after its state, such as its high watermark, has changed."""
         self._lost |= memory.unclean_epoch >= 0
         if self._lost:
             return
-        coordinators.look_at_reading(view, memory, coordinator.read_end_offset(memory.key.partition))
+        coordinators.check_loaded(view, memory, coordinator.read_end_offset(memory.key.partition))
         replay = self._replays.get(memory.key)
         if replay is None:
             replay = self._replays[memory.key] = _Replay(memory)
-        self._go_on(replay, mirror)
+        self._replay_committed(replay, mirror)
         if view.high_watermark == view.log_end_offset == replay.end_offset and view.log_start_offset == 0:
             shard = coordinator.active_shard(memory.key.partition, view.leader_epoch)
             if shard is not None:
-                transactions.live_transactions_are_the_replay(memory.key.partition, view.node_id, shard.state, replay.state)
+                transactions.transaction_state_matches_log(memory.key.partition, view.node_id, shard.state, replay.state)
 
-    def _go_on(self, replay: _Replay, mirror: LogMirror) -> None:
+    def _replay_committed(self, replay: _Replay, mirror: LogMirror) -> None:
         end_offset = replay.memory.true_high_watermark
         if not replay.end_offset < end_offset <= mirror.end_offset:
             return
@@ -105,7 +105,7 @@ class TransactionEye:
         """Replays records that were just committed, which may be in a log that has not been examined since."""
         for replay in self._replays.values():
             for mirror in replay.memory.mirrors.values():
-                self._go_on(replay, mirror)
+                self._replay_committed(replay, mirror)
 
     def _replay(self, state: TransactionStates, record: LogRecord) -> None:
         try:
@@ -126,10 +126,10 @@ class TransactionEye:
     def _committed(self, transactional_id: str, transaction: Transaction) -> None:
         meant = self._meant.newest(transaction.producer_id, transaction.producer_epoch)
         if meant is not None:
-            transactions.late_ends_end_nothing(transactional_id, meant)
+            transactions.commit_was_requested(transactional_id, meant)
             meant.is_committed = True
 
-    def has_own_epoch(self, producer_id: int) -> bool:
+    def bumps_epoch_per_transaction(self, producer_id: int) -> bool:
         """Returns whether the producer is known to bump its epoch for each transaction (KIP-890)."""
         self._catch_up()
         transaction = self._newest.get(producer_id)
@@ -150,29 +150,29 @@ class TransactionEye:
         own = [batch for batch in new if batch.epoch == view.leader_epoch and batch.base_offset >= seen.end_offset]
         if own:
             seen.end_offset = own[-1].next_offset
-            self._take_note(view.name, memory.key, mirror.bytes_between(own[0].base_offset, own[-1].next_offset))
+            self._queue_appends(view.name, memory.key, mirror.bytes_between(own[0].base_offset, own[-1].next_offset))
 
-    def _take_note(self, where: str, key: PartitionKey, data: bytes) -> None:
+    def _queue_appends(self, where: str, key: PartitionKey, data: bytes) -> None:
         for position, header in batches(data):
             producer = (key, header.producer_id)
             if header.is_control:
                 marker = read_end_transaction_marker(data, position)
                 if marker is not None:  # the coordinator may already have completed the transaction, so skip its batches
-                    self._noted = [each for each in self._noted if each.marker or (each.key, each.header.producer_id) != producer]
+                    self._pending = [each for each in self._pending if each.marker or (each.key, each.header.producer_id) != producer]
                     ending = Marker(header.producer_id, header.producer_epoch, marker.control_type is ControlType.COMMIT)
-                    self._noted.append(_Noted(where, key, header, ending, producer in self._open))
+                    self._pending.append(_PendingAppend(where, key, header, ending, producer in self._open))
                     self._open.pop(producer, None)
             elif header.is_transactional and header.producer_id not in self._meant.unverified_producers:
                 self._open[producer] = None
-                self._noted.append(_Noted(where, key, header))
+                self._pending.append(_PendingAppend(where, key, header))
 
-    def settled(self) -> None:
+    def check_appends(self) -> None:
         """Checks the queued appends after all replicas of the node were examined, since one step may commit a decision and write its
         markers.
         """
-        if not self._noted:
+        if not self._pending:
             return
-        noted, self._noted = self._noted, []
+        noted, self._pending = self._pending, []
         self._catch_up()
         for each in noted:
             producer_id, marker = each.header.producer_id, each.marker
@@ -182,7 +182,7 @@ class TransactionEye:
                 has_marker = decision is not None and self._has_marker.get((each.key, producer_id)) is decision
                 transactions.known_to_its_coordinator(place, each.header, newest, has_marker=has_marker)
                 continue
-            if each.ends_something:
+            if each.ends_transaction:
                 transactions.decided_before_markers(each.where, each.header.last_offset, marker, decision)
                 transactions.one_outcome(each.where, each.header.last_offset, marker, decision)
             if decision is not None:
@@ -193,7 +193,7 @@ class TransactionEye:
     def _commit_answered(self, meant: MeantTransaction) -> None:
         self._catch_up()
         if not self._lost:
-            transactions.answered_commit_is_decided(meant)
+            transactions.acknowledged_commit_is_decided(meant)
 
     def _position_told(self, slot: Slot, position: int, made_by: Sequence[MeantTransaction]) -> None:
         self._catch_up()

@@ -7,19 +7,19 @@ from typing import Any
 
 from raftkafka.base.ids import PartitionKey
 from raftkafka.simulation.invariants import groups, replicas, transactions
-from raftkafka.simulation.invariants.group_eye import GroupEye
+from raftkafka.simulation.invariants.group_checker import GroupChecker
 from raftkafka.simulation.invariants.memory import ClusterMemory, PartitionMemory
-from raftkafka.simulation.invariants.producer_eye import ProducerEye
+from raftkafka.simulation.invariants.producer_checker import ProducerChecker
 from raftkafka.simulation.workload.known_cluster import Slot, key_of
 
 
-class ClientEye:
+class ClientChecker:
     """Checks the responses to all clients. `acks_all` says whether the producers use acks=all."""
 
-    def __init__(self, memory: ClusterMemory, group_eye: GroupEye, producer_eye: ProducerEye, *, acks_all: bool) -> None:
+    def __init__(self, memory: ClusterMemory, group_checker: GroupChecker, producer_checker: ProducerChecker, *, acks_all: bool) -> None:
         self._memory = memory
-        self._groups = group_eye
-        self._producers = producer_eye
+        self._groups = group_checker
+        self._producers = producer_checker
         self._acks_all = acks_all
         self._found: dict[str, PartitionMemory] = {}
 
@@ -44,7 +44,7 @@ class ClientEye:
                     if partition is not None and partition.unclean_epoch < 0:
                         replicas.deleted_in_every_electable_log(offset, key, partition)
             case "commit" | "committed":
-                check = groups.answered_commit_is_committed if f == "commit" else groups.served_offset_is_committed
+                check = groups.acknowledged_commit_is_replicated if f == "commit" else groups.served_offset_is_committed
                 for key, offset in value.items():
                     committed = self._groups.ever_committed(key)
                     if committed is not None:
@@ -79,19 +79,19 @@ class ClientEye:
     def ends_known(self, slot: tuple[str, int]) -> dict[int, int]:
         """Returns the highest end offset that each leader epoch has returned so far. A request sent now must not return less."""
         partition = self.partition(f"{slot[0]}-{slot[1]}")
-        return {} if partition is None else dict(partition.ends_told)
+        return {} if partition is None else dict(partition.returned_ends)
 
-    def end_told(self, slot: tuple[str, int], leader_epoch: int, end_offset: int, told_before: Mapping[int, int]) -> None:
-        """Checks the end offset in a ListOffsets response. `told_before` is the result of `ends_known` when the request was sent."""
+    def end_told(self, slot: tuple[str, int], leader_epoch: int, end_offset: int, returned_before: Mapping[int, int]) -> None:
+        """Checks the end offset in a ListOffsets response. `returned_before` is the result of `ends_known` when the request was sent."""
         key = f"{slot[0]}-{slot[1]}"
         partition = self.partition(key)
         if partition is not None and partition.unclean_epoch < 0:
-            replicas.latest_never_goes_back(key, leader_epoch, end_offset, told_before)
-            partition.ends_told[leader_epoch] = max(partition.ends_told.get(leader_epoch, 0), end_offset)
+            replicas.latest_never_goes_back(key, leader_epoch, end_offset, returned_before)
+            partition.returned_ends[leader_epoch] = max(partition.returned_ends.get(leader_epoch, 0), end_offset)
 
     def commit_told(self, generation: int, newest: int, text: str) -> None:
         """Checks the generation of an accepted offset commit."""
-        groups.stale_commits_refused(generation, newest, text)
+        groups.stale_commits_rejected(generation, newest, text)
 
     def commit_begins(self, group_id: str, member_id: str, slots: Iterable[tuple[str, int]]) -> Callable[[str], None]:
         """Records that a member sends an offset commit. Returns a check to call, with a description, if the commit is accepted."""

@@ -289,8 +289,8 @@ def build_components(
     services.share = ShareGroups(
         services, peers=peers, scheduler=slices, session_lost=session_lost, session_expired=session_expired, emit=ports.emit
     )
-    groups.ask_share_states = services.share.ask
-    groups.ask_end_offsets = services.share.ask_end_offsets
+    groups.send_share_state_requests = services.share.ask
+    groups.fetch_end_offsets = services.share.fetch_end_offsets
     if config.is_broker:
         lifecycle = BrokerLifecycle(
             _lifecycle_settings(config, meta, incarnation_id, logs),

@@ -75,7 +75,7 @@ STALL_CHECK_MS = 2 * STALL_MS
 """The runtime asks for an extra tick this long before a timer is due. Otherwise it would miss a stall that ends right at the deadline, and
 remove a member whose heartbeat is still in a socket buffer."""
 
-SLOW_CHUNK_BYTES, SLOW_PAUSE_MS = 1_024, 20
+UNSAFE_LOAD_CHUNK_BYTES, UNSAFE_LOAD_PAUSE_MS = 1_024, 20
 """The deliberately slow loading speed that is used when the safety rule `LOAD_BEFORE_SERVING` is disabled."""
 
 Committed = Callable[[ApiError | None, Instant], None]
@@ -181,9 +181,9 @@ class ShardHandle:
         """Returns the time of the last call into the coordinator. Background tasks use it as the current time."""
         return self._runtime.now
 
-    def work_on(self, work: Work, *, at_once: bool = False) -> None:
+    def run_task(self, work: Work, *, at_once: bool = False) -> None:
         """Runs a task for as long as the shard is active. With `at_once`, a short task completes before this returns."""
-        self._runtime.work_on(self, work, at_once=at_once)
+        self._runtime.run_task(self, work, at_once=at_once)
 
     def tell(self, answers: Work) -> None:
         """Runs a task that sends responses that are already final. The task continues even if the shard's term ends."""
@@ -248,7 +248,7 @@ class _Term(Generic[S]):
         self.next_offset = 0
         self.record_count = 0
         self.high_watermark = 0
-        self.works: dict[Work, None] = {}
+        self.tasks: dict[Work, None] = {}
 
 
 class _Lapse:
@@ -276,8 +276,8 @@ class CoordinatorRuntime(Generic[S]):
         disabled_rules: Rules = NO_RULES,
         failures: Failures | None = None,
     ) -> None:
-        self._answers_early = Rule.REPLICATE_OFFSET_COMMITS in disabled_rules
-        self._serves_while_loading = Rule.LOAD_BEFORE_SERVING in disabled_rules
+        self._unsafe_acknowledge_early = Rule.REPLICATE_OFFSET_COMMITS in disabled_rules
+        self._unsafe_serve_while_loading = Rule.LOAD_BEFORE_SERVING in disabled_rules
         self._topic = topic
         self._log = log
         self._open_shard = open_shard
@@ -304,7 +304,7 @@ class CoordinatorRuntime(Generic[S]):
         If the partition already has a shard, a new leader epoch keeps its state and timers. This also holds if another node led in between,
         as long as the local log still matches the state.
         """
-        self.look_at_session(instant)
+        self.check_session(instant)
         term = self._terms.get(partition)
         if term is not None and term.phase is not _Phase.FAILED:
             if self._matches_log(term):
@@ -332,10 +332,10 @@ class CoordinatorRuntime(Generic[S]):
         except (ApiError, DiskError) as error:
             self._fail(term, error)
             return
-        if self._serves_while_loading:
-            self.wake_at(self.now.now_ms + SLOW_PAUSE_MS)
+        if self._unsafe_serve_while_loading:
+            self.wake_at(self.now.now_ms + UNSAFE_LOAD_PAUSE_MS)
         elif is_empty:
-            self._add_work(term, self._load(term), at_once=True)
+            self._add_task(term, self._load(term), at_once=True)
         else:
             self._to_load.append(term)
             if self._loader is None:
@@ -351,9 +351,9 @@ class CoordinatorRuntime(Generic[S]):
 
     def _end(self, term: _Term[S], instant: Instant) -> None:
         """Fails every waiting request, even if some callbacks raise, and cancels the term's tasks and timers."""
-        for work in term.works:
+        for work in term.tasks:
             self._slices.cancel(work)
-        term.works.clear()
+        term.tasks.clear()
         refusal = ApiError(ErrorCode.NOT_COORDINATOR)
         while term.handle.waiting:
             self._complete(term.handle.waiting.popleft(), refusal, instant)
@@ -366,7 +366,7 @@ class CoordinatorRuntime(Generic[S]):
 
     # --- lapses and stalls
 
-    def look_at_session(self, instant: Instant) -> None:
+    def check_session(self, instant: Instant) -> None:
         """Pauses or resumes the shards if the session has lapsed or is valid again. Every call that is given the time does this first."""
         previous_ms = self.now.now_ms
         if instant.now_ms >= previous_ms:
@@ -391,7 +391,7 @@ class CoordinatorRuntime(Generic[S]):
         """Takes the shards' tasks off the scheduler, and keeps them for `_resume`."""
         self._lapse = _Lapse(self.now.now_ms)
         for term in self._terms.values():
-            for work in term.works:
+            for work in term.tasks:
                 self._slices.cancel(work)
         return self._lapse
 
@@ -400,7 +400,7 @@ class CoordinatorRuntime(Generic[S]):
         self._postpone(Outage(lapse.start_ms, self.now.now_ms, lapse.rejected_requests))
         self.wake_at(self.now.now_ms)
         for term in self._terms.values():
-            for work in term.works:
+            for work in term.tasks:
                 self._slices.add(work)
         for partition in self.partitions():
             with contextlib.suppress(ApiError, DiskError):  # this node no longer leads the partition and is about to resign
@@ -421,10 +421,10 @@ class CoordinatorRuntime(Generic[S]):
         try:
             term.shard.release_parked(self.now)
         except Exception as error:
-            self._begin_again(term.handle, error, self.now)
+            self._reload_after_failure(term.handle, error, self.now)
 
     @property
-    def is_cut_off(self) -> bool:
+    def is_paused(self) -> bool:
         """Whether the session has lapsed, so that this node may have been replaced."""
         return self._lapse is not None
 
@@ -435,7 +435,7 @@ class CoordinatorRuntime(Generic[S]):
         term = self._terms.get(partition)
         if term is None or term.phase is _Phase.FAILED or self._lapse is not None:
             raise ApiError(ErrorCode.NOT_COORDINATOR)
-        if term.phase is not _Phase.ACTIVE and not self._serves_while_loading:
+        if term.phase is not _Phase.ACTIVE and not self._unsafe_serve_while_loading:
             raise ApiError(ErrorCode.COORDINATOR_LOAD_IN_PROGRESS)
         return term.shard
 
@@ -450,7 +450,7 @@ class CoordinatorRuntime(Generic[S]):
 
     def operate(self, partition: int, operation: Callable[[S], None], instant: Instant) -> None:
         """Runs an operation on the active shard. Raises the errors of `shard` and of the operation."""
-        self.look_at_session(instant)
+        self.check_session(instant)
         if self._lapse is not None:
             self._lapse.rejected_requests = True
         shard = self.shard(partition)
@@ -460,9 +460,9 @@ class CoordinatorRuntime(Generic[S]):
         except ApiError:
             raise
         except Exception as error:
-            raise self._begin_again(handle, error, instant) from error
+            raise self._reload_after_failure(handle, error, instant) from error
 
-    def _begin_again(self, handle: ShardHandle, error: Exception, instant: Instant) -> ApiError:
+    def _reload_after_failure(self, handle: ShardHandle, error: Exception, instant: Instant) -> ApiError:
         """Ends the term of a shard that may be half-updated, and reloads it if it was active. Returns the error for the client."""
         partition = handle.partition
         refusal = self._failures.refusal(error, part="coordinator", partition=partition)
@@ -493,7 +493,7 @@ class CoordinatorRuntime(Generic[S]):
 
     def high_watermark_advanced(self, partition: int, high_watermark: int, instant: Instant) -> None:
         """Runs the callbacks of the committed records. During a lapse they are deferred, because a callback may have to append."""
-        self.look_at_session(instant)
+        self.check_session(instant)
         term = self._terms.get(partition)
         if term is None:
             return
@@ -503,11 +503,11 @@ class CoordinatorRuntime(Generic[S]):
             elif term.phase is _Phase.LOADED:
                 self._begin_if_committed(term, high_watermark)
         except Exception as error:
-            self._begin_again(term.handle, error, instant)
+            self._reload_after_failure(term.handle, error, instant)
 
     def tick(self, instant: Instant) -> None:
         """Fails the commits that have timed out, and runs the shards' timers."""
-        self.look_at_session(instant)
+        self.check_session(instant)
         if instant.now_ms < self._wake_ms:
             return
         self._wake_ms = NEVER_MS
@@ -521,12 +521,12 @@ class CoordinatorRuntime(Generic[S]):
             term = self._terms.get(partition)
             if term is None or term.phase is _Phase.BEGINNING:
                 continue
-            if term.phase is _Phase.LOADING and self._serves_while_loading:
-                self._add_work(term, self._load(term))
+            if term.phase is _Phase.LOADING and self._unsafe_serve_while_loading:
+                self._add_task(term, self._load(term))
             try:
                 left -= term.handle.timers.run_due(instant, at_most=left)
             except Exception as error:
-                self._begin_again(term.handle, error, instant)
+                self._reload_after_failure(term.handle, error, instant)
             self.wake_for_timer(term.handle.timers.next_deadline_ms())
         if self._deadlines:
             self.wake_at(self._deadlines[0].deadline_ms)
@@ -601,7 +601,7 @@ class CoordinatorRuntime(Generic[S]):
 
     def _appended(self, term: _Term[S], committed: Committed, instant: Instant, kind: _Wait) -> None:
         handle = term.handle
-        if self._answers_early:
+        if self._unsafe_acknowledge_early:
             committed(None, instant)
             return
         self.wait(handle, committed, instant, kind)
@@ -634,7 +634,7 @@ class CoordinatorRuntime(Generic[S]):
         try:
             waiting.complete(refusal, instant)
         except Exception as error:
-            refusal = self._begin_again(waiting.handle, error, instant)
+            refusal = self._reload_after_failure(waiting.handle, error, instant)
             try:
                 waiting.committed(refusal, instant)
             except Exception as another:
@@ -642,25 +642,25 @@ class CoordinatorRuntime(Generic[S]):
 
     # --- background tasks
 
-    def work_on(self, handle: ShardHandle, work: Work, *, at_once: bool) -> None:
-        """See `ShardHandle.work_on`."""
+    def run_task(self, handle: ShardHandle, work: Work, *, at_once: bool) -> None:
+        """See `ShardHandle.run_task`."""
         term = self._terms.get(handle.partition)
         if term is None or term.handle is not handle or term.phase is not _Phase.ACTIVE:
             return
         if self._lapse is not None:
-            term.works[self._contained(term, work)] = None
+            term.tasks[self._contained(term, work)] = None
         elif at_once:
             contained = self._contained(term, work)
             if self._slices.begin(contained):
                 self._keep(term, contained)
         else:
-            self._add_work(term, work)
+            self._add_task(term, work)
 
     def tell(self, answers: Work) -> None:
         """See `ShardHandle.tell`."""
         self._slices.begin(answers)
 
-    def _add_work(self, term: _Term[S], work: Work, *, at_once: bool = False) -> None:
+    def _add_task(self, term: _Term[S], work: Work, *, at_once: bool = False) -> None:
         """Schedules a task of the term. With `at_once`, its first step runs now, which often completes it."""
         contained = self._contained(term, work)
         if at_once and next(contained, None) is None:
@@ -669,8 +669,8 @@ class CoordinatorRuntime(Generic[S]):
 
     def _keep(self, term: _Term[S], work: Work) -> None:
         """Tracks a running task, so that it is cancelled when the term ends."""
-        term.works = {each: None for each in term.works if each in self._slices}
-        term.works[work] = None
+        term.tasks = {each: None for each in term.tasks if each in self._slices}
+        term.tasks[work] = None
 
     def _contained(self, term: _Term[S], work: Work) -> Work:
         """Wraps a task so that an exception in it affects only its own shard."""
@@ -680,7 +680,7 @@ class CoordinatorRuntime(Generic[S]):
             if term.phase is _Phase.LOADING and isinstance(error, ApiError | CorruptRecord | DiskError):
                 self._fail(term, error)
             else:
-                self._begin_again(term.handle, error, self.now)
+                self._reload_after_failure(term.handle, error, self.now)
 
     def _load_one_by_one(self) -> Work:
         """Loads the logs one at a time. The first partitions are then served early, and other tasks compete with one loader instead of
@@ -698,7 +698,9 @@ class CoordinatorRuntime(Generic[S]):
     def _load(self, term: _Term[S]) -> Work:
         """Reads the log to its end. If the safety rule `LOAD_BEFORE_SERVING` is disabled, it reads only one small chunk."""
         partition, spent_us = term.handle.partition, 0
-        while data := self._log.read(partition, term.next_offset, SLOW_CHUNK_BYTES if self._serves_while_loading else LOAD_CHUNK_BYTES):
+        while data := self._log.read(
+            partition, term.next_offset, UNSAFE_LOAD_CHUNK_BYTES if self._unsafe_serve_while_loading else LOAD_CHUNK_BYTES
+        ):
             for position, header in batches(data):
                 if not crc_matches(data, header, position):
                     raise CorruptRecord(f"wrong checksum of the batch at offset {header.base_offset}")
@@ -718,8 +720,8 @@ class CoordinatorRuntime(Generic[S]):
                     term.record_count += len(records)
                     spent_us += US_PER_RECORD * len(records)
                 term.next_offset = header.next_offset
-            if self._serves_while_loading:
-                self.wake_at(self.now.now_ms + SLOW_PAUSE_MS)
+            if self._unsafe_serve_while_loading:
+                self.wake_at(self.now.now_ms + UNSAFE_LOAD_PAUSE_MS)
                 return
         term.handle.end_offset = term.next_offset
         term.phase = _Phase.LOADED
@@ -729,7 +731,7 @@ class CoordinatorRuntime(Generic[S]):
         if high_watermark >= term.handle.end_offset and self._lapse is None:
             term.phase = _Phase.BEGINNING
             term.shard.committed(high_watermark)
-            self._add_work(term, self._begin(term), at_once=True)
+            self._add_task(term, self._begin(term), at_once=True)
 
     def _begin(self, term: _Term[S]) -> Work:
         yield from term.shard.begin(self.now)

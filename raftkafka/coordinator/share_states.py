@@ -73,7 +73,7 @@ class StateApi(enum.IntEnum):
 
 
 @attrs.frozen(kw_only=True)
-class StateQuestion:
+class ShareStateRequest:
     """The part of a share coordinator request that concerns one share-partition."""
 
     state_epoch: int = 0
@@ -84,7 +84,7 @@ class StateQuestion:
 
 
 @attrs.frozen(kw_only=True)
-class StateAnswer:
+class ShareStateResult:
     """The part of a share coordinator response that concerns one share-partition."""
 
     error_code: ErrorCode = ErrorCode.NONE
@@ -96,10 +96,10 @@ class StateAnswer:
     state_batches: Sequence[StateBatch] = ()
 
 
-Questions = Mapping[PartitionKey, StateQuestion]
-Answered = Callable[[Mapping[PartitionKey, StateAnswer], Instant], None]
+ShareStateRequests = Mapping[PartitionKey, ShareStateRequest]
+Answered = Callable[[Mapping[PartitionKey, ShareStateResult], Instant], None]
 
-AskStates = Callable[[StateApi, str, Questions, Answered], None]
+SendStateRequests = Callable[[StateApi, str, ShareStateRequests, Answered], None]
 """Sends a request about a group's partitions. The callback runs once, after this returns, with a response for each partition.
 COORDINATOR_NOT_AVAILABLE means that the request timed out and that its outcome is unknown.
 """

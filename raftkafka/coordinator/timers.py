@@ -15,7 +15,7 @@ from typing import NamedTuple
 
 NEVER_MS = 2**62
 """The deadline of nothing."""
-ANY_NUMBER = 1 << 62
+UNLIMITED = 1 << 62
 
 
 class Instant(NamedTuple):
@@ -107,7 +107,7 @@ class Timers:
         """Returns a lower bound for the next deadline, or `NEVER_MS` if there are no timers."""
         return self._heap[0][0] if self._heap else NEVER_MS
 
-    def run_due(self, instant: Instant, *, at_most: int = ANY_NUMBER) -> int:
+    def run_due(self, instant: Instant, *, at_most: int = UNLIMITED) -> int:
         """Runs up to `at_most` due timers, earliest first, and returns how many ran.
 
         This includes timers that the actions themselves schedule, if they are already due.

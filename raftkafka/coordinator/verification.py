@@ -19,7 +19,7 @@ from raftkafka.coordinator.timers import Instant
 
 
 @attrs.frozen(kw_only=True)
-class TransactionQuestion:
+class VerificationRequest:
     """Verifies that the producer has an open transaction that includes these partitions. With `adds`, it adds them instead."""
 
     transactional_id: str
@@ -31,11 +31,11 @@ class TransactionQuestion:
 
 Answered = Callable[[Mapping[TopicPartition, ErrorCode], Instant], None]
 
-AskCoordinator = Callable[[TransactionQuestion, Answered], None]
+SendVerification = Callable[[VerificationRequest, Answered], None]
 """Sends a verification request. The callback runs once, after this returns, with a code per partition. NETWORK_EXCEPTION is a timeout."""
 
 
-class Guard:
+class VerificationGuard:
     """A token that proves that no marker of the producer was appended since verification began. A marker removes the token."""
 
     __slots__ = ("producer_epoch",)
@@ -44,11 +44,11 @@ class Guard:
         self.producer_epoch = producer_epoch
 
 
-Guards = dict[int, Guard]
+VerificationGuards = dict[int, VerificationGuard]
 """The verification guards by producer id."""
 
 
-def marker_passes(guards: Guards, producer_id: int, producer_epoch: int, *, has_own_epoch: bool) -> None:
+def invalidate_guard(guards: VerificationGuards, producer_id: int, producer_epoch: int, *, has_own_epoch: bool) -> None:
     """Removes the producer's guard when a marker is appended, which invalidates any verification in flight.
 
     With transaction version 2, a marker carries the epoch of the next transaction, so a guard with that epoch is kept.

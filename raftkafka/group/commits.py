@@ -15,9 +15,9 @@ from collections.abc import Callable, Collection, Iterable, Sequence
 from raftkafka.base.errors import ApiError, ErrorCode
 from raftkafka.base.ids import NO_TOPIC_ID, PartitionKey, TopicId, TopicPartition
 from raftkafka.base.rules import Rule
+from raftkafka.coordinator.errors import client_error
 from raftkafka.coordinator.partitions import java_string_length
 from raftkafka.coordinator.records import CoordinatorRecord
-from raftkafka.coordinator.refusals import client_error
 from raftkafka.coordinator.timers import Instant
 from raftkafka.group.classic_group import ClassicGroupState
 from raftkafka.group.context import RequestContext, TopicResolver
@@ -168,12 +168,12 @@ def fetch(
     response = _fetch(table, request, api_version, topics)
     staged = table.state.staged.partitions(request.group_id) if require_stable else ()
     if staged:
-        _refuse_unstable(response, staged, topics, by_id=api_version >= FIRST_VERSION_WITH_TOPIC_IDS, asks_for_all=request.topics is None)
+        _reject_unstable(response, staged, topics, by_id=api_version >= FIRST_VERSION_WITH_TOPIC_IDS, fetches_all=request.topics is None)
     return response
 
 
-def _refuse_unstable(
-    response: OffsetFetchResponseGroup, staged: Collection[TopicPartition], topics: TopicResolver, *, by_id: bool, asks_for_all: bool
+def _reject_unstable(
+    response: OffsetFetchResponseGroup, staged: Collection[TopicPartition], topics: TopicResolver, *, by_id: bool, fetches_all: bool
 ) -> None:
     """Sets UNSTABLE_OFFSET_COMMIT in the response for each partition that has an offset in an open transaction."""
     missing = dict.fromkeys(staged)
@@ -185,7 +185,7 @@ def _refuse_unstable(
                 del missing[partition]
                 topic.partitions[index] = no_offset(answer.partition_index, ErrorCode.UNSTABLE_OFFSET_COMMIT)
     by_name = {topic.name: topic for topic in response.topics}
-    for partition in missing if asks_for_all else ():
+    for partition in missing if fetches_all else ():
         topic_id = topics.id_of(partition.topic) or NO_TOPIC_ID
         refused = no_offset(partition.partition, ErrorCode.UNSTABLE_OFFSET_COMMIT)
         if partition.topic not in by_name:

@@ -18,18 +18,18 @@ from raftkafka.base.failures import Failures
 from raftkafka.base.ids import PartitionKey, TopicId, TopicPartition
 from raftkafka.base.observed import Observed
 from raftkafka.base.slices import ALONE, Slices, Work
+from raftkafka.coordinator.errors import client_error
 from raftkafka.coordinator.partitions import partition_for as partition_for
-from raftkafka.coordinator.refusals import client_error
 from raftkafka.coordinator.runtime import CoordinatorLog, CoordinatorRuntime, ShardHandle
-from raftkafka.coordinator.share_states import AskStates, Questions, StateAnswer, StateApi
+from raftkafka.coordinator.share_states import SendStateRequests, ShareStateRequests, ShareStateResult, StateApi
 from raftkafka.coordinator.timers import Instant
-from raftkafka.coordinator.verification import AskCoordinator, Guard, TransactionQuestion, marker_passes
+from raftkafka.coordinator.verification import SendVerification, VerificationGuard, VerificationRequest, invalidate_guard
 from raftkafka.group import commits, joining, leaving, overview, removal, syncing, transactional_commits
 from raftkafka.group.context import RequestContext, TopicResolver
-from raftkafka.group.group_table import AskEndOffsets, ConsumerSettings, GroupTable, ShareSupport, StatesAnswered
+from raftkafka.group.group_table import ConsumerSettings, FetchEndOffsets, GroupTable, ShareSupport, StateResultsCallback
+from raftkafka.group.heartbeat_scheduler import HeartbeatScheduler
 from raftkafka.group.settings import ConsumerGroupSettings, GroupSettings, ShareGroupSettings
 from raftkafka.group.shard import GroupShard
-from raftkafka.group.turns import Turns
 from raftkafka.protocol.messages.alter_share_group_offsets import AlterShareGroupOffsetsRequest, AlterShareGroupOffsetsResponse
 from raftkafka.protocol.messages.consumer_group_describe import ConsumerGroupDescribeRequest, ConsumerGroupDescribeResponse
 from raftkafka.protocol.messages.consumer_group_describe import DescribedGroup as DescribedConsumerGroup
@@ -68,7 +68,7 @@ from raftkafka.storage.record_batch import ControlType, build_end_transaction_ma
 OFFSETS_TOPIC = "__consumer_offsets"
 
 _FIRST_VERSION_WITH_OWN_EPOCH = 5
-_CANNOT_SAY = (ErrorCode.NETWORK_EXCEPTION, ErrorCode.COORDINATOR_NOT_AVAILABLE, ErrorCode.NOT_COORDINATOR)
+_TRANSACTION_COORDINATOR_ERRORS = (ErrorCode.NETWORK_EXCEPTION, ErrorCode.COORDINATOR_NOT_AVAILABLE, ErrorCode.NOT_COORDINATOR)
 _AGAIN = ErrorCode.COORDINATOR_LOAD_IN_PROGRESS
 """The error for a producer whose transaction coordinator is unavailable. The producer would take the original errors to be about the group
 coordinator.
@@ -107,8 +107,10 @@ class GroupCoordinator:
         have taken over, and `session_expired` whether parked requests should stop waiting. See `coordinator.runtime`.
         """
         self._consumer_settings = consumer_settings or (lambda group_id: ConsumerGroupSettings())
-        turns = Turns()
-        share = ShareSupport(settings=share_settings, ask_states=self._ask_states, ask_end_offsets=self._ask_end_offsets)
+        heartbeat_scheduler = HeartbeatScheduler()
+        share = ShareSupport(
+            settings=share_settings, send_state_requests=self._send_state_requests, fetch_end_offsets=self._fetch_end_offsets
+        )
 
         def open_shard(handle: ShardHandle) -> GroupShard:
             return GroupShard(
@@ -116,7 +118,7 @@ class GroupCoordinator:
                 settings=settings,
                 consumer_settings=self._consumer_settings,
                 topics=topics,
-                turns=turns,
+                heartbeat_scheduler=heartbeat_scheduler,
                 rng=rng,
                 share=share,
             )
@@ -132,11 +134,11 @@ class GroupCoordinator:
             disabled_rules=settings.disabled_rules,
             failures=failures,
         )
-        self.ask: AskCoordinator | None = None
+        self.ask: SendVerification | None = None
         """Sends a verification request to a transaction coordinator. None if transactions are not available."""
-        self.ask_share_states: AskStates | None = None
+        self.send_share_state_requests: SendStateRequests | None = None
         """Sends a request to the share coordinators. None if they are not available."""
-        self.ask_end_offsets: AskEndOffsets | None = None
+        self.fetch_end_offsets: FetchEndOffsets | None = None
         """Requests end offsets from partition leaders."""
         self.verifies = True
         """The config `transaction.partition.verification.enable`. It applies to producers that send AddOffsetsToTxn themselves."""
@@ -163,7 +165,7 @@ class GroupCoordinator:
 
     def topics_deleted(self, topics: Mapping[str, TopicId], now_ms: int, wall_ms: int) -> None:
         """Removes the committed offsets of deleted topics."""
-        self._runtime.look_at_session(Instant(now_ms, wall_ms))
+        self._runtime.check_session(Instant(now_ms, wall_ms))
         # Shards that are still loading are skipped. Their offsets expire later, and are never returned for a new topic of that name.
         for shard in self._runtime.active_shards():
             shard.remove_offsets_of_topics(topics)
@@ -225,23 +227,23 @@ class GroupCoordinator:
 
         self._runtime.operate(self._partition_of(group_id), operate, instant)
 
-    def _ask_states(
-        self, api: StateApi, group_id: str, questions: Questions, go_on: StatesAnswered, refuse: Callable[[ApiError], None]
+    def _send_state_requests(
+        self, api: StateApi, group_id: str, questions: ShareStateRequests, go_on: StateResultsCallback, refuse: Callable[[ApiError], None]
     ) -> None:
-        """See `group_table.AskStatesOfGroup`."""
+        """See `group_table.SendGroupStateRequests`."""
 
-        def answered(answers: Mapping[PartitionKey, StateAnswer], instant: Instant) -> None:
+        def answered(answers: Mapping[PartitionKey, ShareStateResult], instant: Instant) -> None:
             try:
                 self._runtime.operate(self._partition_of(group_id), lambda shard: go_on(shard.table, answers, instant), instant)
             except ApiError as error:
                 refuse(error)
 
-        assert self.ask_share_states is not None, "there are no share coordinators"
-        self.ask_share_states(api, group_id, questions, answered)
+        assert self.send_share_state_requests is not None, "there are no share coordinators"
+        self.send_share_state_requests(api, group_id, questions, answered)
 
-    def _ask_end_offsets(self, keys: Sequence[PartitionKey], done: Callable[[Mapping[PartitionKey, int]], None]) -> None:
-        assert self.ask_end_offsets is not None, "there is nobody to ask"
-        self.ask_end_offsets(keys, done)
+    def _fetch_end_offsets(self, keys: Sequence[PartitionKey], done: Callable[[Mapping[PartitionKey, int]], None]) -> None:
+        assert self.fetch_end_offsets is not None, "there is nobody to ask"
+        self.fetch_end_offsets(keys, done)
 
     # --- membership
 
@@ -382,7 +384,7 @@ class GroupCoordinator:
             transactional_commits.fail(wanted, transactional_commits.error_for_version(code, context.api_version))
             done(response)
 
-        def commit(guard: Guard | None, instant: Instant) -> None:
+        def commit(guard: VerificationGuard | None, instant: Instant) -> None:
             try:
                 self._operate(
                     request.group_id,
@@ -400,9 +402,9 @@ class GroupCoordinator:
         instant = Instant(now_ms, wall_ms)
         try:
             _require_group_id(request.group_id)
-            self._runtime.look_at_session(instant)
+            self._runtime.check_session(instant)
             partition = self._partition_of(request.group_id)
-            guard = transactional_commits.must_ask(self._runtime.shard(partition).table, request)
+            guard = transactional_commits.verification_guard(self._runtime.shard(partition).table, request)
         except ApiError as error:
             refuse(client_error(error))
             return
@@ -410,7 +412,7 @@ class GroupCoordinator:
             commit(None, instant)
             return
         place = TopicPartition(OFFSETS_TOPIC, partition)
-        question = TransactionQuestion(
+        question = VerificationRequest(
             transactional_id=request.transactional_id,
             producer_id=request.producer_id,
             producer_epoch=request.producer_epoch,
@@ -423,7 +425,7 @@ class GroupCoordinator:
             if code is ErrorCode.NONE:
                 commit(guard, later)
             else:
-                refuse(_AGAIN if code in _CANNOT_SAY else code)
+                refuse(_AGAIN if code in _TRANSACTION_COORDINATOR_ERRORS else code)
 
         self.ask(question, answered)
 
@@ -461,7 +463,7 @@ class GroupCoordinator:
             shard.table.end_transaction(
                 marker, producer_id=producer_id, commits=commits, has_own_epoch=has_own_epoch, committed=committed, instant=instant
             )
-            marker_passes(shard.table.guards, producer_id, producer_epoch, has_own_epoch=has_own_epoch)
+            invalidate_guard(shard.table.guards, producer_id, producer_epoch, has_own_epoch=has_own_epoch)
 
         try:
             self._runtime.operate(partition, end, instant)
@@ -479,7 +481,7 @@ class GroupCoordinator:
     ) -> None:
         """Handles OffsetFetch, versions 1 to 10. From version 8 on, a request can name several groups."""
         version, instant = context.api_version, Instant(now_ms, wall_ms)
-        self._runtime.look_at_session(instant)
+        self._runtime.check_session(instant)
         if version >= _FIRST_VERSION_WITH_GROUPS:
             asked = request.groups
         else:
@@ -533,7 +535,7 @@ class GroupCoordinator:
     ) -> None:
         """Handles DescribeGroups, versions 0 to 6."""
         response = DescribeGroupsResponse()
-        self._runtime.look_at_session(Instant(now_ms, wall_ms))
+        self._runtime.check_session(Instant(now_ms, wall_ms))
         for group_id in request.groups:
             try:
                 described = overview.describe(self.table(group_id), group_id, context.api_version)
@@ -558,7 +560,7 @@ class GroupCoordinator:
         def respond(groups: list[DescribedConsumerGroup]) -> None:
             done(ConsumerGroupDescribeResponse(groups=groups))
 
-        self._runtime.look_at_session(Instant(now_ms, wall_ms))
+        self._runtime.check_session(Instant(now_ms, wall_ms))
         self._slices.begin(self._describe(request, describing.describe, DescribedConsumerGroup, respond))
 
     def share_group_describe(
@@ -575,7 +577,7 @@ class GroupCoordinator:
         def respond(groups: list[DescribedShareGroup]) -> None:
             done(ShareGroupDescribeResponse(groups=groups))
 
-        self._runtime.look_at_session(Instant(now_ms, wall_ms))
+        self._runtime.check_session(Instant(now_ms, wall_ms))
         self._slices.begin(self._describe(request, describing.describe, DescribedShareGroup, respond))
 
     def _describe(
@@ -624,7 +626,7 @@ class GroupCoordinator:
             if len(described) == len(request.groups):
                 done(DescribeShareGroupOffsetsResponse(groups=[described[each] for each in range(len(described))]))
 
-        self._runtime.look_at_session(Instant(now_ms, wall_ms))
+        self._runtime.check_session(Instant(now_ms, wall_ms))
         if not request.groups:
             done(DescribeShareGroupOffsetsResponse())
         for index, group in enumerate(request.groups):
@@ -678,8 +680,8 @@ class GroupCoordinator:
         self, request: ListGroupsRequest, context: RequestContext, done: Callable[[ListGroupsResponse], None], now_ms: int, wall_ms: int
     ) -> None:
         """Handles ListGroups, versions 0 to 5. A broker whose session has lapsed returns an error, because its groups may have moved."""
-        self._runtime.look_at_session(Instant(now_ms, wall_ms))
-        if self._runtime.is_cut_off:
+        self._runtime.check_session(Instant(now_ms, wall_ms))
+        if self._runtime.is_paused:
             done(ListGroupsResponse(error_code=ErrorCode.COORDINATOR_NOT_AVAILABLE))
             return
         response = ListGroupsResponse()
@@ -712,7 +714,7 @@ class GroupCoordinator:
         if not group_ids:
             done(DeleteGroupsResponse())
         instant = Instant(now_ms, wall_ms)
-        self._runtime.look_at_session(instant)
+        self._runtime.check_session(instant)
         by_partition: dict[int, list[str]] = {}
         refused: list[DeletableGroupResult] = []
         for group_id in group_ids:

@@ -20,15 +20,15 @@ from raftkafka.base.ids import PartitionKey
 from raftkafka.base.slices import for_each
 from raftkafka.coordinator.records import CoordinatorRecord
 from raftkafka.coordinator.runtime import Committed, ShardHandle
-from raftkafka.coordinator.share_states import Questions, StateAnswer, StateApi
+from raftkafka.coordinator.share_states import ShareStateRequests, ShareStateResult, StateApi
 from raftkafka.coordinator.timers import Instant
-from raftkafka.coordinator.verification import Guards
+from raftkafka.coordinator.verification import VerificationGuards
 from raftkafka.group.classic_group import Answer, ClassicGroup, ClassicGroupState
 from raftkafka.group.context import TopicResolver
+from raftkafka.group.heartbeat_scheduler import HeartbeatScheduler
 from raftkafka.group.records import GroupMetadata, group_record
 from raftkafka.group.settings import ConsumerGroupSettings, GroupSettings, ShareGroupSettings
 from raftkafka.group.state import GroupState
-from raftkafka.group.turns import Turns
 from raftkafka.protocol.primitives import MAX_STRING_BYTES, shortened
 
 if TYPE_CHECKING:
@@ -39,13 +39,13 @@ if TYPE_CHECKING:
 ConsumerSettings = Callable[[str], ConsumerGroupSettings]
 """Returns the current configs of a consumer group, given its id."""
 
-StatesAnswered = Callable[["GroupTable", Mapping[PartitionKey, StateAnswer], Instant], None]
-AskStatesOfGroup = Callable[[StateApi, str, Questions, StatesAnswered, Callable[[ApiError], None]], None]
+StateResultsCallback = Callable[["GroupTable", Mapping[PartitionKey, ShareStateResult], Instant], None]
+SendGroupStateRequests = Callable[[StateApi, str, ShareStateRequests, StateResultsCallback, Callable[[ApiError], None]], None]
 """Sends a request about a group's partitions to the share coordinators. The first callback gets the responses and the table that is current
 by then. The second gets an error if this node no longer coordinates the group.
 """
 
-AskEndOffsets = Callable[[Sequence[PartitionKey], Callable[[Mapping[PartitionKey, int]], None]], None]
+FetchEndOffsets = Callable[[Sequence[PartitionKey], Callable[[Mapping[PartitionKey, int]], None]], None]
 """Requests end offsets from the partition leaders. Partitions whose end offset is unavailable are omitted from the result."""
 
 
@@ -55,15 +55,15 @@ class ShareSupport:
 
     settings: Callable[[str], ShareGroupSettings]
     """Returns the current configs of a share group, given its id."""
-    ask_states: AskStatesOfGroup
-    ask_end_offsets: AskEndOffsets
+    send_state_requests: SendGroupStateRequests
+    fetch_end_offsets: FetchEndOffsets
 
 
-US_PER_WATCHED, US_PER_ANSWER = 5, 30
+US_PER_TIMER, US_PER_RESPONSE = 5, 30
 """The estimated CPU time, in microseconds, to start a session timer and to send one response."""
 
 
-def _nothing(error: ApiError | None, instant: Instant) -> None:
+def _ignore_result(error: ApiError | None, instant: Instant) -> None:
     """The callback for an append whose commit no request waits for."""
 
 
@@ -77,27 +77,27 @@ class GroupTable:
         settings: GroupSettings,
         consumer_settings: ConsumerSettings,
         topics: TopicResolver,
-        turns: Turns,
+        heartbeat_scheduler: HeartbeatScheduler,
         rng: random.Random,
         share: ShareSupport,
     ) -> None:
         self.state = GroupState()
         self.consumer_settings = consumer_settings
         self.share_settings = share.settings
-        self.ask_states = share.ask_states
-        self.ask_end_offsets = share.ask_end_offsets
+        self.send_state_requests = share.send_state_requests
+        self.fetch_end_offsets = share.fetch_end_offsets
         self.topics = topics
         self.machines: dict[str, ClassicGroup] = {}
         self.upgrades: dict[str, Upgrade] = {}
         """The conversions in progress of classic groups that a member with the consumer protocol is waiting to join."""
         self.settings = settings
         self.rng = rng
-        self.turns = turns
+        self.heartbeat_scheduler = heartbeat_scheduler
         self.now = handle.now
         self.timers = handle.timers
-        self.work_on = handle.work_on
+        self.run_task = handle.run_task
         self._tell = handle.tell
-        self.guards: Guards = {}
+        self.guards: VerificationGuards = {}
         """The verification guards of producers whose transactions are being verified before their first offset commit."""
         self.append = handle.append
         self.end_transaction = handle.end_transaction
@@ -117,21 +117,21 @@ class GroupTable:
 
     def find(self, group_id: str) -> ClassicGroup | None:
         """Returns the classic group with this id, or None. The group is kept in memory from now on."""
-        machine = self.look_at(group_id)
+        machine = self.peek(group_id)
         if machine is not None:
             self.machines[group_id] = machine
         return machine
 
-    def look_at(self, group_id: str) -> ClassicGroup | None:
+    def peek(self, group_id: str) -> ClassicGroup | None:
         """Returns the classic group with this id, or None, for reading only. Unlike `find`, it does not keep the group in memory."""
         machine = self.machines.get(group_id)
         if machine is None and group_id in self.state.groups and group_id not in self.consumers:
             machine = ClassicGroup(group_id, self.state.groups[group_id] or GroupMetadata())
         return machine
 
-    def standing(self, group_id: str) -> ClassicGroup | ConsumerGroup | None:
+    def peek_any(self, group_id: str) -> ClassicGroup | ConsumerGroup | None:
         """Returns the classic or consumer group with this id, or None, for reading only."""
-        return self.consumers.get(group_id) or self.look_at(group_id)
+        return self.consumers.get(group_id) or self.peek(group_id)
 
     def modern_group(self, group_id: str) -> ConsumerGroup | ShareGroup | None:
         """Returns the consumer group or share group with this id, or None."""
@@ -155,7 +155,7 @@ class GroupTable:
         """Writes and returns a new Empty group. Raises `ApiError`, and creates nothing, if the append fails."""
         assert group_id not in self.state.groups, "a group was created twice"
         metadata = GroupMetadata(state_timestamp_ms=instant.wall_ms)
-        self.append([group_record(group_id, metadata)], _nothing, instant)
+        self.append([group_record(group_id, metadata)], _ignore_result, instant)
         machine = self.find(group_id)
         assert machine is not None, "a group record was replayed and there is no group"
         return machine
@@ -182,17 +182,17 @@ class GroupTable:
         self.upgrades.pop(group_id, None)
         return self.machines.pop(group_id, None)
 
-    def answer_all(self, answers: Iterable[Answer]) -> None:
+    def respond_all(self, answers: Iterable[Answer]) -> None:
         """Sends responses that are already final. A large number of them is spread over several steps."""
-        self._tell(for_each(answers, lambda answer: answer(), us_each=US_PER_ANSWER))
+        self._tell(for_each(answers, lambda answer: answer(), us_each=US_PER_RESPONSE))
 
-    def report_refusal(self, group_id: str, error: ApiError) -> None:
+    def report_write_failure(self, group_id: str, error: ApiError) -> None:
         """Reports a failed write of group metadata that no request is waiting for."""
         self.observe("group-write-refused", group=group_id, error=str(error))
 
     def reporting(self, group_id: str) -> Committed:
         """Returns a commit callback that only reports failures, for a write that no request is waiting for."""
-        return lambda error, _: None if error is None else self.report_refusal(group_id, error)
+        return lambda error, _: None if error is None else self.report_write_failure(group_id, error)
 
 
 def heartbeat_key(group_id: str, member_id: str) -> tuple[str, str, str]:

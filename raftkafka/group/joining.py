@@ -11,7 +11,7 @@ from __future__ import annotations
 import attrs
 
 from raftkafka.base.errors import ApiError, ErrorCode
-from raftkafka.coordinator.refusals import client_error
+from raftkafka.coordinator.errors import client_error
 from raftkafka.coordinator.timers import Instant
 from raftkafka.group.classic_group import UNKNOWN_MEMBER_ID, ClassicGroup, ClassicGroupState, JoinDone, Member
 from raftkafka.group.context import RequestContext

@@ -14,7 +14,7 @@ from raftkafka.base.rules import Rule
 from raftkafka.base.slices import Work, for_each
 from raftkafka.coordinator.timers import Instant
 from raftkafka.group.classic_group import UNKNOWN_MEMBER_ID, Answer, ClassicGroup, ClassicGroupState, Member
-from raftkafka.group.group_table import US_PER_WATCHED, GroupTable, heartbeat_key, join_key, sync_key
+from raftkafka.group.group_table import US_PER_TIMER, GroupTable, heartbeat_key, join_key, sync_key
 from raftkafka.protocol.messages.join_group import JoinGroupResponse
 from raftkafka.protocol.messages.sync_group import SyncGroupResponse
 
@@ -72,7 +72,7 @@ def complete_join(table: GroupTable, group: ClassicGroup, instant: Instant) -> N
         return
     group.next_generation(instant.wall_ms)
     if group.members:
-        _hand_out_generation(table, group, instant)
+        _send_generation(table, group, instant)
     else:
         _write_empty(table, group, instant)
 
@@ -83,18 +83,18 @@ def _write_empty(table: GroupTable, group: ClassicGroup, instant: Instant) -> No
         table.write(group, {}, table.reporting(group.group_id), instant)
     except ApiError as error:
         # The log still holds the previous generation. After a failover, its members would be loaded and would expire again.
-        table.report_refusal(group.group_id, error)
+        table.report_write_failure(group.group_id, error)
 
 
-def _hand_out_generation(table: GroupTable, group: ClassicGroup, instant: Instant) -> None:
+def _send_generation(table: GroupTable, group: ClassicGroup, instant: Instant) -> None:
     table.observe("group-generation", group=group.group_id, generation=group.generation, members=len(group.members), leader=group.leader)
     answers: list[Answer] = []
     for member in group.members.values():
-        answers += member.answers_to_join(group.join_response(member.member_id, with_members=group.is_leader(member.member_id)))
+        answers += member.take_join_response(group.join_response(member.member_id, with_members=group.is_leader(member.member_id)))
         schedule_heartbeat(table, group, member, instant)
         member.is_new = False
         group.pending_sync[member.member_id] = None
-    table.answer_all(answers)
+    table.respond_all(answers)
     generation = group.generation
     table.timers.schedule(
         sync_key(group.group_id),
@@ -148,11 +148,11 @@ def fail_syncs(table: GroupTable, group: ClassicGroup, code: ErrorCode, instant:
     answers: list[Answer] = []
     for member in group.members.values():
         member.assignment = b""
-        answer = member.answers_to_sync(SyncGroupResponse(error_code=code))
+        answer = member.take_sync_response(SyncGroupResponse(error_code=code))
         if answer:
             schedule_heartbeat(table, group, member, instant)
         answers += answer
-    table.answer_all(answers)
+    table.respond_all(answers)
 
 
 def schedule_heartbeat(table: GroupTable, group: ClassicGroup, member: Member, instant: Instant, timeout_ms: int | None = None) -> None:
@@ -165,14 +165,14 @@ def schedule_heartbeat(table: GroupTable, group: ClassicGroup, member: Member, i
     )
 
 
-def watch_members(table: GroupTable, group: ClassicGroup) -> Work:
+def start_session_timers(table: GroupTable, group: ClassicGroup) -> Work:
     """Starts the session of every member. Each session counts from the step that starts it, because a lapse may pause this task."""
 
     def watch(member: Member) -> None:
         if group.members.get(member.member_id) is member:
             schedule_heartbeat(table, group, member, table.now())
 
-    return for_each(list(group.members.values()), watch, us_each=US_PER_WATCHED)
+    return for_each(list(group.members.values()), watch, us_each=US_PER_TIMER)
 
 
 def expire_heartbeat(table: GroupTable, group: ClassicGroup, member_id: str, instant: Instant) -> None:

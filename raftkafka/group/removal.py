@@ -17,8 +17,8 @@ from typing import TYPE_CHECKING, Union
 from raftkafka.base.errors import ApiError, ErrorCode
 from raftkafka.base.ids import NO_TOPIC_ID, TopicId, TopicPartition
 from raftkafka.base.slices import BIT_US, Work
+from raftkafka.coordinator.errors import client_error
 from raftkafka.coordinator.records import CoordinatorRecord
-from raftkafka.coordinator.refusals import client_error
 from raftkafka.coordinator.timers import Instant
 from raftkafka.group.classic_group import ClassicGroup, ClassicGroupState
 from raftkafka.group.context import TopicResolver
@@ -160,7 +160,7 @@ def _remove(
     records: dict[str, list[CoordinatorRecord]] = {}
     count = spent_us = 0
     for group_id in list(table.state.groups):
-        group = table.standing(group_id)
+        group = table.peek_any(group_id)
         partitions = table.state.partitions(group_id)
         for index, partition in enumerate(partitions, 1):
             if group is not None and is_due(group, partition):
@@ -171,7 +171,7 @@ def _remove(
                 records = {}
                 yield spent_us
                 spent_us = 0
-                group = table.standing(group_id)  # a member may have joined, or the group may have been deleted
+                group = table.peek_any(group_id)  # a member may have joined, or the group may have been deleted
         is_empty = empty_groups and group is not None and group.is_empty
         if is_empty and len(records.get(group_id, ())) == len(table.state.partitions(group_id)):
             records.setdefault(group_id, []).extend(table.removal_of(group_id))

@@ -50,11 +50,11 @@ class ConsumerGroupSettings:
 
     def for_group(self, configs: Mapping[str, str]) -> ConsumerGroupSettings:
         """Returns these configs with one group's overrides applied (`kafka-configs --entity-type groups`)."""
-        own: dict[str, Any] = {_OF_A_GROUP[name]: int(value) for name, value in configs.items() if name in _OF_A_GROUP}
+        own: dict[str, Any] = {_GROUP_OVERRIDES[name]: int(value) for name, value in configs.items() if name in _GROUP_OVERRIDES}
         return attrs.evolve(self, **own) if own else self
 
 
-_OF_A_GROUP = {
+_GROUP_OVERRIDES = {
     "consumer.session.timeout.ms": "session_timeout_ms",
     "consumer.heartbeat.interval.ms": "heartbeat_interval_ms",
     "consumer.assignment.interval.ms": "assignment_interval_ms",
@@ -76,11 +76,13 @@ class ShareGroupSettings:
 
     def for_group(self, configs: Mapping[str, str]) -> ShareGroupSettings:
         """Returns these configs with one group's overrides applied."""
-        own: dict[str, Any] = {_OF_A_SHARE_GROUP[name]: int(value) for name, value in configs.items() if name in _OF_A_SHARE_GROUP}
+        own: dict[str, Any] = {
+            _SHARE_GROUP_OVERRIDES[name]: int(value) for name, value in configs.items() if name in _SHARE_GROUP_OVERRIDES
+        }
         return attrs.evolve(self, **own) if own else self
 
 
-_OF_A_SHARE_GROUP = {name.replace("consumer.", "share."): attribute for name, attribute in _OF_A_GROUP.items()}
+_SHARE_GROUP_OVERRIDES = {name.replace("consumer.", "share."): attribute for name, attribute in _GROUP_OVERRIDES.items()}
 
 
 @attrs.frozen(kw_only=True)

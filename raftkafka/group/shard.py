@@ -14,11 +14,11 @@ from raftkafka.coordinator.timers import Instant
 from raftkafka.group.classic_group import Answer, ClassicGroupState
 from raftkafka.group.context import TopicResolver
 from raftkafka.group.group_table import ConsumerSettings, GroupTable, ShareSupport
+from raftkafka.group.heartbeat_scheduler import HeartbeatScheduler
 from raftkafka.group.joining import join_error
-from raftkafka.group.rebalance import prepare_rebalance, schedule_heartbeat, watch_members
+from raftkafka.group.rebalance import prepare_rebalance, schedule_heartbeat, start_session_timers
 from raftkafka.group.removal import expire, remove_offsets_of_topics
 from raftkafka.group.settings import GroupSettings
-from raftkafka.group.turns import Turns
 from raftkafka.protocol.messages.sync_group import SyncGroupResponse
 
 _EXPIRY_KEY = ("expiry",)
@@ -37,13 +37,19 @@ class GroupShard:
         settings: GroupSettings,
         consumer_settings: ConsumerSettings,
         topics: TopicResolver,
-        turns: Turns,
+        heartbeat_scheduler: HeartbeatScheduler,
         rng: random.Random,
         share: ShareSupport,
     ) -> None:
         self._handle = handle
         self.table = GroupTable(
-            handle=handle, settings=settings, consumer_settings=consumer_settings, topics=topics, turns=turns, rng=rng, share=share
+            handle=handle,
+            settings=settings,
+            consumer_settings=consumer_settings,
+            topics=topics,
+            heartbeat_scheduler=heartbeat_scheduler,
+            rng=rng,
+            share=share,
         )
         self.replay = self.table.state.replay
 
@@ -67,19 +73,19 @@ class GroupShard:
             group = table.find(group_id)
             assert group is not None, "a group of the state has no machine"
             yield US_PER_GROUP + US_PER_RESTORED_MEMBER * len(group.members)
-            yield from watch_members(table, group)
+            yield from start_session_timers(table, group)
             if len(group.members) > table.settings.max_size:
                 prepare_rebalance(table, group, "the group is larger than group.max.size", table.now())
         for consumer_group in list(table.consumers.values()):
-            from raftkafka.group.consumer.watch import watch_all  # deferred to shorten startup
+            from raftkafka.group.consumer.member_timers import start_timers_after_load  # deferred to shorten startup
 
             yield US_PER_GROUP
-            yield from watch_all(table, consumer_group)
+            yield from start_timers_after_load(table, consumer_group)
         for share_group in list(table.shares.values()):
-            from raftkafka.group.share.heartbeat import watch_all as watch_readers  # deferred to shorten startup
+            from raftkafka.group.share.heartbeat import start_timers_after_load as start_share_timers  # deferred to shorten startup
 
             yield US_PER_GROUP
-            yield from watch_readers(table, share_group)
+            yield from start_share_timers(table, share_group)
         if table.state.unreadable_count:
             table.observe("group-records-unreadable", count=table.state.unreadable_count)
         self._schedule_expiry(instant)
@@ -90,11 +96,11 @@ class GroupShard:
         for group in self.table.machines.values():
             for member in group.members.values():
                 if member.awaiting_join is not None or member.awaiting_sync is not None:
-                    answers += member.answers_to_join(join_error(member.member_id, ErrorCode.NOT_COORDINATOR))
-                    answers += member.answers_to_sync(SyncGroupResponse(error_code=ErrorCode.NOT_COORDINATOR))
+                    answers += member.take_join_response(join_error(member.member_id, ErrorCode.NOT_COORDINATOR))
+                    answers += member.take_sync_response(SyncGroupResponse(error_code=ErrorCode.NOT_COORDINATOR))
                     # A member sends no heartbeats while it is parked, so its session timer may have run out already.
                     schedule_heartbeat(self.table, group, member, instant)
-        self.table.answer_all(answers)
+        self.table.respond_all(answers)
 
     def end(self, instant: Instant) -> None:
         """Responds to all parked requests with NOT_COORDINATOR, and discards the in-memory classic groups."""
@@ -113,11 +119,11 @@ class GroupShard:
 
     def remove_offsets_of_topics(self, topics: Mapping[str, TopicId]) -> None:
         """Starts a background task that removes the offsets of deleted topics."""
-        self.table.work_on(remove_offsets_of_topics(self.table, topics, self._handle.now))
+        self.table.run_task(remove_offsets_of_topics(self.table, topics, self._handle.now))
 
     def _schedule_expiry(self, instant: Instant) -> None:
         def run(later: Instant) -> None:
-            self.table.work_on(expire(self.table, self._handle.now))
+            self.table.run_task(expire(self.table, self._handle.now))
             self._schedule_expiry(later)
 
         self.table.timers.schedule(

@@ -8,7 +8,7 @@ previous generation.
 from __future__ import annotations
 
 from raftkafka.base.errors import ApiError, ErrorCode
-from raftkafka.coordinator.refusals import client_error
+from raftkafka.coordinator.errors import client_error
 from raftkafka.coordinator.timers import Instant
 from raftkafka.group.classic_group import Answer, ClassicGroup, ClassicGroupState, SyncDone
 from raftkafka.group.group_table import GroupTable, sync_key
@@ -82,13 +82,13 @@ def _become_stable(table: GroupTable, group: ClassicGroup, assignments: dict[str
     answers: list[Answer] = []
     for member in group.members.values():
         member.assignment = assignments.get(member.member_id, b"")
-        answer = member.answers_to_sync(group.sync_response(member))
+        answer = member.take_sync_response(group.sync_response(member))
         if answer:
             # The member's session could not expire while it was waiting, so its timer starts again now.
             schedule_heartbeat(table, group, member, instant)
         answers += answer
     group.transition_to(ClassicGroupState.STABLE, instant.wall_ms)
-    table.answer_all(answers)
+    table.respond_all(answers)
     table.observe("group-stable", group=group.group_id, generation=group.generation, members=len(group.members))
 
 

@@ -17,10 +17,10 @@ from typing import TYPE_CHECKING
 from raftkafka.base.errors import ApiError, ErrorCode
 from raftkafka.base.ids import NO_TOPIC_ID, PartitionKey, TopicId, TopicPartition
 from raftkafka.base.rules import Rule
+from raftkafka.coordinator.errors import client_error
 from raftkafka.coordinator.records import NO_PRODUCER, BatchProducer
-from raftkafka.coordinator.refusals import client_error
 from raftkafka.coordinator.timers import Instant
-from raftkafka.coordinator.verification import Guard
+from raftkafka.coordinator.verification import VerificationGuard
 from raftkafka.group.classic_group import ClassicGroupState
 from raftkafka.group.commits import TransactionalCommit, commit_records
 from raftkafka.group.context import TopicResolver
@@ -88,13 +88,13 @@ def producer_of(request: TxnOffsetCommitRequest) -> BatchProducer:
     return BatchProducer(request.producer_id, request.producer_epoch)
 
 
-def must_ask(table: GroupTable, request: TxnOffsetCommitRequest) -> Guard | None:
+def verification_guard(table: GroupTable, request: TxnOffsetCommitRequest) -> VerificationGuard | None:
     """Returns a guard if the transaction must be verified first, and None otherwise. The caller passes the guard to `commit`."""
     if table.has_open_transaction(producer_of(request)):
         return None
     guard = table.guards.get(request.producer_id)
     if guard is None or guard.producer_epoch != request.producer_epoch:
-        guard = table.guards[request.producer_id] = Guard(request.producer_epoch)
+        guard = table.guards[request.producer_id] = VerificationGuard(request.producer_epoch)
     return guard
 
 
@@ -103,7 +103,7 @@ def commit(
     request: TxnOffsetCommitRequest,
     api_version: int,
     commits: list[TransactionalCommit],
-    guard: Guard | None,
+    guard: VerificationGuard | None,
     done: Callable[[], None],
     instant: Instant,
 ) -> None:

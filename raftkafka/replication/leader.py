@@ -28,7 +28,7 @@ import attrs
 
 from raftkafka.base.ids import NO_NODE, NodeId
 from raftkafka.base.rules import Rule
-from raftkafka.coordinator.verification import Guards
+from raftkafka.coordinator.verification import VerificationGuards
 from raftkafka.metadata.control_messages import AlterPartitionItem, IsrMember
 from raftkafka.metadata.topics import RECOVERED, PartitionRegistration
 from raftkafka.replication.ports import LeaderContext, P
@@ -124,7 +124,7 @@ class Leader(Generic[P]):
         self.min_isr = 1
         self.pending: IsrProposal | None = None
         self.expansion_blocked = False
-        self.guards: Guards = {}
+        self.guards: VerificationGuards = {}
         """The verification guards of producers whose first batch of a transaction is waiting for the transaction coordinator."""
         self.all_isr_fetched_in_epoch = False
         """Whether every ISR member has fetched from this leader in this epoch. If so, no member holds records that the leader lacks."""

@@ -16,7 +16,7 @@ import attrs
 from raftkafka.base.errors import ApiError
 from raftkafka.base.ids import PartitionKey
 from raftkafka.coordinator.timers import Instant
-from raftkafka.coordinator.verification import marker_passes
+from raftkafka.coordinator.verification import invalidate_guard
 from raftkafka.protocol.produce_codec import ProducePartitionResult
 from raftkafka.replication.acknowledgements import Acknowledgements
 from raftkafka.replication.leader import Leader
@@ -112,5 +112,5 @@ class MarkerService:
         except Exception as error:
             raise self._replicas.failures.refusal(error, part="marker", partition=str(leader.partition)) from error
         if leader.guards:
-            marker_passes(leader.guards, producer_id, producer_epoch, has_own_epoch=has_own_epoch)
+            invalidate_guard(leader.guards, producer_id, producer_epoch, has_own_epoch=has_own_epoch)
         return appended

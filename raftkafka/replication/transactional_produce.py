@@ -27,7 +27,7 @@ from raftkafka.base.errors import ApiError, ErrorCode
 from raftkafka.base.ids import TopicPartition
 from raftkafka.base.rules import Rule
 from raftkafka.coordinator.timers import Instant
-from raftkafka.coordinator.verification import AskCoordinator, Guard, TransactionQuestion
+from raftkafka.coordinator.verification import SendVerification, VerificationGuard, VerificationRequest
 from raftkafka.protocol.produce_codec import ProducePartitionResult
 from raftkafka.replication.leader import Leader
 from raftkafka.replication.markers import MarkerService
@@ -67,7 +67,7 @@ class _Verification:
     index: int
     leader: Leader[Partition]
     header: BatchHeader
-    guard: Guard
+    guard: VerificationGuard
     partition: TopicPartition
 
 
@@ -75,7 +75,7 @@ class TransactionalProduce:
     """Appends the batches of produce requests that have a transactional id."""
 
     def __init__(self, replicas: Replicas, produce: ProduceService, markers: MarkerService) -> None:
-        self.ask: AskCoordinator | None = None
+        self.ask: SendVerification | None = None
         """Sends a request to the transaction coordinator. None if there is no coordinator."""
         self.verifies = True
         """`transaction.partition.verification.enable`: whether to verify batches from clients that call AddPartitionsToTxn themselves."""
@@ -162,14 +162,14 @@ class TransactionalProduce:
                 error = self._replicas.gaps.error_for(entry, leader.partition.log.producers)
                 self._reject(request, index, error or ApiError(ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER, text))
                 continue
-            guard = leader.guards[header.producer_id] = Guard(header.producer_epoch)
+            guard = leader.guards[header.producer_id] = VerificationGuard(header.producer_epoch)
             place = TopicPartition(leader.partition.topic, entry.key.partition)
             asked.append(_Verification(index=index, leader=leader, header=header, guard=guard, partition=place))
         return asked
 
     def _verify(self, producer_id: int, request: _Request, asked: Sequence[_Verification]) -> None:
         assert self.ask is not None, "verification needs a transaction coordinator"
-        verification_request = TransactionQuestion(
+        verification_request = VerificationRequest(
             transactional_id=request.transaction.transactional_id,
             producer_id=producer_id,
             producer_epoch=asked[0].header.producer_epoch,

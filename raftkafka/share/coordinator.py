@@ -15,23 +15,31 @@ from raftkafka.base.ids import PartitionKey, TopicId
 from raftkafka.base.observed import Observed
 from raftkafka.base.rules import NO_RULES, Rules
 from raftkafka.base.slices import Slices, Work
+from raftkafka.coordinator.errors import client_error
 from raftkafka.coordinator.partitions import partition_for
 from raftkafka.coordinator.records import KeyValue, LogEntry, LogRecord
-from raftkafka.coordinator.refusals import client_error
 from raftkafka.coordinator.runtime import CoordinatorLog, CoordinatorRuntime, ShardHandle
-from raftkafka.coordinator.share_states import SHARE_STATE_TOPIC, Answered, Questions, ShareKey, StateAnswer, StateApi, StateQuestion
+from raftkafka.coordinator.share_states import (
+    SHARE_STATE_TOPIC,
+    Answered,
+    ShareKey,
+    ShareStateRequest,
+    ShareStateRequests,
+    ShareStateResult,
+    StateApi,
+)
 from raftkafka.coordinator.timers import Instant
 from raftkafka.share.decisions import decide
 from raftkafka.share.state_records import state_record
 from raftkafka.share.states import ShareStates
 
-LOOK_US = 2
+US_PER_STATE = 2
 """The estimated CPU time, in microseconds, to check whether a state belongs to a deleted topic."""
-US_PER_ANSWER = 150
+US_PER_RESPONSE = 150
 """The estimated CPU time, in microseconds, to handle one share-partition and write its state."""
 
 
-def _nothing(error: ApiError | None, instant: Instant) -> None:
+def _ignore_result(error: ApiError | None, instant: Instant) -> None:
     """The callback for an append whose commit no request waits for."""
 
 
@@ -72,17 +80,17 @@ class ShareShard:
     def forget(self) -> Work:
         """Frees all states in one step. They are small, and there is only one per group and partition."""
         self.state.states.clear()
-        yield LOOK_US
+        yield US_PER_STATE
 
     def ask(
-        self, api: StateApi, key: ShareKey, question: StateQuestion, done: Callable[[StateAnswer, Instant], None], instant: Instant
+        self, api: StateApi, key: ShareKey, question: ShareStateRequest, done: Callable[[ShareStateResult, Instant], None], instant: Instant
     ) -> None:
         """Handles one request, and calls `done` when its state is committed. Raises `ApiError`, with no effect, if the append fails."""
         known = self.state.states.get(key)
         decision = decide(api, known, question, instant.wall_ms)
 
         def committed(error: ApiError | None, later: Instant) -> None:
-            done(decision.answer if error is None else _refused(error), later)
+            done(decision.answer if error is None else _error_result(error), later)
 
         if decision.state is known:
             self._handle.after_commit(committed, instant)
@@ -94,12 +102,12 @@ class ShareShard:
         for key in list(self.state.states):
             if key.partition.topic_id in topics and key in self.state.states:
                 with contextlib.suppress(ApiError):  # the state then remains, but is never requested again
-                    self._handle.append([state_record(key, None)], _nothing, self._handle.now())
-            yield LOOK_US
+                    self._handle.append([state_record(key, None)], _ignore_result, self._handle.now())
+            yield US_PER_STATE
 
-    def work_on(self, work: Work) -> None:
+    def run_task(self, work: Work) -> None:
         """Runs a background task for as long as the shard is active."""
-        self._handle.work_on(work)
+        self._handle.run_task(work)
 
 
 class ShareCoordinator:
@@ -162,7 +170,7 @@ class ShareCoordinator:
     def topics_deleted(self, topics: Collection[TopicId]) -> None:
         """Deletes the state of deleted topics. A shard that is still loading keeps that state, which is never requested again."""
         for shard in self._runtime.active_shards():
-            shard.work_on(shard.remove_topics(topics))
+            shard.run_task(shard.remove_topics(topics))
 
     def active_shard(self, partition: int, leader_epoch: int) -> ShareShard | None:
         """Returns the shard of a partition if it is active in this leader epoch. Used by invariant checkers."""
@@ -175,41 +183,41 @@ class ShareCoordinator:
 
     # --- the APIs
 
-    def ask(self, api: StateApi, group_id: str, questions: Questions, answered: Answered, instant: Instant) -> None:
+    def ask(self, api: StateApi, group_id: str, questions: ShareStateRequests, answered: Answered, instant: Instant) -> None:
         """Handles any of the five APIs, in several steps if the request is large. Share-partitions of other nodes get NOT_COORDINATOR."""
-        answers: dict[PartitionKey, StateAnswer] = {}
+        answers: dict[PartitionKey, ShareStateResult] = {}
 
-        def done(partition: PartitionKey, answer: StateAnswer, later: Instant) -> None:
+        def done(partition: PartitionKey, answer: ShareStateResult, later: Instant) -> None:
             answers[partition] = answer
             if len(answers) == len(questions):
                 answered(answers, later)
 
-        def ask_all() -> Work:
+        def handle_all() -> Work:
             for partition, question in questions.items():
                 now = max(instant, self._runtime.now)
                 try:
-                    self._ask_one(api, ShareKey(group_id, partition), question, done, now)
+                    self._handle_one(api, ShareKey(group_id, partition), question, done, now)
                 except ApiError as error:
-                    done(partition, _refused(error), now)
-                yield US_PER_ANSWER
+                    done(partition, _error_result(error), now)
+                yield US_PER_RESPONSE
 
         if not questions:
             answered({}, instant)
-        self._runtime.tell(ask_all())
+        self._runtime.tell(handle_all())
 
-    def _ask_one(
+    def _handle_one(
         self,
         api: StateApi,
         key: ShareKey,
-        question: StateQuestion,
-        done: Callable[[PartitionKey, StateAnswer, Instant], None],
+        question: ShareStateRequest,
+        done: Callable[[PartitionKey, ShareStateResult, Instant], None],
         instant: Instant,
     ) -> None:
         count = self._partition_count()
         if not count:
             raise ApiError(ErrorCode.COORDINATOR_NOT_AVAILABLE)
 
-        def answer(said: StateAnswer, later: Instant) -> None:
+        def answer(said: ShareStateResult, later: Instant) -> None:
             if api is StateApi.WRITE:
                 self.write_times_ms[later.now_ms - instant.now_ms] += 1
             done(key.partition, said, later)
@@ -217,10 +225,10 @@ class ShareCoordinator:
         self._runtime.operate(partition_for(str(key), count), lambda shard: shard.ask(api, key, question, answer, instant), instant)
 
 
-def _refused(error: ApiError) -> StateAnswer:
-    return StateAnswer(error_code=client_error(error), error_message=error.message or None)
+def _error_result(error: ApiError) -> ShareStateResult:
+    return ShareStateResult(error_code=client_error(error), error_message=error.message or None)
 
 
-def answers_for(questions: Questions, error: ApiError) -> Mapping[PartitionKey, StateAnswer]:
+def error_results(questions: ShareStateRequests, error: ApiError) -> Mapping[PartitionKey, ShareStateResult]:
     """Returns the same error response for every share-partition of a request."""
-    return dict.fromkeys(questions, _refused(error))
+    return dict.fromkeys(questions, _error_result(error))

@@ -17,10 +17,10 @@ from raftkafka.base.errors import ErrorCode
 from raftkafka.coordinator.share_states import (
     NO_START_OFFSET,
     DeliveryState,
-    StateAnswer,
+    ShareStateRequest,
+    ShareStateResult,
     StateApi,
     StateBatch,
-    StateQuestion,
     complete_count,
 )
 from raftkafka.share.runs import Runs
@@ -30,14 +30,14 @@ from raftkafka.share.state_records import ShareState
 class Decision(NamedTuple):
     """A response and the resulting state. The state is the same object as before if nothing needs to be written."""
 
-    answer: StateAnswer
+    answer: ShareStateResult
     state: ShareState | None
 
 
-def decide(api: StateApi, known: ShareState | None, question: StateQuestion, wall_ms: int) -> Decision:
+def decide(api: StateApi, known: ShareState | None, question: ShareStateRequest, wall_ms: int) -> Decision:
     """Handles a request for a share-partition whose current state is `known`."""
     if question.start_offset < NO_START_OFFSET:
-        return _refusal(known, ErrorCode.INVALID_REQUEST, f"{question.start_offset} is no offset")
+        return _rejection(known, ErrorCode.INVALID_REQUEST, f"{question.start_offset} is no offset")
     match api:
         case StateApi.INITIALIZE:
             return _initialize(known, question, wall_ms)
@@ -46,22 +46,22 @@ def decide(api: StateApi, known: ShareState | None, question: StateQuestion, wal
         case StateApi.WRITE:
             return _write(known, question, wall_ms)
         case StateApi.DELETE:
-            return Decision(StateAnswer(), None)
+            return Decision(ShareStateResult(), None)
         case StateApi.SUMMARIZE:
-            return Decision(StateAnswer() if known is None else _summary(known), known)
+            return Decision(ShareStateResult() if known is None else _summary(known), known)
         case _:
             assert_never(api)
 
 
-def _refusal(known: ShareState | None, code: ErrorCode, message: str) -> Decision:
-    return Decision(StateAnswer(error_code=code, error_message=message), known)
+def _rejection(known: ShareState | None, code: ErrorCode, message: str) -> Decision:
+    return Decision(ShareStateResult(error_code=code, error_message=message), known)
 
 
-def _initialize(known: ShareState | None, question: StateQuestion, wall_ms: int) -> Decision:
+def _initialize(known: ShareState | None, question: ShareStateRequest, wall_ms: int) -> Decision:
     if known is not None and question.state_epoch < known.state_epoch:
-        return _refusal(known, ErrorCode.FENCED_STATE_EPOCH, f"the state is of epoch {known.state_epoch}")
+        return _rejection(known, ErrorCode.FENCED_STATE_EPOCH, f"the state is of epoch {known.state_epoch}")
     if known is not None and question.state_epoch == known.state_epoch:
-        return Decision(StateAnswer(), known)
+        return Decision(ShareStateResult(), known)
     leader_epoch = 0 if known is None else known.leader_epoch
     state = ShareState(
         state_epoch=question.state_epoch,
@@ -70,27 +70,27 @@ def _initialize(known: ShareState | None, question: StateQuestion, wall_ms: int)
         created_ms=wall_ms,
         written_ms=wall_ms,
     )
-    return Decision(StateAnswer(), state)
+    return Decision(ShareStateResult(), state)
 
 
-def _read(known: ShareState | None, question: StateQuestion, wall_ms: int) -> Decision:
+def _read(known: ShareState | None, question: ShareStateRequest, wall_ms: int) -> Decision:
     if known is None:
-        return _refusal(None, ErrorCode.GROUP_ID_NOT_FOUND, "there is no state of this share-partition")
+        return _rejection(None, ErrorCode.GROUP_ID_NOT_FOUND, "there is no state of this share-partition")
     if question.leader_epoch < known.leader_epoch:
-        return _refusal(known, ErrorCode.FENCED_LEADER_EPOCH, f"a leader of epoch {known.leader_epoch} has read the state")
+        return _rejection(known, ErrorCode.FENCED_LEADER_EPOCH, f"a leader of epoch {known.leader_epoch} has read the state")
     answer = attrs.evolve(_summary(known), state_batches=known.state_batches)
     if question.leader_epoch == known.leader_epoch:
         return Decision(answer, known)
     return Decision(answer, _changed(known, wall_ms, leader_epoch=question.leader_epoch))
 
 
-def _write(known: ShareState | None, question: StateQuestion, wall_ms: int) -> Decision:
+def _write(known: ShareState | None, question: ShareStateRequest, wall_ms: int) -> Decision:
     if known is None:
-        return _refusal(None, ErrorCode.INVALID_REQUEST, "there is no state of this share-partition")
+        return _rejection(None, ErrorCode.INVALID_REQUEST, "there is no state of this share-partition")
     if question.leader_epoch < known.leader_epoch:
-        return _refusal(known, ErrorCode.FENCED_LEADER_EPOCH, f"a leader of epoch {known.leader_epoch} has read the state")
+        return _rejection(known, ErrorCode.FENCED_LEADER_EPOCH, f"a leader of epoch {known.leader_epoch} has read the state")
     if question.state_epoch < known.state_epoch:
-        return _refusal(known, ErrorCode.FENCED_STATE_EPOCH, f"the state is of epoch {known.state_epoch}")
+        return _rejection(known, ErrorCode.FENCED_STATE_EPOCH, f"the state is of epoch {known.state_epoch}")
     start_offset = known.start_offset if question.start_offset == NO_START_OFFSET else question.start_offset
     batches = _merged(start_offset, (*known.state_batches, *question.state_batches))
     state = _changed(
@@ -101,7 +101,7 @@ def _write(known: ShareState | None, question: StateQuestion, wall_ms: int) -> D
         state_batches=batches,
         delivery_complete_count=complete_count(batches),
     )
-    return Decision(StateAnswer(), state)
+    return Decision(ShareStateResult(), state)
 
 
 def _merged(start_offset: int, batches: tuple[StateBatch, ...]) -> tuple[StateBatch, ...]:
@@ -115,8 +115,8 @@ def _merged(start_offset: int, batches: tuple[StateBatch, ...]) -> tuple[StateBa
     return tuple(StateBatch(run.first_offset, run.end_offset, *run.value) for run in runs)
 
 
-def _summary(state: ShareState) -> StateAnswer:
-    return StateAnswer(
+def _summary(state: ShareState) -> ShareStateResult:
+    return ShareStateResult(
         state_epoch=state.state_epoch,
         leader_epoch=state.leader_epoch,
         start_offset=state.start_offset,

@@ -19,27 +19,27 @@ from raftkafka.share.sessions import FINAL_EPOCH, ShareSession
 
 K = TypeVar("K")
 
-Room = Callable[[], int]
+ResponseCapacity = Callable[[], int]
 """Returns how many bytes of records a response may hold now."""
-RequireRight = Callable[[TopicId], None]
+AuthorizeTopic = Callable[[TopicId], None]
 """Raises `ApiError` if the client is not currently authorized to read the topic."""
 
 
 @attrs.define(eq=False)
 class ShareFetch:
-    """A ShareFetch request that has no response yet. `is_over` is true once it has stopped waiting for records."""
+    """A ShareFetch request that has no response yet. `is_done_waiting` is true once it has stopped waiting for records."""
 
     session: ShareSession
     request: share_fetch.ShareFetchRequest
     done: Callable[[share_fetch.ShareFetchResponse], None]
-    room: Room
-    require_right: RequireRight
+    room: ResponseCapacity
+    authorize: AuthorizeTopic
     deadline_ms: int
     results: dict[PartitionKey, share_fetch.PartitionData] = attrs.field(factory=dict)
-    unheard: int = 0
+    pending_acknowledgements: int = 0
     """The number of partitions whose acknowledgements are still being processed."""
-    is_over: bool = False
-    is_answered: bool = False
+    is_done_waiting: bool = False
+    has_responded: bool = False
 
     @property
     def wants_records(self) -> bool:

@@ -26,16 +26,16 @@ from raftkafka.base.errors import ApiError, ErrorCode
 from raftkafka.base.failures import Failures
 from raftkafka.base.ids import NO_TOPIC_ID, PartitionKey, TopicId
 from raftkafka.base.rules import NO_RULES, Rules
-from raftkafka.coordinator.share_states import AskStates, ShareKey
+from raftkafka.coordinator.share_states import SendStateRequests, ShareKey
 from raftkafka.coordinator.timers import Instant, Timers
 from raftkafka.protocol.messages import share_acknowledge, share_fetch
 from raftkafka.share.counts import ShareCounts
-from raftkafka.share.fetches import ParkedFetches, RequireRight, Room, ShareFetch
+from raftkafka.share.fetches import AuthorizeTopic, ParkedFetches, ResponseCapacity, ShareFetch
 from raftkafka.share.led_partition import LedPartition
 from raftkafka.share.log import ReadBatches, SharedLog
 from raftkafka.share.sessions import FINAL_EPOCH, INITIAL_EPOCH, ShareSession, ShareSessions
 from raftkafka.share.settings import ShareSettings
-from raftkafka.share.share_partition import Acknowledgement, AcknowledgeType, Wish
+from raftkafka.share.share_partition import Acknowledgement, AcknowledgeType, FetchLimits
 
 MAX_MEMBER_ID_LENGTH = 36
 EXACT_MODE = 1
@@ -52,7 +52,7 @@ class ShareLeader:
         self,
         *,
         log: SharedLog,
-        ask: AskStates,
+        ask: SendStateRequests,
         settings: Callable[[str], ShareSettings],
         session_limit: Callable[[], int],
         has_topic: Callable[[TopicId], bool] = lambda topic_id: True,
@@ -143,11 +143,11 @@ class ShareLeader:
         instant: Instant,
         *,
         connection: object,
-        room: Room,
-        require_right: RequireRight,
+        room: ResponseCapacity,
+        authorize: AuthorizeTopic,
     ) -> None:
         """Handles ShareFetch, versions 1 and 2. Raises `ApiError` to reject the whole request."""
-        group_id, member_id = _who(request)
+        group_id, member_id = _group_and_member(request)
         epoch = request.share_session_epoch
         told = _acknowledgements(request.topics)
         if epoch == INITIAL_EPOCH and told:
@@ -162,25 +162,27 @@ class ShareLeader:
         ]
         if epoch != FINAL_EPOCH:
             session.update((key for key, _ in _partitions(request.topics)), forgotten)
-        fetch = ShareFetch(session, request, done, room, require_right, instant.now_ms + request.max_wait_ms, unheard=len(told))
-        fetch.is_over = not fetch.wants_records or not session.partitions
+        fetch = ShareFetch(
+            session, request, done, room, authorize, instant.now_ms + request.max_wait_ms, pending_acknowledgements=len(told)
+        )
+        fetch.is_done_waiting = not fetch.wants_records or not session.partitions
 
-        def heard(key: PartitionKey, error: ApiError | None, later: Instant) -> None:
+        def on_acknowledged(key: PartitionKey, error: ApiError | None, later: Instant) -> None:
             result = fetch.result(key)
             if error is not None:
                 result.acknowledge_error_code, result.acknowledge_error_message = error.code, error.message or None
-            fetch.unheard -= 1
-            if not fetch.unheard and not fetch.is_over:
+            fetch.pending_acknowledgements -= 1
+            if not fetch.pending_acknowledgements and not fetch.is_done_waiting:
                 self._ready[fetch] = None
-            self._answer_if_over(fetch)
+            self._respond_if_done(fetch)
 
-        self._take(session, told, request.is_renew_ack, require_right, heard, instant)
+        self._take(session, told, request.is_renew_ack, authorize, on_acknowledged, instant)
         if epoch == FINAL_EPOCH:
             self._end(session, instant)
-        if not fetch.is_over:
+        if not fetch.is_done_waiting:
             self._look(fetch, instant)
         elif not told:
-            self._answer_if_over(fetch)
+            self._respond_if_done(fetch)
 
     def acknowledge(
         self,
@@ -189,10 +191,10 @@ class ShareLeader:
         instant: Instant,
         *,
         connection: object,
-        require_right: RequireRight,
+        authorize: AuthorizeTopic,
     ) -> None:
         """Handles ShareAcknowledge, versions 1 and 2. Raises `ApiError` to reject the whole request."""
-        group_id, member_id = _who(request)
+        group_id, member_id = _group_and_member(request)
         epoch = request.share_session_epoch
         if epoch == INITIAL_EPOCH:
             raise ApiError(ErrorCode.INVALID_SHARE_SESSION_EPOCH, "a share session begins with a fetch")
@@ -200,7 +202,7 @@ class ShareLeader:
         told = _acknowledgements(request.topics)
         results: dict[PartitionKey, share_acknowledge.PartitionData] = {}
 
-        def heard(key: PartitionKey, error: ApiError | None, _: Instant) -> None:
+        def on_acknowledged(key: PartitionKey, error: ApiError | None, _: Instant) -> None:
             result = results[key] = share_acknowledge.PartitionData(partition_index=key.partition)
             if error is not None:
                 result.error_code, result.error_message = error.code, error.message or None
@@ -215,7 +217,7 @@ class ShareLeader:
             lock_ms = self._settings(group_id).record_lock_duration_ms
             done(share_acknowledge.ShareAcknowledgeResponse(acquisition_lock_timeout_ms=lock_ms, responses=responses))
 
-        self._take(session, told, request.is_renew_ack, require_right, heard, instant)
+        self._take(session, told, request.is_renew_ack, authorize, on_acknowledged, instant)
         if epoch == FINAL_EPOCH:
             self._end(session, instant)
         if not told:
@@ -251,19 +253,19 @@ class ShareLeader:
         session: ShareSession,
         told: Mapping[PartitionKey, list[Acknowledgement]],
         is_renewal: bool,
-        require_right: RequireRight,
-        heard: Callable[[PartitionKey, ApiError | None, Instant], None],
+        authorize: AuthorizeTopic,
+        on_acknowledged: Callable[[PartitionKey, ApiError | None, Instant], None],
         instant: Instant,
     ) -> None:
         """Applies a member's acknowledgements, and calls the callback once for each partition."""
 
-        def count_and_hear(key: PartitionKey, error: ApiError | None, later: Instant) -> None:
+        def count_and_notify(key: PartitionKey, error: ApiError | None, later: Instant) -> None:
             self.counts.acknowledgements[self._counted_topic(key), 0 if error is None else int(error.code)] += 1
-            heard(key, error, later)
+            on_acknowledged(key, error, later)
 
         for key, batches in told.items():
             try:
-                require_right(key.topic_id)
+                authorize(key.topic_id)
                 readable = self._log.readable(key, reads_committed=False)
                 led = self._groups.get(session.group_id, {}).get(key)
                 if led is None:
@@ -275,23 +277,23 @@ class ShareLeader:
                     raise ApiError(ErrorCode.INVALID_RECORD_STATE, "The group's share.renew.acknowledge.enable is false.")
                 if led.is_ready:
                     led.follow_log_start(readable.start_offset, instant)
-                led.acknowledge(session.member_id, batches, _for(key, count_and_hear), instant)
+                led.acknowledge(session.member_id, batches, _for(key, count_and_notify), instant)
                 for first_offset, end_offset, types in batches:
                     self.counts.records.update(types if len(types) > 1 else {types[0]: end_offset - first_offset})
             except ApiError as error:
-                count_and_hear(key, error, instant)
+                count_and_notify(key, error, instant)
 
     # --- fetching
 
     def _look(self, fetch: ShareFetch, instant: Instant) -> None:
         """Tries to acquire records for a fetch. Parks the fetch if there are too few records and no error."""
-        if fetch.unheard:
+        if fetch.pending_acknowledgements:
             self._park(fetch)
             return
         is_paused = self._is_paused(instant)
         self._has_paused_fetches |= is_paused
         found = [] if is_paused else self._read_all(fetch, instant)
-        if fetch.is_over:
+        if fetch.is_done_waiting:
             return  # the broker lost one of the fetch's partitions, which completed the fetch
         is_late = instant.now_ms >= fetch.deadline_ms
         if sum(len(read) for _, read in found) >= fetch.request.min_bytes or is_late:
@@ -326,7 +328,7 @@ class ShareLeader:
             if left <= 0:
                 break
             try:
-                fetch.require_right(key.topic_id)
+                fetch.authorize(key.topic_id)
                 led = self._lead(ShareKey(fetch.session.group_id, key), instant)
                 read = self._read(led, left, instant) if led.is_ready else None
             except ApiError as error:
@@ -359,12 +361,12 @@ class ShareLeader:
         for led, read in found:
             if left <= 0:
                 break
-            wish = Wish(max_records=left, batch_size=request.batch_size, is_exact=request.share_acquire_mode == EXACT_MODE)
+            wish = FetchLimits(max_records=left, batch_size=request.batch_size, is_exact=request.share_acquire_mode == EXACT_MODE)
             version = led.records.version
             try:
                 with led.contained(instant):
                     acquired = led.records.acquire(session.member_id, read.batches, wish, led.settings, instant.now_ms)
-                    led.look_at_changes(instant)
+                    led.after_change(instant)
             except ApiError as error:
                 fetch.refuse(led.key.partition, error)
                 return  # the fetch may already have been completed
@@ -389,13 +391,13 @@ class ShareLeader:
         self._parked.remove(fetch)
         self._ready.pop(fetch, None)
         self._timers.cancel(("fetch", id(fetch)))
-        fetch.is_over = True
-        self._answer_if_over(fetch)
+        fetch.is_done_waiting = True
+        self._respond_if_done(fetch)
 
-    def _answer_if_over(self, fetch: ShareFetch) -> None:
-        if not fetch.is_over or fetch.unheard or fetch.is_answered:
+    def _respond_if_done(self, fetch: ShareFetch) -> None:
+        if not fetch.is_done_waiting or fetch.pending_acknowledgements or fetch.has_responded:
             return
-        fetch.is_answered = True
+        fetch.has_responded = True
         fetch.add_unreported_partitions()
         for key, result in fetch.results.items():
             if result.error_code or result.acquired_records:
@@ -476,7 +478,7 @@ class ShareLeader:
             self._log.unwatch(led.key.partition)
 
 
-def _who(request: Any) -> tuple[str, str]:
+def _group_and_member(request: Any) -> tuple[str, str]:
     """Validates and returns the group id and the member id of a request."""
     if not request.group_id:
         raise ApiError(ErrorCode.INVALID_REQUEST, "a share group has a name")
@@ -509,5 +511,7 @@ def _by_topic(results: dict[PartitionKey, Any]) -> dict[TopicId, list[Any]]:
     return topics
 
 
-def _for(key: PartitionKey, heard: Callable[[PartitionKey, ApiError | None, Instant], None]) -> Callable[[ApiError | None, Instant], None]:
-    return lambda error, instant: heard(key, error, instant)
+def _for(
+    key: PartitionKey, on_acknowledged: Callable[[PartitionKey, ApiError | None, Instant], None]
+) -> Callable[[ApiError | None, Instant], None]:
+    return lambda error, instant: on_acknowledged(key, error, instant)

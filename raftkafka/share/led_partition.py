@@ -3,7 +3,7 @@
 Invariants
 - Only one write is in flight at a time, and it contains the full state. Later changes go into the next write, which also overwrites any
   effect of a write whose response was lost.
-- An acknowledgement succeeds when it is written, and fails when writes have been failing for `PATIENCE_MS`.
+- An acknowledgement succeeds when it is written, and fails when writes have been failing for `ACKNOWLEDGEMENT_TIMEOUT_MS`.
 - The start offset is written before any record is delivered. Otherwise, with `latest`, the next leader would choose a later start offset,
   and records that were delivered but not acknowledged would be lost.
 - If the share coordinator reports a newer leader epoch or state epoch, the leader gives up the share-partition (`lost`).
@@ -21,7 +21,15 @@ from raftkafka.base.errors import ApiError, ErrorCode
 from raftkafka.base.failures import Failures
 from raftkafka.base.ids import PartitionKey
 from raftkafka.base.rules import NO_RULES, Rule, Rules
-from raftkafka.coordinator.share_states import NO_START_OFFSET, AskStates, ShareKey, StateAnswer, StateApi, StateQuestion, complete_count
+from raftkafka.coordinator.share_states import (
+    NO_START_OFFSET,
+    SendStateRequests,
+    ShareKey,
+    ShareStateRequest,
+    ShareStateResult,
+    StateApi,
+    complete_count,
+)
 from raftkafka.coordinator.timers import Instant, Timers
 from raftkafka.share.counts import ShareCounts
 from raftkafka.share.log import SharedLog
@@ -30,14 +38,14 @@ from raftkafka.share.share_partition import NEVER_MS, Acknowledgement, SharePart
 
 RETRY_MS = 100
 """The delay before a failed request to the share coordinator is retried."""
-PATIENCE_MS = 8_000
+ACKNOWLEDGEMENT_TIMEOUT_MS = 8_000
 """How long an acknowledgement waits while writes fail. A share coordinator failover takes a few hundred milliseconds."""
 
 FENCED = (ErrorCode.FENCED_LEADER_EPOCH, ErrorCode.FENCED_STATE_EPOCH)
 GONE = (ErrorCode.GROUP_ID_NOT_FOUND, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, ErrorCode.UNKNOWN_TOPIC_ID, ErrorCode.INVALID_REQUEST)
 """The errors that mean that the share-partition has no state, because its group or its topic was deleted."""
 
-Heard = Callable[[ApiError | None, Instant], None]
+AcknowledgementCallback = Callable[[ApiError | None, Instant], None]
 
 
 class LedPartition:
@@ -48,7 +56,7 @@ class LedPartition:
         key: ShareKey,
         leader_epoch: int,
         *,
-        ask: AskStates,
+        ask: SendStateRequests,
         log: SharedLog,
         timers: Timers,
         settings: Callable[[str], ShareSettings],
@@ -68,7 +76,7 @@ class LedPartition:
         """The number of records whose lock expired before the member acknowledged them."""
         self._counts = counts
         self._failures = failures
-        self._asked_ms: int | None = None
+        self._load_started_ms: int | None = None
         self._records: SharePartition | None = None
         self._ask = ask
         self._log = log
@@ -77,14 +85,14 @@ class LedPartition:
         self._changed = changed
         self._lost = lost
         self._session_lost = session_lost
-        self._answers_early = Rule.WRITE_ACKNOWLEDGEMENTS in disabled_rules
-        self._gives_early = Rule.WRITE_SHARE_START in disabled_rules
+        self._unsafe_acknowledge_early = Rule.WRITE_ACKNOWLEDGEMENTS in disabled_rules
+        self._unsafe_deliver_before_start_is_written = Rule.WRITE_SHARE_START in disabled_rules
         self._counts_releases = Rule.COUNT_RELEASES not in disabled_rules
         self._state_epoch = 0
         self._written_version = -1
         self._is_writing = False
         self._failing_since_ms: int | None = None
-        self._unheard: deque[tuple[int, Heard]] = deque()
+        self._pending_acknowledgements: deque[tuple[int, AcknowledgementCallback]] = deque()
 
     @property
     def settings(self) -> ShareSettings:
@@ -114,7 +122,7 @@ class LedPartition:
             self._lost(self, refusal, instant)
             raise refusal from error
 
-    def _on_its_own(self, action: Callable[[Instant], None], instant: Instant) -> None:
+    def _run_in_background(self, action: Callable[[Instant], None], instant: Instant) -> None:
         """Runs an action outside of any request. Waiting requests learn of a failure through `lost`."""
         with suppress(ApiError), self.contained(instant):
             action(instant)
@@ -123,11 +131,11 @@ class LedPartition:
 
     def load(self, instant: Instant) -> None:
         """Requests the durable state from the share coordinator."""
-        if self._asked_ms is None:
-            self._asked_ms = instant.now_ms
-        self._put(StateApi.READ, StateQuestion(leader_epoch=self.leader_epoch), self._read)
+        if self._load_started_ms is None:
+            self._load_started_ms = instant.now_ms
+        self._put(StateApi.READ, ShareStateRequest(leader_epoch=self.leader_epoch), self._read)
 
-    def _read(self, answer: StateAnswer, instant: Instant) -> None:
+    def _read(self, answer: ShareStateResult, instant: Instant) -> None:
         if answer.error_code is not ErrorCode.NONE:
             self._again(answer, self.load, instant)
             return
@@ -141,7 +149,7 @@ class LedPartition:
             if answer.start_offset == NO_START_OFFSET:
                 start_offset = self._find_start(readable.start_offset, instant)
                 self._records = SharePartition(start_offset, counts_releases=self._counts_releases)
-                if not self._gives_early:
+                if not self._unsafe_deliver_before_start_is_written:
                     self.write(instant)
                     return
             else:
@@ -149,9 +157,9 @@ class LedPartition:
             self._written_version = self._records.version
             self._records.log_ends_at(readable.log_end_offset)
         except ApiError as error:
-            self._again(StateAnswer(error_code=error.code, error_message=error.message), self.load, instant)
+            self._again(ShareStateResult(error_code=error.code, error_message=error.message), self.load, instant)
             return
-        self._is_now_ready(instant)
+        self._mark_ready(instant)
 
     def _find_start(self, log_start_offset: int, instant: Instant) -> int:
         settings = self.settings
@@ -160,10 +168,10 @@ class LedPartition:
         is_latest = settings.offset_reset is OffsetReset.LATEST
         return self._log.offset_at(self.key.partition, -1 if is_latest else max(0, instant.wall_ms - settings.reset_duration_ms))
 
-    def _is_now_ready(self, instant: Instant) -> None:
+    def _mark_ready(self, instant: Instant) -> None:
         self.is_ready = True
-        self._counts.load_times_ms[instant.now_ms - (self._asked_ms or 0)] += 1
-        self.look_at_changes(instant)
+        self._counts.load_times_ms[instant.now_ms - (self._load_started_ms or 0)] += 1
+        self.after_change(instant)
         self._changed(self, instant)
 
     # --- writing the state
@@ -174,9 +182,11 @@ class LedPartition:
         with self.contained(instant):
             self.records.log_begins_at(log_start_offset)
             if self.records.version != version:
-                self.look_at_changes(instant)
+                self.after_change(instant)
 
-    def acknowledge(self, member_id: str, acknowledgements: list[Acknowledgement], heard: Heard, instant: Instant) -> None:
+    def acknowledge(
+        self, member_id: str, acknowledgements: list[Acknowledgement], on_acknowledged: AcknowledgementCallback, instant: Instant
+    ) -> None:
         """Applies a member's acknowledgements, and calls back when they are durable or have failed. Raises `ApiError` if
         they are invalid.
         """
@@ -184,31 +194,31 @@ class LedPartition:
             raise ApiError(ErrorCode.INVALID_RECORD_STATE, "nothing was handed out since this broker leads")
         with self.contained(instant):
             version = self.records.acknowledge(member_id, acknowledgements, self.settings, instant.now_ms)
-        if version is None or version <= self._written_version or self._answers_early:
-            heard(None, instant)
+        if version is None or version <= self._written_version or self._unsafe_acknowledge_early:
+            on_acknowledged(None, instant)
         else:
-            self._unheard.append((version, heard))
-        self._on_its_own(self.look_at_changes, instant)
+            self._pending_acknowledgements.append((version, on_acknowledged))
+        self._run_in_background(self.after_change, instant)
 
     def release(self, member_id: str, instant: Instant) -> None:
         """Releases the records of a member whose session has ended."""
         with suppress(ApiError), self.contained(instant):
             self.records.release(member_id, self.settings)
-            self.look_at_changes(instant)
+            self.after_change(instant)
 
-    def look_at_changes(self, instant: Instant) -> None:
+    def after_change(self, instant: Instant) -> None:
         """Writes the state and reschedules the lock timer. Must be called after every change to `records`."""
         self.write(instant)
         key = ("locks", self.key)
         deadline_ms = self.records.next_deadline_ms()
         if deadline_ms < NEVER_MS:
-            self._timers.schedule(key, deadline_ms, partial(self._on_its_own, self._expire))
+            self._timers.schedule(key, deadline_ms, partial(self._run_in_background, self._expire))
         else:
             self._timers.cancel(key)
 
     def _expire(self, instant: Instant) -> None:
         self.expired_records += self.records.expire(self.settings, instant.now_ms)
-        self.look_at_changes(instant)
+        self.after_change(instant)
         self._changed(self, instant)
 
     def write(self, instant: Instant) -> None:
@@ -217,7 +227,7 @@ class LedPartition:
         if self._is_writing or self.is_closed or self._written_version == records.version:
             return
         start_offset, batches = records.durable()
-        question = StateQuestion(
+        question = ShareStateRequest(
             state_epoch=self._state_epoch,
             leader_epoch=self.leader_epoch,
             start_offset=start_offset,
@@ -225,47 +235,47 @@ class LedPartition:
             state_batches=batches,
         )
         self._is_writing = True
-        self._put(StateApi.WRITE, question, partial(self._wrote, records.version))
+        self._put(StateApi.WRITE, question, partial(self._on_write_result, records.version))
 
-    def _wrote(self, version: int, answer: StateAnswer, instant: Instant) -> None:
+    def _on_write_result(self, version: int, answer: ShareStateResult, instant: Instant) -> None:
         self._is_writing = False
         if answer.error_code is not ErrorCode.NONE:
-            self._not_written(version, answer, instant)
+            self._on_write_failure(version, answer, instant)
             return
         self._written_version, self._failing_since_ms = version, None
         self.records.written(version)
         self._tell(version, None, instant)
         if self.is_ready:
-            self.look_at_changes(instant)
+            self.after_change(instant)
             self._changed(self, instant)
         else:
-            self._is_now_ready(instant)
+            self._mark_ready(instant)
 
-    def _not_written(self, version: int, answer: StateAnswer, instant: Instant) -> None:
+    def _on_write_failure(self, version: int, answer: ShareStateResult, instant: Instant) -> None:
         if self._failing_since_ms is None:
             self._failing_since_ms = instant.now_ms
-        if self._unheard and instant.now_ms - self._failing_since_ms >= PATIENCE_MS:
+        if self._pending_acknowledgements and instant.now_ms - self._failing_since_ms >= ACKNOWLEDGEMENT_TIMEOUT_MS:
             self._failing_since_ms = None
             self.records.not_written(version, self.settings, instant.now_ms)
             self._tell(version, ApiError(ErrorCode.COORDINATOR_NOT_AVAILABLE, "the share coordinator could not be reached"), instant)
         self._again(answer, self.write, instant)
 
     def _tell(self, version: int, error: ApiError | None, instant: Instant) -> None:
-        while self._unheard and self._unheard[0][0] <= version:
-            self._unheard.popleft()[1](error, instant)
+        while self._pending_acknowledgements and self._pending_acknowledgements[0][0] <= version:
+            self._pending_acknowledgements.popleft()[1](error, instant)
 
     # --- the share coordinator
 
-    def _put(self, api: StateApi, question: StateQuestion, done: Callable[[StateAnswer, Instant], None]) -> None:
+    def _put(self, api: StateApi, question: ShareStateRequest, done: Callable[[ShareStateResult, Instant], None]) -> None:
         partition = self.key.partition
 
-        def answered(answers: Mapping[PartitionKey, StateAnswer], instant: Instant) -> None:
+        def answered(answers: Mapping[PartitionKey, ShareStateResult], instant: Instant) -> None:
             if not self.is_closed:
-                self._on_its_own(partial(done, answers[partition]), instant)
+                self._run_in_background(partial(done, answers[partition]), instant)
 
         self._ask(api, self.key.group_id, {partition: question}, answered)
 
-    def _again(self, answer: StateAnswer, action: Callable[[Instant], None], instant: Instant) -> None:
+    def _again(self, answer: ShareStateResult, action: Callable[[Instant], None], instant: Instant) -> None:
         """Handles an error from the share coordinator: retries the action later, or gives up the share-partition."""
         if answer.error_code in FENCED:
             self._lost(self, ApiError(ErrorCode.NOT_LEADER_OR_FOLLOWER, "another leader, or another state, is newer"), instant)
@@ -277,12 +287,12 @@ class LedPartition:
             self._retry(action, instant)
 
     def _retry(self, action: Callable[[Instant], None], instant: Instant) -> None:
-        self._timers.schedule(("again", self.key), instant.now_ms + RETRY_MS, partial(self._on_its_own, action))
+        self._timers.schedule(("again", self.key), instant.now_ms + RETRY_MS, partial(self._run_in_background, action))
 
     def close(self, error: ApiError, instant: Instant) -> None:
         """Stops serving the share-partition, and fails the pending acknowledgements."""
         self.is_closed, self.is_ready = True, False
         self._timers.cancel(("locks", self.key))
         self._timers.cancel(("again", self.key))
-        while self._unheard:
-            self._unheard.popleft()[1](error, instant)
+        while self._pending_acknowledgements:
+            self._pending_acknowledgements.popleft()[1](error, instant)

@@ -74,7 +74,7 @@ class Acquired(NamedTuple):
 
 
 @attrs.frozen(kw_only=True)
-class Wish:
+class FetchLimits:
     """The limits of one fetch. `max_records` is strict if `is_exact`, and is otherwise rounded up to complete batches. `batch_size` is the
     number of records that the member prefers to acknowledge together.
     """
@@ -152,7 +152,9 @@ class SharePartition:
     def _room(self, settings: ShareSettings) -> int:
         return settings.partition_max_record_locks - (self._runs.end_offset - self._runs.start_offset)
 
-    def acquire(self, member_id: str, batches: Iterable[LogBatch], wish: Wish, settings: ShareSettings, now_ms: int) -> list[Acquired]:
+    def acquire(
+        self, member_id: str, batches: Iterable[LogBatch], wish: FetchLimits, settings: ShareSettings, now_ms: int
+    ) -> list[Acquired]:
         """Acquires available records for a member from batches that were read at `next_offset`. Gaps in the log are archived."""
         lock = Lock(member_id, now_ms + settings.record_lock_duration_ms)
         acquired: list[Acquired] = []
@@ -176,10 +178,10 @@ class SharePartition:
                 offset = min(offset, max(first_offset, self._runs.end_offset) + min(left, max(1, self._room(settings))))
             if offset > self._runs.end_offset:
                 self._runs.put(self._runs.end_offset, offset, NEW)
-            taken, is_alone = self._take(first_offset, offset, lock, left if wish.is_exact else NEVER_MS, bool(acquired), settings)
+            taken, must_stop = self._take(first_offset, offset, lock, left if wish.is_exact else NEVER_MS, bool(acquired), settings)
             left -= sum(end_offset - start for start, end_offset, _ in taken)
             _append(acquired, taken, wish.batch_size)
-            if is_alone or offset < batch.end_offset:
+            if must_stop or offset < batch.end_offset:
                 break
         self._move_start()
         return acquired
@@ -194,15 +196,15 @@ class SharePartition:
             if run.value.state is not DeliveryState.AVAILABLE or left <= 0:
                 continue
             size = run.end_offset - run.first_offset
-            company = company_of(count, size, settings.delivery_count_limit)
-            is_doubtful = company is not None
-            if is_doubtful and (has_others or taken):
+            company = isolated_batch_size(count, size, settings.delivery_count_limit)
+            needs_isolation = company is not None
+            if needs_isolation and (has_others or taken):
                 return taken, True
             size = min(size, left, size if company is None else company)
             self._runs.put(run.first_offset, run.first_offset + size, Delivery(DeliveryState.ACQUIRED, count + 1, lock))
             taken.append(Acquired(run.first_offset, run.first_offset + size, count + 1))
             left -= size
-            if is_doubtful:
+            if needs_isolation:
                 return taken, True
         return taken, False
 
@@ -246,7 +248,7 @@ class SharePartition:
                 for run in self._runs.between(first_offset, end_offset):
                     if not _is_held(run.value, member_id, now_ms):
                         raise ApiError(ErrorCode.INVALID_RECORD_STATE, f"offset {run.first_offset} is not with {member_id}")
-                    changes.append(run._replace(value=_told(run.value, kind, version, lock, settings)))
+                    changes.append(run._replace(value=_acknowledged(run.value, kind, version, lock, settings)))
         for run in changes:
             self._runs.put(*run)
         if all(run.value.next_state is None for run in changes):
@@ -279,19 +281,19 @@ class SharePartition:
 
     def release(self, member_id: str, settings: ShareSettings) -> None:
         """Releases the unacknowledged records of a member whose session has ended."""
-        self._give_back(lambda lock: lock.member_id == member_id, settings)
+        self._release_locks(lambda lock: lock.member_id == member_id, settings)
 
     def expire(self, settings: ShareSettings, now_ms: int) -> int:
         """Releases the records whose locks have expired, and returns their number."""
-        return self._give_back(lambda lock: lock.deadline_ms <= now_ms, settings)
+        return self._release_locks(lambda lock: lock.deadline_ms <= now_ms, settings)
 
-    def _give_back(self, ends: Callable[[Lock], bool], settings: ShareSettings) -> int:
+    def _release_locks(self, ends: Callable[[Lock], bool], settings: ShareSettings) -> int:
         count = 0
         for run in list(self._runs):
             value = run.value
             if value.lock is not None and value.next_state is None and ends(value.lock):
                 self._runs.put(
-                    run.first_offset, run.end_offset, Delivery(_after_return(value.delivery_count, settings), value.delivery_count)
+                    run.first_offset, run.end_offset, Delivery(_state_after_release(value.delivery_count, settings), value.delivery_count)
                 )
                 self.version += 1
                 count += run.end_offset - run.first_offset
@@ -343,7 +345,7 @@ class SharePartition:
             self._runs.drop_before(first.end_offset)
 
 
-def company_of(count: int, size: int, limit: int) -> int | None:
+def isolated_batch_size(count: int, size: int, limit: int) -> int | None:
     """Returns how many of `size` records with this delivery count may be delivered together, or None if they need no isolation."""
     doubtful = max(2, (limit + 1) // 2)
     if count >= limit - 1:
@@ -351,7 +353,7 @@ def company_of(count: int, size: int, limit: int) -> int | None:
     return max(1, size >> (count - doubtful + 1)) if count >= doubtful else None
 
 
-def _after_return(count: int, settings: ShareSettings) -> DeliveryState:
+def _state_after_release(count: int, settings: ShareSettings) -> DeliveryState:
     return DeliveryState.AVAILABLE if count < settings.delivery_count_limit else DeliveryState.ARCHIVED
 
 
@@ -360,7 +362,7 @@ def _is_held(value: Delivery, member_id: str, now_ms: int) -> bool:
     return lock is not None and value.next_state is None and lock.member_id == member_id and lock.deadline_ms > now_ms
 
 
-def _told(value: Delivery, kind: AcknowledgeType, version: int, lock: Lock, settings: ShareSettings) -> Delivery:
+def _acknowledged(value: Delivery, kind: AcknowledgeType, version: int, lock: Lock, settings: ShareSettings) -> Delivery:
     """Returns the delivery state of a record after this acknowledgement."""
     match kind:
         case AcknowledgeType.RENEW:
@@ -368,7 +370,7 @@ def _told(value: Delivery, kind: AcknowledgeType, version: int, lock: Lock, sett
         case AcknowledgeType.ACCEPT:
             next_state = DeliveryState.ACKNOWLEDGED
         case AcknowledgeType.RELEASE:
-            next_state = _after_return(value.delivery_count, settings)
+            next_state = _state_after_release(value.delivery_count, settings)
         case AcknowledgeType.REJECT | AcknowledgeType.GAP:
             next_state = DeliveryState.ARCHIVED
     return value._replace(next_state=next_state, version=version)

@@ -22,8 +22,8 @@ from raftkafka.base.ids import NodeId, TopicPartition
 from raftkafka.base.observed import Observed
 from raftkafka.base.rules import Rule
 from raftkafka.base.slices import Slices
+from raftkafka.coordinator.errors import client_error
 from raftkafka.coordinator.partitions import partition_for
-from raftkafka.coordinator.refusals import client_error
 from raftkafka.coordinator.runtime import CoordinatorLog, CoordinatorRuntime, ShardHandle
 from raftkafka.coordinator.timers import Instant
 from raftkafka.protocol.messages.describe_transactions import DescribeTransactionsRequest, DescribeTransactionsResponse
@@ -32,7 +32,7 @@ from raftkafka.protocol.messages.init_producer_id import InitProducerIdRequest, 
 from raftkafka.protocol.messages.list_transactions import ListTransactionsRequest, ListTransactionsResponse
 from raftkafka.protocol.messages.write_txn_markers import WriteTxnMarkersResponse
 from raftkafka.transaction import overview
-from raftkafka.transaction.markers import Ending, MarkerBatch, MarkerQueue
+from raftkafka.transaction.markers import MarkerBatch, MarkerQueue, PendingCompletion
 from raftkafka.transaction.ownership import OwnerSearch
 from raftkafka.transaction.settings import TransactionSettings
 from raftkafka.transaction.shard import TransactionShard
@@ -147,7 +147,7 @@ class TransactionCoordinator:
         result back.
         """
         # Markers of a committed decision are safe to send during a lapse, but the record that completes the transaction has to wait.
-        for ending in () if self._runtime.is_cut_off else self._markers.finished():
+        for ending in () if self._runtime.is_paused else self._markers.finished():
             try:
                 self._complete(ending, Instant(now_ms, wall_ms))
             except ApiError:
@@ -155,7 +155,7 @@ class TransactionCoordinator:
                 self._markers.finish_later(ending)
         return self._markers.take(now_ms)
 
-    def _complete(self, ending: Ending, instant: Instant) -> None:
+    def _complete(self, ending: PendingCompletion, instant: Instant) -> None:
         self._runtime.operate(ending.state_partition, lambda shard: shard.complete(ending, instant), instant)
 
     def answered(self, batch: MarkerBatch, response: WriteTxnMarkersResponse | None) -> None:
@@ -246,7 +246,7 @@ class TransactionCoordinator:
         shard.write(transactional_id, decision, committed, instant)
 
     def _deadline(self, instant: Instant) -> int:
-        return instant.now_ms + self._settings.patience_ms
+        return instant.now_ms + self._settings.concurrent_transactions_wait_ms
 
     # --- the APIs
 
@@ -397,7 +397,7 @@ class TransactionCoordinator:
         self, request: DescribeTransactionsRequest, done: Callable[[DescribeTransactionsResponse], None], now_ms: int, wall_ms: int
     ) -> None:
         """Handles DescribeTransactions, version 0."""
-        self._runtime.look_at_session(Instant(now_ms, wall_ms))
+        self._runtime.check_session(Instant(now_ms, wall_ms))
         states = []
         for transactional_id in request.transactional_ids:
             try:
@@ -421,8 +421,8 @@ class TransactionCoordinator:
         self, request: ListTransactionsRequest, done: Callable[[ListTransactionsResponse], None], now_ms: int, wall_ms: int
     ) -> None:
         """Handles ListTransactions, versions 0 to 2. A broker whose session has lapsed returns an error, because its ids may have moved."""
-        self._runtime.look_at_session(Instant(now_ms, wall_ms))
-        if self._runtime.is_cut_off:
+        self._runtime.check_session(Instant(now_ms, wall_ms))
+        if self._runtime.is_paused:
             done(ListTransactionsResponse(error_code=ErrorCode.COORDINATOR_NOT_AVAILABLE))
             return
         try:

@@ -35,7 +35,7 @@ LeaderOf = Callable[[TopicPartition], NodeId | None]
 
 
 @attrs.define(eq=False, kw_only=True)
-class Ending:
+class PendingCompletion:
     """A transaction whose outcome is decided. `remaining` maps each partition that lacks its marker to the batch that carries it."""
 
     state_partition: int
@@ -50,7 +50,7 @@ class MarkerBatch:
     """The markers that one broker receives in a single request."""
 
     node_id: NodeId
-    markers: dict[Ending, list[TopicPartition]] = attrs.field(factory=dict)
+    markers: dict[PendingCompletion, list[TopicPartition]] = attrs.field(factory=dict)
 
     def request(self) -> WriteTxnMarkersRequest:
         """Returns the WriteTxnMarkers request for this batch."""
@@ -62,39 +62,39 @@ class MarkerQueue:
 
     def __init__(self, leader_of: LeaderOf) -> None:
         self._leader_of = leader_of
-        self._endings: dict[tuple[int, str], Ending] = {}
+        self._completions: dict[tuple[int, str], PendingCompletion] = {}
         self._unsent: dict[NodeId, MarkerBatch] = {}
-        self._later: dict[tuple[Ending, TopicPartition], None] = {}
+        self._later: dict[tuple[PendingCompletion, TopicPartition], None] = {}
         self._retry_ms = NEVER_MS
-        self._finished: list[Ending] = []
+        self._finished: list[PendingCompletion] = []
 
-    def begin(self, ending: Ending) -> None:
+    def begin(self, ending: PendingCompletion) -> None:
         """Starts to send markers to all remaining partitions of a transaction."""
-        self._endings[ending.state_partition, ending.transactional_id] = ending
+        self._completions[ending.state_partition, ending.transactional_id] = ending
         for partition in list(ending.remaining):
             self._route(ending, partition)
         self._finish_if_done(ending)
 
     def remaining(self, state_partition: int, transactional_id: str) -> Mapping[TopicPartition, object] | None:
         """Returns the partitions that still lack their marker, or None if no markers are being written for this id."""
-        ending = self._endings.get((state_partition, transactional_id))
+        ending = self._completions.get((state_partition, transactional_id))
         return None if ending is None else ending.remaining
 
     def resigned(self, state_partition: int) -> None:
         """Drops the transactions of a `__transaction_state` partition that another coordinator now owns."""
-        for key in [key for key in self._endings if key[0] == state_partition]:
-            del self._endings[key]
+        for key in [key for key in self._completions if key[0] == state_partition]:
+            del self._completions[key]
         self._finished = [ending for ending in self._finished if ending.state_partition != state_partition]
 
     def epoch_changed(self, state_partition: int, coordinator_epoch: int) -> None:
         """Uses the new epoch for markers from now on. If another coordinator led in between, partitions reject the old epoch."""
-        for ending in self._endings.values():
+        for ending in self._completions.values():
             if ending.state_partition == state_partition:
                 ending.coordinator_epoch = coordinator_epoch
 
     def leaders_changed(self) -> None:
         """Reroutes every marker that is not in flight to its partition's current leader."""
-        for ending in self._endings.values():
+        for ending in self._completions.values():
             for partition, batch in list(ending.remaining.items()):
                 if batch is None or self._leader_of(partition) != batch.node_id:
                     self._route(ending, partition)
@@ -123,14 +123,14 @@ class MarkerQueue:
         unsent, self._unsent = self._unsent, {}
         return list(unsent.values())
 
-    def finished(self) -> list[Ending]:
+    def finished(self) -> list[PendingCompletion]:
         """Returns the transactions whose last marker was written since the last call."""
         if not self._finished:
             return []
         finished, self._finished = self._finished, []
         return finished
 
-    def finish_later(self, ending: Ending) -> None:
+    def finish_later(self, ending: PendingCompletion) -> None:
         """Makes `finished` return the transaction again, because it could not be completed now."""
         if self._is_current(ending):
             self._finished.append(ending)
@@ -151,10 +151,10 @@ class MarkerQueue:
                     self._try_later(ending, partition)
             self._finish_if_done(ending)
 
-    def _is_current(self, ending: Ending) -> bool:
-        return self._endings.get((ending.state_partition, ending.transactional_id)) is ending
+    def _is_current(self, ending: PendingCompletion) -> bool:
+        return self._completions.get((ending.state_partition, ending.transactional_id)) is ending
 
-    def _route(self, ending: Ending, partition: TopicPartition) -> None:
+    def _route(self, ending: PendingCompletion, partition: TopicPartition) -> None:
         leader = self._leader_of(partition)
         if leader is None:
             del ending.remaining[partition]
@@ -167,21 +167,21 @@ class MarkerQueue:
             ending.remaining[partition] = batch
             batch.markers.setdefault(ending, []).append(partition)
 
-    def _try_later(self, ending: Ending, partition: TopicPartition) -> None:
+    def _try_later(self, ending: PendingCompletion, partition: TopicPartition) -> None:
         ending.remaining[partition] = None
         self._later[ending, partition] = None
 
-    def _finish_if_done(self, ending: Ending) -> None:
+    def _finish_if_done(self, ending: PendingCompletion) -> None:
         if not ending.remaining and ending not in self._finished:
             self._finished.append(ending)
 
-    def completed(self, ending: Ending) -> None:
+    def completed(self, ending: PendingCompletion) -> None:
         """Removes a transaction whose final state has been written."""
         if self._is_current(ending):
-            del self._endings[ending.state_partition, ending.transactional_id]
+            del self._completions[ending.state_partition, ending.transactional_id]
 
 
-def _marker(ending: Ending, partitions: list[TopicPartition]) -> WritableTxnMarker:
+def _marker(ending: PendingCompletion, partitions: list[TopicPartition]) -> WritableTxnMarker:
     transaction = ending.transaction
     topics: dict[str, list[int]] = {}
     for partition in partitions:

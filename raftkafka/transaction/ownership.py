@@ -20,7 +20,7 @@ from functools import partial
 
 from raftkafka.base.errors import ApiError, ErrorCode
 from raftkafka.base.slices import Work
-from raftkafka.coordinator.refusals import client_error
+from raftkafka.coordinator.errors import client_error
 from raftkafka.coordinator.runtime import CoordinatorRuntime
 from raftkafka.coordinator.timers import Instant
 from raftkafka.protocol.messages.find_transaction_owners import FindTransactionOwnersRequest, FindTransactionOwnersResponse, OwnedPartition
@@ -45,7 +45,7 @@ class OwnerSearch:
         self._unconfirmed = dict.fromkeys(request.state_partitions)
         self._owned: list[OwnedPartition] = []
         self._done = done
-        self._is_answered = False
+        self._has_responded = False
 
     def start(self, instant: Instant) -> None:
         """Appends a barrier to each requested partition; stops at the first error."""
@@ -87,8 +87,8 @@ class OwnerSearch:
         self._respond(FindTransactionOwnersResponse(error_code=client_error(error)))
 
     def _respond(self, response: FindTransactionOwnersResponse) -> None:
-        if not self._is_answered:
-            self._is_answered = True
+        if not self._has_responded:
+            self._has_responded = True
             self._done(response)
 
 

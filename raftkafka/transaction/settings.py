@@ -21,7 +21,7 @@ class TransactionSettings:
     """transaction.remove.expired.transaction.cleanup.interval.ms"""
     commit_timeout_ms: int = 5_000
     """How long a request waits for its record to be committed."""
-    patience_ms: int = 500
+    concurrent_transactions_wait_ms: int = 500
     """How long a request waits for the previous transaction to complete before it fails with CONCURRENT_TRANSACTIONS."""
     disabled_rules: Rules = NO_RULES
     """The safety rules that are switched off for demonstration. See `base.rules`."""

@@ -3,7 +3,7 @@
 Invariants
 - Markers are sent only after the decision is *committed* in the log (rule T4). A new coordinator sends the markers of every decision that
   it loads.
-- If the previous transaction of an id is still writing its markers, requests wait here in order of arrival, for at most `patience_ms`.
+- If the previous transaction of an id is still writing its markers, requests wait here in order of arrival, for at most `concurrent_transactions_wait_ms`.
 - `_last_epochs`, which detects a retried InitProducerId, is not in the log. As in Kafka, a coordinator failover loses it.
 """
 
@@ -19,7 +19,7 @@ from raftkafka.base.slices import BIT_US, Work
 from raftkafka.coordinator.records import KeyValue, LogEntry, LogRecord
 from raftkafka.coordinator.runtime import Committed, ShardHandle
 from raftkafka.coordinator.timers import Instant
-from raftkafka.transaction.markers import Ending, MarkerQueue
+from raftkafka.transaction.markers import MarkerQueue, PendingCompletion
 from raftkafka.transaction.records import transaction_record
 from raftkafka.transaction.settings import TransactionSettings
 from raftkafka.transaction.state import TransactionStates
@@ -42,7 +42,7 @@ class _Waiting:
     refuse: Callable[[ApiError], None]
 
 
-def _nothing(error: ApiError | None, instant: Instant) -> None:
+def _ignore_result(error: ApiError | None, instant: Instant) -> None:
     """The callback for an append whose commit no request waits for."""
 
 
@@ -81,14 +81,14 @@ class TransactionShard:
         """Starts to send the markers of each transaction whose decision is now committed."""
         for transactional_id in self.state.committed(high_watermark):
             if self._is_active:
-                self._begin_ending(transactional_id)
+                self._start_markers(transactional_id)
 
     def begin(self, instant: Instant) -> Work:
         """Resumes the transactions that an earlier coordinator decided but did not complete, and starts the periodic checks."""
         yield from self.state.finish_loading()
         self._is_active = True
         for count, transactional_id in enumerate(list(self.state.transactions)):
-            self._begin_ending(transactional_id)
+            self._start_markers(transactional_id)
             if count % (BIT_US // US_PER_ID // 2) == 0:
                 yield BIT_US // 2
         if self.state.unreadable_count:
@@ -138,7 +138,7 @@ class TransactionShard:
         if decision.last_epoch is not None:
             self._last_epochs[transactional_id] = decision.last_epoch
         if not self._decides_first:
-            self._begin_ending(transactional_id)
+            self._start_markers(transactional_id)
 
     def write_barrier(self, committed: Committed, instant: Instant) -> None:
         """Appends a record that changes nothing: a tombstone for the empty transactional id, which no producer can have."""
@@ -162,11 +162,11 @@ class TransactionShard:
 
     # --- completing transactions
 
-    def _begin_ending(self, transactional_id: str) -> None:
+    def _start_markers(self, transactional_id: str) -> None:
         transaction = self.find(transactional_id)
         if transaction is None or not transaction.status.is_prepared:
             return
-        ending = Ending(
+        ending = PendingCompletion(
             state_partition=self._handle.partition,
             coordinator_epoch=self._handle.leader_epoch,
             transactional_id=transactional_id,
@@ -175,7 +175,7 @@ class TransactionShard:
         )
         self._markers.begin(ending)
 
-    def complete(self, ending: Ending, instant: Instant) -> None:
+    def complete(self, ending: PendingCompletion, instant: Instant) -> None:
         """Writes the final state of a transaction whose markers are all written, and resumes the requests that waited for it."""
         transactional_id = ending.transactional_id
         transaction = self.find(transactional_id)
@@ -183,7 +183,7 @@ class TransactionShard:
             return
         finished = Decision(transaction=completed(transaction, wall_ms=instant.wall_ms))
         try:
-            self.write(transactional_id, finished, _nothing, instant)
+            self.write(transactional_id, finished, _ignore_result, instant)
         except ApiError:
             again = instant.now_ms + RETRY_MS
             self._handle.timers.schedule(("complete", transactional_id), again, lambda later: self.complete(ending, later))
@@ -197,7 +197,7 @@ class TransactionShard:
 
     def _repeat(self, key: tuple[str], interval_ms: int, work: Callable[[], Work], instant: Instant) -> None:
         def run(later: Instant) -> None:
-            self._handle.work_on(work())
+            self._handle.run_task(work())
             self._repeat(key, interval_ms, work, later)
 
         self._handle.timers.schedule(key, instant.now_ms + interval_ms, run, is_fixed=True)
@@ -233,7 +233,7 @@ class TransactionShard:
     def _write_in_background(self, transactional_id: str, decision: Decision, instant: Instant) -> bool:
         """Writes a decision without waiting for its commit. Returns False if the append fails, and the next check then retries."""
         try:
-            self.write(transactional_id, decision, _nothing, instant)
+            self.write(transactional_id, decision, _ignore_result, instant)
         except ApiError:
             return False
         return True
@@ -241,7 +241,7 @@ class TransactionShard:
     def _remove(self, transactional_id: str, instant: Instant) -> None:
         record = transaction_record(transactional_id, None, cluster_version=self.cluster_version())
         try:
-            self._handle.append([record], _nothing, instant)
+            self._handle.append([record], _ignore_result, instant)
         except ApiError:
             return
         self._last_epochs.pop(transactional_id, None)

@@ -26,17 +26,17 @@ import attrs
 from raftkafka.base.errors import ApiError, ErrorCode
 from raftkafka.base.ids import TopicPartition
 from raftkafka.transaction.values import (
-    EPOCH_FOR_EACH,
     LAST_CLIENT_EPOCH,
     MARKER_EPOCH,
     NO_PRODUCER_EPOCH,
     NO_PRODUCER_ID,
+    TRANSACTION_VERSION_2,
     Producer,
     Transaction,
     TransactionStatus,
 )
 
-NOBODY = Producer(NO_PRODUCER_ID, NO_PRODUCER_EPOCH)
+NO_PRODUCER_ID_AND_EPOCH = Producer(NO_PRODUCER_ID, NO_PRODUCER_EPOCH)
 
 
 @attrs.frozen(kw_only=True)
@@ -44,7 +44,7 @@ class Decision:
     """The result of a transition: the state to write, or None if nothing changes, and the producer id and epoch for the response."""
 
     transaction: Transaction | None = None
-    producer: Producer = NOBODY
+    producer: Producer = NO_PRODUCER_ID_AND_EPOCH
     last_epoch: int | None = None
     """The producer epoch that a retry of this request would carry, or None to keep the remembered one."""
     fences: bool = False
@@ -76,7 +76,7 @@ def decide_init(
     if current is None:
         first = Transaction(producer_id=_given(new_producer_id), producer_epoch=0, timeout_ms=timeout_ms, update_ms=wall_ms)
         return Decision(transaction=first, producer=first.producer)
-    if expected is not None and not _may_go_on(current, expected):
+    if expected is not None and not _is_known_producer(current, expected):
         raise _fenced(current, expected.epoch)
     if current.status.is_prepared:
         raise _concurrent(current)
@@ -96,7 +96,7 @@ def decide_init(
     return Decision(transaction=begun, producer=producer, last_epoch=last)
 
 
-def _may_go_on(current: Transaction, expected: Producer) -> bool:
+def _is_known_producer(current: Transaction, expected: Producer) -> bool:
     """Returns whether the request has the current producer id, or the previous one whose epochs were exhausted (a retry)."""
     if expected.producer_id == current.producer_id:
         return True
@@ -117,7 +117,7 @@ def _next_producer(current: Transaction, expected: Producer | None, last_epoch: 
 
 def decide_fence(current: Transaction, *, cluster_version: int, wall_ms: int) -> Decision:
     """Aborts the open transaction and fences its producer, because the transaction timed out or a new producer has started."""
-    has_own_epoch = cluster_version >= EPOCH_FOR_EACH
+    has_own_epoch = cluster_version >= TRANSACTION_VERSION_2
     aborted = attrs.evolve(
         current,
         status=TransactionStatus.PREPARE_ABORT,
@@ -136,7 +136,7 @@ def decide_add(
     current: Transaction | None, producer: Producer, partitions: Collection[TopicPartition], *, client_version: int, wall_ms: int
 ) -> Decision:
     """Adds partitions to the transaction. The first partitions start the transaction."""
-    transaction = _open_to(current, producer)
+    transaction = _validate_producer(current, producer)
     is_ongoing = transaction.status is TransactionStatus.ONGOING
     if is_ongoing and all(partition in transaction.partitions for partition in partitions):
         return Decision()
@@ -155,13 +155,13 @@ def decide_add(
 
 def verify(current: Transaction | None, producer: Producer, partitions: Collection[TopicPartition]) -> dict[TopicPartition, ErrorCode]:
     """Returns NONE for each partition that is in the open transaction, and TRANSACTION_ABORTABLE for the others."""
-    transaction = _open_to(current, producer)
+    transaction = _validate_producer(current, producer)
     return {
         partition: ErrorCode.NONE if partition in transaction.partitions else ErrorCode.TRANSACTION_ABORTABLE for partition in partitions
     }
 
 
-def _open_to(current: Transaction | None, producer: Producer) -> Transaction:
+def _validate_producer(current: Transaction | None, producer: Producer) -> Transaction:
     transaction = _known(current, producer)
     if producer.epoch != transaction.producer_epoch:
         raise _fenced(transaction, producer.epoch)
@@ -186,7 +186,7 @@ def decide_end(
     """Handles EndTxn. The outcome is final once this decision is committed in the log, before any marker is written."""
     if not knows_late and current is not None and current.status is TransactionStatus.ONGOING and producer.epoch < current.producer_epoch:
         producer = Producer(producer.producer_id, current.producer_epoch)
-    if client_version >= EPOCH_FOR_EACH:
+    if client_version >= TRANSACTION_VERSION_2:
         return _end_with_own_epoch(current, producer, commits=commits, new_producer_id=new_producer_id, wall_ms=wall_ms)
     transaction = _known(current, producer)
     if producer.epoch != transaction.producer_epoch:
@@ -217,7 +217,7 @@ def _end_with_own_epoch(
         raise _invalid_state(transaction, commits=commits)
     next_id = _given(new_producer_id) if transaction.producer_epoch >= LAST_CLIENT_EPOCH else NO_PRODUCER_ID
     ended = attrs.evolve(
-        _prepared(transaction, commits=commits, wall_ms=wall_ms, client_version=EPOCH_FOR_EACH),
+        _prepared(transaction, commits=commits, wall_ms=wall_ms, client_version=TRANSACTION_VERSION_2),
         producer_epoch=min(transaction.producer_epoch + 1, MARKER_EPOCH),
         next_producer_id=next_id,
         partitions=transaction.partitions if is_ongoing else {},

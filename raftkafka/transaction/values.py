@@ -26,7 +26,7 @@ LAST_CLIENT_EPOCH = 32_766
 """The highest epoch that a producer is given. The next one is reserved for markers, so that this producer can still be fenced."""
 MARKER_EPOCH = 32_767
 
-EPOCH_FOR_EACH = 2
+TRANSACTION_VERSION_2 = 2
 """The first transaction version in which every transaction has its own producer epoch (KIP-890, part 2)."""
 
 

@@ -10,7 +10,7 @@ from raftkafka.base.errors import ApiError, CorruptRecord, ErrorCode
 from raftkafka.base.ids import NO_TOPIC_ID, PartitionKey
 from raftkafka.broker.coordinators.share_state_messages import request_of
 from raftkafka.broker.handlers import OWN, SERVED
-from raftkafka.coordinator.share_states import StateApi, StateQuestion
+from raftkafka.coordinator.share_states import ShareStateRequest, StateApi
 from raftkafka.protocol.messages.delete_topics import DeleteTopicsRequest, DeleteTopicsResponse, DeleteTopicState
 from raftkafka.protocol.messages.describe_producers import DescribeProducersRequest, DescribeProducersResponse
 from raftkafka.protocol.messages.describe_producers import TopicRequest as ProducersOfTopic
@@ -146,7 +146,7 @@ def test_disabled_share_apis_return_unsupported_version(node: OneNode, key: int)
         if hasattr(request, groups):
             setattr(request, groups, ["g"] if groups == "group_ids" else [DescribeShareGroupOffsetsRequestGroup(group_id="g")])
     if key in range(83, 88):
-        request = request_of(StateApi(key), "g", {PartitionKey(NO_TOPIC_ID, 0): StateQuestion()})
+        request = request_of(StateApi(key), "g", {PartitionKey(NO_TOPIC_ID, 0): ShareStateRequest()})
     for version in range(api.min_version, api.max_version + 1):
         response = node.request(request, api.response, version=version)
         refused = response.groups[0] if hasattr(response, "groups") else response

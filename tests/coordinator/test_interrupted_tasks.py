@@ -19,7 +19,7 @@ from raftkafka.base.errors import ErrorCode
 from raftkafka.base.ids import PartitionKey, TopicId
 from raftkafka.base.slices import Slices
 from raftkafka.coordinator.records import LogRecord, decode_batches
-from raftkafka.coordinator.share_states import ShareKey, StateApi, StateQuestion
+from raftkafka.coordinator.share_states import ShareKey, ShareStateRequest, StateApi
 from raftkafka.coordinator.timers import Instant
 from raftkafka.group.settings import ConsumerGroupSettings
 from raftkafka.group.state import GroupState
@@ -67,7 +67,7 @@ class ShareStateWorld:
         return self.now_ms, self.now_ms
 
     def initialize(self, answered: Callable[..., None] = lambda answers, instant: None) -> None:
-        questions = dict.fromkeys(PARTITIONS, StateQuestion(state_epoch=1, start_offset=7))
+        questions = dict.fromkeys(PARTITIONS, ShareStateRequest(state_epoch=1, start_offset=7))
         self.coordinator.ask(StateApi.INITIALIZE, "g", questions, answered, Instant(*self.time))
 
     def states(self) -> dict[ShareKey, int]:

@@ -232,7 +232,7 @@ def test_resigning_cancels_background_tasks() -> None:
             done.append(number)
             yield BIT_US
 
-    runtime.shard(3).handle.work_on(work())
+    runtime.shard(3).handle.run_task(work())
     runtime.slices.run(1)
     runtime.resigned(3, at(2))
     runtime.work()
@@ -354,7 +354,7 @@ def test_expiry_acknowledges_committed_writes_and_rejects_everything_else() -> N
 
 def test_resigning_during_a_lapse_discards_paused_tasks() -> None:
     runtime = cut_off(FakeLog(), from_ms=10, until_ms=1_000)
-    runtime.shard(3).handle.work_on(pytest.fail("the term is over") for _ in range(1))
+    runtime.shard(3).handle.run_task(pytest.fail("the term is over") for _ in range(1))
     runtime.tick(at(10))
     runtime.work().resigned(3, at(20))
     runtime.elected(3, 3, at(30))

@@ -8,7 +8,7 @@ from contextlib import contextmanager
 from types import FrameType
 from typing import Any
 
-from tests.group.cluster import World
+from tests.group.harness import World
 
 CALLS_IN_5_MS = 25_000
 """The approximate number of function calls that take 5 ms."""

@@ -15,7 +15,7 @@ from raftkafka.protocol.messages.list_groups import ListGroupsRequest
 from raftkafka.protocol.messages.offset_commit import OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitRequestTopic
 from raftkafka.protocol.messages.offset_delete import OffsetDeleteRequest, OffsetDeleteRequestPartition, OffsetDeleteRequestTopic
 from tests.coordinator.fake_log import FakeLog
-from tests.group.cluster import Topics, World, subscription
+from tests.group.harness import Topics, World, subscription
 
 DAY_MS = 86_400_000
 

@@ -15,7 +15,7 @@ from raftkafka.protocol.messages.offset_fetch import (
     OffsetFetchRequestTopics,
 )
 from tests.coordinator.fake_log import FakeLog
-from tests.group.cluster import World
+from tests.group.harness import World
 
 
 def test_member_commits_and_any_client_fetches() -> None:

@@ -10,8 +10,8 @@ from raftkafka.base.errors import ErrorCode
 from raftkafka.group.classic_group import ClassicGroup, ClassicGroupState
 from raftkafka.group.settings import ConsumerGroupSettings
 from tests.coordinator.fake_log import FakeLog
-from tests.group.cluster import World
 from tests.group.consumer.members import Member
+from tests.group.harness import World
 
 SESSION_MS = 10_000
 

@@ -10,7 +10,7 @@ import pytest
 from raftkafka.base.errors import ApiError, ErrorCode
 from raftkafka.protocol.messages.leave_group import MemberIdentity
 from tests.coordinator.fake_log import FakeLog
-from tests.group.cluster import World, subscription
+from tests.group.harness import World, subscription
 
 
 def state(world: World, group: str = "g") -> str:

@@ -21,7 +21,7 @@ from raftkafka.protocol.messages.leave_group import MemberIdentity
 from raftkafka.protocol.messages.sync_group import SyncGroupResponse
 from raftkafka.storage.record_batch import batches
 from tests.coordinator.fake_log import FakeLog
-from tests.group.cluster import Answer, World
+from tests.group.harness import Answer, World
 
 GROUPS = ("a", "b")
 

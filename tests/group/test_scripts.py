@@ -19,7 +19,7 @@ import pytest
 from raftkafka.base.errors import ErrorCode
 from raftkafka.protocol.messages.leave_group import MemberIdentity
 from tests.coordinator.fake_log import FakeLog
-from tests.group.cluster import Answer, World
+from tests.group.harness import Answer, World
 
 SCRIPTS = sorted((Path(__file__).parent / "scripts").glob("*.txt"))
 

@@ -7,7 +7,7 @@ from typing import Any
 from raftkafka.base.errors import ApiError, ErrorCode
 from raftkafka.protocol.messages.leave_group import MemberIdentity
 from tests.coordinator.fake_log import FakeLog
-from tests.group.cluster import World, subscription
+from tests.group.harness import World, subscription
 
 
 def stable_static(world: World, *instances: str, **times: Any) -> dict[str, str]:

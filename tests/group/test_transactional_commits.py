@@ -13,7 +13,7 @@ from raftkafka.base.errors import ErrorCode
 from raftkafka.base.ids import TopicPartition
 from raftkafka.coordinator.records import LogEntry, LogRecord, TransactionEnd
 from raftkafka.coordinator.timers import Instant
-from raftkafka.coordinator.verification import Answered, TransactionQuestion
+from raftkafka.coordinator.verification import Answered, VerificationRequest
 from raftkafka.group.records import CommittedOffset, offset_record
 from raftkafka.group.state import GroupState
 from raftkafka.protocol.messages.offset_fetch import OffsetFetchRequest, OffsetFetchRequestGroup, OffsetFetchRequestTopics
@@ -22,8 +22,8 @@ from raftkafka.protocol.messages.txn_offset_commit import (
     TxnOffsetCommitRequestPartition,
     TxnOffsetCommitRequestTopic,
 )
-from tests.group.cluster import Answer, Context, World
 from tests.group.consumer.members import Member
+from tests.group.harness import Answer, Context, World
 
 ORDERS = TopicPartition("orders", 0)
 
@@ -144,9 +144,9 @@ class Asker:
     """A fake transaction coordinator that responds when the test tells it to."""
 
     def __init__(self) -> None:
-        self.asked: list[tuple[TransactionQuestion, Answered]] = []
+        self.asked: list[tuple[VerificationRequest, Answered]] = []
 
-    def __call__(self, question: TransactionQuestion, answered: Answered) -> None:
+    def __call__(self, question: VerificationRequest, answered: Answered) -> None:
         self.asked.append((question, answered))
 
     def answer(self, world: World, code: ErrorCode = ErrorCode.NONE) -> None:

@@ -12,7 +12,7 @@ import pytest
 from raftkafka.base.errors import ApiError, ErrorCode
 from raftkafka.base.ids import NO_TOPIC_ID, PartitionKey, TopicId
 from raftkafka.base.rules import NO_RULES, Rule, Rules
-from raftkafka.coordinator.share_states import NO_START_OFFSET, Answered, Questions, StateAnswer, StateApi
+from raftkafka.coordinator.share_states import NO_START_OFFSET, Answered, ShareStateRequests, ShareStateResult, StateApi
 from raftkafka.coordinator.timers import Instant
 from raftkafka.protocol.messages.share_fetch import AcknowledgementBatch, FetchPartition, FetchTopic, ShareFetchRequest
 from raftkafka.share.leader import ShareLeader
@@ -57,8 +57,8 @@ class World:
     def instant(self) -> Instant:
         return Instant(self.now_ms, self.now_ms)
 
-    def ask(self, api: StateApi, group_id: str, questions: Questions, answered: Answered) -> None:
-        self.questions.append(partial(answered, {KEY: StateAnswer(state_epoch=1, start_offset=self._start_offset)}))
+    def ask(self, api: StateApi, group_id: str, questions: ShareStateRequests, answered: Answered) -> None:
+        self.questions.append(partial(answered, {KEY: ShareStateResult(state_epoch=1, start_offset=self._start_offset)}))
 
     def pass_time(self, milliseconds: int) -> None:
         self.now_ms += milliseconds
@@ -90,7 +90,7 @@ class World:
             setattr(request, name, value)
         self._epoch += 1
         self.leader.fetch(
-            request, self.answers.append, self.instant, require_right=lambda topic_id: None, connection=self._connection, room=lambda: 1_000
+            request, self.answers.append, self.instant, authorize=lambda topic_id: None, connection=self._connection, room=lambda: 1_000
         )
 
     @property

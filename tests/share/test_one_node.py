@@ -10,7 +10,7 @@ import pytest
 from raftkafka.base.errors import ErrorCode
 from raftkafka.base.ids import id_to_text
 from raftkafka.broker.metrics.page import metrics_page
-from raftkafka.coordinator.share_states import StateAnswer
+from raftkafka.coordinator.share_states import ShareStateResult
 from raftkafka.protocol.messages import share_acknowledge, share_fetch
 from raftkafka.protocol.messages.alter_share_group_offsets import (
     AlterShareGroupOffsetsRequest,
@@ -315,7 +315,7 @@ def test_group_can_be_recreated_after_a_retried_deletion(node: OneNode, topic_id
         return node.request(DeleteGroupsRequest(groups_names=["workers"]), DeleteGroupsResponse, version=2).results[0].error_code
 
     def unreachable(api: Any, group_id: str, questions: Any, told: Any, instant: Any) -> None:
-        told(dict.fromkeys(questions, StateAnswer(error_code=ErrorCode.COORDINATOR_NOT_AVAILABLE)), instant)
+        told(dict.fromkeys(questions, ShareStateResult(error_code=ErrorCode.COORDINATOR_NOT_AVAILABLE)), instant)
 
     monkeypatch.setattr(node.node.components.services.share.coordinator, "ask", unreachable)
     assert delete() == ErrorCode.COORDINATOR_NOT_AVAILABLE

@@ -9,7 +9,7 @@ import pytest
 from raftkafka.base.errors import ApiError, ErrorCode
 from raftkafka.coordinator.share_states import DeliveryState, StateBatch
 from raftkafka.share.settings import ShareSettings
-from raftkafka.share.share_partition import Acknowledgement, AcknowledgeType, LogBatch, SharePartition, Wish
+from raftkafka.share.share_partition import Acknowledgement, AcknowledgeType, FetchLimits, LogBatch, SharePartition
 
 SETTINGS = ShareSettings()
 LOCK_MS = SETTINGS.record_lock_duration_ms
@@ -20,7 +20,7 @@ ACKNOWLEDGED, ARCHIVED, AVAILABLE = DeliveryState.ACKNOWLEDGED, DeliveryState.AR
 def take(
     partition: SharePartition, member: str, *batches: LogBatch, records: int = 500, exact: bool = False, now_ms: int = 0, size: int = 1
 ) -> list[tuple[int, int, int]]:
-    wish = Wish(max_records=records, is_exact=exact, batch_size=size)
+    wish = FetchLimits(max_records=records, is_exact=exact, batch_size=size)
     return [tuple(each) for each in partition.acquire(member, batches, wish, SETTINGS, now_ms)]
 
 

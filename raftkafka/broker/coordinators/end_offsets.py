@@ -25,7 +25,7 @@ class EndOffsetServices(Protocol):
     replicas: ReplicaManager
 
 
-def ask_end_offsets(
+def fetch_end_offsets(
     services: EndOffsetServices,
     peers: PeerRequests,
     keys: Sequence[PartitionKey],

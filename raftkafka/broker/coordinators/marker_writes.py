@@ -22,7 +22,7 @@ from raftkafka.protocol.messages.write_txn_markers import (
 )
 from raftkafka.protocol.produce_codec import ProducePartitionResult
 from raftkafka.replication.markers import MarkerEntry
-from raftkafka.transaction.values import EPOCH_FOR_EACH
+from raftkafka.transaction.values import TRANSACTION_VERSION_2
 
 TIMEOUT_MS = 3_000
 """How long a marker waits for replication before the coordinator gets an error and sends it again."""
@@ -104,5 +104,5 @@ def _entry(marker: WritableTxnMarker, key: PartitionKey) -> MarkerEntry:
         producer_epoch=marker.producer_epoch,
         commits=marker.transaction_result,
         coordinator_epoch=marker.coordinator_epoch,
-        has_own_epoch=marker.transaction_version >= EPOCH_FOR_EACH,
+        has_own_epoch=marker.transaction_version >= TRANSACTION_VERSION_2,
     )

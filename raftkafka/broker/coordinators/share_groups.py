@@ -19,14 +19,14 @@ from raftkafka.base.failures import Failures
 from raftkafka.base.ids import NO_NODE, NodeId, PartitionKey, TopicId
 from raftkafka.base.slices import Slices
 from raftkafka.broker.coordinators.coordinator_log import GroupLog
-from raftkafka.broker.coordinators.end_offsets import EndOffsetServices, ask_end_offsets
+from raftkafka.broker.coordinators.end_offsets import EndOffsetServices, fetch_end_offsets
 from raftkafka.broker.coordinators.group_configs import SettingsInEffect, share_settings
 from raftkafka.broker.effects import NodeEffect
 from raftkafka.broker.network.inter_broker_client import PeerRequests
 from raftkafka.broker.quorum.controller_channel import FAR_FUTURE_MS
 from raftkafka.broker.requests.auto_topic_creation import TopicCreationServices, create_topics
 from raftkafka.coordinator.partitions import partition_for
-from raftkafka.coordinator.share_states import SHARE_STATE_TOPIC, Answered, Questions, ShareKey, StateAnswer, StateApi
+from raftkafka.coordinator.share_states import SHARE_STATE_TOPIC, Answered, ShareKey, ShareStateRequests, ShareStateResult, StateApi
 from raftkafka.coordinator.timers import Instant
 
 if TYPE_CHECKING:
@@ -175,11 +175,11 @@ class ShareGroups:
 
     # --- share state requests
 
-    def ask(self, api: StateApi, group_id: str, questions: Questions, answered: Answered) -> None:
+    def ask(self, api: StateApi, group_id: str, questions: ShareStateRequests, answered: Answered) -> None:
         """Sends a share state request to the coordinators of the given partitions. See `coordinator.share_states`."""
         self._local.append(lambda instant: self._ask_now(api, group_id, questions, answered, instant))
 
-    def _ask_now(self, api: StateApi, group_id: str, questions: Questions, answered: Answered, instant: Instant) -> None:
+    def _ask_now(self, api: StateApi, group_id: str, questions: ShareStateRequests, answered: Answered, instant: Instant) -> None:
         if not self._partition_count():
             self._create_topic(api, group_id, questions, answered, instant)
             return
@@ -188,9 +188,9 @@ class ShareGroups:
         for key in questions:
             number = partition_for(str(ShareKey(group_id, key)), len(topic.partitions))
             by_leader.setdefault(topic.partitions[number].leader, []).append(key)
-        answers: dict[PartitionKey, StateAnswer] = {}
+        answers: dict[PartitionKey, ShareStateResult] = {}
 
-        def collect(some: Mapping[PartitionKey, StateAnswer], later: Instant) -> None:
+        def collect(some: Mapping[PartitionKey, ShareStateResult], later: Instant) -> None:
             answers.update(some)
             if len(answers) == len(questions):
                 answered(answers, later)
@@ -198,7 +198,7 @@ class ShareGroups:
         for leader, keys in by_leader.items():
             self._ask_node(leader, api, group_id, {key: questions[key] for key in keys}, collect, instant)
 
-    def _create_topic(self, api: StateApi, group_id: str, questions: Questions, answered: Answered, instant: Instant) -> None:
+    def _create_topic(self, api: StateApi, group_id: str, questions: ShareStateRequests, answered: Answered, instant: Instant) -> None:
         """Creates `__share_group_state` when the first share group of the cluster needs it, then retries the request."""
 
         def created(refusals: dict[str, ApiError]) -> None:
@@ -216,7 +216,7 @@ class ShareGroups:
         leader: NodeId,
         api: StateApi,
         group_id: str,
-        questions: Questions,
+        questions: ShareStateRequests,
         done: Answered,
         instant: Instant,
     ) -> None:
@@ -224,7 +224,7 @@ class ShareGroups:
             done(dict.fromkeys(questions, _not_available("the share coordinator's partition has no leader now")), instant)
         elif leader == self._services.node_id:
 
-            def told(answers: Mapping[PartitionKey, StateAnswer], _: Instant) -> None:
+            def told(answers: Mapping[PartitionKey, ShareStateResult], _: Instant) -> None:
                 self._local.append(partial(done, answers))
 
             self.coordinator.ask(api, group_id, questions, told, instant)
@@ -239,12 +239,12 @@ class ShareGroups:
 
     # --- end offset requests
 
-    def ask_end_offsets(self, keys: Sequence[PartitionKey], done: Callable[[Mapping[PartitionKey, int]], None]) -> None:
+    def fetch_end_offsets(self, keys: Sequence[PartitionKey], done: Callable[[Mapping[PartitionKey, int]], None]) -> None:
         """Looks up the end offsets of partitions for the group coordinator. See `group.group_table`."""
         self._local.append(
-            lambda instant: ask_end_offsets(self._services, self._peers, keys, done, deadline_ms=instant.now_ms + TIMEOUT_MS)
+            lambda instant: fetch_end_offsets(self._services, self._peers, keys, done, deadline_ms=instant.now_ms + TIMEOUT_MS)
         )
 
 
-def _not_available(reason: str) -> StateAnswer:
-    return StateAnswer(error_code=ErrorCode.COORDINATOR_NOT_AVAILABLE, error_message=reason)
+def _not_available(reason: str) -> ShareStateResult:
+    return ShareStateResult(error_code=ErrorCode.COORDINATOR_NOT_AVAILABLE, error_message=reason)

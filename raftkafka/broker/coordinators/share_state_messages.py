@@ -1,6 +1,6 @@
 """Converts share state requests and responses to and from Kafka's messages (API keys 83 to 87).
 
-The five APIs differ only in their per-partition fields, which have the same names as in `StateQuestion` and `StateAnswer`.
+The five APIs differ only in their per-partition fields, which have the same names as in `ShareStateRequest` and `ShareStateResult`.
 """
 
 from __future__ import annotations
@@ -12,7 +12,7 @@ import attrs
 
 from raftkafka.base.errors import DecodeError, ErrorCode
 from raftkafka.base.ids import PartitionKey, TopicId
-from raftkafka.coordinator.share_states import DeliveryState, Questions, StateAnswer, StateApi, StateBatch, StateQuestion
+from raftkafka.coordinator.share_states import DeliveryState, ShareStateRequest, ShareStateRequests, ShareStateResult, StateApi, StateBatch
 from raftkafka.protocol.messages import (
     delete_share_group_state,
     initialize_share_group_state,
@@ -40,10 +40,10 @@ _TOPICS: Mapping[StateApi, tuple[Any, type[Any], type[Any]]] = {
 }
 """The module of each API, and its topic classes for requests and for responses."""
 
-Answers = Mapping[PartitionKey, StateAnswer]
+Answers = Mapping[PartitionKey, ShareStateResult]
 
 
-def request_of(api: StateApi, group_id: str, questions: Questions) -> Any:
+def request_of(api: StateApi, group_id: str, questions: ShareStateRequests) -> Any:
     """Builds the request message of an API."""
     module, topic_class, _ = _TOPICS[api]
     return APIS[api].request(group_id=group_id, topics=_grouped(questions, topic_class, _writer(module.PartitionData, module)))
@@ -55,9 +55,9 @@ def response_of(api: StateApi, answers: Answers) -> Any:
     return APIS[api].response(results=_grouped(answers, topic_class, _writer(module.PartitionResult, module)))
 
 
-def questions_in(request: Any) -> dict[PartitionKey, StateQuestion]:
+def questions_in(request: Any) -> dict[PartitionKey, ShareStateRequest]:
     """Extracts the per-partition requests from a request message."""
-    return {key: StateQuestion(**_fields(partition, StateQuestion)) for key, partition in _partitions(request.topics)}
+    return {key: ShareStateRequest(**_fields(partition, ShareStateRequest)) for key, partition in _partitions(request.topics)}
 
 
 def asked_for(request: Any) -> list[PartitionKey]:
@@ -65,12 +65,12 @@ def asked_for(request: Any) -> list[PartitionKey]:
     return [key for key, _ in _partitions(request.topics)]
 
 
-def answers_in(response: Any) -> dict[PartitionKey, StateAnswer]:
+def answers_in(response: Any) -> dict[PartitionKey, ShareStateResult]:
     """Extracts the per-partition results from a response message."""
     answers = {}
     for key, partition in _partitions(response.results):
-        fields = _fields(partition, StateAnswer)
-        answers[key] = StateAnswer(**{**fields, "error_code": ErrorCode(partition.error_code)})
+        fields = _fields(partition, ShareStateResult)
+        answers[key] = ShareStateResult(**{**fields, "error_code": ErrorCode(partition.error_code)})
     return answers
 
 

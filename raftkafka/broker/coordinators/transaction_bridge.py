@@ -19,7 +19,7 @@ from raftkafka.broker.coordinators.hanging_transactions import HangingTransactio
 from raftkafka.broker.coordinators.marker_writes import write_markers
 from raftkafka.coordinator.partitions import partition_for
 from raftkafka.coordinator.timers import Instant
-from raftkafka.coordinator.verification import Answered, TransactionQuestion
+from raftkafka.coordinator.verification import Answered, VerificationRequest
 from raftkafka.metadata.image import MetadataDelta
 from raftkafka.protocol.messages.add_partitions_to_txn import (
     AddPartitionsToTxnRequest,
@@ -30,7 +30,7 @@ from raftkafka.protocol.messages.add_partitions_to_txn import (
 from raftkafka.protocol.messages.write_txn_markers import WriteTxnMarkersResponse
 from raftkafka.transaction.coordinator import TRANSACTIONS_TOPIC
 from raftkafka.transaction.markers import MarkerBatch
-from raftkafka.transaction.values import EPOCH_FOR_EACH, Producer
+from raftkafka.transaction.values import TRANSACTION_VERSION_2, Producer
 
 ADD_PARTITIONS_KEY, WRITE_MARKERS_KEY = 24, 27
 TIMEOUT_MS = 5_000
@@ -92,11 +92,11 @@ class TransactionFlow:
 
     # Verification requests
 
-    def _ask(self, question: TransactionQuestion, answered: Answered) -> None:
+    def _ask(self, question: VerificationRequest, answered: Answered) -> None:
         """Sends a request to the coordinator of a transaction. See `coordinator.verification`."""
         self._local.append(lambda instant: self._ask_now(question, answered, instant))
 
-    def _ask_now(self, question: TransactionQuestion, answered: Answered, instant: Instant) -> None:
+    def _ask_now(self, question: VerificationRequest, answered: Answered, instant: Instant) -> None:
         services = self._components.services
         topic = services.image.topics.by_name.get(TRANSACTIONS_TOPIC)
         leader = NO_NODE
@@ -114,7 +114,7 @@ class TransactionFlow:
 
             self._components.peers.ask(leader, ADD_PARTITIONS_KEY, request, done, deadline_ms=instant.now_ms + TIMEOUT_MS)
 
-    def _ask_here(self, question: TransactionQuestion, answered: Answered, instant: Instant) -> None:
+    def _ask_here(self, question: VerificationRequest, answered: Answered, instant: Instant) -> None:
         """Passes a request to the transaction coordinator on this node."""
         transactions = self._components.transactions
         producer = Producer(question.producer_id, question.producer_epoch)
@@ -127,7 +127,7 @@ class TransactionFlow:
                 question.transactional_id,
                 producer,
                 question.partitions,
-                client_version=EPOCH_FOR_EACH,
+                client_version=TRANSACTION_VERSION_2,
                 done=lambda code: told(dict.fromkeys(question.partitions, code)),
                 now_ms=instant.now_ms,
                 wall_ms=instant.wall_ms,
@@ -138,7 +138,7 @@ class TransactionFlow:
             )
 
 
-def _transaction(question: TransactionQuestion) -> AddPartitionsToTxnTransaction:
+def _transaction(question: VerificationRequest) -> AddPartitionsToTxnTransaction:
     topics: dict[str, list[int]] = {}
     for partition in question.partitions:
         topics.setdefault(partition.topic, []).append(partition.partition)
@@ -151,7 +151,7 @@ def _transaction(question: TransactionQuestion) -> AddPartitionsToTxnTransaction
     )
 
 
-def _codes(question: TransactionQuestion, response: AddPartitionsToTxnResponse | None) -> dict[TopicPartition, ErrorCode]:
+def _codes(question: VerificationRequest, response: AddPartitionsToTxnResponse | None) -> dict[TopicPartition, ErrorCode]:
     """Returns the error code of each requested partition."""
     codes = dict.fromkeys(question.partitions, ErrorCode.NETWORK_EXCEPTION)
     if response is None:

@@ -28,7 +28,7 @@ from raftkafka.protocol.messages.add_partitions_to_txn import (
     AddPartitionsToTxnTopicResult,
     AddPartitionsToTxnTransaction,
 )
-from raftkafka.transaction.values import EPOCH_FOR_EACH, Producer
+from raftkafka.transaction.values import TRANSACTION_VERSION_2, Producer
 
 API_KEY = 24
 FIRST_VERSION_OF_BROKERS = 4
@@ -98,7 +98,7 @@ def _handle_one(
         transaction.transactional_id,
         producer,
         partitions,
-        client_version=EPOCH_FOR_EACH,
+        client_version=TRANSACTION_VERSION_2,
         done=lambda code: answer(dict.fromkeys(partitions, code)),
         now_ms=context.now_ms,
         wall_ms=context.wall_ms,

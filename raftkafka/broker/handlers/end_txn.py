@@ -14,7 +14,7 @@ from raftkafka.broker.requests.context import RequestContext
 from raftkafka.broker.requests.legacy_errors import hide_fencing
 from raftkafka.broker.services import Services
 from raftkafka.protocol.messages.end_txn import EndTxnRequest, EndTxnResponse
-from raftkafka.transaction.values import EPOCH_FOR_EACH, Producer
+from raftkafka.transaction.values import TRANSACTION_VERSION_2, Producer
 
 API_KEY = 26
 FIRST_VERSION_WITH_FENCED = 2
@@ -32,7 +32,7 @@ def handle(services: Services, request: EndTxnRequest, context: RequestContext, 
         request.transactional_id,
         Producer(request.producer_id, request.producer_epoch),
         commits=request.committed,
-        client_version=EPOCH_FOR_EACH if context.api_version >= FIRST_VERSION_WITH_OWN_EPOCH else 0,
+        client_version=TRANSACTION_VERSION_2 if context.api_version >= FIRST_VERSION_WITH_OWN_EPOCH else 0,
         done=answer,
         now_ms=context.now_ms,
         wall_ms=context.wall_ms,

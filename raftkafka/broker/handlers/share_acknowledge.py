@@ -27,7 +27,7 @@ def handle(services: Services, request: ShareAcknowledgeRequest, context: Reques
         respond(response)
 
     services.share.leader.acknowledge(
-        request, respond.later(answer), context.instant, connection=context.connection, require_right=right_to_share(services, context)
+        request, respond.later(answer), context.instant, connection=context.connection, authorize=right_to_share(services, context)
     )
 
 

@@ -43,7 +43,7 @@ def handle(services: Services, request: ShareFetchRequest, context: RequestConte
         respond(response)
 
     services.share.leader.fetch(
-        request, respond.later(answer), context.instant, connection=connection, room=room, require_right=right_to_share(services, context)
+        request, respond.later(answer), context.instant, connection=connection, room=room, authorize=right_to_share(services, context)
     )
 
 

@@ -17,7 +17,7 @@ from raftkafka.broker.handlers.responder import Respond
 from raftkafka.broker.handlers.share_group_heartbeat import require_share_groups
 from raftkafka.broker.requests.context import RequestContext
 from raftkafka.broker.services import Services
-from raftkafka.coordinator.share_states import StateAnswer, StateApi
+from raftkafka.coordinator.share_states import ShareStateResult, StateApi
 from raftkafka.coordinator.timers import Instant
 from raftkafka.protocol.registry import APIS
 
@@ -33,7 +33,7 @@ def handle(services: Services, request: Any, context: RequestContext, respond: R
     except DecodeError as error:
         raise ApiError(ErrorCode.INVALID_REQUEST, str(error)) from None
 
-    def answered(answers: Mapping[PartitionKey, StateAnswer], _: Instant) -> None:
+    def answered(answers: Mapping[PartitionKey, ShareStateResult], _: Instant) -> None:
         respond(response_of(api, answers))
 
     services.share.coordinator.ask(api, request.group_id, questions, respond.later(answered), context.instant)
@@ -42,5 +42,5 @@ def handle(services: Services, request: Any, context: RequestContext, respond: R
 def refuse(request: Any, error: ApiError, version: int) -> Any:
     """Builds a response with this error for every share-partition."""
     api = next(StateApi(key) for key in API_KEYS if APIS[key].request is type(request))
-    refusal = StateAnswer(error_code=error.code, error_message=error.message or None)
+    refusal = ShareStateResult(error_code=error.code, error_message=error.message or None)
     return response_of(api, dict.fromkeys(asked_for(request), refusal))

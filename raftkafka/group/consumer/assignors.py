@@ -33,7 +33,7 @@ US_PER_MEMBER, US_PER_PARTITION = 2, 1
 
 
 @attrs.frozen(kw_only=True)
-class Claimant:
+class MemberSubscription:
     """The assignor's input for one member: its subscribed topic ids and its previous target assignment."""
 
     member_id: str
@@ -44,18 +44,18 @@ class Claimant:
 
 Counts = Mapping[TopicId, int]
 """The partition count of each subscribed topic."""
-Assignor = Callable[[Sequence[Claimant], Counts], Assigning]
+Assignor = Callable[[Sequence[MemberSubscription], Counts], Assigning]
 
 
-def assign_uniform(claimants: Sequence[Claimant], counts: Counts) -> Assigning:
+def assign_uniform(subscriptions: Sequence[MemberSubscription], counts: Counts) -> Assigning:
     """Computes a balanced and sticky assignment."""
-    members = sorted(claimants, key=lambda each: each.member_id)
+    members = sorted(subscriptions, key=lambda each: each.member_id)
     if all(member.topics == members[0].topics for member in members):
-        return _uniform_for_all(members, counts)
-    return _UniformForEach(members, counts).assign()
+        return _uniform_homogeneous(members, counts)
+    return _UniformHeterogeneous(members, counts).assign()
 
 
-def _uniform_for_all(members: Sequence[Claimant], counts: Counts) -> Assigning:
+def _uniform_homogeneous(members: Sequence[MemberSubscription], counts: Counts) -> Assigning:
     """Assigns equal quotas to members that all have the same subscription.
 
     Leftover partitions go to members that are already above the quota, and otherwise to the last members.
@@ -92,13 +92,13 @@ def _uniform_for_all(members: Sequence[Claimant], counts: Counts) -> Assigning:
     return assigned
 
 
-class _UniformForEach:
+class _UniformHeterogeneous:
     """The uniform assignor for members with different subscriptions.
 
     It first gives unassigned partitions to the least loaded members, and then moves partitions from the most loaded to the least loaded.
     """
 
-    def __init__(self, members: Sequence[Claimant], counts: Counts) -> None:
+    def __init__(self, members: Sequence[MemberSubscription], counts: Counts) -> None:
         self._members = members
         self._counts = counts
         self._subscribers: dict[TopicId, list[int]] = {}
@@ -108,9 +108,9 @@ class _UniformForEach:
     def assign(self) -> Assigning:
         for index, member in enumerate(self._members):
             yield _us((len(member.topics) + self._keep(index, member)) // 2)
-        topics = sorted(self._subscribers, key=self._urgency)
+        topics = sorted(self._subscribers, key=self._topic_sort_key)
         for topic in topics:
-            yield from self._hand_out(topic)
+            yield from self._assign_unowned(topic)
         yield from self._balance([topic for topic in topics if len(self._subscribers[topic]) > 1])
         assigned: list[list[PartitionKey]] = [[] for _ in self._members]
         owned = iter(self._owner.items())
@@ -120,7 +120,7 @@ class _UniformForEach:
             yield _us(len(some))
         return {member.member_id: frozenset(partitions) for member, partitions in zip(self._members, assigned, strict=True)}
 
-    def _keep(self, index: int, member: Claimant) -> int:
+    def _keep(self, index: int, member: MemberSubscription) -> int:
         """Lets the member keep its previous partitions of the topics that it still subscribes to, and returns their number."""
         for topic in member.topics:
             self._subscribers.setdefault(topic, []).append(index)
@@ -129,12 +129,12 @@ class _UniformForEach:
         self._sizes[index] = len(had)
         return len(had)
 
-    def _urgency(self, topic: TopicId) -> tuple[float, int, TopicId]:
+    def _topic_sort_key(self, topic: TopicId) -> tuple[float, int, TopicId]:
         """Returns a sort key that puts the topics with the most partitions per subscriber first."""
         subscribers = len(self._subscribers[topic])
         return -self._counts[topic] / subscribers, subscribers, topic
 
-    def _hand_out(self, topic: TopicId) -> Iterator[int]:
+    def _assign_unowned(self, topic: TopicId) -> Iterator[int]:
         least = [(self._sizes[index], self._sizes[index], index) for index in self._subscribers[topic]]
         heapq.heapify(least)
         yield US_PER_MEMBER * len(least) // 10
@@ -197,9 +197,9 @@ class _UniformForEach:
         return moves > 0
 
 
-def assign_range(claimants: Sequence[Claimant], counts: Counts) -> Assigning:
+def assign_range(subscriptions: Sequence[MemberSubscription], counts: Counts) -> Assigning:
     """Assigns contiguous ranges, topic by topic. Static members come first, ordered by instance id."""
-    members = sorted(claimants, key=lambda each: (each.instance_id is None, each.instance_id or each.member_id))
+    members = sorted(subscriptions, key=lambda each: (each.instance_id is None, each.instance_id or each.member_id))
     assigned: dict[str, list[PartitionKey]] = {member.member_id: [] for member in members}
     for topic in sorted({topic for member in members for topic in member.topics}):
         subscribers = [member.member_id for member in members if topic in member.topics]

@@ -15,7 +15,7 @@ import attrs
 from raftkafka.base.errors import DecodeError
 from raftkafka.base.ids import PartitionKey, TopicId, partition_keys
 from raftkafka.coordinator.records import CoordinatorRecord
-from raftkafka.group.consumer.values import ClassicProtocols, Holding, Member, MemberState, ResolvedRegex
+from raftkafka.group.consumer.values import ClassicProtocols, CurrentAssignment, Member, MemberState, ResolvedRegex
 from raftkafka.group.modern.changes import (
     Decoders,
     EpochChange,
@@ -34,11 +34,11 @@ from raftkafka.protocol.messages import consumer_group_records as schemas
 
 
 @attrs.frozen
-class HoldingChange:
+class CurrentAssignmentChange:
     """Sets a member's current assignment."""
 
     member_id: str
-    holding: Holding | None
+    holding: CurrentAssignment | None
 
 
 @attrs.frozen
@@ -49,7 +49,7 @@ class RegexChange:
     resolved: ResolvedRegex | None
 
 
-Change = EpochChange | MemberChange[Member] | TargetEpochChange | TargetChange | HoldingChange | RegexChange
+Change = EpochChange | MemberChange[Member] | TargetEpochChange | TargetChange | CurrentAssignmentChange | RegexChange
 
 
 def encode(group_id: str, change: Change) -> CoordinatorRecord:
@@ -71,9 +71,9 @@ def encode(group_id: str, change: Change) -> CoordinatorRecord:
         case TargetChange(member_id, partitions):
             key_type, key = 7, schemas.ConsumerGroupTargetAssignmentMemberKey(group_id=group_id, member_id=member_id)
             value = None if partitions is None else _target_value(partitions)
-        case HoldingChange(member_id, holding):
+        case CurrentAssignmentChange(member_id, holding):
             key_type, key = 8, schemas.ConsumerGroupCurrentMemberAssignmentKey(group_id=group_id, member_id=member_id)
-            value = None if holding is None else _holding_value(holding)
+            value = None if holding is None else _current_assignment_value(holding)
         case RegexChange(regex, resolved):
             key_type, key = 16, schemas.ConsumerGroupRegularExpressionKey(group_id=group_id, regular_expression=regex)
             value = None
@@ -117,7 +117,7 @@ def _target_value(partitions: Partitions) -> schemas.ConsumerGroupTargetAssignme
     )
 
 
-def _holding_value(holding: Holding) -> schemas.ConsumerGroupCurrentMemberAssignmentValue:
+def _current_assignment_value(holding: CurrentAssignment) -> schemas.ConsumerGroupCurrentMemberAssignmentValue:
     return schemas.ConsumerGroupCurrentMemberAssignmentValue(
         member_epoch=holding.epoch,
         previous_member_epoch=holding.previous_epoch,
@@ -162,21 +162,21 @@ def _read_member(key: Any, value: Any) -> Change:
     return MemberChange(key.member_id, member)
 
 
-def _read_holding(key: Any, value: Any) -> Change:
+def _read_current_assignment(key: Any, value: Any) -> Change:
     if value is None:
-        return HoldingChange(key.member_id, None)
+        return CurrentAssignmentChange(key.member_id, None)
     try:
         state = MemberState(value.state)
     except ValueError:
         raise DecodeError(f"unknown state {value.state} of a member") from None
-    holding = Holding(
+    holding = CurrentAssignment(
         epoch=value.member_epoch,
         previous_epoch=value.previous_member_epoch,
         state=state,
         assigned=_held(value.assigned_partitions, value.member_epoch),
         revoked=_held(value.partitions_pending_revocation, value.member_epoch),
     )
-    return HoldingChange(key.member_id, holding)
+    return CurrentAssignmentChange(key.member_id, holding)
 
 
 def _held(topics: Iterable[Any], member_epoch: int) -> dict[PartitionKey, int]:
@@ -202,6 +202,6 @@ _DECODERS: Decoders[Change] = {
     5: (schemas.ConsumerGroupMemberMetadataKey, schemas.ConsumerGroupMemberMetadataValue, _read_member),
     6: (schemas.ConsumerGroupTargetAssignmentMetadataKey, schemas.ConsumerGroupTargetAssignmentMetadataValue, read_target_epoch),
     7: (schemas.ConsumerGroupTargetAssignmentMemberKey, schemas.ConsumerGroupTargetAssignmentMemberValue, read_target),
-    8: (schemas.ConsumerGroupCurrentMemberAssignmentKey, schemas.ConsumerGroupCurrentMemberAssignmentValue, _read_holding),
+    8: (schemas.ConsumerGroupCurrentMemberAssignmentKey, schemas.ConsumerGroupCurrentMemberAssignmentValue, _read_current_assignment),
     16: (schemas.ConsumerGroupRegularExpressionKey, schemas.ConsumerGroupRegularExpressionValue, _read_regex),
 }

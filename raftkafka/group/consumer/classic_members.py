@@ -15,15 +15,15 @@ import attrs
 
 from raftkafka.base.errors import ApiError, DecodeError, ErrorCode
 from raftkafka.base.ids import PartitionKey
-from raftkafka.coordinator.refusals import client_error
+from raftkafka.coordinator.errors import client_error
 from raftkafka.coordinator.timers import Instant
 from raftkafka.group.consumer.consumer_group import ConsumerDraft, ConsumerGroup
-from raftkafka.group.consumer.downgrade import becomes_classic, convert_in_bits, convert_to_classic, takes_long
-from raftkafka.group.consumer.joining import speak, take_place, write
+from raftkafka.group.consumer.downgrade import can_downgrade, convert_to_classic, is_large_downgrade, start_downgrade_task
+from raftkafka.group.consumer.joining import admit_member, update_member, write
 from raftkafka.group.consumer.leaving import remove
-from raftkafka.group.consumer.timer_keys import member_sync_key, newcomer_key
+from raftkafka.group.consumer.member_timers import start_rejoin_timer, start_session_timer, start_sync_timer
+from raftkafka.group.consumer.timer_keys import member_sync_key, pending_member_key
 from raftkafka.group.consumer.values import ClassicProtocols, Member, MemberState
-from raftkafka.group.consumer.watch import watch_rejoin, watch_session, watch_sync
 from raftkafka.group.consumer_protocol import CONSUMER_PROTOCOL_TYPE, read_subscription, write_assignment
 from raftkafka.group.context import RequestContext, TopicResolver
 from raftkafka.group.group_table import GroupTable
@@ -50,7 +50,7 @@ def join(
     protocols = tuple((protocol.name, bytes(protocol.metadata)) for protocol in request.protocols)
     member_id = request.member_id or table.new_member_id(request.group_instance_id or context.client_id or "")
     subscription = _accepted(table, group, member_id, request, protocols)
-    owned, newcomer = _owned(subscription, table.topics), newcomer_key(group.group_id, member_id)
+    owned, newcomer = _owned(subscription, table.topics), pending_member_key(group.group_id, member_id)
     if not request.member_id and request.group_instance_id is None and context.api_version >= _FIRST_VERSION_REQUIRING_MEMBER_ID:
         if owned:  # some clients keep their partitions after they lose their member id
             table.timers.schedule(newcomer, instant.now_ms + request.session_timeout_ms, lambda _: None)
@@ -64,7 +64,7 @@ def join(
         raise ApiError(ErrorCode.UNKNOWN_MEMBER_ID)
     table.timers.cancel(newcomer)
     settings = table.consumer_settings(group.group_id)
-    take_place(draft, member_id, request.group_instance_id, is_classic=True, max_size=settings.max_size)
+    admit_member(draft, member_id, request.group_instance_id, is_classic=True, max_size=settings.max_size)
     member = attrs.evolve(
         draft.group.members.get(member_id, Member()),
         instance_id=request.group_instance_id,
@@ -77,7 +77,7 @@ def join(
         assignor=None,
         classic=ClassicProtocols(session_timeout_ms=request.session_timeout_ms, protocols=protocols),
     )
-    holding = speak(table, draft, member_id, member, owned, instant)
+    holding = update_member(table, draft, member_id, member, owned, instant)
     response = JoinGroupResponse(
         generation_id=holding.epoch,
         protocol_type=CONSUMER_PROTOCOL_TYPE,
@@ -92,7 +92,7 @@ def join(
             done(JoinGroupResponse(error_code=client_error(error), member_id=request.member_id, protocol_name=""))
 
     write(table, draft, member_id, committed, instant)
-    watch_sync(table, table.consumers[group.group_id], member_id, instant)
+    start_sync_timer(table, table.consumers[group.group_id], member_id, instant)
 
 
 def _accepted(
@@ -147,7 +147,7 @@ def sync(
         raise ApiError(ErrorCode.INCONSISTENT_GROUP_PROTOCOL)
     holding = group.holding(member_id)
     if group.epoch > holding.epoch and holding.state is not MemberState.UNREVOKED_PARTITIONS:
-        watch_rejoin(table, group, member_id, instant)
+        start_rejoin_timer(table, group, member_id, instant)
         raise ApiError(ErrorCode.REBALANCE_IN_PROGRESS)
     response = SyncGroupResponse(
         protocol_type=request.protocol_type,
@@ -159,7 +159,7 @@ def sync(
         done(response if error is None else SyncGroupResponse(error_code=client_error(error)))
 
     table.timers.cancel(member_sync_key(group.group_id, member_id))
-    watch_session(table, group, member_id, instant)
+    start_session_timer(table, group, member_id, instant)
     table.after_commit(committed, instant)
 
 
@@ -167,18 +167,18 @@ def heartbeat(table: GroupTable, group: ConsumerGroup, request: HeartbeatRequest
     """Handles Heartbeat. Raises `ApiError` to reject it, with REBALANCE_IN_PROGRESS if the member must rejoin."""
     member_id = request.member_id
     _classic_member(group, member_id, request.group_instance_id, request.generation_id)
-    watch_session(table, group, member_id, instant)
-    if becomes_classic(table, group):
+    start_session_timer(table, group, member_id, instant)
+    if can_downgrade(table, group):
         why = "no member of the new protocol is left"
-        if not takes_long(group):
+        if not is_large_downgrade(group):
             convert_to_classic(table, group, group.copy(), why, lambda error, _: None, instant)
             raise ApiError(ErrorCode.REBALANCE_IN_PROGRESS)
-        convert_in_bits(table, group, why)
+        start_downgrade_task(table, group, why)
     holding = group.holding(member_id)
     waits = holding.state is MemberState.UNRELEASED_PARTITIONS
     gets_some = waits and not group.owners.keys() >= group.target(member_id).difference(holding.assigned)
     if holding.epoch < group.epoch or holding.state is MemberState.UNREVOKED_PARTITIONS or gets_some:
-        watch_rejoin(table, group, member_id, instant)
+        start_rejoin_timer(table, group, member_id, instant)
         raise ApiError(ErrorCode.REBALANCE_IN_PROGRESS)
 
 

@@ -23,14 +23,14 @@ import attrs
 
 from raftkafka.base.ids import PartitionKey
 from raftkafka.coordinator.records import CoordinatorRecord
-from raftkafka.group.consumer.changes import Change, HoldingChange, RegexChange, encode
-from raftkafka.group.consumer.values import Holding, Member, ResolvedRegex
+from raftkafka.group.consumer.changes import Change, CurrentAssignmentChange, RegexChange, encode
+from raftkafka.group.consumer.values import CurrentAssignment, Member, ResolvedRegex
 from raftkafka.group.modern.changes import EpochChange, MemberChange, TargetChange, TargetEpochChange, put_or_remove
 from raftkafka.group.modern.draft import Draft
 from raftkafka.group.modern.pace import Pace
 from raftkafka.group.modern.values import INITIAL_GROUP_EPOCH, NO_PARTITIONS, Partitions
 
-NO_HOLDING = Holding()
+NO_ASSIGNMENT = CurrentAssignment()
 
 
 class ConsumerGroupState(enum.Enum):
@@ -53,7 +53,7 @@ class ConsumerGroup:
     assigned_ms: int = 0
     members: dict[str, Member] = attrs.field(factory=dict)
     targets: dict[str, Partitions] = attrs.field(factory=dict)
-    holdings: dict[str, Holding] = attrs.field(factory=dict)
+    holdings: dict[str, CurrentAssignment] = attrs.field(factory=dict)
     regexes: dict[str, ResolvedRegex] = attrs.field(factory=dict)
     pace: Pace = attrs.field(factory=Pace, eq=False, repr=False)
     _owners: dict[PartitionKey, str] | None = attrs.field(default=None, init=False, eq=False, repr=False)
@@ -92,11 +92,11 @@ class ConsumerGroup:
                 self._static_members = self._topics = None
             case TargetChange():
                 put_or_remove(self.targets, change.member_id, change.partitions)
-            case HoldingChange():
+            case CurrentAssignmentChange():
                 if self._owners is not None:
                     self._owners = self._owners.copy() if self._shares_owners else self._owners
                     self._shares_owners = False
-                    _pass_on(self._owners, change.member_id, self.holding(change.member_id), change.holding or NO_HOLDING)
+                    _update_owners(self._owners, change.member_id, self.holding(change.member_id), change.holding or NO_ASSIGNMENT)
                 put_or_remove(self.holdings, change.member_id, change.holding)
             case EpochChange(epoch, metadata_hash):
                 self.epoch, self.metadata_hash = epoch or 0, metadata_hash
@@ -112,9 +112,9 @@ class ConsumerGroup:
 
     # --- members
 
-    def holding(self, member_id: str) -> Holding:
+    def holding(self, member_id: str) -> CurrentAssignment:
         """Returns a member's current assignment."""
-        return self.holdings.get(member_id, NO_HOLDING)
+        return self.holdings.get(member_id, NO_ASSIGNMENT)
 
     def target(self, member_id: str) -> Partitions:
         """Returns a member's target assignment."""
@@ -162,7 +162,7 @@ class ConsumerGroup:
 
     # --- topics
 
-    def wanted_by(self, member: Member) -> frozenset[str]:
+    def subscribed_topics_of(self, member: Member) -> frozenset[str]:
         """Returns the topics that a member subscribes to, by name or through its regular expression if that has been resolved."""
         return self._wanted(member.topics, member.regex)
 
@@ -204,10 +204,10 @@ ConsumerDraft = Draft[ConsumerGroup, Change]
 
 def removal_of_member(member_id: str) -> tuple[Change, ...]:
     """Returns the changes that remove a member."""
-    return HoldingChange(member_id, None), TargetChange(member_id, None), MemberChange(member_id, None)
+    return CurrentAssignmentChange(member_id, None), TargetChange(member_id, None), MemberChange(member_id, None)
 
 
-def _pass_on(owners: dict[PartitionKey, str], member_id: str, before: Holding, after: Holding) -> None:
+def _update_owners(owners: dict[PartitionKey, str], member_id: str, before: CurrentAssignment, after: CurrentAssignment) -> None:
     """Updates `owners` after a member's current assignment has changed."""
     for partition in (*before.assigned, *before.revoked):
         if owners.get(partition) == member_id:

@@ -30,7 +30,7 @@ from raftkafka.group.consumer.values import ClassicProtocols, Member
 from raftkafka.group.consumer_protocol import CONSUMER_PROTOCOL_TYPE, write_assignment
 from raftkafka.group.context import TopicResolver
 from raftkafka.group.group_table import GroupTable
-from raftkafka.group.rebalance import prepare_rebalance, watch_members
+from raftkafka.group.rebalance import prepare_rebalance, start_session_timers
 from raftkafka.group.records import GroupMetadata, group_record
 
 US_PER_MEMBER, US_PER_REMOVAL = 40, 8
@@ -45,7 +45,7 @@ def end(table: GroupTable, group: ConsumerGroup, instant: Instant) -> None:
     table.append([encode(group.group_id, change) for change in group.removal()], lambda error, _: None, instant)
 
 
-def becomes_classic(table: GroupTable, group: ConsumerGroup) -> bool:
+def can_downgrade(table: GroupTable, group: ConsumerGroup) -> bool:
     """Returns whether the group has only classic members, all of them are at the group epoch, and a downgrade is allowed."""
     return (
         group.has_only_classic_members
@@ -61,30 +61,30 @@ def _common_protocols(group: ConsumerGroup) -> set[str]:
     return set.intersection(*({name for name, _ in _classic(member).protocols} for member in group.members.values()))
 
 
-def takes_long(group: ConsumerGroup) -> bool:
+def is_large_downgrade(group: ConsumerGroup) -> bool:
     """Returns whether the conversion is too slow for a single step."""
     return (US_PER_MEMBER + 3 * US_PER_REMOVAL) * len(group.members) > AT_ONCE_US
 
 
-def convert_in_bits(table: GroupTable, group: ConsumerGroup, why: str) -> None:
+def start_downgrade_task(table: GroupTable, group: ConsumerGroup, why: str) -> None:
     """Starts the background task that downgrades a large group, unless it is already running."""
     if not group.pace.is_converting:
         group.pace.is_converting = True
-        table.work_on(_convert_in_bits(table, group, why))
+        table.run_task(_downgrade_in_steps(table, group, why))
 
 
-def _convert_in_bits(table: GroupTable, group: ConsumerGroup, why: str) -> Work:
+def _downgrade_in_steps(table: GroupTable, group: ConsumerGroup, why: str) -> Work:
     try:
-        while table.consumers.get(group.group_id) is group and becomes_classic(table, group):
+        while table.consumers.get(group.group_id) is group and can_downgrade(table, group):
             seen = group.copy()
-            successor = yield from _successor(seen, seen, table.topics, table.now())
+            successor = yield from _prepare_downgrade(seen, seen, table.topics, table.now())
             yield ALONE
             if group == seen:
-                _succeed(table, group, successor, why, table.reporting(group.group_id), table.now())
+                _write_downgrade(table, group, successor, why, table.reporting(group.group_id), table.now())
                 yield US_PER_WRITTEN * len(seen.members)
                 return
     except ApiError as error:
-        table.report_refusal(group.group_id, error)  # the next heartbeat starts the conversion again
+        table.report_write_failure(group.group_id, error)  # the next heartbeat starts the conversion again
     finally:
         group.pace.is_converting = False
 
@@ -93,18 +93,20 @@ def convert_to_classic(
     table: GroupTable, group: ConsumerGroup, after: ConsumerGroup, why: str, committed: Committed, instant: Instant
 ) -> None:
     """Converts the remaining members (`after`) to a classic group, which then rebalances. Raises `ApiError` if the append fails."""
-    _succeed(table, group, run_through(_successor(group, after, table.topics, instant)), why, committed, instant)
+    _write_downgrade(table, group, run_through(_prepare_downgrade(group, after, table.topics, instant)), why, committed, instant)
 
 
 @attrs.frozen
-class _Successor:
+class _Downgrade:
     """The new classic group, and the records that replace the consumer group with it."""
 
     machine: ClassicGroup
     records: EncodedRecords
 
 
-def _successor(group: ConsumerGroup, after: ConsumerGroup, topics: TopicResolver, instant: Instant) -> Generator[int, None, _Successor]:
+def _prepare_downgrade(
+    group: ConsumerGroup, after: ConsumerGroup, topics: TopicResolver, instant: Instant
+) -> Generator[int, None, _Downgrade]:
     draft = ClassicGroup(group.group_id, GroupMetadata(protocol_type=CONSUMER_PROTOCOL_TYPE, generation=after.epoch))
     records = EncodedRecords()
 
@@ -125,10 +127,12 @@ def _successor(group: ConsumerGroup, after: ConsumerGroup, topics: TopicResolver
     for member_id, member in machine.members.items():
         member.protocols = draft.members[member_id].protocols
     yield US_PER_WRITTEN * len(after.members)
-    return _Successor(machine, records)
+    return _Downgrade(machine, records)
 
 
-def _succeed(table: GroupTable, group: ConsumerGroup, successor: _Successor, why: str, committed: Committed, instant: Instant) -> None:
+def _write_downgrade(
+    table: GroupTable, group: ConsumerGroup, successor: _Downgrade, why: str, committed: Committed, instant: Instant
+) -> None:
     machine = successor.machine
     member_ids = list(group.members)
     table.append(successor.records, committed, instant)
@@ -137,7 +141,7 @@ def _succeed(table: GroupTable, group: ConsumerGroup, successor: _Successor, why
         cancel_timers(table, group.group_id, member_id)
     table.observe("group-is-classic", group=group.group_id, generation=machine.generation, members=len(machine.members))
     prepare_rebalance(table, machine, f"the group has become a classic one: {why}", instant)
-    table.work_on(watch_members(table, machine))
+    table.run_task(start_session_timers(table, machine))
 
 
 def _as_classic_member(group: ConsumerGroup, member_id: str, topics: TopicResolver) -> ClassicMember:

@@ -16,12 +16,12 @@ from raftkafka.base.errors import ApiError, ErrorCode
 from raftkafka.base.ids import id_to_text, random_id
 from raftkafka.base.rules import Rule
 from raftkafka.coordinator.timers import Instant
-from raftkafka.group.consumer.changes import HoldingChange
+from raftkafka.group.consumer.changes import CurrentAssignmentChange
 from raftkafka.group.consumer.consumer_group import ConsumerDraft, ConsumerGroup
-from raftkafka.group.consumer.joining import speak, take_place, write
+from raftkafka.group.consumer.joining import admit_member, update_member, write
 from raftkafka.group.consumer.leaving import leave
 from raftkafka.group.consumer.upgrade import open_for_join
-from raftkafka.group.consumer.values import AWAY_EPOCH, Holding, Member
+from raftkafka.group.consumer.values import STATIC_LEAVE_EPOCH, CurrentAssignment, Member
 from raftkafka.group.context import RequestContext
 from raftkafka.group.group_table import GroupTable
 from raftkafka.group.modern.changes import MemberChange, by_topic, partitions_in
@@ -52,9 +52,9 @@ def validate(request: ConsumerGroupHeartbeatRequest, api_version: int, settings:
     if (api_version >= _FIRST_VERSION_WITH_CLIENT_MEMBER_ID or request.member_epoch != JOIN_EPOCH) and not request.member_id.strip():
         raise ApiError(ErrorCode.INVALID_REQUEST, "MemberId can't be empty.")
     require_not_blank(GroupId=request.group_id, InstanceId=request.instance_id, RackId=request.rack_id)
-    if request.member_epoch < AWAY_EPOCH:
+    if request.member_epoch < STATIC_LEAVE_EPOCH:
         raise ApiError(ErrorCode.INVALID_REQUEST, f"MemberEpoch is invalid: {request.member_epoch}.")
-    if request.member_epoch == AWAY_EPOCH and request.instance_id is None:
+    if request.member_epoch == STATIC_LEAVE_EPOCH and request.instance_id is None:
         raise ApiError(ErrorCode.INVALID_REQUEST, "InstanceId can't be null.")
     if request.member_epoch == JOIN_EPOCH:
         if request.rebalance_timeout_ms == -1:
@@ -81,7 +81,7 @@ def heartbeat(
     instant: Instant,
 ) -> None:
     """Handles ConsumerGroupHeartbeat, and calls `done` when its records are committed. Raises `ApiError` to reject the request."""
-    if request.member_epoch in (LEAVE_EPOCH, AWAY_EPOCH):
+    if request.member_epoch in (LEAVE_EPOCH, STATIC_LEAVE_EPOCH):
         _leave(table, request, done, instant)
         return
     joins = request.member_epoch == JOIN_EPOCH
@@ -90,14 +90,14 @@ def heartbeat(
     owned = None if request.topic_partitions is None else partitions_in(request.topic_partitions)
     settings = table.consumer_settings(request.group_id)
     if joins:
-        take_place(draft, member_id, request.instance_id, is_classic=False, max_size=settings.max_size)
+        admit_member(draft, member_id, request.instance_id, is_classic=False, max_size=settings.max_size)
     else:
         if not table.settings.applies(Rule.UNKNOWN_MEMBERS_REJOIN):
-            _take_back(draft, member_id, request, owned)
+            _unsafe_admit_unknown_member(draft, member_id, request, owned)
         _check_member(draft.group, member_id, request, owned)
     before = draft.group.holding(member_id)
     member = _described(draft.group.members.get(member_id, Member()), request, context)
-    holding = speak(table, draft, member_id, member, owned, instant, client=client)
+    holding = update_member(table, draft, member_id, member, owned, instant, client=client)
     has_subscription = request.subscribed_topic_names is not None or request.subscribed_topic_regex is not None
     is_full = request.rebalance_timeout_ms != -1 and has_subscription and owned is not None
     response = ConsumerGroupHeartbeatResponse(member_id=member_id, member_epoch=holding.epoch)
@@ -139,8 +139,8 @@ def _check_member(group: ConsumerGroup, member_id: str, request: ConsumerGroupHe
     holding = group.holding(member_id)
     if request.member_epoch == holding.epoch:
         return
-    has_missed_answer = request.member_epoch == holding.previous_epoch < holding.epoch
-    if not has_missed_answer or owned is None or not owned <= holding.assigned.keys():
+    has_missed_response = request.member_epoch == holding.previous_epoch < holding.epoch
+    if not has_missed_response or owned is None or not owned <= holding.assigned.keys():
         raise ApiError(
             ErrorCode.FENCED_MEMBER_EPOCH,
             f"The consumer group member has another member epoch ({request.member_epoch}) than the one known by the group coordinator"
@@ -148,12 +148,14 @@ def _check_member(group: ConsumerGroup, member_id: str, request: ConsumerGroupHe
         )
 
 
-def _take_back(draft: ConsumerDraft, member_id: str, request: ConsumerGroupHeartbeatRequest, owned: Partitions | None) -> None:
+def _unsafe_admit_unknown_member(
+    draft: ConsumerDraft, member_id: str, request: ConsumerGroupHeartbeatRequest, owned: Partitions | None
+) -> None:
     """Admits an unknown member with the partitions that it claims to own. This breaks the safety rule `UNKNOWN_MEMBERS_REJOIN`."""
     if member_id not in draft.group.members and owned is not None:
         epoch = min(request.member_epoch, draft.group.epoch)
-        holding = Holding(epoch=epoch, previous_epoch=epoch, assigned=dict.fromkeys(sorted(owned), epoch))
-        draft.put(MemberChange(member_id, Member(instance_id=request.instance_id)), HoldingChange(member_id, holding))
+        holding = CurrentAssignment(epoch=epoch, previous_epoch=epoch, assigned=dict.fromkeys(sorted(owned), epoch))
+        draft.put(MemberChange(member_id, Member(instance_id=request.instance_id)), CurrentAssignmentChange(member_id, holding))
 
 
 def _described(member: Member, request: ConsumerGroupHeartbeatRequest, context: RequestContext) -> Member:
@@ -173,6 +175,6 @@ def _described(member: Member, request: ConsumerGroupHeartbeatRequest, context: 
     )
 
 
-def _assignment(holding: Holding) -> Assignment:
+def _assignment(holding: CurrentAssignment) -> Assignment:
     topics = by_topic(holding.assigned).items()
     return Assignment(topic_partitions=[TopicPartitions(topic_id=topic_id, partitions=partitions) for topic_id, partitions in topics])

@@ -12,22 +12,22 @@ from raftkafka.base.errors import ApiError, ErrorCode
 from raftkafka.base.rules import Rule
 from raftkafka.coordinator.runtime import Committed
 from raftkafka.coordinator.timers import Instant
-from raftkafka.group.consumer.changes import HoldingChange
+from raftkafka.group.consumer.changes import CurrentAssignmentChange
 from raftkafka.group.consumer.consumer_group import ConsumerDraft, removal_of_member
-from raftkafka.group.consumer.reconciliation import Aim, next_step
+from raftkafka.group.consumer.member_timers import start_session_timer, start_timers_after_upgrade, update_revocation_timer
+from raftkafka.group.consumer.reconciliation import TargetAssignment, reconcile
 from raftkafka.group.consumer.target import (
     assign,
-    assign_in_bits,
     assign_nothing,
     is_large,
-    look_at_topics,
+    refresh_group_epoch,
     report_assigned,
     resolve_regex,
+    start_assignment_task,
 )
 from raftkafka.group.consumer.timer_keys import cancel_timers
-from raftkafka.group.consumer.upgrade import retire_machine
-from raftkafka.group.consumer.values import AWAY_EPOCH, Holding, Member
-from raftkafka.group.consumer.watch import watch_others, watch_revocation, watch_session
+from raftkafka.group.consumer.upgrade import retire_classic_group
+from raftkafka.group.consumer.values import STATIC_LEAVE_EPOCH, CurrentAssignment, Member
 from raftkafka.group.group_table import GroupTable
 from raftkafka.group.modern.changes import MemberChange, TargetChange
 from raftkafka.group.modern.heartbeat import adopt_pace, write_draft
@@ -35,7 +35,7 @@ from raftkafka.group.modern.values import INITIAL_GROUP_EPOCH, JOIN_EPOCH, Parti
 from raftkafka.security.authorizer import Client
 
 
-def take_place(draft: ConsumerDraft, member_id: str, instance_id: str | None, *, is_classic: bool, max_size: int) -> None:
+def admit_member(draft: ConsumerDraft, member_id: str, instance_id: str | None, *, is_classic: bool, max_size: int) -> None:
     """Admits a member. If another member has the same instance id, the new member replaces it and inherits its assignments.
 
     Raises UNRELEASED_INSTANCE_ID if the other member is still active and neither uses the classic protocol. Raises GROUP_MAX_SIZE_REACHED
@@ -48,7 +48,7 @@ def take_place(draft: ConsumerDraft, member_id: str, instance_id: str | None, *,
             raise ApiError(ErrorCode.GROUP_MAX_SIZE_REACHED, f"The consumer group has reached its maximum capacity of {max_size} members.")
         return
     before, holding, target = group.members[owner], group.holding(owner), group.target(owner)
-    if not is_classic and before.classic is None and holding.epoch != AWAY_EPOCH:
+    if not is_classic and before.classic is None and holding.epoch != STATIC_LEAVE_EPOCH:
         raise ApiError(
             ErrorCode.UNRELEASED_INSTANCE_ID,
             f"Static member {member_id} with instance id {instance_id} cannot join the group because the instance id is owned by {owner}.",
@@ -57,11 +57,11 @@ def take_place(draft: ConsumerDraft, member_id: str, instance_id: str | None, *,
         *removal_of_member(owner),
         MemberChange(member_id, before),
         TargetChange(member_id, target),
-        HoldingChange(member_id, attrs.evolve(holding, epoch=JOIN_EPOCH, previous_epoch=JOIN_EPOCH)),
+        CurrentAssignmentChange(member_id, attrs.evolve(holding, epoch=JOIN_EPOCH, previous_epoch=JOIN_EPOCH)),
     )
 
 
-def speak(
+def update_member(
     table: GroupTable,
     draft: ConsumerDraft,
     member_id: str,
@@ -70,7 +70,7 @@ def speak(
     instant: Instant,
     *,
     client: Client | None = None,
-) -> Holding:
+) -> CurrentAssignment:
     """Updates the member in the draft, computes a new target assignment if one is due, and returns the member's new current assignment.
 
     `owned` holds the partitions that the member reports, or None if it reports nothing. A regular expression matches only topics that
@@ -82,8 +82,8 @@ def speak(
     if before != member:
         draft.put(MemberChange(member_id, member))
     resubscribes = before is None or (before.topics, before.regex) != (member.topics, member.regex)
-    wants_others = bool(member.regex) and resolve_regex(draft, member.regex, table.topics, client, instant)
-    look_at_topics(draft, table.topics, changed=resubscribes or wants_others)
+    regex_changed = bool(member.regex) and resolve_regex(draft, member.regex, table.topics, client, instant)
+    refresh_group_epoch(draft, table.topics, changed=resubscribes or regex_changed)
     may_assign = member.classic is not None or group.pace.may_assign(settings, members=len(group.members), now_ms=instant.now_ms)
     if group.epoch > group.target_epoch and may_assign:
         if not is_large(group, table.topics):
@@ -92,18 +92,18 @@ def speak(
         elif group.target_epoch <= INITIAL_GROUP_EPOCH and not any(group.targets.values()):
             assign_nothing(draft, instant)
     holding = group.holding(member_id)
-    aim = Aim(
+    aim = TargetAssignment(
         target=group.target(member_id),
         epoch=group.target_epoch,
         owned=owned,
-        topics={table.topics.id_of(name) for name in group.wanted_by(member)},
+        topics={table.topics.id_of(name) for name in group.subscribed_topics_of(member)},
         member_id=member_id,
         owners=group.owners if table.settings.applies(Rule.WAIT_FOR_REVOCATION) else {},
         subscription_changed=resubscribes,
     )
-    after = next_step(holding, aim)
+    after = reconcile(holding, aim)
     if (after is not holding and after != holding) or member_id not in group.holdings:
-        draft.put(HoldingChange(member_id, after))
+        draft.put(CurrentAssignmentChange(member_id, after))
         group.pace.changed_ms = instant.now_ms
     return after
 
@@ -117,18 +117,18 @@ def write(table: GroupTable, draft: ConsumerDraft, member_id: str, committed: Co
     settings = table.consumer_settings(group_id)
     write_draft(table, draft, committed, instant)
     if draft.changes:
-        retire_machine(table, group_id)
+        retire_classic_group(table, group_id)
     group = table.consumers[group_id]
     adopt_pace(table, group, draft)
     for other in gone:
         cancel_timers(table, group_id, other)
-    watch_session(table, group, member_id, instant)
+    start_session_timer(table, group, member_id, instant)
     if before is None and len(group.members) > 1:  # the group was just upgraded from the classic protocol
-        table.work_on(watch_others(table, group))
+        table.run_task(start_timers_after_upgrade(table, group))
     if draft.changes:
-        watch_revocation(table, group, member_id, instant)
+        update_revocation_timer(table, group, member_id, instant)
     if is_assigned:
         report_assigned(table, group)
     is_due = group.epoch > group.target_epoch and group.pace.may_assign(settings, members=len(group.members), now_ms=instant.now_ms)
     if is_due and is_large(group, table.topics):
-        assign_in_bits(table, group)
+        start_assignment_task(table, group)

@@ -15,12 +15,12 @@ import attrs
 from raftkafka.base.errors import ApiError, ErrorCode
 from raftkafka.coordinator.runtime import Committed
 from raftkafka.coordinator.timers import Instant
-from raftkafka.group.consumer.changes import HoldingChange
+from raftkafka.group.consumer.changes import CurrentAssignmentChange
 from raftkafka.group.consumer.consumer_group import ConsumerDraft, ConsumerGroup, removal_of_member
-from raftkafka.group.consumer.downgrade import becomes_classic, convert_in_bits, convert_to_classic, takes_long
-from raftkafka.group.consumer.target import look_at_topics
+from raftkafka.group.consumer.downgrade import can_downgrade, convert_to_classic, is_large_downgrade, start_downgrade_task
+from raftkafka.group.consumer.target import refresh_group_epoch
 from raftkafka.group.consumer.timer_keys import cancel_timers, revocation_key
-from raftkafka.group.consumer.values import AWAY_EPOCH, MemberState
+from raftkafka.group.consumer.values import STATIC_LEAVE_EPOCH, MemberState
 from raftkafka.group.group_table import GroupTable
 from raftkafka.group.modern.heartbeat import expire_member, require_member
 
@@ -36,10 +36,10 @@ def leave(
         if owner != member_id:
             raise ApiError(ErrorCode.FENCED_INSTANCE_ID, f"Static member {member_id} was fenced by member {owner}.")
     require_member(group, member_id)
-    if epoch == AWAY_EPOCH:
-        away = attrs.evolve(group.holding(member_id), epoch=AWAY_EPOCH, state=MemberState.STABLE, revoked={})
+    if epoch == STATIC_LEAVE_EPOCH:
+        away = attrs.evolve(group.holding(member_id), epoch=STATIC_LEAVE_EPOCH, state=MemberState.STABLE, revoked={})
         draft = ConsumerDraft(group)
-        draft.put(HoldingChange(member_id, away))
+        draft.put(CurrentAssignmentChange(member_id, away))
         table.append(draft.records(), committed, instant)
         table.timers.cancel(revocation_key(group.group_id, member_id))
         table.observe("group-member-away", group=group.group_id, member=member_id, instance=instance_id)
@@ -52,22 +52,22 @@ def remove(table: GroupTable, group: ConsumerGroup, member_ids: Sequence[str], w
     draft = ConsumerDraft(group)
     for member_id in member_ids:
         draft.put(*removal_of_member(member_id))
-    is_to_be_classic = becomes_classic(table, draft.group)
-    if is_to_be_classic and not takes_long(draft.group):
+    is_to_be_classic = can_downgrade(table, draft.group)
+    if is_to_be_classic and not is_large_downgrade(draft.group):
         convert_to_classic(table, group, draft.group, why, committed, instant)
     else:
         if not is_to_be_classic:  # otherwise the rebalance after the downgrade reassigns their partitions
-            look_at_topics(draft, table.topics, changed=True)
+            refresh_group_epoch(draft, table.topics, changed=True)
         table.append(draft.records(), committed, instant)
         if is_to_be_classic:
-            convert_in_bits(table, group, why)
+            start_downgrade_task(table, group, why)
         table.observe("group-members-gone", group=group.group_id, members=", ".join(member_ids), epoch=draft.group.epoch, reason=why)
         group.pace.changed_ms = instant.now_ms
     for member_id in member_ids:
         cancel_timers(table, group.group_id, member_id)
 
 
-def remove_late(table: GroupTable, group_id: str, member_id: str, why: str, instant: Instant) -> None:
+def remove_expired_member(table: GroupTable, group_id: str, member_id: str, why: str, instant: Instant) -> None:
     """Removes a member whose timer has expired."""
 
     def remove_member(group: ConsumerGroup, committed: Committed, now: Instant) -> None:

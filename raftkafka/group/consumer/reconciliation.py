@@ -17,12 +17,12 @@ from operator import itemgetter
 import attrs
 
 from raftkafka.base.ids import PartitionKey, TopicId
-from raftkafka.group.consumer.values import Holding, MemberState
+from raftkafka.group.consumer.values import CurrentAssignment, MemberState
 from raftkafka.group.modern.values import Partitions
 
 
 @attrs.frozen(kw_only=True)
-class Aim:
+class TargetAssignment:
     """A member's target assignment, together with the other inputs that reconciliation needs."""
 
     target: Partitions
@@ -38,19 +38,19 @@ class Aim:
     """Whether the member changed its subscription in this request."""
 
 
-def next_step(holding: Holding, aim: Aim) -> Holding:
+def reconcile(holding: CurrentAssignment, aim: TargetAssignment) -> CurrentAssignment:
     """Returns the member's next current assignment. It is unchanged if the member has reached its target or cannot make progress."""
     is_revoking = holding.state is MemberState.UNREVOKED_PARTITIONS
-    if holding.is_at(aim.epoch) or (is_revoking and _has_any(aim, holding.revoked)):
-        return _without_unwanted(holding, aim) if aim.subscription_changed else holding
+    if holding.is_at(aim.epoch) or (is_revoking and _may_still_own(aim, holding.revoked)):
+        return _revoke_unsubscribed(holding, aim) if aim.subscription_changed else holding
     # The member has completed the revocation of its epoch. If it must revoke more partitions, it does so at the next epoch.
-    return _towards(holding, aim, min(holding.epoch + 1, aim.epoch) if is_revoking else holding.epoch)
+    return _move_toward_target(holding, aim, min(holding.epoch + 1, aim.epoch) if is_revoking else holding.epoch)
 
 
-def _towards(holding: Holding, aim: Aim, epoch: int) -> Holding:
+def _move_toward_target(holding: CurrentAssignment, aim: TargetAssignment, epoch: int) -> CurrentAssignment:
     target = _wanted(aim.target, aim.topics)
     kept, revoked = _split(holding.assigned, target)
-    if _has_any(aim, revoked):
+    if _may_still_own(aim, revoked):
         return _moved(holding, epoch=epoch, state=MemberState.UNREVOKED_PARTITIONS, assigned=kept, revoked=revoked)
     missing = sorted(target - kept.keys())
     free = [partition for partition in missing if aim.owners.get(partition, aim.member_id) == aim.member_id]
@@ -58,13 +58,13 @@ def _towards(holding: Holding, aim: Aim, epoch: int) -> Holding:
     return _moved(holding, epoch=aim.epoch, state=state, assigned={**kept, **dict.fromkeys(free, aim.epoch)}, revoked={})
 
 
-def _without_unwanted(holding: Holding, aim: Aim) -> Holding:
+def _revoke_unsubscribed(holding: CurrentAssignment, aim: TargetAssignment) -> CurrentAssignment:
     """Revokes the partitions of topics that the member has just unsubscribed from, without waiting for a new target assignment."""
     kept, unwanted = _split(holding.assigned, _wanted(holding.assigned.keys(), aim.topics))
     if not unwanted:
         return holding
     revoked = {**holding.revoked, **unwanted}
-    if _has_any(aim, revoked):
+    if _may_still_own(aim, revoked):
         return attrs.evolve(holding, state=MemberState.UNREVOKED_PARTITIONS, assigned=kept, revoked=revoked)
     return attrs.evolve(holding, assigned=kept)
 
@@ -84,13 +84,13 @@ def _split(assigned: Mapping[PartitionKey, int], kept: Set[PartitionKey]) -> tup
     return {partition: since for partition, since in assigned.items() if partition not in others}, others
 
 
-def _has_any(aim: Aim, revoked: Collection[PartitionKey]) -> bool:
+def _may_still_own(aim: TargetAssignment, revoked: Collection[PartitionKey]) -> bool:
     """Returns whether the member may still own any of the revoked partitions."""
     return bool(revoked) and (aim.owned is None or any(partition in aim.owned for partition in revoked))
 
 
 def _moved(
-    holding: Holding, *, epoch: int, state: MemberState, assigned: dict[PartitionKey, int], revoked: dict[PartitionKey, int]
-) -> Holding:
+    holding: CurrentAssignment, *, epoch: int, state: MemberState, assigned: dict[PartitionKey, int], revoked: dict[PartitionKey, int]
+) -> CurrentAssignment:
     previous = holding.previous_epoch if epoch == holding.epoch else holding.epoch
-    return Holding(epoch=epoch, previous_epoch=previous, state=state, assigned=assigned, revoked=revoked)
+    return CurrentAssignment(epoch=epoch, previous_epoch=previous, state=state, assigned=assigned, revoked=revoked)

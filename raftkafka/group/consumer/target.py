@@ -15,7 +15,7 @@ from raftkafka.base.ids import PartitionKey
 from raftkafka.base.patterns import compiled_pattern
 from raftkafka.base.slices import AT_ONCE_US
 from raftkafka.coordinator.timers import Instant
-from raftkafka.group.consumer.assignors import ASSIGNORS, Claimant
+from raftkafka.group.consumer.assignors import ASSIGNORS, MemberSubscription
 from raftkafka.group.consumer.changes import RegexChange
 from raftkafka.group.consumer.consumer_group import ConsumerDraft, ConsumerGroup
 from raftkafka.group.consumer.values import ResolvedRegex
@@ -29,7 +29,7 @@ from raftkafka.group.settings import ConsumerGroupSettings
 from raftkafka.metadata.acls import AclResource, Operation
 from raftkafka.security.authorizer import Client
 
-US_PER_CLAIMANT = 3
+US_PER_SUBSCRIPTION = 3
 """The estimated CPU time, in microseconds, to prepare one member for the assignor."""
 
 
@@ -55,7 +55,7 @@ def resolve_regex(draft: ConsumerDraft, regex: str, topics: TopicResolver, clien
     return True
 
 
-def look_at_topics(draft: ConsumerDraft, topics: TopicResolver, *, changed: bool) -> None:
+def refresh_group_epoch(draft: ConsumerDraft, topics: TopicResolver, *, changed: bool) -> None:
     """Bumps the group epoch if the group has `changed`, or if the metadata of its subscribed topics has changed."""
     update_group_epoch(draft, topics, changed=changed, prune=partial(_remove_unused_regexes, draft))
 
@@ -82,16 +82,16 @@ def assign(draft: ConsumerDraft, settings: ConsumerGroupSettings, topics: TopicR
 def _targets(group: ConsumerGroup, settings: ConsumerGroupSettings, topics: TopicResolver) -> Assigning:
     """Computes the new target assignment of each member from the previous one."""
     ids = {name: topic_id for name in group.topics if (topic_id := topics.id_of(name)) is not None}
-    claimants: list[Claimant] = []
+    subscriptions: list[MemberSubscription] = []
     taken: set[PartitionKey] = set()
     for member_id, member in sorted(group.members.items()):
-        wanted = frozenset(ids[name] for name in group.wanted_by(member) if name in ids)
+        wanted = frozenset(ids[name] for name in group.subscribed_topics_of(member) if name in ids)
         had = group.target(member_id) - taken
         taken |= had
-        claimants.append(Claimant(member_id=member_id, instance_id=member.instance_id, topics=wanted, had=had))
-        yield US_PER_CLAIMANT + (len(wanted) + len(had)) // 10
+        subscriptions.append(MemberSubscription(member_id=member_id, instance_id=member.instance_id, topics=wanted, had=had))
+        yield US_PER_SUBSCRIPTION + (len(wanted) + len(had)) // 10
     counts = {topic_id: topics.partition_count(name) for name, topic_id in ids.items()}
-    return (yield from ASSIGNORS[preferred_assignor(group, settings)](claimants, counts))
+    return (yield from ASSIGNORS[preferred_assignor(group, settings)](subscriptions, counts))
 
 
 # --- large groups
@@ -107,7 +107,7 @@ def assign_nothing(draft: ConsumerDraft, instant: Instant) -> None:
     draft.put(TargetEpochChange(draft.group.epoch, instant.wall_ms), EpochChange(draft.group.epoch + 1, draft.group.metadata_hash))
 
 
-def assign_in_bits(table: GroupTable, group: ConsumerGroup) -> None:
+def start_assignment_task(table: GroupTable, group: ConsumerGroup) -> None:
     """Starts a background task that computes the target assignment of a large group."""
 
     def assignor() -> Assigning:

@@ -41,26 +41,26 @@ def open_for_join(table: GroupTable, group_id: str) -> ConsumerDraft:
 
 
 def _upgraded(table: GroupTable, machine: ClassicGroup) -> ConsumerDraft:
-    refusal = _refusal(table, machine)
+    refusal = _rejection(table, machine)
     if refusal:
         raise not_a_consumer_group(machine, refusal)
     upgrade = table.upgrades.get(machine.group_id)
     if upgrade is None or not upgrade.is_of(machine):
         upgrade = table.upgrades[machine.group_id] = Upgrade(machine, table.topics)
-    if not upgrade.is_under_way:
-        table.work_on(upgrade.go_on(), at_once=True)
+    if not upgrade.is_running:
+        table.run_task(upgrade.go_on(), at_once=True)
     if upgrade.refusal is not None:
         del table.upgrades[machine.group_id]  # the group may have changed by the next attempt
         raise upgrade.refusal
     if upgrade.changed_members():
         raise ApiError(ErrorCode.COORDINATOR_LOAD_IN_PROGRESS, f"Group {machine.group_id} is about to become a consumer group.")
-    upgrade.give_each_partition_once()
+    upgrade.remove_duplicate_owners()
     draft = ConsumerDraft(upgrade.group, first=upgrade.records)
     draft.put(EpochChange(machine.generation), TargetEpochChange(machine.generation))
     return draft
 
 
-def _refusal(table: GroupTable, machine: ClassicGroup) -> str:
+def _rejection(table: GroupTable, machine: ClassicGroup) -> str:
     settings = table.consumer_settings(machine.group_id)
     if not settings.migration_policy.allows_upgrade:
         return "group.consumer.migration.policy does not allow that it becomes one"
@@ -71,7 +71,7 @@ def _refusal(table: GroupTable, machine: ClassicGroup) -> str:
     return ""
 
 
-def retire_machine(table: GroupTable, group_id: str) -> None:
+def retire_classic_group(table: GroupTable, group_id: str) -> None:
     """Discards the in-memory state of an upgraded classic group, and tells members with pending requests to rejoin."""
     machine = table.discard_classic_group(group_id)
     if machine is None:
@@ -83,6 +83,6 @@ def retire_machine(table: GroupTable, group_id: str) -> None:
     answers: list[Answer] = []
     for member in machine.members.values():
         code = ErrorCode.REBALANCE_IN_PROGRESS
-        answers += member.answers_to_join(JoinGroupResponse(error_code=code, member_id=member.member_id, protocol_name=""))
-        answers += member.answers_to_sync(SyncGroupResponse(error_code=code))
-    table.answer_all(answers)
+        answers += member.take_join_response(JoinGroupResponse(error_code=code, member_id=member.member_id, protocol_name=""))
+        answers += member.take_sync_response(SyncGroupResponse(error_code=code))
+    table.respond_all(answers)

@@ -10,9 +10,9 @@ from raftkafka.base.slices import Work, for_each
 from raftkafka.coordinator.records import EncodedRecords
 from raftkafka.group.classic_group import ClassicGroup
 from raftkafka.group.classic_group import Member as ClassicMember
-from raftkafka.group.consumer.changes import Change, HoldingChange, encode
+from raftkafka.group.consumer.changes import Change, CurrentAssignmentChange, encode
 from raftkafka.group.consumer.consumer_group import ConsumerGroup, removal_of_member
-from raftkafka.group.consumer.values import ClassicProtocols, Holding, Member
+from raftkafka.group.consumer.values import ClassicProtocols, CurrentAssignment, Member
 from raftkafka.group.consumer_protocol import read_assignment, read_subscription
 from raftkafka.group.context import TopicResolver
 from raftkafka.group.modern.changes import MemberChange, TargetChange
@@ -36,7 +36,7 @@ class Upgrade:
     def __init__(self, machine: ClassicGroup, topics: TopicResolver) -> None:
         self.group = ConsumerGroup(machine.group_id)
         self.records = EncodedRecords([group_record(machine.group_id, None)])
-        self.is_under_way = False
+        self.is_running = False
         self.refusal: ApiError | None = None
         """The error that stopped the conversion, if any."""
         self._machine = machine
@@ -62,16 +62,16 @@ class Upgrade:
 
     def go_on(self) -> Work:
         """Converts all members, and repeats this for members that change in the meantime."""
-        self.is_under_way = True
+        self.is_running = True
         try:
             while self.is_of(self._machine) and (changed := self.changed_members()):
-                yield from for_each(changed, self._take_over, us_each=US_PER_MEMBER)
+                yield from for_each(changed, self._convert_member, us_each=US_PER_MEMBER)
         except ApiError as error:
             self.refusal = error
         finally:
-            self.is_under_way = False
+            self.is_running = False
 
-    def _take_over(self, member_id: str) -> None:
+    def _convert_member(self, member_id: str) -> None:
         """Converts one member in its current state. Raises `ApiError` if it cannot be a member of a consumer group."""
         member = self._machine.members.get(member_id)
         if member is None:
@@ -101,20 +101,20 @@ class Upgrade:
             rebalance_timeout_ms=member.rebalance_timeout_ms,
             classic=ClassicProtocols(session_timeout_ms=member.session_timeout_ms, protocols=tuple(member.protocols.items())),
         )
-        return MemberChange(member.member_id, described), *self._having(member.member_id, held)
+        return MemberChange(member.member_id, described), *self._assignment_changes(member.member_id, held)
 
-    def _having(self, member_id: str, held: Partitions) -> tuple[Change, Change]:
+    def _assignment_changes(self, member_id: str, held: Partitions) -> tuple[Change, Change]:
         epoch = self._generation
-        holding = Holding(epoch=epoch, previous_epoch=epoch, assigned=dict.fromkeys(sorted(held), epoch))
-        return TargetChange(member_id, held), HoldingChange(member_id, holding)
+        holding = CurrentAssignment(epoch=epoch, previous_epoch=epoch, assigned=dict.fromkeys(sorted(held), epoch))
+        return TargetChange(member_id, held), CurrentAssignmentChange(member_id, holding)
 
-    def give_each_partition_once(self) -> None:
+    def remove_duplicate_owners(self) -> None:
         """Keeps each partition only with its first owner, because the leader of a classic group can assign it to several members."""
         taken: set[PartitionKey] = set()
         for member_id in self._machine.members:
             held = self.group.target(member_id)
             if not taken.isdisjoint(held):
-                self._put(*self._having(member_id, held - taken))
+                self._put(*self._assignment_changes(member_id, held - taken))
             taken |= held
 
 

@@ -16,7 +16,7 @@ import attrs
 from raftkafka.base.ids import PartitionKey
 from raftkafka.group.modern.values import JOIN_EPOCH
 
-AWAY_EPOCH = -2
+STATIC_LEAVE_EPOCH = -2
 """The member epoch that a static member sends to leave temporarily. It keeps this epoch until it returns."""
 
 
@@ -55,7 +55,7 @@ class Member:
 
 
 @attrs.frozen(kw_only=True)
-class Holding:
+class CurrentAssignment:
     """The partitions that a member currently owns. Both maps give the epoch at which the member received each partition."""
 
     epoch: int = JOIN_EPOCH

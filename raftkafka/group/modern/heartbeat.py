@@ -7,7 +7,7 @@ from functools import partial
 from typing import Any, TypeVar
 
 from raftkafka.base.errors import ApiError, ErrorCode
-from raftkafka.coordinator.refusals import client_error
+from raftkafka.coordinator.errors import client_error
 from raftkafka.coordinator.runtime import Committed
 from raftkafka.coordinator.timers import Instant
 from raftkafka.group.group_table import GroupTable, heartbeat_key
@@ -50,7 +50,7 @@ def require_member(group: ModernGroup, member_id: str) -> None:
 def next_interval_ms(table: GroupTable, group: ModernGroup, settings: Intervals, instant: Instant) -> int:
     """Reserves a slot for a member's next heartbeat, and returns the heartbeat interval for the response."""
     wanted_ms = group.pace.heartbeat_interval_ms(settings, members=len(group.members), now_ms=instant.now_ms)
-    return table.turns.take(instant.now_ms, soonest_ms=wanted_ms, latest_ms=settings.heartbeat_interval_ms)
+    return table.heartbeat_scheduler.take(instant.now_ms, soonest_ms=wanted_ms, latest_ms=settings.heartbeat_interval_ms)
 
 
 def write_draft(table: GroupTable, draft: Draft[G, Any], committed: Committed, instant: Instant) -> None:
@@ -82,6 +82,6 @@ def expire_member(
     try:
         remove(group, table.reporting(group_id), instant)
     except ApiError as error:
-        table.report_refusal(group_id, error)
+        table.report_write_failure(group_id, error)
         again = partial(expire_member, table, groups, group_id, member_id, remove)
         table.timers.schedule(heartbeat_key(group_id, member_id), instant.now_ms + RETRY_MS, again)

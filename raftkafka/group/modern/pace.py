@@ -13,7 +13,7 @@ from typing import Protocol
 
 import attrs
 
-QUICK_MS = 100
+MIN_HEARTBEAT_INTERVAL_MS = 100
 """The shortest heartbeat interval, used for a group that has just changed."""
 MS_PER_MEMBER = 4
 """Limits a group to 250 fast heartbeats per second, so that the coordinator has time for other groups."""
@@ -66,4 +66,4 @@ class Pace:
         interval_ms = settings.heartbeat_interval_ms
         if self.changed_ms is None or now_ms - self.changed_ms >= 2 * interval_ms:
             return interval_ms
-        return min(interval_ms, max(QUICK_MS, MS_PER_MEMBER * members))
+        return min(interval_ms, max(MIN_HEARTBEAT_INTERVAL_MS, MS_PER_MEMBER * members))

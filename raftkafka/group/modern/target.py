@@ -65,7 +65,7 @@ def assign_in_background(
     """
     if not group.pace.is_assigning:
         group.pace.is_assigning = True
-        table.work_on(_assign_in_steps(table, group, assignor, report, overhead_us))
+        table.run_task(_assign_in_steps(table, group, assignor, report, overhead_us))
 
 
 def _assign_in_steps(
@@ -86,7 +86,7 @@ def _assign_in_steps(
         pace.assigned_ms = pace.changed_ms = table.now().now_ms
         report()
     except ApiError as error:
-        table.report_refusal(group.group_id, error)  # the next heartbeat starts the task again
+        table.report_write_failure(group.group_id, error)  # the next heartbeat starts the task again
     finally:
         pace.is_assigning = False
 

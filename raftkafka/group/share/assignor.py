@@ -14,7 +14,7 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 from raftkafka.base.ids import PartitionKey, TopicId, partition_keys
 from raftkafka.group.modern.values import Assigning
 
-READERS = 2
+MEMBERS_PER_PARTITION = 2
 AT_ONCE = 200
 """The number of partitions that one step assigns."""
 US_PER_PARTITION = 2
@@ -31,7 +31,7 @@ def assign_simple(wanted: Mapping[str, Collection[TopicId]], counts: Mapping[Top
         for start in range(0, counts[topic_id] if members else 0, AT_ONCE):
             partitions = range(start, min(start + AT_ONCE, counts[topic_id]))
             for partition in partition_keys(topic_id, partitions):
-                for reader in range(min(READERS, len(members))):
+                for reader in range(min(MEMBERS_PER_PARTITION, len(members))):
                     assigned[members[(turn + reader) % len(members)]].add(partition)
                 turn += 1
             yield US_PER_PARTITION * len(partitions)

@@ -24,16 +24,16 @@ from raftkafka.group.modern.changes import (
     read_target_epoch,
 )
 from raftkafka.group.modern.values import Partitions
-from raftkafka.group.share.values import Member, PartitionStates, Reading, TopicStates
+from raftkafka.group.share.values import Member, PartitionStates, ShareAssignment, TopicStates
 from raftkafka.protocol.messages import share_group_records as schemas
 
 
 @attrs.frozen
-class ReadingChange:
+class ShareAssignmentChange:
     """Sets a member's current assignment."""
 
     member_id: str
-    reading: Reading | None
+    reading: ShareAssignment | None
 
 
 @attrs.frozen
@@ -43,7 +43,7 @@ class StatesChange:
     states: PartitionStates | None
 
 
-Change = EpochChange | MemberChange[Member] | TargetEpochChange | TargetChange | ReadingChange | StatesChange
+Change = EpochChange | MemberChange[Member] | TargetEpochChange | TargetChange | ShareAssignmentChange | StatesChange
 
 
 def encode(group_id: str, change: Change) -> CoordinatorRecord:
@@ -72,7 +72,7 @@ def encode(group_id: str, change: Change) -> CoordinatorRecord:
             key_type, key = 13, schemas.ShareGroupTargetAssignmentMemberKey(group_id=group_id, member_id=member_id)
             if partitions is not None:
                 value = schemas.ShareGroupTargetAssignmentMemberValue(topic_partitions=_topics(partitions))
-        case ReadingChange(member_id, reading):
+        case ShareAssignmentChange(member_id, reading):
             key_type, key = 14, schemas.ShareGroupCurrentMemberAssignmentKey(group_id=group_id, member_id=member_id)
             if reading is not None:
                 value = schemas.ShareGroupCurrentMemberAssignmentValue(
@@ -127,12 +127,12 @@ def _read_member(key: Any, value: Any) -> Change:
     return MemberChange(key.member_id, member)
 
 
-def _read_reading(key: Any, value: Any) -> Change:
+def _read_share_assignment(key: Any, value: Any) -> Change:
     if value is None:
-        return ReadingChange(key.member_id, None)
+        return ShareAssignmentChange(key.member_id, None)
     partitions = partitions_in(value.assigned_partitions)
-    reading = Reading(epoch=value.member_epoch, previous_epoch=value.previous_member_epoch, partitions=partitions)
-    return ReadingChange(key.member_id, reading)
+    reading = ShareAssignment(epoch=value.member_epoch, previous_epoch=value.previous_member_epoch, partitions=partitions)
+    return ShareAssignmentChange(key.member_id, reading)
 
 
 def _read_states(key: Any, value: Any) -> Change:
@@ -154,6 +154,6 @@ _DECODERS: Decoders[Change] = {
     11: (schemas.ShareGroupMetadataKey, schemas.ShareGroupMetadataValue, read_epoch),
     12: (schemas.ShareGroupTargetAssignmentMetadataKey, schemas.ShareGroupTargetAssignmentMetadataValue, read_target_epoch),
     13: (schemas.ShareGroupTargetAssignmentMemberKey, schemas.ShareGroupTargetAssignmentMemberValue, read_target),
-    14: (schemas.ShareGroupCurrentMemberAssignmentKey, schemas.ShareGroupCurrentMemberAssignmentValue, _read_reading),
+    14: (schemas.ShareGroupCurrentMemberAssignmentKey, schemas.ShareGroupCurrentMemberAssignmentValue, _read_share_assignment),
     15: (schemas.ShareGroupStatePartitionMetadataKey, schemas.ShareGroupStatePartitionMetadataValue, _read_states),
 }

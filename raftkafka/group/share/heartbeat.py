@@ -18,7 +18,7 @@ from raftkafka.base.slices import Work, for_each
 from raftkafka.coordinator.runtime import Committed
 from raftkafka.coordinator.timers import Instant
 from raftkafka.group.context import RequestContext
-from raftkafka.group.group_table import US_PER_WATCHED, GroupTable, heartbeat_key
+from raftkafka.group.group_table import US_PER_TIMER, GroupTable, heartbeat_key
 from raftkafka.group.modern.changes import MemberChange, by_topic
 from raftkafka.group.modern.heartbeat import (
     adopt_pace,
@@ -31,11 +31,11 @@ from raftkafka.group.modern.heartbeat import (
     write_draft,
 )
 from raftkafka.group.modern.values import JOIN_EPOCH, LEAVE_EPOCH
-from raftkafka.group.share.changes import ReadingChange
+from raftkafka.group.share.changes import ShareAssignmentChange
 from raftkafka.group.share.partition_states import initialize_missing
 from raftkafka.group.share.share_group import ShareDraft, ShareGroup, removal_of_member
-from raftkafka.group.share.target import assign, assign_in_bits, is_large, look_at_topics, report_assigned
-from raftkafka.group.share.values import Member, Reading
+from raftkafka.group.share.target import assign, is_large, refresh_group_epoch, report_assigned, start_assignment_task
+from raftkafka.group.share.values import Member, ShareAssignment
 from raftkafka.protocol.messages.share_group_heartbeat import (
     Assignment,
     ShareGroupHeartbeatRequest,
@@ -83,7 +83,7 @@ def heartbeat(
     member = _described(before or Member(), request, context)
     if member != before:
         draft.put(MemberChange(member_id, member))
-    look_at_topics(draft, table.topics, changed=before is None or before.topics != member.topics)
+    refresh_group_epoch(draft, table.topics, changed=before is None or before.topics != member.topics)
     pace, size = draft.group.pace, len(draft.group.members)
     is_due = draft.group.epoch > draft.group.target_epoch and pace.may_assign(settings, members=size, now_ms=instant.now_ms)
     if is_due and not is_large(draft.group):
@@ -93,8 +93,8 @@ def heartbeat(
     target = draft.group.targets.get(member_id, frozenset())
     reading = known
     if known.epoch != draft.group.target_epoch or (known.partitions is not target and known.partitions != target):
-        reading = Reading(epoch=draft.group.target_epoch, previous_epoch=known.epoch, partitions=target)
-        draft.put(ReadingChange(member_id, reading))
+        reading = ShareAssignment(epoch=draft.group.target_epoch, previous_epoch=known.epoch, partitions=target)
+        draft.put(ShareAssignmentChange(member_id, reading))
     response = ShareGroupHeartbeatResponse(member_id=member_id, member_epoch=reading.epoch)
     is_new = reading is not known and reading.partitions != known.partitions
     if request.subscribed_topic_names is not None or is_new or request.member_epoch != known.epoch:
@@ -108,7 +108,7 @@ def heartbeat(
     if current.target_epoch != target_epoch:
         report_assigned(table, current)
     elif is_due:
-        assign_in_bits(table, current)
+        start_assignment_task(table, current)
 
 
 def _group(table: GroupTable, group_id: str, *, joins: bool) -> ShareGroup:
@@ -151,7 +151,7 @@ def _write(table: GroupTable, draft: ShareDraft, member_id: str, committed: Comm
     write_draft(table, draft, committed, instant)
     group = table.shares[draft.group.group_id]
     adopt_pace(table, group, draft)
-    watch_session(table, group.group_id, member_id, instant)
+    start_session_timer(table, group.group_id, member_id, instant)
     initialize_missing(table, group, instant)
 
 
@@ -162,14 +162,14 @@ def remove(table: GroupTable, group: ShareGroup, member_id: str, why: str, commi
     """Removes a member from the group. Raises `ApiError` if the append fails, and the member then remains."""
     draft = ShareDraft(group)
     draft.put(*removal_of_member(member_id))
-    look_at_topics(draft, table.topics, changed=True)
+    refresh_group_epoch(draft, table.topics, changed=True)
     table.append(draft.records(), committed, instant)
     table.timers.cancel(heartbeat_key(group.group_id, member_id))
     group.pace.changed_ms = instant.now_ms
     table.observe("group-members-gone", group=group.group_id, members=member_id, epoch=group.epoch, reason=why)
 
 
-def watch_session(table: GroupTable, group_id: str, member_id: str, instant: Instant) -> None:
+def start_session_timer(table: GroupTable, group_id: str, member_id: str, instant: Instant) -> None:
     """Restarts the member's session timer."""
     timeout_ms = table.share_settings(group_id).session_timeout_ms
     table.timers.schedule(heartbeat_key(group_id, member_id), instant.now_ms + timeout_ms, partial(_expire, table, group_id, member_id))
@@ -182,11 +182,11 @@ def _expire(table: GroupTable, group_id: str, member_id: str, instant: Instant) 
     expire_member(table, table.shares, group_id, member_id, remove_member, instant)
 
 
-def watch_all(table: GroupTable, group: ShareGroup) -> Work:
+def start_timers_after_load(table: GroupTable, group: ShareGroup) -> Work:
     """Starts the session timers after the group was loaded. Every member gets a full session timeout."""
 
     def watch(member_id: str) -> None:
-        watch_session(table, group.group_id, member_id, table.now())
+        start_session_timer(table, group.group_id, member_id, table.now())
 
-    yield from for_each(sorted(group.members), watch, us_each=US_PER_WATCHED)
+    yield from for_each(sorted(group.members), watch, us_each=US_PER_TIMER)
     group.pace.changed_ms = table.now().now_ms

@@ -11,8 +11,8 @@ from collections.abc import Callable, Mapping
 
 from raftkafka.base.errors import ApiError, ErrorCode
 from raftkafka.base.ids import NO_TOPIC_ID, PartitionKey, TopicId
-from raftkafka.coordinator.refusals import client_error
-from raftkafka.coordinator.share_states import NO_START_OFFSET, StateAnswer, StateApi, StateQuestion
+from raftkafka.coordinator.errors import client_error
+from raftkafka.coordinator.share_states import NO_START_OFFSET, ShareStateRequest, ShareStateResult, StateApi
 from raftkafka.coordinator.timers import Instant
 from raftkafka.group.group_table import GroupTable
 from raftkafka.group.share import partition_states
@@ -63,7 +63,7 @@ def describe(
         ]
         response.topics.append(DescribeShareGroupOffsetsResponseTopic(topic_name=topic.topic_name, partitions=unknown))
 
-    def answer(answers: Mapping[PartitionKey, StateAnswer], end_offsets: Mapping[PartitionKey, int]) -> None:
+    def answer(answers: Mapping[PartitionKey, ShareStateResult], end_offsets: Mapping[PartitionKey, int]) -> None:
         known: dict[TopicId, DescribeShareGroupOffsetsResponseTopic] = {}
         for key in dict.fromkeys(keys):
             if key.topic_id not in known:
@@ -73,20 +73,20 @@ def describe(
         response.topics = [*known.values(), *response.topics]  # Kafka lists unknown topics last
         done(response)
 
-    def summarized(_: GroupTable, answers: Mapping[PartitionKey, StateAnswer], __: Instant) -> None:
-        table.ask_end_offsets(list(answers), lambda end_offsets: answer(answers, end_offsets))
+    def summarized(_: GroupTable, answers: Mapping[PartitionKey, ShareStateResult], __: Instant) -> None:
+        table.fetch_end_offsets(list(answers), lambda end_offsets: answer(answers, end_offsets))
 
     def failed(error: ApiError) -> None:
         done(DescribeShareGroupOffsetsResponseGroup(group_id=group_id, error_code=client_error(error), error_message=error.message or None))
 
     if keys:
-        table.ask_states(StateApi.SUMMARIZE, group_id, dict.fromkeys(keys, StateQuestion()), summarized, failed)
+        table.send_state_requests(StateApi.SUMMARIZE, group_id, dict.fromkeys(keys, ShareStateRequest()), summarized, failed)
     else:
         done(response)
 
 
 def _described(
-    key: PartitionKey, answers: Mapping[PartitionKey, StateAnswer], end_offsets: Mapping[PartitionKey, int]
+    key: PartitionKey, answers: Mapping[PartitionKey, ShareStateResult], end_offsets: Mapping[PartitionKey, int]
 ) -> DescribeShareGroupOffsetsResponsePartition:
     answer, end_offset = answers[key], end_offsets.get(key)
     lag = UNKNOWN_LAG
@@ -133,7 +133,7 @@ def alter(
             done(AlterShareGroupOffsetsResponse(error_code=client_error(error), error_message=error.message or None))
 
     if start_offsets:
-        partition_states.initialize(table, group, start_offsets, initialized, instant, anew=True)
+        partition_states.initialize(table, group, start_offsets, initialized, instant, replaces_state=True)
     else:
         done(response)
 

@@ -14,8 +14,8 @@ import attrs
 
 from raftkafka.base.errors import ApiError, ErrorCode
 from raftkafka.base.ids import PartitionKey, TopicId
-from raftkafka.coordinator.refusals import client_error
-from raftkafka.coordinator.share_states import NO_START_OFFSET, StateAnswer, StateApi, StateQuestion
+from raftkafka.coordinator.errors import client_error
+from raftkafka.coordinator.share_states import NO_START_OFFSET, ShareStateRequest, ShareStateResult, StateApi
 from raftkafka.coordinator.timers import Instant
 from raftkafka.group.context import TopicResolver
 from raftkafka.group.group_table import GroupTable
@@ -25,8 +25,8 @@ from raftkafka.group.share.share_group import ShareDraft, ShareGroup
 from raftkafka.group.share.values import PartitionStates, TopicStates
 
 Topics = Mapping[TopicId, TopicStates]
-Answers = Mapping[PartitionKey, StateAnswer]
-Told = Callable[[ApiError | None], None]
+Answers = Mapping[PartitionKey, ShareStateResult]
+DoneCallback = Callable[[ApiError | None], None]
 """A callback for when an operation is committed or has failed."""
 
 
@@ -35,10 +35,10 @@ def initialize_missing(table: GroupTable, group: ShareGroup, instant: Instant) -
     missing = _missing(group, table.topics)
     if not missing or group.is_initializing:
         return
-    initialize(table, group, dict.fromkeys(_keys(missing), NO_START_OFFSET), _nothing, instant)
+    initialize(table, group, dict.fromkeys(_keys(missing), NO_START_OFFSET), _ignore_result, instant)
 
 
-def _nothing(error: ApiError | None) -> None:
+def _ignore_result(error: ApiError | None) -> None:
     """Ignores the result. Members learn of new partitions from their next heartbeats."""
 
 
@@ -46,12 +46,12 @@ def initialize(
     table: GroupTable,
     group: ShareGroup,
     start_offsets: Mapping[PartitionKey, int],
-    done: Told,
+    done: DoneCallback,
     instant: Instant,
     *,
-    anew: bool = False,
+    replaces_state: bool = False,
 ) -> None:
-    """Initializes the state of these partitions, and calls `done` on commit or failure. With `anew`, existing state is replaced."""
+    """Initializes the state of these partitions, and calls `done` on commit or failure. With `replaces_state`, existing state is replaced."""
     group_id = group.group_id
 
     def failed(error: ApiError) -> None:
@@ -61,7 +61,7 @@ def initialize(
         done(error)
 
     draft = ShareDraft(group)
-    if anew:
+    if replaces_state:
         draft.put(EpochChange(group.epoch + 1, group.metadata_hash))
     topics = _by_topic(start_offsets, table.topics)
     states = attrs.evolve(
@@ -73,16 +73,16 @@ def initialize(
     if states != group.states:
         draft.put(StatesChange(states))
     epoch = draft.group.epoch
-    questions = {key: StateQuestion(state_epoch=epoch, start_offset=start_offset) for key, start_offset in start_offsets.items()}
+    questions = {key: ShareStateRequest(state_epoch=epoch, start_offset=start_offset) for key, start_offset in start_offsets.items()}
 
     def noted(error: ApiError | None, _: Instant) -> None:
         if error is not None:
             failed(error)
         else:
-            table.ask_states(StateApi.INITIALIZE, group_id, questions, answered, failed)
+            table.send_state_requests(StateApi.INITIALIZE, group_id, questions, answered, failed)
 
     def answered(current: GroupTable, answers: Answers, later: Instant) -> None:
-        _note_initialized(current, group_id, answers, done, later)
+        _record_initialized(current, group_id, answers, done, later)
 
     try:
         table.append(draft.records(), noted, instant)
@@ -91,14 +91,14 @@ def initialize(
         failed(error)
 
 
-def _note_initialized(table: GroupTable, group_id: str, answers: Answers, done: Told, instant: Instant) -> None:
+def _record_initialized(table: GroupTable, group_id: str, answers: Answers, done: DoneCallback, instant: Instant) -> None:
     """Records which partitions are now initialized, so that they can be assigned."""
     group = table.shares.get(group_id)
     if group is None:
         done(ApiError(ErrorCode.GROUP_ID_NOT_FOUND))
         return
     group.is_initializing = False
-    refusal = _refusal_in(answers)
+    refusal = _first_error(answers)
     begun = {key for key, answer in answers.items() if answer.error_code is ErrorCode.NONE}
     if not begun:
         done(refusal)
@@ -114,7 +114,7 @@ def _note_initialized(table: GroupTable, group_id: str, answers: Answers, done: 
     table.append(draft.records(), lambda error, _: done(error or refusal), instant)
 
 
-def _refusal_in(answers: Answers) -> ApiError | None:
+def _first_error(answers: Answers) -> ApiError | None:
     """Returns the first error in the responses, if any."""
     refused = next((answer for answer in answers.values() if answer.error_code is not ErrorCode.NONE), None)
     return None if refused is None else ApiError(refused.error_code, refused.error_message or "")
@@ -143,10 +143,10 @@ def delete(
         if error is not None:
             failed(error)
         else:
-            table.ask_states(StateApi.DELETE, group_id, dict.fromkeys(keys, StateQuestion()), deleted, failed)
+            table.send_state_requests(StateApi.DELETE, group_id, dict.fromkeys(keys, ShareStateRequest()), deleted, failed)
 
     def deleted(current: GroupTable, answers: Answers, later: Instant) -> None:
-        known, refusal = current.shares.get(group_id), _refusal_in(answers)
+        known, refusal = current.shares.get(group_id), _first_error(answers)
         if known is None or refusal is not None:
             done(refusal or ApiError(ErrorCode.GROUP_ID_NOT_FOUND), later)
             return

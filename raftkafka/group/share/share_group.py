@@ -19,8 +19,8 @@ from raftkafka.group.modern.changes import EpochChange, MemberChange, TargetChan
 from raftkafka.group.modern.draft import Draft
 from raftkafka.group.modern.pace import Pace
 from raftkafka.group.modern.values import INITIAL_GROUP_EPOCH, Partitions
-from raftkafka.group.share.changes import Change, ReadingChange, StatesChange, encode
-from raftkafka.group.share.values import Member, PartitionStates, Reading
+from raftkafka.group.share.changes import Change, ShareAssignmentChange, StatesChange, encode
+from raftkafka.group.share.values import Member, PartitionStates, ShareAssignment
 
 
 class ShareGroupState(enum.Enum):
@@ -41,7 +41,7 @@ class ShareGroup:
     assigned_ms: int = 0
     members: dict[str, Member] = attrs.field(factory=dict)
     targets: dict[str, Partitions] = attrs.field(factory=dict)
-    readings: dict[str, Reading] = attrs.field(factory=dict)
+    assignments: dict[str, ShareAssignment] = attrs.field(factory=dict)
     states: PartitionStates = attrs.field(factory=PartitionStates)
     pace: Pace = attrs.field(factory=Pace, eq=False, repr=False)
     is_initializing: bool = attrs.field(default=False, eq=False, repr=False)
@@ -51,7 +51,7 @@ class ShareGroup:
 
     def copy(self) -> ShareGroup:
         """Returns a copy that can be changed without affecting this group."""
-        copy = attrs.evolve(self, members=dict(self.members), targets=dict(self.targets), readings=dict(self.readings))
+        copy = attrs.evolve(self, members=dict(self.members), targets=dict(self.targets), assignments=dict(self.assignments))
         copy._topics = self._topics
         return copy
 
@@ -72,8 +72,8 @@ class ShareGroup:
                 self.target_epoch, self.assigned_ms = INITIAL_GROUP_EPOCH if epoch is None else epoch, assigned_ms
             case TargetChange(member_id, partitions):
                 put_or_remove(self.targets, member_id, partitions)
-            case ReadingChange(member_id, reading):
-                put_or_remove(self.readings, member_id, reading)
+            case ShareAssignmentChange(member_id, reading):
+                put_or_remove(self.assignments, member_id, reading)
             case StatesChange(states):
                 self.states = states or PartitionStates()
             case _:
@@ -91,9 +91,9 @@ class ShareGroup:
             self._topics = Counter(topic for member in self.members.values() for topic in member.topics)
         return self._topics
 
-    def reading(self, member_id: str) -> Reading:
+    def reading(self, member_id: str) -> ShareAssignment:
         """Returns a member's current assignment."""
-        return self.readings.get(member_id) or Reading()
+        return self.assignments.get(member_id) or ShareAssignment()
 
     def removal(self) -> Iterator[Change]:
         """Yields the changes that delete the group, which must be empty."""
@@ -107,4 +107,4 @@ ShareDraft = Draft[ShareGroup, Change]
 
 def removal_of_member(member_id: str) -> tuple[Change, ...]:
     """Returns the changes that remove a member."""
-    return ReadingChange(member_id, None), TargetChange(member_id, None), MemberChange(member_id, None)
+    return ShareAssignmentChange(member_id, None), TargetChange(member_id, None), MemberChange(member_id, None)

@@ -22,7 +22,7 @@ from raftkafka.group.share.changes import StatesChange
 from raftkafka.group.share.share_group import ShareDraft, ShareGroup
 
 
-def look_at_topics(draft: ShareDraft, topics: TopicResolver, *, changed: bool) -> None:
+def refresh_group_epoch(draft: ShareDraft, topics: TopicResolver, *, changed: bool) -> None:
     """Bumps the group epoch if the group has `changed`, or if the metadata of its subscribed topics has changed."""
     update_group_epoch(draft, topics, changed=changed, prune=partial(_forget_deleted_topics, draft, topics))
 
@@ -60,7 +60,7 @@ def is_large(group: ShareGroup) -> bool:
     return group.target_epoch > INITIAL_GROUP_EPOCH and US_PER_TARGET * len(group.members) + US_PER_PARTITION * readable > AT_ONCE_US
 
 
-def assign_in_bits(table: GroupTable, group: ShareGroup) -> None:
+def start_assignment_task(table: GroupTable, group: ShareGroup) -> None:
     """Starts a background task that computes the target assignment of a large group."""
     assign_in_background(table, group, partial(_targets, group, table.topics), partial(report_assigned, table, group), overhead_us=1)
 

@@ -23,7 +23,7 @@ class Member:
 
 
 @attrs.frozen(kw_only=True)
-class Reading:
+class ShareAssignment:
     """A member's current assignment, and the epoch at which the member received it."""
 
     epoch: int = 0

@@ -81,11 +81,11 @@ class GroupChecker:
             replay.state.committed(records[-1].offset + 1)
 
     def _check_consumer_group(self, state: GroupState, record: LogRecord) -> None:
-        from raftkafka.group.consumer.changes import HoldingChange, decode  # imported only if such groups exist
+        from raftkafka.group.consumer.changes import CurrentAssignmentChange, decode  # imported only if such groups exist
 
         group_id, change = decode(record.key, record.value)
         group = state.consumers.get(group_id)
-        if group is not None and isinstance(change, HoldingChange) and change.holding is not None:
+        if group is not None and isinstance(change, CurrentAssignmentChange) and change.holding is not None:
             held = {member_id: (*holding.assigned, *holding.revoked) for member_id, holding in group.holdings.items()}
             groups.one_holder(group_id, group.epoch, held)
 

@@ -19,7 +19,7 @@ from raftkafka.storage.record_batch import BatchHeader, ControlType, batches, re
 from raftkafka.transaction.coordinator import TransactionCoordinator
 from raftkafka.transaction.records import read_key
 from raftkafka.transaction.state import TransactionStates
-from raftkafka.transaction.values import EPOCH_FOR_EACH, Transaction
+from raftkafka.transaction.values import TRANSACTION_VERSION_2, Transaction
 
 
 class _Replay:
@@ -133,7 +133,7 @@ class TransactionChecker:
         """Returns whether the producer is known to bump its epoch for each transaction (KIP-890)."""
         self._catch_up()
         transaction = self._newest.get(producer_id)
-        return transaction is not None and transaction.client_version >= EPOCH_FOR_EACH
+        return transaction is not None and transaction.client_version >= TRANSACTION_VERSION_2
 
     # --- appends by partition leaders
 

@@ -9,7 +9,7 @@ from raftkafka.protocol.messages.consumer_protocol import ConsumerProtocolSubscr
 from raftkafka.protocol.messages.join_group import JoinGroupResponse
 from raftkafka.protocol.messages.sync_group import SyncGroupResponse
 from raftkafka.simulation.workload.assignor import assign_cooperative, assign_range, encode_assignment
-from tests.group.cluster import Answer, World
+from tests.group.harness import Answer, World
 
 
 class Classic:

@@ -20,7 +20,7 @@ from raftkafka.protocol.messages.consumer_group_heartbeat import (
     TopicPartitions,
 )
 from raftkafka.security.authorizer import Client
-from tests.group.cluster import Answer, World
+from tests.group.harness import Answer, World
 
 
 class Member:

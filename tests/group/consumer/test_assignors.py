@@ -13,7 +13,7 @@ import pytest
 from raftkafka.base.ids import PartitionKey, TopicId
 from raftkafka.base.slices import run_through
 from raftkafka.group.consumer import assignors
-from raftkafka.group.consumer.assignors import ASSIGNORS, Claimant
+from raftkafka.group.consumer.assignors import ASSIGNORS, MemberSubscription
 from raftkafka.group.modern.values import Partitions
 from tests.java import apache_kafka
 
@@ -25,19 +25,19 @@ def parts(*numbers: int, topic: TopicId = T1) -> Partitions:
     return frozenset(PartitionKey(topic, number) for number in numbers)
 
 
-def group(wishes: Mapping[str, tuple[TopicId, ...]], had: Mapping[str, Partitions] | None = None) -> list[Claimant]:
+def group(wishes: Mapping[str, tuple[TopicId, ...]], had: Mapping[str, Partitions] | None = None) -> list[MemberSubscription]:
     return [
-        Claimant(member_id=name, instance_id=None, topics=frozenset(topics), had=(had or {}).get(name, frozenset()))
+        MemberSubscription(member_id=name, instance_id=None, topics=frozenset(topics), had=(had or {}).get(name, frozenset()))
         for name, topics in wishes.items()
     ]
 
 
-def assign_uniform(claimants: list[Claimant], counts: Mapping[TopicId, int]) -> dict[str, Partitions]:
-    return run_through(assignors.assign_uniform(claimants, counts))
+def assign_uniform(subscriptions: list[MemberSubscription], counts: Mapping[TopicId, int]) -> dict[str, Partitions]:
+    return run_through(assignors.assign_uniform(subscriptions, counts))
 
 
-def assign_range(claimants: list[Claimant], counts: Mapping[TopicId, int]) -> dict[str, Partitions]:
-    return run_through(assignors.assign_range(claimants, counts))
+def assign_range(subscriptions: list[MemberSubscription], counts: Mapping[TopicId, int]) -> dict[str, Partitions]:
+    return run_through(assignors.assign_range(subscriptions, counts))
 
 
 def test_uniform_is_sticky() -> None:
@@ -60,11 +60,11 @@ def test_range_co_partitions_topics() -> None:
 
 
 def test_range_orders_static_members_first() -> None:
-    claimants = [
-        Claimant(member_id="a", instance_id=None, topics=frozenset({T1}), had=frozenset()),
-        Claimant(member_id="z", instance_id="one", topics=frozenset({T1}), had=frozenset()),
+    subscriptions = [
+        MemberSubscription(member_id="a", instance_id=None, topics=frozenset({T1}), had=frozenset()),
+        MemberSubscription(member_id="z", instance_id="one", topics=frozenset({T1}), had=frozenset()),
     ]
-    assert assign_range(claimants, {T1: 3}) == {"z": parts(0, 1), "a": parts(2)}
+    assert assign_range(subscriptions, {T1: 3}) == {"z": parts(0, 1), "a": parts(2)}
 
 
 @pytest.mark.java
@@ -84,23 +84,23 @@ def test_results_match_apache_kafka() -> None:
                 members = sorted(rng.sample("ABCDEFGHIJ", rng.randrange(1, 9)))
                 every = tuple(rng.sample(sorted(counts), rng.randrange(1, 5)))
                 wishes = {member: every if same else tuple(rng.sample(sorted(counts), rng.randrange(1, 5))) for member in members}
-                claimants = group(wishes, had)
+                subscriptions = group(wishes, had)
                 wanted = {topic: count for topic, count in counts.items() if any(topic in wish for wish in wishes.values())}
-                print(json.dumps(_question(name, claimants, wanted)), file=oracle.stdin, flush=True)
+                print(json.dumps(_question(name, subscriptions, wanted)), file=oracle.stdin, flush=True)
                 answer = {
                     member: frozenset(
                         PartitionKey(TopicId(int(topic).to_bytes(16)), each) for topic, found in given.items() for each in found
                     )
                     for member, given in json.loads(oracle.stdout.readline()).items()
                 }
-                had = run_through(ASSIGNORS[name](claimants, wanted))
-                assert had == answer, f"seed {seed}: {name} {claimants} {wanted}"
+                had = run_through(ASSIGNORS[name](subscriptions, wanted))
+                assert had == answer, f"seed {seed}: {name} {subscriptions} {wanted}"
                 if rng.random() < 0.5:
                     counts = {topic: count + rng.randrange(3) for topic, count in counts.items()}
         oracle.stdin.close()
 
 
-def _question(name: str, claimants: list[Claimant], counts: Mapping[TopicId, int]) -> dict[str, object]:
+def _question(name: str, subscriptions: list[MemberSubscription], counts: Mapping[TopicId, int]) -> dict[str, object]:
     def numbered(partitions: Partitions) -> dict[str, list[int]]:
         numbers: dict[str, list[int]] = {}
         for topic, partition in sorted(partitions):
@@ -112,6 +112,6 @@ def _question(name: str, claimants: list[Claimant], counts: Mapping[TopicId, int
         "counts": {str(int.from_bytes(topic)): count for topic, count in counts.items()},
         "members": {
             each.member_id: {"instance": None, "topics": [int.from_bytes(topic) for topic in each.topics], "had": numbered(each.had)}
-            for each in claimants
+            for each in subscriptions
         },
     }

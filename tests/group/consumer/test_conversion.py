@@ -9,9 +9,9 @@ from raftkafka.group.settings import ConsumerGroupSettings, MigrationPolicy
 from raftkafka.protocol.framing import write_versioned
 from raftkafka.protocol.messages.consumer_protocol import AssignedTopicPartition, ConsumerProtocolAssignment
 from raftkafka.protocol.messages.leave_group import MemberIdentity
-from tests.group.cluster import World, subscription
 from tests.group.consumer.classic_member import Classic
 from tests.group.consumer.members import Member, described, orders, settle
+from tests.group.harness import World, subscription
 
 
 def assignment(*partitions: int, user_data: bytes | None = None) -> bytes:

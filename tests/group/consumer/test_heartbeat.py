@@ -20,8 +20,8 @@ from raftkafka.protocol.messages.offset_fetch import OffsetFetchRequest, OffsetF
 from raftkafka.protocol.primitives import MAX_STRING_BYTES
 from raftkafka.security.authorizer import Authorizer, Client
 from tests.coordinator.fake_log import FakeLog
-from tests.group.cluster import World
 from tests.group.consumer.members import Member, described, named, orders, settle
+from tests.group.harness import World
 
 
 @pytest.fixture

@@ -7,9 +7,9 @@ import pytest
 from raftkafka.base.errors import ErrorCode
 from raftkafka.group.coordinator import OFFSETS_TOPIC
 from raftkafka.protocol.messages.leave_group import MemberIdentity
-from tests.group.cluster import Topics, World
 from tests.group.consumer.classic_member import Classic
 from tests.group.consumer.members import Member, described
+from tests.group.harness import Topics, World
 from tests.group.steps import short_steps
 
 MEMBERS, PARTITIONS = 200, 400

@@ -13,11 +13,11 @@ from raftkafka.base.ids import PartitionKey
 from raftkafka.base.slices import BIT_US
 from raftkafka.coordinator.records import decode_batches
 from raftkafka.group.coordinator import OFFSETS_TOPIC
+from raftkafka.group.heartbeat_scheduler import MS_PER_SLOT
 from raftkafka.group.settings import ConsumerGroupSettings
-from raftkafka.group.turns import MS_PER_TURN
 from tests.coordinator.fake_log import FakeLog
-from tests.group.cluster import Topics, World
 from tests.group.consumer.members import Member, described
+from tests.group.harness import Topics, World
 from tests.group.steps import counted_steps, short_steps
 
 MEMBERS, PARTITIONS, GROUPS = 500, 1_000, 1_000
@@ -147,4 +147,4 @@ def test_heartbeats_of_a_thousand_new_groups_are_spread_over_time() -> None:
         member.epoch = answer.member_epoch
         heapq.heappush(due, (world.now_ms + answer.heartbeat_interval_ms, number, member))
         heartbeats += 1
-    assert GROUPS < heartbeats <= GROUPS + 3_000 // MS_PER_TURN
+    assert GROUPS < heartbeats <= GROUPS + 3_000 // MS_PER_SLOT

@@ -10,9 +10,9 @@ from raftkafka.base.errors import ErrorCode
 from raftkafka.coordinator.records import LogRecord, decode_batches
 from raftkafka.group.state import GroupState
 from tests.coordinator.fake_log import FakeLog
-from tests.group.cluster import World
 from tests.group.consumer.classic_member import Classic
 from tests.group.consumer.members import Member, described, named
+from tests.group.harness import World
 
 AGAIN = (ErrorCode.UNKNOWN_MEMBER_ID, ErrorCode.FENCED_MEMBER_EPOCH, ErrorCode.FENCED_INSTANCE_ID)
 

@@ -7,7 +7,7 @@ from hypothesis import strategies as st
 
 from raftkafka.base.ids import PartitionKey, TopicId
 from raftkafka.base.slices import run_through
-from raftkafka.group.share.assignor import READERS, assign_simple
+from raftkafka.group.share.assignor import MEMBERS_PER_PARTITION, assign_simple
 
 TOPICS = [TopicId(bytes([number] * 16)) for number in (1, 2, 3)]
 
@@ -18,11 +18,11 @@ def test_members_with_equal_subscriptions_get_balanced_assignments(member_count:
     assigned = run_through(assign_simple({f"m{number:02}": list(counts) for number in range(member_count)}, counts))
     loads = [len(partitions) for partitions in assigned.values()]
     assert min(loads) >= 1
-    assert max(loads) - min(loads) <= READERS
+    assert max(loads) - min(loads) <= MEMBERS_PER_PARTITION
     for topic_id, size in counts.items():
         for number in range(size):
             readers = sum(PartitionKey(topic_id, number) in partitions for partitions in assigned.values())
-            assert readers >= min(READERS, member_count)
+            assert readers >= min(MEMBERS_PER_PARTITION, member_count)
 
 
 @given(st.dictionaries(st.text("ab", min_size=1, max_size=5), st.sets(st.sampled_from(TOPICS), min_size=1), min_size=1))

@@ -8,14 +8,14 @@ import pytest
 
 from raftkafka.base.errors import ErrorCode
 from raftkafka.base.ids import PartitionKey
-from raftkafka.coordinator.share_states import Answered, Questions, StateAnswer, StateApi
+from raftkafka.coordinator.share_states import Answered, ShareStateRequests, ShareStateResult, StateApi
 from raftkafka.coordinator.timers import Instant
 from raftkafka.group.coordinator import OFFSETS_TOPIC
 from raftkafka.protocol.messages.delete_groups import DeleteGroupsRequest
 from raftkafka.protocol.messages.list_groups import ListGroupsRequest
 from raftkafka.protocol.messages.share_group_describe import ShareGroupDescribeRequest
 from raftkafka.protocol.messages.share_group_heartbeat import ShareGroupHeartbeatRequest
-from tests.group.cluster import Topics, World
+from tests.group.harness import Topics, World
 from tests.group.steps import short_steps
 
 
@@ -24,11 +24,11 @@ class ShareWorld(World):
 
     def __init__(self, **settings: Any) -> None:
         super().__init__(**settings)
-        self.asked: list[tuple[StateApi, Questions, Answered]] = []
+        self.asked: list[tuple[StateApi, ShareStateRequests, Answered]] = []
         self.states: dict[PartitionKey, int] = {}
-        self.coordinator.ask_share_states = self._ask
+        self.coordinator.send_share_state_requests = self._ask
 
-    def _ask(self, api: StateApi, group_id: str, questions: Questions, answered: Answered) -> None:
+    def _ask(self, api: StateApi, group_id: str, questions: ShareStateRequests, answered: Answered) -> None:
         self.asked.append((api, questions, answered))
 
     def answer(self, code: ErrorCode = ErrorCode.NONE) -> list[StateApi]:
@@ -39,12 +39,12 @@ class ShareWorld(World):
                 self.states.update({key: question.state_epoch for key, question in questions.items()})
             elif code is ErrorCode.NONE and api is StateApi.DELETE:
                 self.states = {key: epoch for key, epoch in self.states.items() if key not in questions}
-            answered(dict.fromkeys(questions, StateAnswer(error_code=code)), Instant(*self.time))
+            answered(dict.fromkeys(questions, ShareStateResult(error_code=code)), Instant(*self.time))
         return [api for api, _, _ in asked]
 
     def fail_over(self) -> None:
         super().fail_over()
-        self.coordinator.ask_share_states = self._ask
+        self.coordinator.send_share_state_requests = self._ask
 
 
 class Member:

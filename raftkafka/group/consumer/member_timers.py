@@ -17,21 +17,21 @@ from functools import partial
 from raftkafka.base.slices import Work, for_each
 from raftkafka.coordinator.timers import Instant
 from raftkafka.group.consumer.consumer_group import ConsumerGroup, ConsumerGroupState
-from raftkafka.group.consumer.leaving import remove_late
+from raftkafka.group.consumer.leaving import remove_expired_member
 from raftkafka.group.consumer.timer_keys import TimerKey, member_sync_key, rejoin_key, revocation_key
 from raftkafka.group.consumer.values import MemberState
-from raftkafka.group.group_table import US_PER_WATCHED, GroupTable, heartbeat_key
+from raftkafka.group.group_table import US_PER_TIMER, GroupTable, heartbeat_key
 from raftkafka.group.modern.pace import Pace
 
 
-def watch_session(table: GroupTable, group: ConsumerGroup, member_id: str, instant: Instant) -> None:
+def start_session_timer(table: GroupTable, group: ConsumerGroup, member_id: str, instant: Instant) -> None:
     """Restarts the member's session timer."""
     classic = group.members[member_id].classic
     timeout_ms = classic.session_timeout_ms if classic is not None else table.consumer_settings(group.group_id).session_timeout_ms
     _schedule(table, heartbeat_key(group.group_id, member_id), timeout_ms, "its session has expired", instant)
 
 
-def watch_revocation(table: GroupTable, group: ConsumerGroup, member_id: str, instant: Instant) -> None:
+def update_revocation_timer(table: GroupTable, group: ConsumerGroup, member_id: str, instant: Instant) -> None:
     """Starts the revocation timer if the member has partitions to revoke, and cancels it otherwise. Classic members do not use it."""
     key = revocation_key(group.group_id, member_id)
     member = group.members[member_id]
@@ -41,14 +41,14 @@ def watch_revocation(table: GroupTable, group: ConsumerGroup, member_id: str, in
         table.timers.cancel(key)
 
 
-def watch_rejoin(table: GroupTable, group: ConsumerGroup, member_id: str, instant: Instant) -> None:
+def start_rejoin_timer(table: GroupTable, group: ConsumerGroup, member_id: str, instant: Instant) -> None:
     """Starts the rejoin timer of a classic member. A timer that is already running is not extended."""
     key = rejoin_key(group.group_id, member_id)
     if key not in table.timers:
         _schedule(table, key, group.members[member_id].rebalance_timeout_ms, "it did not join again in time", instant)
 
 
-def watch_sync(table: GroupTable, group: ConsumerGroup, member_id: str, instant: Instant) -> None:
+def start_sync_timer(table: GroupTable, group: ConsumerGroup, member_id: str, instant: Instant) -> None:
     """Replaces the rejoin timer of a classic member that has joined with the sync timer."""
     table.timers.cancel(rejoin_key(group.group_id, member_id))
     key = member_sync_key(group.group_id, member_id)
@@ -57,26 +57,26 @@ def watch_sync(table: GroupTable, group: ConsumerGroup, member_id: str, instant:
 
 def _schedule(table: GroupTable, key: TimerKey, timeout_ms: int, why: str, instant: Instant) -> None:
     _, group_id, member_id = key
-    table.timers.schedule(key, instant.now_ms + timeout_ms, partial(remove_late, table, group_id, member_id, why))
+    table.timers.schedule(key, instant.now_ms + timeout_ms, partial(remove_expired_member, table, group_id, member_id, why))
 
 
-def watch_others(table: GroupTable, group: ConsumerGroup) -> Work:
+def start_timers_after_upgrade(table: GroupTable, group: ConsumerGroup) -> Work:
     """Gives every member of a group that was just upgraded a full session timeout."""
 
     def watch(member_id: str) -> None:
         if member_id in group.members:
-            watch_session(table, group, member_id, table.now())
+            start_session_timer(table, group, member_id, table.now())
 
-    return for_each(sorted(group.members), watch, us_each=US_PER_WATCHED)
+    return for_each(sorted(group.members), watch, us_each=US_PER_TIMER)
 
 
-def watch_all(table: GroupTable, group: ConsumerGroup) -> Work:
+def start_timers_after_load(table: GroupTable, group: ConsumerGroup) -> Work:
     """Starts the timers of all members after the group was loaded. Every member gets a full session timeout."""
 
     def watch(member_id: str) -> None:
-        watch_session(table, group, member_id, table.now())
-        watch_revocation(table, group, member_id, table.now())
+        start_session_timer(table, group, member_id, table.now())
+        update_revocation_timer(table, group, member_id, table.now())
 
-    yield from for_each(sorted(group.members), watch, us_each=2 * US_PER_WATCHED)
+    yield from for_each(sorted(group.members), watch, us_each=2 * US_PER_TIMER)
     is_settled = group.state is ConsumerGroupState.STABLE
     group.pace = Pace(changed_ms=None if is_settled else table.now().now_ms)

@@ -7,15 +7,15 @@ started together do not stay synchronized.
 
 from __future__ import annotations
 
-MS_PER_TURN = 2
-SPAN_MS = 50
+MS_PER_SLOT = 2
+BUCKET_MS = 50
 """The length of a time bucket. Slots are counted per bucket."""
-TURNS_IN_SPAN = SPAN_MS // MS_PER_TURN
-EARLIER_SHARE = 5
+SLOTS_PER_BUCKET = BUCKET_MS // MS_PER_SLOT
+MAX_ADVANCE_DIVISOR = 5
 """The heartbeat interval of a stable group may be shortened by at most one part in this many."""
 
 
-class Turns:
+class HeartbeatScheduler:
     """The heartbeat slots of one node, shared by all its groups."""
 
     def __init__(self) -> None:
@@ -27,23 +27,23 @@ class Turns:
 
     def take(self, now_ms: int, *, soonest_ms: int, latest_ms: int) -> int:
         """Reserves a slot and returns the member's heartbeat interval. The member prefers `soonest_ms`, and must not exceed `latest_ms`."""
-        self._forget_before(now_ms // SPAN_MS)
-        last = (now_ms + latest_ms) // SPAN_MS
+        self._forget_before(now_ms // BUCKET_MS)
+        last = (now_ms + latest_ms) // BUCKET_MS
         if soonest_ms >= latest_ms:
-            earlier = range(last, last - latest_ms // EARLIER_SHARE // SPAN_MS - 1, -1)
-            span = next((span for span in earlier if self._taken.get(span, 0) < TURNS_IN_SPAN), last)
+            earlier = range(last, last - latest_ms // MAX_ADVANCE_DIVISOR // BUCKET_MS - 1, -1)
+            span = next((span for span in earlier if self._taken.get(span, 0) < SLOTS_PER_BUCKET), last)
             wished = last
         else:
-            wished = (now_ms + soonest_ms) // SPAN_MS
+            wished = (now_ms + soonest_ms) // BUCKET_MS
             span = self._free_from(wished)
         if span > last:
             return latest_ms
         self._taken[span] = self._taken.get(span, 0) + 1
-        return min(soonest_ms, latest_ms) if span == wished else min(latest_ms, span * SPAN_MS - now_ms)
+        return min(soonest_ms, latest_ms) if span == wished else min(latest_ms, span * BUCKET_MS - now_ms)
 
     def _free_from(self, span: int) -> int:
         full = []
-        while self._taken.get(span, 0) >= TURNS_IN_SPAN:
+        while self._taken.get(span, 0) >= SLOTS_PER_BUCKET:
             full.append(span)
             span = self._free_after.get(span, span + 1)
         self._free_after.update(dict.fromkeys(full, span))

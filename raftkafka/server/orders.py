@@ -231,7 +231,7 @@ def refusal(header: RequestHeader, request: Any, code: ErrorCode) -> bytes:
         return encode_response(header, _produce_refusal(request, code))
     if header.api_key == FETCH_KEY:
         return encode_response(header, _fetch_refusal(request, code))
-    refused = handler(header.api_key).refuse(request, ApiError(code, "refused on purpose"), header.api_version)
+    refused = handler(header.api_key).error_response(request, ApiError(code, "refused on purpose"), header.api_version)
     return encode_response(header, refused)
 
 

@@ -7,8 +7,7 @@ from operator import attrgetter
 from typing import Any
 
 from raftkafka.base.errors import ApiError, ErrorCode
-from raftkafka.broker.authorization import response_filters
-from raftkafka.broker.authorization import special_checks
+from raftkafka.broker.authorization import response_filters, special_checks
 from raftkafka.broker.authorization.checks import (
     Judge,
     Question,
@@ -139,7 +138,7 @@ def pass_judge(chosen: Any, services: Any, request: Any, context: Any, respond: 
     verdict = judge(
         client, context.api_key, request, context.api_version, services.image, creates_topics=services.config.auto_create_topics_enable
     )
-    refused = [chosen.refuse(part, error, context.api_version) for part, error in verdict.refused]
+    refused = [chosen.error_response(part, error, context.api_version) for part, error in verdict.refused]
 
     def finish(response: Any) -> None:
         if verdict.finish is not None:

@@ -105,7 +105,7 @@ class Handler:
     """The two entry points of a handler module."""
 
     handle: Handle
-    refuse: Refuse
+    error_response: Refuse
 
 
 _loaded: dict[int, Handler] = {}
@@ -116,5 +116,5 @@ def handler(api_key: int) -> Handler:
     found = _loaded.get(api_key)
     if found is None:
         module = importlib.import_module(f"{__name__}.{SERVED.get(api_key) or OWN[api_key]}")
-        found = _loaded[api_key] = Handler(module.handle, module.refuse)
+        found = _loaded[api_key] = Handler(module.handle, module.error_response)
     return found

@@ -49,6 +49,6 @@ def handle(services: Services, request: AddOffsetsToTxnRequest, context: Request
     )
 
 
-def refuse(request: AddOffsetsToTxnRequest, error: ApiError, version: int) -> AddOffsetsToTxnResponse:
+def error_response(request: AddOffsetsToTxnRequest, error: ApiError, version: int) -> AddOffsetsToTxnResponse:
     """Builds an error response."""
     return AddOffsetsToTxnResponse(error_code=error.code)

@@ -105,7 +105,7 @@ def _handle_one(
     )
 
 
-def refuse(request: AddPartitionsToTxnRequest, error: ApiError, version: int) -> AddPartitionsToTxnResponse:
+def error_response(request: AddPartitionsToTxnRequest, error: ApiError, version: int) -> AddPartitionsToTxnResponse:
     """Builds a response with this error for every partition."""
     if version >= FIRST_VERSION_OF_BROKERS:
         return AddPartitionsToTxnResponse(error_code=error.code)

@@ -20,9 +20,9 @@ API_KEY = 80
 
 def handle(services: Services, request: AddRaftVoterRequest, context: RequestContext, respond: Respond) -> None:
     """Forwards the request to the quorum leader."""
-    forward(services, request, AddRaftVoterResponse, refuse, context, respond)
+    forward(services, request, AddRaftVoterResponse, error_response, context, respond)
 
 
-def refuse(request: AddRaftVoterRequest, error: ApiError, version: int) -> AddRaftVoterResponse:
+def error_response(request: AddRaftVoterRequest, error: ApiError, version: int) -> AddRaftVoterResponse:
     """Builds an error response."""
     return AddRaftVoterResponse(error_code=error.code, error_message=error.message or None)

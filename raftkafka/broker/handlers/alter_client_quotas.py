@@ -17,10 +17,10 @@ API_KEY = 49
 
 def handle(services: Services, request: AlterClientQuotasRequest, context: RequestContext, respond: Respond) -> None:
     """Forwards the request to the active controller."""
-    forward(services, request, AlterClientQuotasResponse, refuse, context, respond)
+    forward(services, request, AlterClientQuotasResponse, error_response, context, respond)
 
 
-def refuse(request: AlterClientQuotasRequest, error: ApiError, version: int) -> AlterClientQuotasResponse:
+def error_response(request: AlterClientQuotasRequest, error: ApiError, version: int) -> AlterClientQuotasResponse:
     """Builds a response with this error for every entity."""
     return AlterClientQuotasResponse(
         entries=[

@@ -41,10 +41,10 @@ def handle(services: Services, request: AlterConfigsRequest, context: RequestCon
         respond(completed(AlterConfigsResponse()))
         return
     forwarded = AlterConfigsRequest(resources=left, validate_only=request.validate_only)
-    forward(services, forwarded, AlterConfigsResponse, refuse, context, respond, completed=completed)
+    forward(services, forwarded, AlterConfigsResponse, error_response, context, respond, completed=completed)
 
 
-def refuse(request: AlterConfigsRequest, error: ApiError, version: int) -> AlterConfigsResponse:
+def error_response(request: AlterConfigsRequest, error: ApiError, version: int) -> AlterConfigsResponse:
     """Builds an error response."""
     return AlterConfigsResponse(responses=[_response(resource, error) for resource in request.resources])
 

@@ -21,9 +21,9 @@ API_KEY = 45
 
 def handle(services: Services, request: AlterPartitionReassignmentsRequest, context: RequestContext, respond: Respond) -> None:
     """Forwards the request to the active controller."""
-    forward(services, request, AlterPartitionReassignmentsResponse, refuse, context, respond)
+    forward(services, request, AlterPartitionReassignmentsResponse, error_response, context, respond)
 
 
-def refuse(request: AlterPartitionReassignmentsRequest, error: ApiError, version: int) -> AlterPartitionReassignmentsResponse:
+def error_response(request: AlterPartitionReassignmentsRequest, error: ApiError, version: int) -> AlterPartitionReassignmentsResponse:
     """Builds an error response."""
     return AlterPartitionReassignmentsResponse(error_code=error.code, error_message=error.message or None, responses=[])

@@ -29,7 +29,7 @@ def handle(services: Services, request: AlterReplicaLogDirsRequest, context: Req
     respond(_response(request, lambda place, path: _moved(services, place, path)))
 
 
-def refuse(request: AlterReplicaLogDirsRequest, error: ApiError, version: int) -> AlterReplicaLogDirsResponse:
+def error_response(request: AlterReplicaLogDirsRequest, error: ApiError, version: int) -> AlterReplicaLogDirsResponse:
     """Builds a response with this error for every partition."""
     return _response(request, lambda place, path: error.code)
 

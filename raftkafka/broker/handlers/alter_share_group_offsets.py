@@ -23,7 +23,7 @@ def handle(services: Services, request: AlterShareGroupOffsetsRequest, context: 
     services.groups.alter_share_group_offsets(request, context, respond, now_ms=context.now_ms, wall_ms=context.wall_ms)
 
 
-def refuse(request: AlterShareGroupOffsetsRequest, error: ApiError, version: int) -> AlterShareGroupOffsetsResponse:
+def error_response(request: AlterShareGroupOffsetsRequest, error: ApiError, version: int) -> AlterShareGroupOffsetsResponse:
     """Builds an error response. TOPIC_AUTHORIZATION_FAILED is reported per partition, and any other error for the whole request."""
     if error.code == ErrorCode.TOPIC_AUTHORIZATION_FAILED:
         topics = [

@@ -19,10 +19,10 @@ API_KEY = 51
 
 def handle(services: Services, request: AlterUserScramCredentialsRequest, context: RequestContext, respond: Respond) -> None:
     """Forwards the request to the active controller."""
-    forward(services, request, AlterUserScramCredentialsResponse, refuse, context, respond)
+    forward(services, request, AlterUserScramCredentialsResponse, error_response, context, respond)
 
 
-def refuse(request: AlterUserScramCredentialsRequest, error: ApiError, version: int) -> AlterUserScramCredentialsResponse:
+def error_response(request: AlterUserScramCredentialsRequest, error: ApiError, version: int) -> AlterUserScramCredentialsResponse:
     """Builds a response with this error for every user."""
     names = dict.fromkeys(change.name for change in changes_of(request))
     message = error.message or None

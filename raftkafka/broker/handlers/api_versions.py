@@ -47,7 +47,7 @@ def handle(services: Services, request: ApiVersionsRequest, context: RequestCont
     respond(describe(services, version))
 
 
-def refuse(request: ApiVersionsRequest, error: ApiError, version: int) -> ApiVersionsResponse:
+def error_response(request: ApiVersionsRequest, error: ApiError, version: int) -> ApiVersionsResponse:
     """Builds an error response."""
     return ApiVersionsResponse(error_code=error.code)
 

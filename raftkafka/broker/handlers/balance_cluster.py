@@ -18,9 +18,9 @@ API_KEY = 10_001
 
 def handle(services: Services, request: BalanceClusterRequest, context: RequestContext, respond: Respond) -> None:
     """Forwards the request to the active controller."""
-    forward(services, request, BalanceClusterResponse, refuse, context, respond)
+    forward(services, request, BalanceClusterResponse, error_response, context, respond)
 
 
-def refuse(request: BalanceClusterRequest, error: ApiError, version: int) -> BalanceClusterResponse:
+def error_response(request: BalanceClusterRequest, error: ApiError, version: int) -> BalanceClusterResponse:
     """Builds an error response."""
     return BalanceClusterResponse(error_code=error.code, error_message=error.message or None)

@@ -25,7 +25,7 @@ def handle(services: Services, request: ConsumerGroupDescribeRequest, context: R
     services.groups.consumer_group_describe(request, context, respond, now_ms=context.now_ms, wall_ms=context.wall_ms)
 
 
-def refuse(request: ConsumerGroupDescribeRequest, error: ApiError, version: int) -> ConsumerGroupDescribeResponse:
+def error_response(request: ConsumerGroupDescribeRequest, error: ApiError, version: int) -> ConsumerGroupDescribeResponse:
     """Builds a response with this error for every group."""
     groups = [
         DescribedGroup(group_id=group_id, error_code=error.code, error_message=error.message or None) for group_id in request.group_ids

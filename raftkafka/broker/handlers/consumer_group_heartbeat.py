@@ -27,7 +27,7 @@ def handle(services: Services, request: ConsumerGroupHeartbeatRequest, context: 
     )
 
 
-def refuse(request: ConsumerGroupHeartbeatRequest, error: ApiError, version: int) -> ConsumerGroupHeartbeatResponse:
+def error_response(request: ConsumerGroupHeartbeatRequest, error: ApiError, version: int) -> ConsumerGroupHeartbeatResponse:
     """Builds an error response."""
     return ConsumerGroupHeartbeatResponse(error_code=error.code, error_message=error.message or None)
 

@@ -16,10 +16,10 @@ API_KEY = 30
 def handle(services: Services, request: CreateAclsRequest, context: RequestContext, respond: Respond) -> None:
     """Forwards the request to the active controller."""
     require_authorizer(services)
-    forward(services, request, CreateAclsResponse, refuse, context, respond)
+    forward(services, request, CreateAclsResponse, error_response, context, respond)
 
 
-def refuse(request: CreateAclsRequest, error: ApiError, version: int) -> CreateAclsResponse:
+def error_response(request: CreateAclsRequest, error: ApiError, version: int) -> CreateAclsResponse:
     """Builds a response with this error for every ACL."""
     return CreateAclsResponse(
         results=[AclCreationResult(error_code=error.code, error_message=error.message or None)] * len(request.creations)

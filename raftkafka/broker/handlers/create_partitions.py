@@ -14,10 +14,10 @@ API_KEY = 37
 
 def handle(services: Services, request: CreatePartitionsRequest, context: RequestContext, respond: Respond) -> None:
     """Forwards the request to the active controller."""
-    forward(services, request, CreatePartitionsResponse, refuse, context, respond)
+    forward(services, request, CreatePartitionsResponse, error_response, context, respond)
 
 
-def refuse(request: CreatePartitionsRequest, error: ApiError, version: int) -> CreatePartitionsResponse:
+def error_response(request: CreatePartitionsRequest, error: ApiError, version: int) -> CreatePartitionsResponse:
     """Builds an error response."""
     return CreatePartitionsResponse(
         results=[

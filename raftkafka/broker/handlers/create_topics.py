@@ -18,10 +18,10 @@ API_KEY = 19
 
 def handle(services: Services, request: CreateTopicsRequest, context: RequestContext, respond: Respond) -> None:
     """Forwards the request to the active controller."""
-    forward(services, request, CreateTopicsResponse, refuse, context, respond)
+    forward(services, request, CreateTopicsResponse, error_response, context, respond)
 
 
-def refuse(request: CreateTopicsRequest, error: ApiError, version: int) -> CreateTopicsResponse:
+def error_response(request: CreateTopicsRequest, error: ApiError, version: int) -> CreateTopicsResponse:
     """Builds an error response."""
     return CreateTopicsResponse(
         topics=[

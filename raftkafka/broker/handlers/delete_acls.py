@@ -16,10 +16,10 @@ API_KEY = 31
 def handle(services: Services, request: DeleteAclsRequest, context: RequestContext, respond: Respond) -> None:
     """Forwards the request to the active controller."""
     require_authorizer(services)
-    forward(services, request, DeleteAclsResponse, refuse, context, respond)
+    forward(services, request, DeleteAclsResponse, error_response, context, respond)
 
 
-def refuse(request: DeleteAclsRequest, error: ApiError, version: int) -> DeleteAclsResponse:
+def error_response(request: DeleteAclsRequest, error: ApiError, version: int) -> DeleteAclsResponse:
     """Builds a response with this error for every filter."""
     refused = DeleteAclsFilterResult(error_code=error.code, error_message=error.message or None)
     return DeleteAclsResponse(filter_results=[refused] * len(request.filters))

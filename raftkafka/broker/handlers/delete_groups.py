@@ -16,6 +16,6 @@ def handle(services: Services, request: DeleteGroupsRequest, context: RequestCon
     services.groups.delete_groups(request, context, respond, now_ms=context.now_ms, wall_ms=context.wall_ms)
 
 
-def refuse(request: DeleteGroupsRequest, error: ApiError, version: int) -> DeleteGroupsResponse:
+def error_response(request: DeleteGroupsRequest, error: ApiError, version: int) -> DeleteGroupsResponse:
     """Builds an error response."""
     return DeleteGroupsResponse(results=[DeletableGroupResult(group_id=name, error_code=error.code) for name in request.groups_names])

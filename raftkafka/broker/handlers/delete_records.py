@@ -55,7 +55,7 @@ def handle(services: Services, request: DeleteRecordsRequest, context: RequestCo
     services.replicas.delete_records(entries, timeout_ms=request.timeout_ms, now_ms=context.now_ms, done=respond.later(done))
 
 
-def refuse(request: DeleteRecordsRequest, error: ApiError, version: int) -> DeleteRecordsResponse:
+def error_response(request: DeleteRecordsRequest, error: ApiError, version: int) -> DeleteRecordsResponse:
     """Builds a response with this error for every partition."""
     return DeleteRecordsResponse(
         topics=[

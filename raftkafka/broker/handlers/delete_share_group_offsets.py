@@ -22,7 +22,7 @@ def handle(services: Services, request: DeleteShareGroupOffsetsRequest, context:
     services.groups.delete_share_group_offsets(request, context, respond, now_ms=context.now_ms, wall_ms=context.wall_ms)
 
 
-def refuse(request: DeleteShareGroupOffsetsRequest, error: ApiError, version: int) -> DeleteShareGroupOffsetsResponse:
+def error_response(request: DeleteShareGroupOffsetsRequest, error: ApiError, version: int) -> DeleteShareGroupOffsetsResponse:
     """Builds an error response. TOPIC_AUTHORIZATION_FAILED is reported per topic, and any other error for the whole request."""
     if error.code == ErrorCode.TOPIC_AUTHORIZATION_FAILED:
         topics = [

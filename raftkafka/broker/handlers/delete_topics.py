@@ -14,10 +14,10 @@ API_KEY = 20
 
 def handle(services: Services, request: DeleteTopicsRequest, context: RequestContext, respond: Respond) -> None:
     """Forwards the request to the active controller."""
-    forward(services, request, DeleteTopicsResponse, refuse, context, respond)
+    forward(services, request, DeleteTopicsResponse, error_response, context, respond)
 
 
-def refuse(request: DeleteTopicsRequest, error: ApiError, version: int) -> DeleteTopicsResponse:
+def error_response(request: DeleteTopicsRequest, error: ApiError, version: int) -> DeleteTopicsResponse:
     """Builds an error response."""
     results = [DeletableTopicResult(name=name, error_code=error.code) for name in request.topic_names]
     if version >= 6:

@@ -28,7 +28,7 @@ def handle(services: Services, request: DescribeAclsRequest, context: RequestCon
     respond(DescribeAclsResponse(resources=list(resources.values())))
 
 
-def refuse(request: DescribeAclsRequest, error: ApiError, version: int) -> DescribeAclsResponse:
+def error_response(request: DescribeAclsRequest, error: ApiError, version: int) -> DescribeAclsResponse:
     """Builds an error response."""
     return DescribeAclsResponse(error_code=error.code, error_message=error.message or None)
 

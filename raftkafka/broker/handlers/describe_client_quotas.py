@@ -48,7 +48,7 @@ def handle(services: Services, request: DescribeClientQuotasRequest, context: Re
     respond(DescribeClientQuotasResponse(error_message="", entries=entries))
 
 
-def refuse(request: DescribeClientQuotasRequest, error: ApiError, version: int) -> DescribeClientQuotasResponse:
+def error_response(request: DescribeClientQuotasRequest, error: ApiError, version: int) -> DescribeClientQuotasResponse:
     """Builds an error response."""
     return DescribeClientQuotasResponse(error_code=error.code, error_message=error.message or None, entries=None)
 

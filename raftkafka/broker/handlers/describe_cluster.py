@@ -45,6 +45,6 @@ def handle(services: Services, request: DescribeClusterRequest, context: Request
     )
 
 
-def refuse(request: DescribeClusterRequest, error: ApiError, version: int) -> DescribeClusterResponse:
+def error_response(request: DescribeClusterRequest, error: ApiError, version: int) -> DescribeClusterResponse:
     """Builds an error response."""
     return DescribeClusterResponse(error_code=error.code, error_message=error.message)

@@ -54,7 +54,7 @@ def handle(services: Services, request: DescribeConfigsRequest, context: Request
     respond(DescribeConfigsResponse(results=results))
 
 
-def refuse(request: DescribeConfigsRequest, error: ApiError, version: int) -> DescribeConfigsResponse:
+def error_response(request: DescribeConfigsRequest, error: ApiError, version: int) -> DescribeConfigsResponse:
     """Builds a response with this error for every resource."""
     return DescribeConfigsResponse(results=[_result(resource, error=error) for resource in request.resources])
 

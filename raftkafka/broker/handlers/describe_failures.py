@@ -21,6 +21,6 @@ def handle(services: Services, request: DescribeFailuresRequest, context: Reques
     respond(DescribeFailuresResponse(count=failures.count, places=places))
 
 
-def refuse(request: DescribeFailuresRequest, error: ApiError, version: int) -> DescribeFailuresResponse:
+def error_response(request: DescribeFailuresRequest, error: ApiError, version: int) -> DescribeFailuresResponse:
     """Builds an error response."""
     return DescribeFailuresResponse(error_code=error.code)

@@ -19,6 +19,6 @@ def handle(services: Services, request: DescribeGroupsRequest, context: RequestC
     services.groups.describe_groups(request, context, respond, now_ms=context.now_ms, wall_ms=context.wall_ms)
 
 
-def refuse(request: DescribeGroupsRequest, error: ApiError, version: int) -> DescribeGroupsResponse:
+def error_response(request: DescribeGroupsRequest, error: ApiError, version: int) -> DescribeGroupsResponse:
     """Builds an error response."""
     return DescribeGroupsResponse(groups=[DescribedGroup(group_id=group_id, error_code=error.code) for group_id in request.groups])

@@ -37,7 +37,7 @@ def handle(services: Services, request: DescribeLogDirsRequest, context: Request
     respond(DescribeLogDirsResponse(error_code=0, results=results))
 
 
-def refuse(request: DescribeLogDirsRequest, error: ApiError, version: int) -> DescribeLogDirsResponse:
+def error_response(request: DescribeLogDirsRequest, error: ApiError, version: int) -> DescribeLogDirsResponse:
     """Builds an error response."""
     return DescribeLogDirsResponse(error_code=error.code, results=[])
 

@@ -33,7 +33,7 @@ def handle(services: Services, request: DescribeProducersRequest, context: Reque
     respond(DescribeProducersResponse(topics=topics))
 
 
-def refuse(request: DescribeProducersRequest, error: ApiError, version: int) -> DescribeProducersResponse:
+def error_response(request: DescribeProducersRequest, error: ApiError, version: int) -> DescribeProducersResponse:
     """Builds a response with this error for every partition."""
     return DescribeProducersResponse(
         topics=[

@@ -17,9 +17,9 @@ API_KEY = 55
 
 def handle(services: Services, request: DescribeQuorumRequest, context: RequestContext, respond: Respond) -> None:
     """Forwards the request to the active controller."""
-    forward(services, request, DescribeQuorumResponse, refuse, context, respond)
+    forward(services, request, DescribeQuorumResponse, error_response, context, respond)
 
 
-def refuse(request: DescribeQuorumRequest, error: ApiError, version: int) -> DescribeQuorumResponse:
+def error_response(request: DescribeQuorumRequest, error: ApiError, version: int) -> DescribeQuorumResponse:
     """Builds an error response."""
     return DescribeQuorumResponse(error_code=error.code, error_message=error.message or None)

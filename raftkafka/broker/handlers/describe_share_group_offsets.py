@@ -22,7 +22,7 @@ def handle(services: Services, request: DescribeShareGroupOffsetsRequest, contex
     services.groups.describe_share_group_offsets(request, context, respond, now_ms=context.now_ms, wall_ms=context.wall_ms)
 
 
-def refuse(request: DescribeShareGroupOffsetsRequest, error: ApiError, version: int) -> DescribeShareGroupOffsetsResponse:
+def error_response(request: DescribeShareGroupOffsetsRequest, error: ApiError, version: int) -> DescribeShareGroupOffsetsResponse:
     """Builds a response with this error for every group."""
     return DescribeShareGroupOffsetsResponse(
         groups=[

@@ -57,7 +57,7 @@ def handle(services: Services, request: DescribeTopicPartitionsRequest, context:
     respond(response)
 
 
-def refuse(request: DescribeTopicPartitionsRequest, error: ApiError, version: int) -> DescribeTopicPartitionsResponse:
+def error_response(request: DescribeTopicPartitionsRequest, error: ApiError, version: int) -> DescribeTopicPartitionsResponse:
     """Builds a response with this error for every topic."""
     return DescribeTopicPartitionsResponse(
         topics=[DescribeTopicPartitionsResponseTopic(error_code=error.code, name=topic.name) for topic in request.topics]

@@ -20,7 +20,7 @@ def handle(services: Services, request: DescribeTransactionsRequest, context: Re
     services.transactions.describe(request, respond, now_ms=context.now_ms, wall_ms=context.wall_ms)
 
 
-def refuse(request: DescribeTransactionsRequest, error: ApiError, version: int) -> DescribeTransactionsResponse:
+def error_response(request: DescribeTransactionsRequest, error: ApiError, version: int) -> DescribeTransactionsResponse:
     """Builds a response with this error for every transactional id."""
     states = [TransactionState(transactional_id=each, error_code=error.code) for each in request.transactional_ids]
     return DescribeTransactionsResponse(transaction_states=states)

@@ -35,7 +35,7 @@ def handle(services: Services, request: DescribeUserScramCredentialsRequest, con
     respond(DescribeUserScramCredentialsResponse(results=results))
 
 
-def refuse(request: DescribeUserScramCredentialsRequest, error: ApiError, version: int) -> DescribeUserScramCredentialsResponse:
+def error_response(request: DescribeUserScramCredentialsRequest, error: ApiError, version: int) -> DescribeUserScramCredentialsResponse:
     """Builds an error response."""
     return DescribeUserScramCredentialsResponse(error_code=error.code, error_message=error.message or None)
 

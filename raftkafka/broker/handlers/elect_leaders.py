@@ -18,10 +18,10 @@ API_KEY = 43
 
 def handle(services: Services, request: ElectLeadersRequest, context: RequestContext, respond: Respond) -> None:
     """Forwards the request to the active controller."""
-    forward(services, request, ElectLeadersResponse, refuse, context, respond)
+    forward(services, request, ElectLeadersResponse, error_response, context, respond)
 
 
-def refuse(request: ElectLeadersRequest, error: ApiError, version: int) -> ElectLeadersResponse:
+def error_response(request: ElectLeadersRequest, error: ApiError, version: int) -> ElectLeadersResponse:
     """Builds an error response. The error is repeated for each partition, because version 0 has no top-level error code."""
     results = [
         ReplicaElectionResult(

@@ -39,6 +39,6 @@ def handle(services: Services, request: EndTxnRequest, context: RequestContext, 
     )
 
 
-def refuse(request: EndTxnRequest, error: ApiError, version: int) -> EndTxnResponse:
+def error_response(request: EndTxnRequest, error: ApiError, version: int) -> EndTxnResponse:
     """Builds an error response."""
     return EndTxnResponse(error_code=error.code)

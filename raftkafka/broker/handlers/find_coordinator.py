@@ -47,7 +47,7 @@ def handle(services: Services, request: FindCoordinatorRequest, context: Request
     create_topics(services, [topic], respond.later(created), now_ms=context.now_ms)
 
 
-def refuse(request: FindCoordinatorRequest, error: ApiError, version: int) -> FindCoordinatorResponse:
+def error_response(request: FindCoordinatorRequest, error: ApiError, version: int) -> FindCoordinatorResponse:
     """Builds a response with this error for every key."""
     return _response([_refused(key, error) for key in _keys(request, version)], version)
 

@@ -21,6 +21,6 @@ def handle(services: Services, request: FindTransactionOwnersRequest, context: R
     services.transactions.find_owners(request, respond, Instant(context.now_ms, context.wall_ms))
 
 
-def refuse(request: FindTransactionOwnersRequest, error: ApiError, version: int) -> FindTransactionOwnersResponse:
+def error_response(request: FindTransactionOwnersRequest, error: ApiError, version: int) -> FindTransactionOwnersResponse:
     """Builds an error response."""
     return FindTransactionOwnersResponse(error_code=error.code)

@@ -16,6 +16,6 @@ def handle(services: Services, request: HeartbeatRequest, context: RequestContex
     services.groups.heartbeat(request, context, respond, now_ms=context.now_ms, wall_ms=context.wall_ms)
 
 
-def refuse(request: HeartbeatRequest, error: ApiError, version: int) -> HeartbeatResponse:
+def error_response(request: HeartbeatRequest, error: ApiError, version: int) -> HeartbeatResponse:
     """Builds an error response."""
     return HeartbeatResponse(error_code=error.code)

@@ -43,10 +43,10 @@ def handle(services: Services, request: IncrementalAlterConfigsRequest, context:
         respond(completed(IncrementalAlterConfigsResponse()))
         return
     forwarded = IncrementalAlterConfigsRequest(resources=left, validate_only=request.validate_only)
-    forward(services, forwarded, IncrementalAlterConfigsResponse, refuse, context, respond, completed=completed)
+    forward(services, forwarded, IncrementalAlterConfigsResponse, error_response, context, respond, completed=completed)
 
 
-def refuse(request: IncrementalAlterConfigsRequest, error: ApiError, version: int) -> IncrementalAlterConfigsResponse:
+def error_response(request: IncrementalAlterConfigsRequest, error: ApiError, version: int) -> IncrementalAlterConfigsResponse:
     """Builds an error response."""
     return IncrementalAlterConfigsResponse(responses=[_response(resource, error) for resource in request.resources])
 

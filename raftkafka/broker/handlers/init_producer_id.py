@@ -39,11 +39,11 @@ def handle(services: Services, request: InitProducerIdRequest, context: RequestC
         if isinstance(result, int):
             respond(InitProducerIdResponse(producer_id=result, producer_epoch=0))
         elif not services.disconnect_if_isolated(context.connection):
-            respond(refuse(request, result, context.api_version))
+            respond(error_response(request, result, context.api_version))
 
     services.producer_ids.allocate(respond.later(allocated), context.now_ms)
 
 
-def refuse(request: InitProducerIdRequest, error: ApiError, version: int) -> InitProducerIdResponse:
+def error_response(request: InitProducerIdRequest, error: ApiError, version: int) -> InitProducerIdResponse:
     """Builds an error response."""
     return InitProducerIdResponse(error_code=error.code, producer_id=-1, producer_epoch=-1)

@@ -21,6 +21,6 @@ def handle(services: Services, request: JoinGroupRequest, context: RequestContex
     services.groups.join_group(request, context, respond, now_ms=context.now_ms, wall_ms=context.wall_ms)
 
 
-def refuse(request: JoinGroupRequest, error: ApiError, version: int) -> JoinGroupResponse:
+def error_response(request: JoinGroupRequest, error: ApiError, version: int) -> JoinGroupResponse:
     """Builds an error response."""
     return JoinGroupResponse(error_code=error.code, member_id=request.member_id, protocol_name="" if version < 7 else None)

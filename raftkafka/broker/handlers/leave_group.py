@@ -20,6 +20,6 @@ def handle(services: Services, request: LeaveGroupRequest, context: RequestConte
     services.groups.leave_group(request, context, respond, now_ms=context.now_ms, wall_ms=context.wall_ms)
 
 
-def refuse(request: LeaveGroupRequest, error: ApiError, version: int) -> LeaveGroupResponse:
+def error_response(request: LeaveGroupRequest, error: ApiError, version: int) -> LeaveGroupResponse:
     """Builds an error response."""
     return LeaveGroupResponse(error_code=error.code)

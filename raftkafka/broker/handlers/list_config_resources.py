@@ -36,7 +36,7 @@ def handle(services: Services, request: ListConfigResourcesRequest, context: Req
     respond(ListConfigResourcesResponse(config_resources=resources))
 
 
-def refuse(request: ListConfigResourcesRequest, error: ApiError, version: int) -> ListConfigResourcesResponse:
+def error_response(request: ListConfigResourcesRequest, error: ApiError, version: int) -> ListConfigResourcesResponse:
     """Builds an error response."""
     return ListConfigResourcesResponse(error_code=error.code)
 

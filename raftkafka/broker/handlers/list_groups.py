@@ -19,6 +19,6 @@ def handle(services: Services, request: ListGroupsRequest, context: RequestConte
     services.groups.list_groups(request, context, respond, now_ms=context.now_ms, wall_ms=context.wall_ms)
 
 
-def refuse(request: ListGroupsRequest, error: ApiError, version: int) -> ListGroupsResponse:
+def error_response(request: ListGroupsRequest, error: ApiError, version: int) -> ListGroupsResponse:
     """Builds an error response."""
     return ListGroupsResponse(error_code=error.code)

@@ -54,7 +54,7 @@ def handle(services: Services, request: ListOffsetsRequest, context: RequestCont
     respond(ListOffsetsResponse(topics=topics))
 
 
-def refuse(request: ListOffsetsRequest, error: ApiError, version: int) -> ListOffsetsResponse:
+def error_response(request: ListOffsetsRequest, error: ApiError, version: int) -> ListOffsetsResponse:
     """Builds a response with this error for every partition."""
     return ListOffsetsResponse(
         topics=[

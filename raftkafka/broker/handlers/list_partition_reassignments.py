@@ -14,9 +14,9 @@ API_KEY = 46
 
 def handle(services: Services, request: ListPartitionReassignmentsRequest, context: RequestContext, respond: Respond) -> None:
     """Forwards the request to the active controller."""
-    forward(services, request, ListPartitionReassignmentsResponse, refuse, context, respond)
+    forward(services, request, ListPartitionReassignmentsResponse, error_response, context, respond)
 
 
-def refuse(request: ListPartitionReassignmentsRequest, error: ApiError, version: int) -> ListPartitionReassignmentsResponse:
+def error_response(request: ListPartitionReassignmentsRequest, error: ApiError, version: int) -> ListPartitionReassignmentsResponse:
     """Builds an error response."""
     return ListPartitionReassignmentsResponse(error_code=error.code, error_message=error.message or None, topics=[])

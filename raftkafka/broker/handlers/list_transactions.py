@@ -23,6 +23,6 @@ def handle(services: Services, request: ListTransactionsRequest, context: Reques
     services.transactions.list_transactions(request, respond, now_ms=context.now_ms, wall_ms=context.wall_ms)
 
 
-def refuse(request: ListTransactionsRequest, error: ApiError, version: int) -> ListTransactionsResponse:
+def error_response(request: ListTransactionsRequest, error: ApiError, version: int) -> ListTransactionsResponse:
     """Builds an error response."""
     return ListTransactionsResponse(error_code=error.code)

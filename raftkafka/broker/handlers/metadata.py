@@ -67,7 +67,7 @@ def handle(services: Services, request: MetadataRequest, context: RequestContext
     create_topics(services, missing, respond.later(created), now_ms=context.now_ms)
 
 
-def refuse(request: MetadataRequest, error: ApiError, version: int) -> MetadataResponse:
+def error_response(request: MetadataRequest, error: ApiError, version: int) -> MetadataResponse:
     """Builds an error response. Each topic carries the error, and from version 13 the top-level error code does too."""
     topics = [
         MetadataResponseTopic(error_code=error.code, name=topic.name if version >= 12 else topic.name or "", topic_id=topic.topic_id)

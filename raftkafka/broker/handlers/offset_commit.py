@@ -24,7 +24,7 @@ def handle(services: Services, request: OffsetCommitRequest, context: RequestCon
     services.groups.offset_commit(request, context, respond, now_ms=context.now_ms, wall_ms=context.wall_ms)
 
 
-def refuse(request: OffsetCommitRequest, error: ApiError, version: int) -> OffsetCommitResponse:
+def error_response(request: OffsetCommitRequest, error: ApiError, version: int) -> OffsetCommitResponse:
     """Builds an error response."""
     return OffsetCommitResponse(
         topics=[

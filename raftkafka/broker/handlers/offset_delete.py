@@ -19,6 +19,6 @@ def handle(services: Services, request: OffsetDeleteRequest, context: RequestCon
     services.groups.offset_delete(request, context, respond, now_ms=context.now_ms, wall_ms=context.wall_ms)
 
 
-def refuse(request: OffsetDeleteRequest, error: ApiError, version: int) -> OffsetDeleteResponse:
+def error_response(request: OffsetDeleteRequest, error: ApiError, version: int) -> OffsetDeleteResponse:
     """Builds an error response."""
     return OffsetDeleteResponse(error_code=error.code)

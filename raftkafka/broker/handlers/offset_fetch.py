@@ -21,7 +21,7 @@ def handle(services: Services, request: OffsetFetchRequest, context: RequestCont
     services.groups.offset_fetch(request, context, respond, now_ms=context.now_ms, wall_ms=context.wall_ms)
 
 
-def refuse(request: OffsetFetchRequest, error: ApiError, version: int) -> OffsetFetchResponse:
+def error_response(request: OffsetFetchRequest, error: ApiError, version: int) -> OffsetFetchResponse:
     """Builds an error response."""
     if version >= 8:
         groups = [OffsetFetchResponseGroup(group_id=group.group_id, error_code=error.code) for group in request.groups]

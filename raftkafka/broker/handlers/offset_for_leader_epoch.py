@@ -35,7 +35,7 @@ def handle(services: Services, request: OffsetForLeaderEpochRequest, context: Re
     respond(OffsetForLeaderEpochResponse(topics=topics))
 
 
-def refuse(request: OffsetForLeaderEpochRequest, error: ApiError, version: int) -> OffsetForLeaderEpochResponse:
+def error_response(request: OffsetForLeaderEpochRequest, error: ApiError, version: int) -> OffsetForLeaderEpochResponse:
     """Builds a response with this error for every partition."""
     return OffsetForLeaderEpochResponse(
         topics=[

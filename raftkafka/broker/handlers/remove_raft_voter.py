@@ -18,9 +18,9 @@ API_KEY = 81
 
 def handle(services: Services, request: RemoveRaftVoterRequest, context: RequestContext, respond: Respond) -> None:
     """Forwards the request to the quorum leader."""
-    forward(services, request, RemoveRaftVoterResponse, refuse, context, respond)
+    forward(services, request, RemoveRaftVoterResponse, error_response, context, respond)
 
 
-def refuse(request: RemoveRaftVoterRequest, error: ApiError, version: int) -> RemoveRaftVoterResponse:
+def error_response(request: RemoveRaftVoterRequest, error: ApiError, version: int) -> RemoveRaftVoterResponse:
     """Builds an error response."""
     return RemoveRaftVoterResponse(error_code=error.code, error_message=error.message or None)

@@ -38,9 +38,9 @@ class Respond:
         "_close",
         "_connection",
         "_counts",
+        "_error_response",
         "_failures",
         "_header",
-        "_refuse",
         "_request",
         "_throttle_ms",
         "_touch",
@@ -54,7 +54,7 @@ class Respond:
         *,
         header: RequestHeader,
         connection: Connection,
-        refuse: Refuse,
+        error_response: Refuse,
         throttle_ms: int,
         request_bytes: int,
         now_ms: int,
@@ -66,7 +66,7 @@ class Respond:
         self._request = request
         self._header = header
         self._connection = connection
-        self._refuse = refuse
+        self._error_response = error_response
         self._throttle_ms = throttle_ms
         self._counts = counts
         self._failures = failures
@@ -90,9 +90,9 @@ class Respond:
         except Exception as error:
             self.failed(error)
 
-    def refuse(self, error: ApiError) -> None:
+    def send_error(self, error: ApiError) -> None:
         """Sends an error response."""
-        self(self._refuse(self._request, error, self._header.api_version))
+        self(self._error_response(self._request, error, self._header.api_version))
 
     def failed(self, error: Exception) -> None:
         """Reports an unexpected error. Responds with UNKNOWN_SERVER_ERROR if possible, and closes the connection otherwise."""
@@ -103,7 +103,7 @@ class Respond:
         if self.slot.buffers is not None:
             return  # the response was already sent
         with contextlib.suppress(Exception):  # most likely the same error again
-            response = self._refuse(self._request, refusal, header.api_version)
+            response = self._error_response(self._request, refusal, header.api_version)
             if _says(response, refusal.code, header.api_version):
                 self._send(response)
                 return
@@ -118,7 +118,7 @@ class Respond:
             try:
                 callback(*args, **kwargs)
             except ApiError as error:
-                self.refuse(error)
+                self.send_error(error)
             except Exception as error:
                 self.failed(error)
 

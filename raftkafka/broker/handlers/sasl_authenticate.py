@@ -20,6 +20,6 @@ def handle(services: Services, request: SaslAuthenticateRequest, context: Reques
     raise ApiError(ErrorCode.ILLEGAL_SASL_STATE, MISPLACED)
 
 
-def refuse(request: SaslAuthenticateRequest, error: ApiError, version: int) -> SaslAuthenticateResponse:
+def error_response(request: SaslAuthenticateRequest, error: ApiError, version: int) -> SaslAuthenticateResponse:
     """Builds an error response."""
     return SaslAuthenticateResponse(error_code=error.code, error_message=error.message or None)

@@ -20,6 +20,6 @@ def handle(services: Services, request: SaslHandshakeRequest, context: RequestCo
     raise ApiError(ErrorCode.ILLEGAL_SASL_STATE, MISPLACED)
 
 
-def refuse(request: SaslHandshakeRequest, error: ApiError, version: int) -> SaslHandshakeResponse:
+def error_response(request: SaslHandshakeRequest, error: ApiError, version: int) -> SaslHandshakeResponse:
     """Builds an error response."""
     return SaslHandshakeResponse(error_code=error.code)

@@ -31,6 +31,6 @@ def handle(services: Services, request: ShareAcknowledgeRequest, context: Reques
     )
 
 
-def refuse(request: ShareAcknowledgeRequest, error: ApiError, version: int) -> ShareAcknowledgeResponse:
+def error_response(request: ShareAcknowledgeRequest, error: ApiError, version: int) -> ShareAcknowledgeResponse:
     """Builds an error response."""
     return ShareAcknowledgeResponse(error_code=error.code, error_message=error.message or None)

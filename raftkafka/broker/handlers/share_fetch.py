@@ -47,7 +47,7 @@ def handle(services: Services, request: ShareFetchRequest, context: RequestConte
     )
 
 
-def refuse(request: ShareFetchRequest, error: ApiError, version: int) -> ShareFetchResponse:
+def error_response(request: ShareFetchRequest, error: ApiError, version: int) -> ShareFetchResponse:
     """Builds an error response."""
     return ShareFetchResponse(error_code=error.code, error_message=error.message or None)
 

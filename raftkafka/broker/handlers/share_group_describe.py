@@ -18,7 +18,7 @@ def handle(services: Services, request: ShareGroupDescribeRequest, context: Requ
     services.groups.share_group_describe(request, context, respond, now_ms=context.now_ms, wall_ms=context.wall_ms)
 
 
-def refuse(request: ShareGroupDescribeRequest, error: ApiError, version: int) -> ShareGroupDescribeResponse:
+def error_response(request: ShareGroupDescribeRequest, error: ApiError, version: int) -> ShareGroupDescribeResponse:
     """Builds a response with this error for every group."""
     groups = [
         DescribedGroup(group_id=group_id, error_code=error.code, error_message=error.message or None) for group_id in request.group_ids

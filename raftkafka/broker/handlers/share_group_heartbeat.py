@@ -22,7 +22,7 @@ def handle(services: Services, request: ShareGroupHeartbeatRequest, context: Req
     services.groups.share_group_heartbeat(request, context, respond, now_ms=context.now_ms, wall_ms=context.wall_ms)
 
 
-def refuse(request: ShareGroupHeartbeatRequest, error: ApiError, version: int) -> ShareGroupHeartbeatResponse:
+def error_response(request: ShareGroupHeartbeatRequest, error: ApiError, version: int) -> ShareGroupHeartbeatResponse:
     """Builds an error response."""
     return ShareGroupHeartbeatResponse(error_code=error.code, error_message=error.message or None)
 

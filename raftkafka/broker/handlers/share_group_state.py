@@ -39,7 +39,7 @@ def handle(services: Services, request: Any, context: RequestContext, respond: R
     services.share.coordinator.ask(api, request.group_id, questions, respond.later(answered), context.instant)
 
 
-def refuse(request: Any, error: ApiError, version: int) -> Any:
+def error_response(request: Any, error: ApiError, version: int) -> Any:
     """Builds a response with this error for every share-partition."""
     api = next(StateApi(key) for key in API_KEYS if APIS[key].request is type(request))
     refusal = ShareStateResult(error_code=error.code, error_message=error.message or None)

@@ -19,6 +19,6 @@ def handle(services: Services, request: SyncGroupRequest, context: RequestContex
     services.groups.sync_group(request, context, respond, now_ms=context.now_ms, wall_ms=context.wall_ms)
 
 
-def refuse(request: SyncGroupRequest, error: ApiError, version: int) -> SyncGroupResponse:
+def error_response(request: SyncGroupRequest, error: ApiError, version: int) -> SyncGroupResponse:
     """Builds an error response."""
     return SyncGroupResponse(error_code=error.code)

@@ -27,7 +27,7 @@ def handle(services: Services, request: TxnOffsetCommitRequest, context: Request
     services.groups.txn_offset_commit(request, context, respond, now_ms=context.now_ms, wall_ms=context.wall_ms)
 
 
-def refuse(request: TxnOffsetCommitRequest, error: ApiError, version: int) -> TxnOffsetCommitResponse:
+def error_response(request: TxnOffsetCommitRequest, error: ApiError, version: int) -> TxnOffsetCommitResponse:
     """Builds a response with this error for every partition."""
     return TxnOffsetCommitResponse(
         topics=[

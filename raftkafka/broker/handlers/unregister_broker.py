@@ -14,9 +14,9 @@ API_KEY = 64
 
 def handle(services: Services, request: UnregisterBrokerRequest, context: RequestContext, respond: Respond) -> None:
     """Forwards the request to the active controller."""
-    forward(services, request, UnregisterBrokerResponse, refuse, context, respond)
+    forward(services, request, UnregisterBrokerResponse, error_response, context, respond)
 
 
-def refuse(request: UnregisterBrokerRequest, error: ApiError, version: int) -> UnregisterBrokerResponse:
+def error_response(request: UnregisterBrokerRequest, error: ApiError, version: int) -> UnregisterBrokerResponse:
     """Builds an error response."""
     return UnregisterBrokerResponse(error_code=error.code, error_message=error.message or None)

@@ -25,9 +25,9 @@ def handle(services: Services, request: UpdateFeaturesRequest, context: RequestC
             raise ApiError(
                 ErrorCode.INVALID_UPDATE_VERSION, f"{KRAFT_VERSION} is {level} here: it follows from how the cluster was formatted"
             )
-    forward(services, request, UpdateFeaturesResponse, refuse, context, respond)
+    forward(services, request, UpdateFeaturesResponse, error_response, context, respond)
 
 
-def refuse(request: UpdateFeaturesRequest, error: ApiError, version: int) -> UpdateFeaturesResponse:
+def error_response(request: UpdateFeaturesRequest, error: ApiError, version: int) -> UpdateFeaturesResponse:
     """Builds an error response."""
     return update_features_error(request, error.code, error.message or None)

@@ -30,7 +30,7 @@ def handle(services: Services, request: WriteTxnMarkersRequest, context: Request
     write_markers(services, request, respond, instant=Instant(context.now_ms, context.wall_ms))
 
 
-def refuse(request: WriteTxnMarkersRequest, error: ApiError, version: int) -> WriteTxnMarkersResponse:
+def error_response(request: WriteTxnMarkersRequest, error: ApiError, version: int) -> WriteTxnMarkersResponse:
     """Builds a response with this error for every partition."""
     return WriteTxnMarkersResponse(
         markers=[

@@ -134,7 +134,7 @@ class Router:
             request,
             header=header,
             connection=context.connection,
-            refuse=chosen.refuse,
+            error_response=chosen.error_response,
             throttle_ms=context.throttle_ms,
             request_bytes=len(frame),
             now_ms=context.now_ms,
@@ -154,7 +154,7 @@ class Router:
                 else:
                     pass_judge(chosen, services, request, now, respond)
             except ApiError as error:
-                respond.refuse(error)
+                respond.send_error(error)
             except Exception as error:
                 respond.failed(error)
 

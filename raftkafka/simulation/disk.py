@@ -50,7 +50,7 @@ class KilledMidStep(BaseException):
 class _Content:
     """The contents of a file. Reads see `data`; the durable version is `data[:durable_size] + truncated_durable_tail`."""
 
-    __slots__ = ("cut_stable_tail", "data", "stable_size")
+    __slots__ = ("data", "durable_size", "truncated_durable_tail")
 
     def __init__(self, data: bytes = b"") -> None:
         self.data = bytearray(data)

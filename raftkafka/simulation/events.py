@@ -103,7 +103,7 @@ class EventHeap:
 class Promise(Generic[T]):
     """A future result that one task awaits. Only the first completion counts, so a response that arrives after a timeout is ignored."""
 
-    __slots__ = ("_error", "_settled", "_then", "_value")
+    __slots__ = ("_done", "_error", "_then", "_value")
 
     def __init__(self) -> None:
         self._done = False

@@ -40,7 +40,7 @@ def test_leaders_move_by_load_and_rest_in_the_end() -> None:
 
 @pytest.mark.slow
 def test_leaders_that_never_rest_are_noticed(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(BalanceChecker, "rested_ms", lambda self, since_us: 0)
+    monkeypatch.setattr(BalanceChecker, "idle_ms", lambda self, since_us: 0)
     result = run_seed(2, profile=calm(liveness_ms=3_000))
     assert [violation.invariant for violation in result.violations] == ["B5 balance-comes-to-rest"]
 

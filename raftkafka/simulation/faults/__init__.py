@@ -24,8 +24,8 @@ from raftkafka.simulation.faults.values import (
 __all__ = [
     "ALL",
     "BASIC_KINDS",
-    "LOSSY_ENDS",
-    "UNCLEAN_ENDS",
+    "DATA_LOSS_KINDS",
+    "UNCLEAN_SHUTDOWN_KINDS",
     "Fault",
     "FaultKind",
     "FaultPlan",

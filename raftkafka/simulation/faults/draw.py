@@ -4,7 +4,7 @@ Each plan first picks a subset of the fault kinds, and a fault rate. This also e
 2012).
 
 A plan always allows the cluster to recover:
-- Brokers acknowledge records from the page cache, so a node may lose acknowledged records in one of the `DATA_LOSS_KINDS` faults and must fetch
+- Brokers acknowledge records from the page cache, so a node may lose acknowledged records in `DATA_LOSS_KINDS` faults and must fetch
   them from other replicas. No other node shuts down uncleanly within `power_off_distance_ms` of such a fault, because KIP-966 makes no
   stronger guarantee.
 - A wipe keeps the metadata log and the vote. A voter that returned with an empty disk and the same identity could vote twice, or form a

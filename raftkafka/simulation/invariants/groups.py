@@ -95,7 +95,7 @@ def served_offset_is_committed(key: str, offset: int, committed: Mapping[int, in
 def served_offset_is_current(key: str, offset: int, committed: Mapping[int, int], commits_at_request: int) -> Breach | None:
     """OffsetFetch never returns an offset that was overwritten before the request was sent.
 
-    `committed` maps each offset to the number of its latest commit. `commits_at_request` is the number of commits when the request was sent.
+    `committed` maps each offset to the number of its latest commit. `commits_at_request` is the commit count when the request was sent.
 
     Hazard: a coordinator that was isolated and replaced rewinds a consumer to a stale offset.
     Source: the Raft paper, 8 (a leader confirms its leadership before it serves a read).

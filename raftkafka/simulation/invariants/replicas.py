@@ -240,7 +240,7 @@ def high_watermark_monotonic(before: ReplicaView, view: ReplicaView, memory: Par
 def latest_never_goes_back(name: str, leader_epoch: int, end_offset: int, returned_before: Mapping[int, int]) -> Breach | None:
     """The latest offset that ListOffsets returns is never lower than one returned earlier in the same or an earlier leader epoch.
 
-    `returned_before` holds the offsets that were returned before this request was sent, by epoch. A leader that does not yet know that it was
+    `returned_before` holds the offsets returned before this request was sent, by epoch. A leader that does not yet know that it was
     deposed may return less than its successor.
 
     Hazard: a client receives end offset 100 and later 90, and misses the acknowledged records in between.

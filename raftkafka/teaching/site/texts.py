@@ -5,14 +5,14 @@ from __future__ import annotations
 from typing import Any
 
 from raftkafka.base.rules import Rule
-from raftkafka.simulation.trace_recorder import words_of
+from raftkafka.simulation.trace_recorder import describe_rule
 from raftkafka.teaching.lessons import LANGUAGES, Lesson, lessons
 
 
 def page_data() -> dict[str, Any]:
     """As JSON can hold it."""
     return {
-        "rules": [words_of(rule) for rule in Rule],
+        "rules": [describe_rule(rule) for rule in Rule],
         "lessons": {language: [_opening(lesson) for lesson in lessons(language)] for language in LANGUAGES},
     }
 

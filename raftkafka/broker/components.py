@@ -16,7 +16,7 @@ from raftkafka.base.slices import Slices
 from raftkafka.broker.bootstrap.initial_users import read_initial_users
 from raftkafka.broker.config.broker_config import BrokerConfig
 from raftkafka.broker.coordinators.coordinator_log import GroupLog
-from raftkafka.broker.coordinators.group_configs import SettingsInEffect, consumer_group_settings, share_group_settings
+from raftkafka.broker.coordinators.group_configs import EffectiveGroupSettings, consumer_group_settings, share_group_settings
 from raftkafka.broker.coordinators.producer_ids import ProducerIds
 from raftkafka.broker.coordinators.share_groups import ShareGroups
 from raftkafka.broker.effects import CloseConnection, NodeEffect
@@ -235,8 +235,8 @@ def build_components(
         slices=slices,
         settings=_group_settings(config),
         rng=child_rng(rng),
-        consumer_settings=SettingsInEffect(consumer_group_settings, lambda: services.config, lambda: services.image),
-        share_settings=SettingsInEffect(share_group_settings, lambda: services.config, lambda: services.image),
+        consumer_settings=EffectiveGroupSettings(consumer_group_settings, lambda: services.config, lambda: services.image),
+        share_settings=EffectiveGroupSettings(share_group_settings, lambda: services.config, lambda: services.image),
         session_lost=session_lost,
         session_expired=session_expired,
         failures=failures,

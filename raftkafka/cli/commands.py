@@ -114,11 +114,11 @@ def config_keys(topic: bool, acting: bool, containing: str) -> None:
 
     With CONTAINING, list only the keys that contain this text. The last column shows the allowed values.
     """
-    from raftkafka.broker.config.broker_config import ACTING_KEYS
+    from raftkafka.broker.config.broker_config import EFFECTIVE_KEYS
     from raftkafka.metadata.config_defs import BROKER_DEFS, TOPIC_DEFS
 
     for name, definition in sorted((TOPIC_DEFS if topic else BROKER_DEFS).items()):
-        if containing in name and not definition.internal and (topic or not acting or name in ACTING_KEYS):
+        if containing in name and not definition.internal and (topic or not acting or name in EFFECTIVE_KEYS):
             default = "(none)" if definition.default is None else definition.default
             click.echo("\t".join((name, definition.type.name.lower(), default, definition.allowed)).rstrip())
 

@@ -10,7 +10,7 @@ import trio
 
 from raftkafka.broker.components import Components
 from raftkafka.broker.metrics.page import metrics_page
-from raftkafka.broker.metrics.text import Bits, chosen, family, gauge
+from raftkafka.broker.metrics.text import Chunks, family, filter_families, gauge
 from raftkafka.operating_system import disk_io_bytes, open_file_limit, process_usage
 from raftkafka.server.http_door import Exchange, Route
 
@@ -26,7 +26,11 @@ def metrics_route(components: Components) -> Route:
 
     async def answer(exchange: Exchange) -> None:
         wanted = frozenset(parse_qs(exchange.query).get("name[]", ()))
-        bits = chosen(metrics_page(components, wanted), wanted) if wanted else itertools.chain(metrics_page(components), process_metrics())
+        bits = (
+            filter_families(metrics_page(components, wanted), wanted)
+            if wanted
+            else itertools.chain(metrics_page(components), process_metrics())
+        )
         await exchange.begin(content_type=CONTENT_TYPE)
         piece = ""
         for bit in bits:
@@ -40,7 +44,7 @@ def metrics_route(components: Components) -> Route:
     return answer
 
 
-def process_metrics() -> Bits:
+def process_metrics() -> Chunks:
     """CPU, memory and files, under the names that all of Prometheus' client libraries use."""
     yield from family("process_cpu_seconds_total", "counter", "CPU time of the process.", [("", time.process_time())])
     yield from family("process_start_time_seconds", "gauge", "When the process started.", [("", STARTED_SECONDS)])

@@ -112,7 +112,7 @@ def _add_format(parser: CommandParser) -> None:
 
 def _format(given: argparse.Namespace) -> int:
     from raftkafka.broker.bootstrap.formatting import FormatError, directories_of, format_directories, inspect_directories
-    from raftkafka.broker.bootstrap.initial_users import BadUser, parse_user
+    from raftkafka.broker.bootstrap.initial_users import InvalidScramUser, parse_user
 
     config = _load(given.config)
     _check_format(given, config)
@@ -130,7 +130,7 @@ def _format(given: argparse.Namespace) -> int:
         initial = _initial_voters(given, config)
         users = [parse_user(text) for text in given.add_scram or ()]
         formatted = format_directories(config, given.cluster_id, ignore_formatted=given.ignore_formatted, initial=initial, users=users)
-    except (FormatError, BadUser) as error:
+    except (FormatError, InvalidScramUser) as error:
         raise ToolError(str(error)) from None
     if not formatted:
         print("All of the log directories are already formatted.")
@@ -143,14 +143,14 @@ def _format(given: argparse.Namespace) -> int:
 def _initial_voters(given: argparse.Namespace, config: BrokerConfig) -> InitialVoters | None:
     """Returns the node's initial voters, or None if it needs none because the quorum is static or the node is not a controller."""
     from raftkafka.base.ids import DirectoryId, random_id
-    from raftkafka.broker.bootstrap.initial_voters import BadVoters, parse_initial_controllers, standalone, without_voters
+    from raftkafka.broker.bootstrap.initial_voters import InvalidVoters, parse_initial_controllers, standalone, without_voters
 
     if given.standalone:
         return standalone(config, DirectoryId(random_id(random.SystemRandom())))
     if given.initial_controllers is not None:
         try:
             return parse_initial_controllers(given.initial_controllers, node_id=config.node_id, listener=config.controller_listener_name)
-        except BadVoters as error:
+        except InvalidVoters as error:
             raise ToolError(str(error)) from None
     return without_voters() if config.is_controller and "controller.quorum.voters" not in config.static else None
 

@@ -5,6 +5,6 @@ from __future__ import annotations
 from raftkafka.broker.membership.session import ControllerSession
 
 
-def session_of_one_of_three() -> ControllerSession:
+def three_node_session() -> ControllerSession:
     """Returns the session of a broker in a three-node cluster that has applied all metadata."""
     return ControllerSession(timeout_ms=3_000, applied_offset=lambda: 1 << 62)

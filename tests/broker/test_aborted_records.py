@@ -38,19 +38,19 @@ def committed_from(node: OneNode, offset: int) -> dict[int, bytes]:
         request = FetchRequest(
             max_wait_ms=0, min_bytes=0, isolation_level=READ_COMMITTED, topics=[FetchTopic(topic="orders", partitions=[partition])]
         )
-        (answer,) = node.request(request, FetchResponse, version=11).responses[0].partitions
-        assert answer.error_code == 0
-        if not answer.records:
+        (result,) = node.request(request, FetchResponse, version=11).responses[0].partitions
+        assert result.error_code == 0
+        if not result.records:
             return found
-        begun = {each.producer_id: each.first_offset for each in reversed(answer.aborted_transactions or [])}
-        for position, header in batches(answer.records):
+        begun = {each.producer_id: each.first_offset for each in reversed(result.aborted_transactions or [])}
+        for position, header in batches(result.records):
             if header.is_control:
-                marker = read_end_transaction_marker(answer.records, position)
+                marker = read_end_transaction_marker(result.records, position)
                 if marker is not None and marker.control_type is ControlType.ABORT:
                     begun.pop(header.producer_id, None)
             elif not (header.is_transactional and header.last_offset >= begun.get(header.producer_id, header.next_offset)):
                 found |= {
-                    record.offset: record.value or b"" for record in decode_records(answer.records, position) if record.offset >= offset
+                    record.offset: record.value or b"" for record in decode_records(result.records, position) if record.offset >= offset
                 }
             offset = header.next_offset
 

@@ -27,7 +27,7 @@ class Net:
     def __init__(self) -> None:
         self.sent: list[tuple[NodeId, int]] = []
         self.reachable = True
-        self.answers: list[ControlReply | None] = []
+        self.responses: list[ControlReply | None] = []
         self.channel = ControllerChannel(send=self.send)
 
     def send(self, to: NodeId, correlation_id: int, request: ControlRequest) -> bool:
@@ -35,48 +35,48 @@ class Net:
             self.sent.append((to, correlation_id))
         return self.reachable
 
-    def ask(self, *, repeatable: bool = True) -> None:
-        self.channel.request(REQUEST, self.answers.append, deadline_ms=1000, repeatable=repeatable)
+    def send_request(self, *, repeatable: bool = True) -> None:
+        self.channel.request(REQUEST, self.responses.append, deadline_ms=1000, repeatable=repeatable)
 
 
 def test_a_request_waits_until_there_is_a_controller() -> None:
     net = Net()
-    net.ask()
+    net.send_request()
     assert net.sent == []
     net.channel.controller_changed(NodeId(2))
     net.channel.reply(net.sent[0][1], REPLY, 0)
-    assert net.answers == [REPLY]
+    assert net.responses == [REPLY]
 
 
 def test_request_is_retried_after_not_controller() -> None:
     net = Net()
     net.channel.controller_changed(NodeId(2))
-    net.ask()
+    net.send_request()
     net.channel.reply(net.sent[0][1], AllocateProducerIdsReply(error=ErrorCode.NOT_CONTROLLER), 100)
     net.channel.tick(100 + RETRY_BACKOFF_MS)
     assert [to for to, _ in net.sent] == [2, 2]
-    assert net.answers == []
+    assert net.responses == []
 
 
 def test_repeatable_request_is_resent_to_the_new_controller() -> None:
     net = Net()
     net.channel.controller_changed(NodeId(2))
-    net.ask()
+    net.send_request()
     net.channel.controller_changed(NO_NODE)
     net.channel.controller_changed(NodeId(3))
     assert [to for to, _ in net.sent] == [2, 3]
     net.channel.reply(net.sent[0][1], REPLY, 0)
     net.channel.reply(net.sent[1][1], REPLY, 0)
-    assert net.answers == [REPLY], "the second answer belongs to nobody"
+    assert net.responses == [REPLY], "the second answer belongs to nobody"
 
 
 def test_non_repeatable_request_fails_when_the_controller_changes() -> None:
     """The old controller may have applied the request, so a retry could return a wrong error."""
     net = Net()
     net.channel.controller_changed(NodeId(2))
-    net.ask(repeatable=False)
+    net.send_request(repeatable=False)
     net.channel.controller_changed(NodeId(3))
-    assert net.answers == [None]
+    assert net.responses == [None]
     assert [to for to, _ in net.sent] == [2]
 
 
@@ -84,7 +84,7 @@ def test_unsent_request_is_sent_when_a_connection_opens() -> None:
     net = Net()
     net.reachable = False
     net.channel.controller_changed(NodeId(2))
-    net.ask()
+    net.send_request()
     net.reachable = True
     net.channel.connection_opened()
     assert [to for to, _ in net.sent] == [2]
@@ -93,7 +93,7 @@ def test_unsent_request_is_sent_when_a_connection_opens() -> None:
 def test_request_is_retried_after_connection_loss() -> None:
     net = Net()
     net.channel.controller_changed(NodeId(2))
-    net.ask()
+    net.send_request()
     net.channel.connection_lost(NodeId(2), 50)
     net.channel.tick(50 + RETRY_BACKOFF_MS)
     assert [to for to, _ in net.sent] == [2, 2]
@@ -101,10 +101,10 @@ def test_request_is_retried_after_connection_loss() -> None:
 
 def test_request_fails_at_its_deadline() -> None:
     net = Net()
-    net.ask()
+    net.send_request()
     assert net.channel.next_deadline_ms() == 1000
     net.channel.tick(1000)
-    assert net.answers == [None]
+    assert net.responses == [None]
     net.channel.controller_changed(NodeId(2))
     assert net.sent == []
 
@@ -112,16 +112,16 @@ def test_request_fails_at_its_deadline() -> None:
 def test_requests_for_clients_fail_at_once_on_an_isolated_broker() -> None:
     """The client can use another broker. The broker's own requests keep waiting."""
     net = Net()
-    net.ask()
-    net.channel.request(REQUEST, net.answers.append, deadline_ms=1000, for_client=True)
-    assert net.answers == []
+    net.send_request()
+    net.channel.request(REQUEST, net.responses.append, deadline_ms=1000, for_client=True)
+    assert net.responses == []
     net.channel.session_changed(is_lost=True)
-    assert net.answers == [None]
-    net.channel.request(REQUEST, net.answers.append, deadline_ms=1000, for_client=True)
-    assert net.answers == [None, None]
+    assert net.responses == [None]
+    net.channel.request(REQUEST, net.responses.append, deadline_ms=1000, for_client=True)
+    assert net.responses == [None, None]
     net.channel.session_changed(is_lost=False)
-    net.channel.request(REQUEST, net.answers.append, deadline_ms=1000, for_client=True)
-    assert net.answers == [None, None]
+    net.channel.request(REQUEST, net.responses.append, deadline_ms=1000, for_client=True)
+    assert net.responses == [None, None]
 
 
 def test_two_processes_of_a_node_do_not_use_the_same_correlation_ids() -> None:

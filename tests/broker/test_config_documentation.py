@@ -6,7 +6,7 @@ import re
 
 import pytest
 
-from raftkafka.broker.config.broker_config import ACTING_KEYS
+from raftkafka.broker.config.broker_config import EFFECTIVE_KEYS
 from raftkafka.metadata.config_defs import BROKER_DEFS, DYNAMIC_ONLY_DEFS, GROUP_DEFS, TOPIC_DEFS
 from raftkafka.metadata.config_docs import BROKER_DOCS, GROUP_DOCS, TOPIC_DOCS, documentation
 from raftkafka.metadata.configs import ResourceType
@@ -15,7 +15,7 @@ from tests.broker.one_node import OneNode
 
 
 def test_every_config_with_an_effect_is_documented() -> None:
-    assert sorted({*(ACTING_KEYS & BROKER_DEFS.keys()), *DYNAMIC_ONLY_DEFS} - BROKER_DOCS.keys()) == []
+    assert sorted({*(EFFECTIVE_KEYS & BROKER_DEFS.keys()), *DYNAMIC_ONLY_DEFS} - BROKER_DOCS.keys()) == []
     assert TOPIC_DOCS.keys() == {name for name in TOPIC_DEFS if not name.startswith(("remote.", "local.", "preallocate"))}
     assert GROUP_DOCS.keys() == {name for name in GROUP_DEFS if not name.startswith("streams.")}
 

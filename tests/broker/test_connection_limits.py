@@ -57,8 +57,8 @@ def test_controller_listener_is_exempt() -> None:
 def test_address_above_its_creation_rate_is_throttled() -> None:
     of = limits(connection_quota(5))
     assert all(admit(of).refusal == "" for _ in range(50)), "ten seconds' worth is free"
-    refused = admit(of)
-    assert refused.refusal and refused.only_nodes and 150 <= refused.close_after_ms <= 250
+    rejected = admit(of)
+    assert rejected.refusal and rejected.only_nodes and 150 <= rejected.close_after_ms <= 250
     assert admit(of, "10.0.0.2").refusal == ""
     assert admit(of, now_ms=11_000).refusal == "", "the first ones are out of all windows"
 

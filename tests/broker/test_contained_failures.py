@@ -43,12 +43,12 @@ from tests.broker.one_node import OneNode
 from tests.broker.records import produce, produce_values, record
 
 
-class Odd(Exception):
+class InjectedError(Exception):
     """The unexpected exception that the tests inject."""
 
 
 def fail(*args: object, **kwargs: object) -> NoReturn:
-    raise Odd("nobody thought of this")
+    raise InjectedError("nobody thought of this")
 
 
 @pytest.fixture
@@ -59,16 +59,16 @@ def node() -> OneNode:
     return node
 
 
-def told(node: OneNode) -> list[Observed]:
+def logged_failures(node: OneNode) -> list[Observed]:
     return [observed for observed in node.observed if observed.kind == UNFORESEEN]
 
 
 @contextmanager
-def costs_one_failure(node: OneNode) -> Iterator[None]:
+def expect_one_contained_failure(node: OneNode) -> Iterator[None]:
     """Asserts that the block causes exactly one logged and counted error with a traceback, and that the node still works afterwards."""
-    before = len(told(node))
+    before = len(logged_failures(node))
     yield
-    failures = told(node)[before:]
+    failures = logged_failures(node)[before:]
     assert [failure.fields["error"] for failure in failures] == ["Odd: nobody thought of this"]
     assert "raise Odd" in failures[0].fields["traceback"]
     assert failures[0].fields["count"] == before + 1
@@ -85,7 +85,7 @@ def metadata(node: OneNode, connection: Connection | None = None) -> MetadataRes
 def test_handler_exception_returns_an_error_and_keeps_the_connection(node: OneNode, monkeypatch: pytest.MonkeyPatch) -> None:
     connection = node.connect()
     handler(describe_cluster.API_KEY)  # imports the handler module
-    with costs_one_failure(node):
+    with expect_one_contained_failure(node):
         with monkeypatch.context() as patch:
             patch.setattr(describe_cluster, "cluster_operations", fail)
             response = node.request(DescribeClusterRequest(), DescribeClusterResponse, version=0, connection=connection)
@@ -98,7 +98,7 @@ def test_encoding_error_fails_only_its_request(node: OneNode, monkeypatch: pytes
     monkeypatch.setattr(node.node.components.services, "cluster_id", 17)
     response = node.request(DescribeClusterRequest(), DescribeClusterResponse, version=0)
     assert response.error_code == ErrorCode.UNKNOWN_SERVER_ERROR
-    assert len(told(node)) == 1
+    assert len(logged_failures(node)) == 1
 
 
 @pytest.mark.parametrize(("names", "version", "closes"), [(None, 9, True), (["t"], 9, False), (None, 13, False)])
@@ -119,7 +119,7 @@ def test_connection_is_closed_if_no_error_response_is_possible(node: OneNode, mo
     monkeypatch.setattr("raftkafka.broker.handlers.produce.decode_produce_request", fail)
     node.send(bad, encode_request(0, 9, 1, "test", ProduceRequest(acks=1, timeout_ms=0, topic_data=[]))[4:])
     assert [connection for connection, _ in node.closed] == [bad]
-    assert len(told(node)) == 1
+    assert len(logged_failures(node)) == 1
     assert metadata(node, good).topics
 
 
@@ -132,13 +132,13 @@ def test_exception_in_an_early_request_is_contained(monkeypatch: pytest.MonkeyPa
         node.send(connection, encode_request(60, 0, 1, "test", DescribeClusterRequest())[4:])
         node.run(2_000)
     assert len(node.frames(connection)) == 1
-    assert len(told(node)) == 1
+    assert len(logged_failures(node)) == 1
     assert metadata(node).brokers
 
 
 def test_exception_in_a_handler_continuation_is_contained(node: OneNode, monkeypatch: pytest.MonkeyPatch) -> None:
     """FindCoordinator continues when the offsets topic exists, while the node is processing the controller's response."""
-    with costs_one_failure(node):
+    with expect_one_contained_failure(node):
         with monkeypatch.context() as patch:
             patch.setattr("raftkafka.broker.handlers.find_coordinator._coordinator", fail)
             response = node.request(FindCoordinatorRequest(key="g"), FindCoordinatorResponse, version=3)
@@ -152,9 +152,9 @@ def test_read_exception_fails_only_its_partition(node: OneNode, monkeypatch: pyt
     def read_but_the_first(replicas: Any, fetched: Any, **limits: Any) -> Any:
         return fail() if fetched.request.partition == 0 else read(replicas, fetched, **limits)
 
-    asked = [FetchPartition(partition=index, fetch_offset=0, partition_max_bytes=1_000) for index in (0, 1)]
-    request = FetchRequest(max_wait_ms=max_wait_ms, min_bytes=1, max_bytes=1_000, topics=[FetchTopic(topic="t", partitions=asked)])
-    with costs_one_failure(node), monkeypatch.context() as patch:
+    requested = [FetchPartition(partition=index, fetch_offset=0, partition_max_bytes=1_000) for index in (0, 1)]
+    request = FetchRequest(max_wait_ms=max_wait_ms, min_bytes=1, max_bytes=1_000, topics=[FetchTopic(topic="t", partitions=requested)])
+    with expect_one_contained_failure(node), monkeypatch.context() as patch:
         patch.setattr(fetch_service, "read", read_but_the_first)
         response = node.request(request, FetchResponse, version=4)
         codes = {each.partition_index: each.error_code for each in response.responses[0].partitions}
@@ -163,32 +163,32 @@ def test_read_exception_fails_only_its_partition(node: OneNode, monkeypatch: pyt
 
 def test_exception_in_a_long_poll_does_not_affect_the_producer(node: OneNode, monkeypatch: pytest.MonkeyPatch) -> None:
     connection = node.connect()
-    asked = [FetchPartition(partition=0, fetch_offset=2, partition_max_bytes=1_000)]
-    request = FetchRequest(max_wait_ms=10_000, min_bytes=1, max_bytes=1_000, topics=[FetchTopic(topic="t", partitions=asked)])
+    requested = [FetchPartition(partition=0, fetch_offset=2, partition_max_bytes=1_000)]
+    request = FetchRequest(max_wait_ms=10_000, min_bytes=1, max_bytes=1_000, topics=[FetchTopic(topic="t", partitions=requested)])
     node.send(connection, encode_request(1, 4, 1, "test", request)[4:])
-    with costs_one_failure(node), monkeypatch.context() as patch:
+    with expect_one_contained_failure(node), monkeypatch.context() as patch:
         patch.setattr(fetch_service, "read", fail)
         assert produce_values(node, "t", b"c").error_code == ErrorCode.NONE
         assert len(node.frames(connection)) == 1
 
 
 def test_exception_in_list_offsets_returns_an_error(node: OneNode, monkeypatch: pytest.MonkeyPatch) -> None:
-    asked = [ListOffsetsTopic(name="t", partitions=[ListOffsetsPartition(partition_index=0, timestamp=-3)])]
-    with costs_one_failure(node), monkeypatch.context() as patch:
+    requested = [ListOffsetsTopic(name="t", partitions=[ListOffsetsPartition(partition_index=0, timestamp=-3)])]
+    with expect_one_contained_failure(node), monkeypatch.context() as patch:
         patch.setattr(PartitionLog, "offset_of_max_timestamp", fail)
-        response = node.request(ListOffsetsRequest(replica_id=-1, topics=asked), ListOffsetsResponse, version=7)
+        response = node.request(ListOffsetsRequest(replica_id=-1, topics=requested), ListOffsetsResponse, version=7)
         assert response.topics[0].partitions[0].error_code == ErrorCode.UNKNOWN_SERVER_ERROR
 
 
 def test_exception_before_an_append_returns_an_error(node: OneNode, monkeypatch: pytest.MonkeyPatch) -> None:
-    with costs_one_failure(node), monkeypatch.context() as patch:
+    with expect_one_contained_failure(node), monkeypatch.context() as patch:
         patch.setattr("raftkafka.storage.partition_log.read_produced_batch", fail)
         assert produce_values(node, "t", b"c").error_code == ErrorCode.UNKNOWN_SERVER_ERROR
 
 
 def test_exception_during_an_append_takes_only_that_log_offline(node: OneNode, monkeypatch: pytest.MonkeyPatch) -> None:
     node.create_topic("bad")
-    with costs_one_failure(node), monkeypatch.context() as patch:
+    with expect_one_contained_failure(node), monkeypatch.context() as patch:
         patch.setattr("raftkafka.storage.segment.LogSegment.append", fail)
         assert produce_values(node, "bad", b"c").error_code == ErrorCode.UNKNOWN_SERVER_ERROR
     assert produce_values(node, "bad", b"d").error_code == ErrorCode.KAFKA_STORAGE_ERROR
@@ -203,7 +203,7 @@ def test_exception_in_retention_or_compaction_is_contained(monkeypatch: pytest.M
         for number in range(3):
             assert produce(node, "t", build_batch([record(b"a", key=b"k", timestamp=node.now_ms + number)])).error_code == ErrorCode.NONE
             node.run(20_000)
-    assert told(node)
+    assert logged_failures(node)
     assert produce(node, "t", build_batch([record(b"a", key=b"k")])).error_code == ErrorCode.NONE
 
 
@@ -220,14 +220,14 @@ def test_exception_while_opening_a_log_fails_only_its_partition(node: OneNode, m
         node.run(10_000)
     assert produce_values(node, "good", b"a").error_code == ErrorCode.NONE
     assert produce_values(node, "t", b"a").error_code == ErrorCode.KAFKA_STORAGE_ERROR
-    assert len(told(node)) == 1
+    assert len(logged_failures(node)) == 1
 
 
 def test_records_stay_deleted_if_building_the_response_fails(node: OneNode, monkeypatch: pytest.MonkeyPatch) -> None:
     request = DeleteRecordsRequest(
         topics=[DeleteRecordsTopic(name="t", partitions=[DeleteRecordsPartition(partition_index=0, offset=1)])], timeout_ms=1_000
     )
-    with costs_one_failure(node), monkeypatch.context() as patch:
+    with expect_one_contained_failure(node), monkeypatch.context() as patch:
         patch.setattr("raftkafka.broker.handlers.delete_records.DeleteRecordsResponse", fail, raising=True)
         connection = node.connect()
         node.send(connection, encode_request(21, 2, 1, "test", request)[4:])
@@ -251,7 +251,7 @@ def test_controller_exception_returns_an_error_and_leaves_no_partial_change(
 ) -> None:
     request = CreateTopicsRequest(topics=[CreatableTopic(name="new", num_partitions=1, replication_factor=1)], timeout_ms=5_000)
     offset = node.node.components.services.image.offset
-    with costs_one_failure(node), monkeypatch.context() as patch:
+    with expect_one_contained_failure(node), monkeypatch.context() as patch:
         patch.setattr(place, fail)
         response = node.request(request, CreateTopicsResponse, version=7)
         assert response.topics[0].error_code == ErrorCode.UNKNOWN_SERVER_ERROR
@@ -264,7 +264,7 @@ def test_balancer_is_retried_after_an_exception(node: OneNode, monkeypatch: pyte
     with monkeypatch.context() as patch:
         patch.setattr("raftkafka.controller.balancer.Balancer.decide", fail)
         node.run(10_000)
-    assert 1 <= len(told(node)) <= 20
+    assert 1 <= len(logged_failures(node)) <= 20
     assert node.create_topic("later")
 
 
@@ -293,7 +293,7 @@ def coordinator(node: OneNode) -> OneNode:
 
 
 def test_exception_in_offset_commit_reloads_the_groups_from_the_log(coordinator: OneNode, monkeypatch: pytest.MonkeyPatch) -> None:
-    with costs_one_failure(coordinator), monkeypatch.context() as patch:
+    with expect_one_contained_failure(coordinator), monkeypatch.context() as patch:
         patch.setattr("raftkafka.group.commits.offset_record", fail)
         assert commit(coordinator, "g", 5) == ErrorCode.UNKNOWN_SERVER_ERROR
     coordinator.run(10)
@@ -301,7 +301,7 @@ def test_exception_in_offset_commit_reloads_the_groups_from_the_log(coordinator:
 
 
 def test_exception_in_join_group_leaves_no_partial_member(coordinator: OneNode, monkeypatch: pytest.MonkeyPatch) -> None:
-    with costs_one_failure(coordinator), monkeypatch.context() as patch:
+    with expect_one_contained_failure(coordinator), monkeypatch.context() as patch:
         patch.setattr("raftkafka.group.rebalance.prepare_rebalance", fail)
         assert join(coordinator, "g").error_code == ErrorCode.NOT_COORDINATOR  # like every request that waited on this coordinator
     coordinator.run(10)
@@ -312,7 +312,7 @@ def test_exception_in_join_group_leaves_no_partial_member(coordinator: OneNode, 
 
 def test_exception_in_a_group_timer_is_contained(coordinator: OneNode, monkeypatch: pytest.MonkeyPatch) -> None:
     assert join(coordinator, "g").error_code == ErrorCode.NONE
-    with costs_one_failure(coordinator), monkeypatch.context() as patch:
+    with expect_one_contained_failure(coordinator), monkeypatch.context() as patch:
         patch.setattr("raftkafka.group.rebalance.remove_member", fail)
         patch.setattr("raftkafka.group.rebalance._expire_pending_sync", fail)
         coordinator.run(11_000)
@@ -323,7 +323,7 @@ def test_repeated_exception_does_not_flood_the_log() -> None:
     lines: list[Observed] = []
     failures = Failures(lines.append)
     for _ in range(1_000):
-        with pytest.raises(Odd) as caught:
+        with pytest.raises(InjectedError) as caught:
             fail()
         assert failures.refusal(caught.value).code is ErrorCode.UNKNOWN_SERVER_ERROR
     assert failures.count == 1_000

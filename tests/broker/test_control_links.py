@@ -8,7 +8,7 @@ from raftkafka.base.ids import NodeId
 from raftkafka.broker.effects import CloseLink, LinkId, NodeEffect, OpenLink
 from raftkafka.broker.network.connection import Connection
 from raftkafka.broker.quorum.control_frames import Hello, encode_control
-from raftkafka.broker.quorum.control_links import CONTACT_PATIENCE_MS, REDIAL_BACKOFF_MS, ControlLinks
+from raftkafka.broker.quorum.control_links import CONTACT_DELAY_MS, REDIAL_BACKOFF_MS, ControlLinks
 
 TO_2 = LinkId("control/2")
 PROBE_4 = LinkId("probe/4")
@@ -189,7 +189,7 @@ def test_contacts_are_not_dialed_while_a_leader_is_known() -> None:
     net.start(voters=(2,))
     assert net.dialed() == [TO_2]
     net.links.leader_changed(NodeId(2), 1_100)
-    net.links.tick(1_000 + CONTACT_PATIENCE_MS)
+    net.links.tick(1_000 + CONTACT_DELAY_MS)
     assert net.dialed() == []
 
 
@@ -197,8 +197,8 @@ def test_contacts_are_dialed_after_a_period_without_a_leader() -> None:
     net = Net(voters=(), contacts=[("127.0.0.1", 9005)])
     net.start(voters=(2,))
     net.dialed()
-    assert net.links.next_deadline_ms() == 1_000 + CONTACT_PATIENCE_MS
-    net.links.tick(1_000 + CONTACT_PATIENCE_MS)
+    assert net.links.next_deadline_ms() == 1_000 + CONTACT_DELAY_MS
+    net.links.tick(1_000 + CONTACT_DELAY_MS)
     assert net.dialed() == [CONTACT]
 
 

@@ -29,15 +29,15 @@ def node() -> OneNode:
 
 def delete(node: OneNode, topic: str, offset: int, *, partition: int = 0, version: int = 2) -> tuple[int, int]:
     """Sends DeleteRecords, and returns the error code and the low watermark."""
-    asked = DeleteRecordsTopic(name=topic, partitions=[DeleteRecordsPartition(partition_index=partition, offset=offset)])
-    response = node.request(DeleteRecordsRequest(topics=[asked], timeout_ms=1_000), DeleteRecordsResponse, version=version)
+    requested = DeleteRecordsTopic(name=topic, partitions=[DeleteRecordsPartition(partition_index=partition, offset=offset)])
+    response = node.request(DeleteRecordsRequest(topics=[requested], timeout_ms=1_000), DeleteRecordsResponse, version=version)
     (result,) = response.topics[0].partitions
     return result.error_code, result.low_watermark
 
 
 def earliest(node: OneNode) -> int:
-    asked = ListOffsetsTopic(name="events", partitions=[ListOffsetsPartition(partition_index=0, timestamp=EARLIEST)])
-    response = node.request(ListOffsetsRequest(replica_id=-1, topics=[asked]), ListOffsetsResponse, version=7)
+    requested = ListOffsetsTopic(name="events", partitions=[ListOffsetsPartition(partition_index=0, timestamp=EARLIEST)])
+    response = node.request(ListOffsetsRequest(replica_id=-1, topics=[requested]), ListOffsetsResponse, version=7)
     return response.topics[0].partitions[0].offset
 
 

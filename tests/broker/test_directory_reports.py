@@ -21,7 +21,7 @@ from raftkafka.storage.config import LogConfig
 from raftkafka.storage.log_manager import LogManager
 from raftkafka.storage.meta_properties import MetaProperties, write_meta_properties
 from tests.broker.one_node import OneNode
-from tests.broker.sessions import session_of_one_of_three
+from tests.broker.sessions import three_node_session
 from tests.broker.test_log_directories import Node
 
 KEY = PartitionKey(TopicId(b"the-topic-id-16b"), 0)
@@ -30,7 +30,7 @@ A, B, GONE = (DirectoryId(letter * 16) for letter in (b"a", b"b", b"g"))
 
 
 @attrs.define(eq=False)
-class Told:
+class ReportingBroker:
     """A broker with epoch 5 and the directories a and b. The metadata assigns its partition to a directory that no longer exists."""
 
     sent: list[tuple[int, AssignReplicas]] = attrs.field(factory=list)
@@ -52,7 +52,7 @@ class Told:
             self.channel,
             applied_offset=lambda: 0,
             ready=lambda: True,
-            session=session_of_one_of_three(),
+            session=three_node_session(),
             timeout=AdaptiveTimeout(3_000),
         )
         lifecycle.broker_epoch = 5
@@ -71,7 +71,7 @@ class Told:
         self.sent.append((correlation_id, request))
         return True
 
-    def answer(self, error: ErrorCode = ErrorCode.NONE) -> None:
+    def respond(self, error: ErrorCode = ErrorCode.NONE) -> None:
         self.channel.reply(self.sent[-1][0], AssignReplicasReply(error=error), 0)
 
     def last(self) -> tuple[DirectoryId, bool]:
@@ -80,28 +80,28 @@ class Told:
 
 
 def test_assignment_is_resent_until_it_is_accepted() -> None:
-    told = Told()
-    told.logs.create(KEY, "events", LogConfig(), 0, is_new=False)
-    told.reports.process_pending(0)
-    assert told.last() == (A, True)
-    told.reports.process_pending(1)
-    assert len(told.sent) == 1  # the first report is still in flight
-    told.answer(ErrorCode.STALE_BROKER_EPOCH)
-    assert told.reports.next_deadline_ms() == 51
-    told.reports.process_pending(51)
-    assert (len(told.sent), told.last()) == (2, (A, True))
+    broker = ReportingBroker()
+    broker.logs.create(KEY, "events", LogConfig(), 0, is_new=False)
+    broker.reports.process_pending(0)
+    assert broker.last() == (A, True)
+    broker.reports.process_pending(1)
+    assert len(broker.sent) == 1  # the first report is still in flight
+    broker.respond(ErrorCode.STALE_BROKER_EPOCH)
+    assert broker.reports.next_deadline_ms() == 51
+    broker.reports.process_pending(51)
+    assert (len(broker.sent), broker.last()) == (2, (A, True))
 
 
 def test_recreated_log_is_reported_once_even_if_it_moves() -> None:
     """The replica may have caught up in the meantime, and a second report would make it ineligible for leadership again."""
-    told = Told()
-    told.logs.create(KEY, "events", LogConfig(), 0, is_new=False)
-    told.reports.process_pending(0)
-    assert told.last() == (A, True)
-    told.logs.placement.put(KEY, told.logs.placement.directories[1])
-    told.answer()
-    told.reports.process_pending(100)
-    assert told.last() == (B, False)
+    broker = ReportingBroker()
+    broker.logs.create(KEY, "events", LogConfig(), 0, is_new=False)
+    broker.reports.process_pending(0)
+    assert broker.last() == (A, True)
+    broker.logs.placement.put(KEY, broker.logs.placement.directories[1])
+    broker.respond()
+    broker.reports.process_pending(100)
+    assert broker.last() == (B, False)
 
 
 def test_node_exits_if_it_cannot_report_a_failed_directory_in_time() -> None:

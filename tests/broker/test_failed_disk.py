@@ -24,7 +24,7 @@ def produce(node: OneNode) -> list[NodeEffect]:
     return node.node.process_pending(node.now_ms)
 
 
-def says_anything(effects: list[NodeEffect]) -> bool:
+def sends_response(effects: list[NodeEffect]) -> bool:
     return any(isinstance(effect, Flush) and effect.connection.out for effect in effects)
 
 
@@ -39,7 +39,7 @@ def test_node_exits_without_responding_when_its_only_directory_is_full() -> None
     node.disk.capacity_bytes = 0
     effects = produce(node)
     assert len(halts(effects)) == 1
-    assert not says_anything(effects)
+    assert not sends_response(effects)
 
 
 def test_node_exits_when_fsync_fails_in_its_only_directory() -> None:
@@ -61,7 +61,7 @@ def test_node_with_another_log_directory_keeps_running() -> None:
     node.disk.failing = ("more",) if node.disk.exists("more/orders-0") else ("data",)
     effects = produce(node)
     assert halts(effects) == []
-    assert says_anything(effects)
+    assert sends_response(effects)
 
 
 def test_one_corrupt_log_does_not_stop_the_node() -> None:

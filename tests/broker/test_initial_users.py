@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from raftkafka.broker.bootstrap.initial_users import INITIAL_USERS_FILE, BadUser, parse_user
+from raftkafka.broker.bootstrap.initial_users import INITIAL_USERS_FILE, InvalidScramUser, parse_user
 from raftkafka.metadata.records import encode_batch
 from raftkafka.metadata.scram import ScramUser
 from raftkafka.security.scram import credential_from, salted_password
@@ -35,5 +35,5 @@ def test_initial_users_are_written_to_the_metadata() -> None:
     ],
 )
 def test_invalid_user_specification_is_rejected(text: str, reason: str) -> None:
-    with pytest.raises(BadUser, match=reason):
+    with pytest.raises(InvalidScramUser, match=reason):
         parse_user(text)

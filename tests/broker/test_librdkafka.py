@@ -24,6 +24,6 @@ def test_fenced_broker_is_listed_only_for_librdkafka(software: str, listed: list
     connection = node.connect()
     hello = ApiVersionsRequest(client_software_name=software, client_software_version="2.16.0")
     node.request(hello, ApiVersionsResponse, version=3, connection=connection)
-    answer = node.request(MetadataRequest(topics=[]), MetadataResponse, version=12, connection=connection)
-    assert [broker.node_id for broker in answer.brokers] == listed
-    assert answer.controller_id == 1
+    result = node.request(MetadataRequest(topics=[]), MetadataResponse, version=12, connection=connection)
+    assert [broker.node_id for broker in result.brokers] == listed
+    assert result.controller_id == 1

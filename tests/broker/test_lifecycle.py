@@ -11,11 +11,11 @@ from raftkafka.broker.membership.lifecycle import BrokerLifecycle, BrokerState, 
 from raftkafka.broker.quorum.control_frames import ControlRequest
 from raftkafka.broker.quorum.controller_channel import ControllerChannel
 from raftkafka.metadata.control_messages import BrokerHeartbeat, BrokerHeartbeatReply, RegisterBroker, RegisterBrokerReply
-from tests.broker.sessions import session_of_one_of_three
+from tests.broker.sessions import three_node_session
 
 
 @attrs.define(eq=False)
-class Life:
+class LifecycleHarness:
     """A broker with epoch 5. The test supplies the controller's responses."""
 
     sent: list[tuple[int, ControlRequest]] = attrs.field(factory=list)
@@ -44,20 +44,20 @@ class Life:
             applied_offset=lambda: 9,
             ready=lambda: self.ready,
             lost=lambda: self.lost,
-            session=session_of_one_of_three(),
+            session=three_node_session(),
             timeout=AdaptiveTimeout(3_000),
         )
         self.lifecycle.start(0)
         self.lifecycle.tick(0)
-        self.answer(RegisterBrokerReply(broker_epoch=5))
+        self.respond(RegisterBrokerReply(broker_epoch=5))
         self.lifecycle.tick(1)
-        self.answer(BrokerHeartbeatReply(is_caught_up=True, is_fenced=not self.ready))
+        self.respond(BrokerHeartbeatReply(is_caught_up=True, is_fenced=not self.ready))
 
     def _send(self, controller: NodeId, correlation_id: int, request: ControlRequest) -> bool:
         self.sent.append((correlation_id, request))
         return True
 
-    def answer(self, reply: RegisterBrokerReply | BrokerHeartbeatReply) -> None:
+    def respond(self, reply: RegisterBrokerReply | BrokerHeartbeatReply) -> None:
         self.channel.reply(self.sent[-1][0], reply, 0)
 
     def stop_at(self, now_ms: int) -> BrokerHeartbeat:
@@ -69,117 +69,117 @@ class Life:
 
 
 def test_shutdown_waits_for_the_controller() -> None:
-    life = Life()
-    assert life.stop_at(100).want_shutdown
-    life.answer(BrokerHeartbeatReply(is_caught_up=True, is_fenced=False))
-    assert life.lifecycle.state is BrokerState.PENDING_CONTROLLED_SHUTDOWN
-    life.lifecycle.tick(1_000)
-    life.answer(BrokerHeartbeatReply(is_caught_up=True, is_fenced=False, should_shutdown=True))
-    assert life.lifecycle.state is BrokerState.STOPPED
+    broker = LifecycleHarness()
+    assert broker.stop_at(100).want_shutdown
+    broker.respond(BrokerHeartbeatReply(is_caught_up=True, is_fenced=False))
+    assert broker.lifecycle.state is BrokerState.PENDING_CONTROLLED_SHUTDOWN
+    broker.lifecycle.tick(1_000)
+    broker.respond(BrokerHeartbeatReply(is_caught_up=True, is_fenced=False, should_shutdown=True))
+    assert broker.lifecycle.state is BrokerState.STOPPED
 
 
 def test_unregistered_broker_shuts_down_at_once() -> None:
-    life = Life()
-    life.stop_at(100)
-    life.answer(BrokerHeartbeatReply(error=ErrorCode.BROKER_ID_NOT_REGISTERED))
-    assert life.lifecycle.state is BrokerState.STOPPED
+    broker = LifecycleHarness()
+    broker.stop_at(100)
+    broker.respond(BrokerHeartbeatReply(error=ErrorCode.BROKER_ID_NOT_REGISTERED))
+    assert broker.lifecycle.state is BrokerState.STOPPED
 
 
 def test_unregistered_broker_keeps_running_until_stopped() -> None:
-    life = Life()
-    life.lifecycle.tick(600)
-    life.answer(BrokerHeartbeatReply(error=ErrorCode.BROKER_ID_NOT_REGISTERED))
-    assert life.lifecycle.state is BrokerState.RUNNING
+    broker = LifecycleHarness()
+    broker.lifecycle.tick(600)
+    broker.respond(BrokerHeartbeatReply(error=ErrorCode.BROKER_ID_NOT_REGISTERED))
+    assert broker.lifecycle.state is BrokerState.RUNNING
 
 
 def test_lapsed_session_wakes_the_node_and_is_logged_once() -> None:
-    life = Life()
-    life.lifecycle.outputs.clear()
-    while life.lifecycle.next_deadline_ms() < 3_000:
-        now_ms = life.lifecycle.next_deadline_ms()
-        life.lifecycle.tick(now_ms)
-        if life.lifecycle.outputs:
+    broker = LifecycleHarness()
+    broker.lifecycle.outputs.clear()
+    while broker.lifecycle.next_deadline_ms() < 3_000:
+        now_ms = broker.lifecycle.next_deadline_ms()
+        broker.lifecycle.tick(now_ms)
+        if broker.lifecycle.outputs:
             break
-    assert [output.kind for output in life.lifecycle.outputs] == ["session-lost"]
+    assert [output.kind for output in broker.lifecycle.outputs] == ["session-lost"]
     assert now_ms == 2_401, "four fifths of the session after the last heartbeat that was answered, at 1 ms"
-    assert life.lifecycle.session.is_lost(now_ms)
-    life.lifecycle.tick(2_500)
-    assert len(life.lifecycle.outputs) == 1
+    assert broker.lifecycle.session.is_lost(now_ms)
+    broker.lifecycle.tick(2_500)
+    assert len(broker.lifecycle.outputs) == 1
 
 
 def test_quorum_silence_shortens_the_lease() -> None:
     """A deposed controller responds until it notices that it has lost its majority. Its successor's session timer has already started."""
-    life = Life()
-    life.lifecycle.tick(1_000)
-    life.answer(BrokerHeartbeatReply(is_caught_up=True, is_fenced=False, quorum_silence_ms=900))
-    assert life.lifecycle.session.deadline_ms == 2_500
+    broker = LifecycleHarness()
+    broker.lifecycle.tick(1_000)
+    broker.respond(BrokerHeartbeatReply(is_caught_up=True, is_fenced=False, quorum_silence_ms=900))
+    assert broker.lifecycle.session.deadline_ms == 2_500
 
 
 def test_broker_whose_logs_are_not_open_registers_and_wants_to_be_fenced() -> None:
-    life = Life(ready=False)
-    request = life.sent[-1][1]
+    broker = LifecycleHarness(ready=False)
+    request = broker.sent[-1][1]
     assert isinstance(request, BrokerHeartbeat)
     assert request.want_fence
 
 
 def test_broker_retracts_its_clean_shutdown_when_log_recovery_finds_a_loss() -> None:
-    life = Life(previous_broker_epoch=3, ready=False)
-    (first,) = [request for _, request in life.sent if isinstance(request, RegisterBroker)]
+    broker = LifecycleHarness(previous_broker_epoch=3, ready=False)
+    (first,) = [request for _, request in broker.sent if isinstance(request, RegisterBroker)]
     assert first.previous_broker_epoch == 3
-    life.ready = life.lost = True
-    life.lifecycle.tick(1_000)
-    again = life.sent[-1][1]
+    broker.ready = broker.lost = True
+    broker.lifecycle.tick(1_000)
+    again = broker.sent[-1][1]
     assert isinstance(again, RegisterBroker)
     assert (again.previous_broker_epoch, again.incarnation_id) == (-1, first.incarnation_id)
-    life.answer(RegisterBrokerReply(broker_epoch=5))
-    life.lifecycle.tick(1_001)
-    assert isinstance(life.sent[-1][1], BrokerHeartbeat)
+    broker.respond(RegisterBrokerReply(broker_epoch=5))
+    broker.lifecycle.tick(1_001)
+    assert isinstance(broker.sent[-1][1], BrokerHeartbeat)
 
 
 def test_session_survives_round_trips_longer_than_half_the_lease() -> None:
     """A lease lasts 2,400 ms from the heartbeat and a response takes 1,500 ms, so one heartbeat at a time would leave gaps."""
-    life = Life()
-    life.sent.clear()
+    broker = LifecycleHarness()
+    broker.sent.clear()
     due: list[tuple[int, int]] = []
     for now_ms in range(100, 12_000, 100):
-        life.lifecycle.tick(now_ms)
-        due += [(now_ms + 1_500, correlation_id) for correlation_id, _ in life.sent]
-        life.sent.clear()
+        broker.lifecycle.tick(now_ms)
+        due += [(now_ms + 1_500, correlation_id) for correlation_id, _ in broker.sent]
+        broker.sent.clear()
         while due and due[0][0] <= now_ms:
-            life.channel.reply(due.pop(0)[1], BrokerHeartbeatReply(is_caught_up=True, is_fenced=False), now_ms)
-        assert not life.lifecycle.session.is_lost(now_ms), now_ms
+            broker.channel.reply(due.pop(0)[1], BrokerHeartbeatReply(is_caught_up=True, is_fenced=False), now_ms)
+        assert not broker.lifecycle.session.is_lost(now_ms), now_ms
     assert len(due) <= 4, "one every 500 ms, and no more"
 
 
-def fence_requests(life: Life, reply: BrokerHeartbeatReply | None) -> dict[int, bool]:
+def fence_requests(broker: LifecycleHarness, reply: BrokerHeartbeatReply | None) -> dict[int, bool]:
     """Returns whether each heartbeat of the first 14 s requests fencing, when every heartbeat gets this response."""
-    wishes = {}
+    fence_flags = {}
     for now_ms in range(100, 14_000, 100):
-        life.sent.clear()
-        life.channel.tick(now_ms)
-        life.lifecycle.tick(now_ms)
-        for correlation_id, request in life.sent:
+        broker.sent.clear()
+        broker.channel.tick(now_ms)
+        broker.lifecycle.tick(now_ms)
+        for correlation_id, request in broker.sent:
             assert isinstance(request, BrokerHeartbeat)
-            wishes[now_ms] = request.want_fence
+            fence_flags[now_ms] = request.want_fence
             if reply is not None:
-                life.channel.reply(correlation_id, reply, now_ms)
-    return wishes
+                broker.channel.reply(correlation_id, reply, now_ms)
+    return fence_flags
 
 
 def test_broker_asks_to_be_fenced_when_responses_keep_failing_to_renew_its_session() -> None:
-    wishes = fence_requests(Life(), BrokerHeartbeatReply(is_caught_up=True, is_fenced=False, fencing_offset=1 << 63))
-    first_ms = min(now_ms for now_ms, wish in wishes.items() if wish)
+    fence_flags = fence_requests(LifecycleHarness(), BrokerHeartbeatReply(is_caught_up=True, is_fenced=False, fencing_offset=1 << 63))
+    first_ms = min(now_ms for now_ms, wants_fence in fence_flags.items() if wants_fence)
     assert 2_401 + 9_000 <= first_ms <= 2_401 + 10_200, "the session lapsed at 2,401 ms, and three sessions went by"
 
 
 def test_broker_does_not_ask_to_be_fenced_because_the_controller_was_silent() -> None:
     """The request would reach the controller when it resumes, and fence a healthy broker."""
-    wishes = fence_requests(Life(), None)
-    assert max(wishes) > 12_000 and not any(wishes.values())
+    fence_flags = fence_requests(LifecycleHarness(), None)
+    assert max(fence_flags) > 12_000 and not any(fence_flags.values())
 
 
 def test_broker_that_has_asked_to_shut_down_may_miss_a_confirmed_acl_change() -> None:
-    life = Life()
-    assert life.lifecycle.is_awaited_by_controller
-    life.stop_at(100)
-    assert not life.lifecycle.is_awaited_by_controller
+    broker = LifecycleHarness()
+    assert broker.lifecycle.is_awaited_by_controller
+    broker.stop_at(100)
+    assert not broker.lifecycle.is_awaited_by_controller

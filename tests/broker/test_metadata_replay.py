@@ -30,41 +30,41 @@ def records_of_topic(number: int) -> list[Record]:
     return [TopicRecord(name=f"t{number}", topic_id=topic_id), *partitions]
 
 
-def in_bits(work: Generator[int, None, Result]) -> tuple[Result, list[int]]:
+def run_in_steps(work: Generator[int, None, Result]) -> tuple[Result, list[int]]:
     """Runs a task to its end. Returns its result and the estimated duration of each step."""
-    bits: list[int] = []
+    steps_us: list[int] = []
     while True:
         try:
-            bits.append(next(work))
+            steps_us.append(next(work))
         except StopIteration as done:
-            return done.value, bits
+            return done.value, steps_us
 
 
 def test_long_log_is_replayed_in_steps() -> None:
     empty, topics = MetadataImage(cluster_id="c"), [records_of_topic(number) for number in range(TOPICS)]
     entries = [Entry(offset, 1, EntryKind.DATA, encode_batch(records), True) for offset, records in enumerate(topics)]
     entries.append(Entry(TOPICS, 2, EntryKind.LEADER_CHANGE, b"", True))
-    replayed, bits = in_bits(replay_entries(empty, entries))
+    replayed, steps_us = run_in_steps(replay_entries(empty, entries))
     expected = empty.apply_entries([*(ImageEntry(offset, 1, records) for offset, records in enumerate(topics)), ImageEntry(TOPICS, 2, ())])
     assert replayed == expected
-    assert len(bits) > TOPICS
-    assert max(bits) <= BIT_US
+    assert len(steps_us) > TOPICS
+    assert max(steps_us) <= BIT_US
 
 
 def test_one_large_entry_is_replayed_in_steps() -> None:
     records = [record for number in range(TOPICS) for record in records_of_topic(number)]
-    _, bits = in_bits(replay_entries(MetadataImage(cluster_id="c"), [Entry(0, 1, EntryKind.DATA, encode_batch(records), True)]))
-    assert len(bits) > TOPICS
+    _, steps_us = run_in_steps(replay_entries(MetadataImage(cluster_id="c"), [Entry(0, 1, EntryKind.DATA, encode_batch(records), True)]))
+    assert len(steps_us) > TOPICS
 
 
 def test_snapshot_is_written_and_read_in_steps() -> None:
     image, _ = MetadataImage(cluster_id="c").apply([record for number in range(TOPICS) for record in records_of_topic(number)], 7, 3)
-    data, bits = in_bits(write_snapshot(image))
+    data, steps_us = run_in_steps(write_snapshot(image))
     assert data == to_snapshot(image)
-    loaded, more = in_bits(load_snapshot(data))
+    loaded, more = run_in_steps(load_snapshot(data))
     assert loaded == image
-    assert min(len(bits), len(more)) > TOPICS
-    assert max(*bits, *more) <= BIT_US
+    assert min(len(steps_us), len(more)) > TOPICS
+    assert max(*steps_us, *more) <= BIT_US
 
 
 def test_replica_roles_are_applied_in_steps() -> None:

@@ -33,9 +33,9 @@ TRAFFIC = "kafka_server_brokertopicmetrics"
 
 def fetch_later(node: OneNode, topic: str, *, wait_ms: int, session_epoch: int = -1) -> Any:
     """Sends a consumer fetch that must wait for more data, and returns its connection."""
-    asked = FetchTopic(topic=topic, partitions=[FetchPartition(partition=0, fetch_offset=0, partition_max_bytes=1 << 20)])
+    requested = FetchTopic(topic=topic, partitions=[FetchPartition(partition=0, fetch_offset=0, partition_max_bytes=1 << 20)])
     request = FetchRequest(
-        replica_id=-1, max_wait_ms=wait_ms, min_bytes=1 << 20, max_bytes=1 << 20, session_epoch=session_epoch, topics=[asked]
+        replica_id=-1, max_wait_ms=wait_ms, min_bytes=1 << 20, max_bytes=1 << 20, session_epoch=session_epoch, topics=[requested]
     )
     connection = node.connect()
     node.send(connection, encode_request(1, 11, 1, "test", request)[4:])
@@ -100,8 +100,10 @@ def test_errors_are_counted_by_name_and_successes_as_none() -> None:
     node.create_topic("orders")
     produce_values(node, "orders", b"a")
     assert produce_values(node, "nothing", b"a").error_code == ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
-    asked = MetadataRequest(topics=[MetadataRequestTopic(name=name) for name in ("orders", "no", "none")], allow_auto_topic_creation=False)
-    node.request(asked, MetadataResponse, version=9)
+    requested = MetadataRequest(
+        topics=[MetadataRequestTopic(name=name) for name in ("orders", "no", "none")], allow_auto_topic_creation=False
+    )
+    node.request(requested, MetadataResponse, version=9)
     samples = scrape(node)
     assert samples[f'{REQUESTS}_errors_total{{request="Produce",error="NONE"}}'] == 1
     assert samples[f'{REQUESTS}_errors_total{{request="Produce",error="UNKNOWN_TOPIC_OR_PARTITION"}}'] == 1
@@ -192,8 +194,8 @@ def test_committed_offsets_are_counted() -> None:
     partitions = [OffsetCommitRequestPartition(partition_index=number, committed_offset=5) for number in range(2)]
     request = OffsetCommitRequest(group_id="readers", topics=[OffsetCommitRequestTopic(name="orders", partitions=partitions)])
     for _ in range(20):
-        answer = node.request(request, OffsetCommitResponse, version=8)
-        if not any(each.error_code for each in answer.topics[0].partitions):
+        result = node.request(request, OffsetCommitResponse, version=8)
+        if not any(each.error_code for each in result.topics[0].partitions):
             break
         node.run(100)
     samples = scrape(node)

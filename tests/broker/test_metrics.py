@@ -39,8 +39,8 @@ def scrape(node: OneNode) -> dict[str, float]:
 
 
 def consume(node: OneNode, topic: str) -> None:
-    asked = FetchTopic(topic=topic, partitions=[FetchPartition(partition=0, fetch_offset=0, partition_max_bytes=1 << 20)])
-    request = FetchRequest(replica_id=-1, max_wait_ms=0, min_bytes=0, max_bytes=1 << 20, session_epoch=-1, topics=[asked])
+    requested = FetchTopic(topic=topic, partitions=[FetchPartition(partition=0, fetch_offset=0, partition_max_bytes=1 << 20)])
+    request = FetchRequest(replica_id=-1, max_wait_ms=0, min_bytes=0, max_bytes=1 << 20, session_epoch=-1, topics=[requested])
     assert node.request(request, FetchResponse, version=11).responses[0].partitions[0].error_code == 0
 
 
@@ -95,7 +95,7 @@ def test_single_metric_matches_the_full_page() -> None:
     consume(node, "orders")
     name = "kafka_network_requestmetrics_totaltimems"
     for wanted in (name, f"{name}_count"):
-        alone = "".join(text.chosen(page.metrics_page(node.node.components, {wanted}), {wanted}))
+        alone = "".join(text.filter_families(page.metrics_page(node.node.components, {wanted}), {wanted}))
         assert "CreateTopics" in alone
         assert alone in "".join(page.metrics_page(node.node.components))
 

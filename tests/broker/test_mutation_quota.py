@@ -46,8 +46,8 @@ def test_changes_are_accepted_until_the_bucket_is_overdrawn(node: OneNode) -> No
     response = create(node, ("a", 20), ("b", 10), ("c", 1))
     assert codes(response) == {"a": 0, "b": 0, "c": EXCEEDED}
     assert 3_900 <= response.throttle_time_ms <= 4_000, "22 tokens were there, 30 were taken, two come in a second"
-    (refused,) = [topic for topic in response.topics if topic.error_code]
-    assert refused.error_message == "The throttling quota has been exceeded."
+    (rejected,) = [topic for topic in response.topics if topic.error_code]
+    assert rejected.error_message == "The throttling quota has been exceeded."
     node.run(4_100)
     assert codes(create(node, ("c", 1))) == {"c": 0}
 

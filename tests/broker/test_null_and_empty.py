@@ -23,7 +23,7 @@ pytestmark = pytest.mark.slow
 
 ORDERS_ID, UNKNOWN_ID = b"the id of orders", b"an unknown topic"
 """`build` replaces the first one with the real id."""
-Ask = Callable[[Any, int], Any]
+SendRequest = Callable[[Any, int], Any]
 
 
 class Case(NamedTuple):
@@ -187,7 +187,7 @@ def errors_in(value: Any) -> Iterator[str]:
             yield from errors_in(getattr(value, name))
 
 
-def prepare(ask: Ask, orders_id: bytes) -> None:
+def prepare(send_request: SendRequest, orders_id: bytes) -> None:
     """Creates an ACL, a group that only has offsets, a consumer group and a share group."""
     acl = {"resource_type": 2, "resource_name": "orders", "principal": "User:alice", "host": "*", "operation": 3, "permission_type": 3}
     for case in (
@@ -197,12 +197,12 @@ def prepare(ask: Ask, orders_id: bytes) -> None:
         Case("ConsumerGroupHeartbeat", 1, heartbeat(group_id="consumers")),
         Case("ShareGroupHeartbeat", 1, {"group_id": "workers", "member_id": "m", "subscribed_topic_names": ["orders"]}),
     ):
-        assert any(outcome(ask, case, orders_id) == case for _ in range(100)), case
+        assert any(outcome(send_request, case, orders_id) == case for _ in range(100)), case
 
 
-def outcome(ask: Ask, case: Case, orders_id: bytes) -> Case:
+def outcome(send_request: SendRequest, case: Case, orders_id: bytes) -> Case:
     """Returns the case with the errors and the number of results that the broker returned."""
-    response = ask(build(REQUESTS[case.api], case.fields, orders_id), case.version)
+    response = send_request(build(REQUESTS[case.api], case.fields, orders_id), case.version)
     results = case.results and (case.results[0], len(getattr(response, case.results[0])))
     return case._replace(errors=" ".join(errors_in(response)), results=results)
 
@@ -211,9 +211,9 @@ def test_null_and_empty_fields_get_kafkas_responses() -> None:
     node = OneNode(authorizer_class_name=STANDARD_AUTHORIZER, super_users="User:ANONYMOUS", offsets_topic_num_partitions="1")
     orders_id = node.create_topic("orders")
 
-    def ask(request: Any, version: int) -> Any:
+    def send_request(request: Any, version: int) -> Any:
         node.run(10)
         return node.request(request, api_of(request).response, version=version)
 
-    prepare(ask, orders_id)
-    assert [found for case in CASES if (found := outcome(ask, case, orders_id)) != case] == []
+    prepare(send_request, orders_id)
+    assert [found for case in CASES if (found := outcome(send_request, case, orders_id)) != case] == []

@@ -33,8 +33,8 @@ def test_malformed_batches_are_rejected(configs: dict[str, str]) -> None:
     node = OneNode()
     node.create_topic("events", **configs)
     for what, batch in damaged_batches(TIME).items():
-        answer = produce(node, "events", batch)
-        assert (what, answer.error_code, answer.base_offset) == (what, ErrorCode.INVALID_RECORD, -1)
+        result = produce(node, "events", batch)
+        assert (what, result.error_code, result.base_offset) == (what, ErrorCode.INVALID_RECORD, -1)
     assert produce(node, "events", build_batch([Record(0, TIME, b"key", b"good")])).base_offset == 0
 
 
@@ -45,8 +45,8 @@ def test_unusual_batches_are_stored_and_found_by_timestamp(configs: dict[str, st
             node = OneNode()
         topic = f"events-{number}"
         node.create_topic(topic, **configs)
-        answer = produce(node, topic, batch)
-        assert (what, answer.error_code, answer.base_offset) == (what, ErrorCode.NONE, 0)
+        result = produce(node, topic, batch)
+        assert (what, result.error_code, result.base_offset) == (what, ErrorCode.NONE, 0)
         latest = offset_for(node, topic, LATEST_TIME)
         assert (what, latest.error_code) == (what, ErrorCode.NONE)
         if "time at all" not in what and "before 1970" not in what:
@@ -59,9 +59,9 @@ def test_unusual_batches_are_stored_and_found_by_timestamp(configs: dict[str, st
 def test_log_append_time_flag_from_a_producer_is_rejected() -> None:
     node = OneNode()
     node.create_topic("events", message_timestamp_type="LogAppendTime")
-    answer = produce(node, "events", altered(build_batch([Record(0, TIME, b"key", b"value")]), attributes=8))
-    assert answer.error_code == ErrorCode.INVALID_TIMESTAMP
-    assert [index for index, _ in errors(answer)] == [0]
+    result = produce(node, "events", altered(build_batch([Record(0, TIME, b"key", b"value")]), attributes=8))
+    assert result.error_code == ErrorCode.INVALID_TIMESTAMP
+    assert [index for index, _ in errors(result)] == [0]
 
 
 @pytest.mark.parametrize(
@@ -132,24 +132,24 @@ def test_record_errors_include_the_log_start_offset() -> None:
     node = OneNode()
     node.create_topic("events")
     good = build_batch([Record(0, TIME, b"key", b"value")])
-    refused = {
+    rejected = {
         "a control batch": (altered(good, attributes=0x20), ErrorCode.INVALID_RECORD, 0),
         "a far future": (build_batch([Record(0, TIME + 9_000_000, b"", b"")]), ErrorCode.INVALID_TIMESTAMP, 0),
         "a wrong checksum": (good[:-1] + b"x", ErrorCode.CORRUPT_MESSAGE, -1),
         "too large": (build_batch([Record(0, TIME, b"key", bytes(1 << 21))]), ErrorCode.MESSAGE_TOO_LARGE, -1),
     }
-    for what, (batch, code, log_start_offset) in refused.items():
-        answer = produce(node, "events", batch)
-        assert (what, answer.error_code, answer.log_start_offset) == (what, code, log_start_offset)
+    for what, (batch, code, log_start_offset) in rejected.items():
+        result = produce(node, "events", batch)
+        assert (what, result.error_code, result.log_start_offset) == (what, code, log_start_offset)
 
 
-QUESTIONS = (-6, -5, -4, -3, -2, -1, 0, 1, TIME - 2, TIME, TIME + 1, TIME + 7, 2**62, 2**63 - 1)
+TIMESTAMPS = (-6, -5, -4, -3, -2, -1, 0, 1, TIME - 2, TIME, TIME + 1, TIME + 7, 2**62, 2**63 - 1)
 
 
 def fetched(node: OneNode, topic: str, offset: int, isolation_level: int) -> FetchPartitionData:
     partition = FetchPartition(partition=0, fetch_offset=offset, partition_max_bytes=300)
-    asked = [FetchTopic(topic=topic, partitions=[partition])]
-    request = FetchRequest(replica_id=-1, max_wait_ms=0, min_bytes=0, isolation_level=isolation_level, session_epoch=-1, topics=asked)
+    requested = [FetchTopic(topic=topic, partitions=[partition])]
+    request = FetchRequest(replica_id=-1, max_wait_ms=0, min_bytes=0, isolation_level=isolation_level, session_epoch=-1, topics=requested)
     return node.request(request, FetchResponse, version=11).responses[0].partitions[0]
 
 
@@ -173,9 +173,9 @@ def test_log_stays_readable_after_any_sequence_of_batches(sent: list[str], confi
     for what in sent:
         produce(node, "events", batches[what])
     for _ in range(2):
-        for timestamp in QUESTIONS:
-            answer = offset_for(node, "events", timestamp)
-            assert (timestamp, answer.error_code) == (timestamp, ErrorCode.NONE)
+        for timestamp in TIMESTAMPS:
+            result = offset_for(node, "events", timestamp)
+            assert (timestamp, result.error_code) == (timestamp, ErrorCode.NONE)
         start_offset, end_offset = offset_for(node, "events", -2).offset, offset_for(node, "events", LATEST).offset
         for offset in range(start_offset, end_offset + 1):
             data = fetched(node, "events", offset, isolation_level=offset % 2)

@@ -11,7 +11,7 @@ import struct
 import pytest
 
 from raftkafka.base.errors import DecodeError, ErrorCode
-from raftkafka.broker.handlers import SERVED
+from raftkafka.broker.handlers import SUPPORTED_APIS
 from raftkafka.protocol.framing import encode_request, read_message, read_response_header
 from raftkafka.protocol.messages.api_versions import ApiVersionsRequest, ApiVersionsResponse
 from raftkafka.protocol.messages.delete_topics import DeleteTopicsRequest, DeleteTopicsResponse, DeleteTopicState
@@ -115,7 +115,7 @@ def test_7_unstable_versions_and_unsupported_apis_are_not_advertised(cluster: On
     response = cluster.request(introduction(), ApiVersionsResponse, version=4)
     advertised = {api.api_key: api.max_version for api in response.api_keys}
     assert advertised[22] == 5
-    assert set(advertised) == set(SERVED)
+    assert set(advertised) == set(SUPPORTED_APIS)
 
 
 def test_8_recreated_topic_has_a_new_id(cluster: OneNode) -> None:
@@ -198,8 +198,8 @@ def test_14_unknown_fetch_session_and_wrong_epoch_get_errors(cluster: OneNode) -
 
 def test_15_a_batch_above_max_message_bytes_is_too_large(cluster: OneNode) -> None:
     cluster.create_topic("small", max_message_bytes="1000")
-    answer = produce(cluster, topic="small", size=2000).responses[0].partition_responses[0]
-    assert answer.error_code == ErrorCode.MESSAGE_TOO_LARGE
+    result = produce(cluster, topic="small", size=2000).responses[0].partition_responses[0]
+    assert result.error_code == ErrorCode.MESSAGE_TOO_LARGE
 
 
 def test_16_a_read_committed_consumer_reads_up_to_the_last_stable_offset(cluster: OneNode) -> None:
@@ -243,10 +243,10 @@ def test_19_partition_without_a_leader_has_leader_not_available(cluster: OneNode
 
 def test_21_unsupported_feature_gets_a_non_retriable_error(cluster: OneNode) -> None:
     request = FindCoordinatorRequest(key_type=3, coordinator_keys=["streams"])
-    answer = cluster.request(request, FindCoordinatorResponse, version=6).coordinators[0]
-    assert answer.error_code == ErrorCode.INVALID_REQUEST, "a code that clients do not retry"
+    result = cluster.request(request, FindCoordinatorResponse, version=6).coordinators[0]
+    assert result.error_code == ErrorCode.INVALID_REQUEST, "a code that clients do not retry"
     for telemetry in (71, 72):
-        assert telemetry not in SERVED
+        assert telemetry not in SUPPORTED_APIS
 
 
 def test_kip_1242_a_client_of_another_cluster_or_node_must_bootstrap_again(cluster: OneNode) -> None:

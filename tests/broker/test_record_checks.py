@@ -38,8 +38,8 @@ def errors(response: PartitionProduceResponse) -> list[tuple[int, str | None]]:
 
 
 def offset_for(node: OneNode, topic: str, timestamp: int, *, version: int = 11) -> ListOffsetsPartitionResponse:
-    asked = ListOffsetsTopic(name=topic, partitions=[ListOffsetsPartition(partition_index=0, timestamp=timestamp)])
-    response = node.request(ListOffsetsRequest(replica_id=-1, topics=[asked]), ListOffsetsResponse, version=version)
+    requested = ListOffsetsTopic(name=topic, partitions=[ListOffsetsPartition(partition_index=0, timestamp=timestamp)])
+    response = node.request(ListOffsetsRequest(replica_id=-1, topics=[requested]), ListOffsetsResponse, version=version)
     return response.topics[0].partitions[0]
 
 

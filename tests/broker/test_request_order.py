@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from raftkafka.broker.handlers import SERVED
+from raftkafka.broker.handlers import SUPPORTED_APIS
 from raftkafka.broker.network.connection import Connection, ResponseSlot
 from raftkafka.broker.requests.ordering import READS, RequestOrder, must_wait
 from raftkafka.protocol.framing import encode_request, read_message, read_response_header
@@ -39,8 +39,8 @@ def test_read_after_a_write_waits_for_the_write() -> None:
     assert elsewhere.groups[0].group_state == "PreparingRebalance", "another connection waits for nothing"
     node.run(3_000)
     joined, described = node.frames(connection)
-    answer: JoinGroupResponse = read(joined, JOIN_GROUP, 3)
-    assert answer.generation_id == 1
+    respond: JoinGroupResponse = read(joined, JOIN_GROUP, 3)
+    assert respond.generation_id == 1
     assert read(described, DESCRIBE_GROUPS, 5).groups[0].group_state == "CompletingRebalance"
 
 
@@ -52,7 +52,7 @@ class Client:
         self.order = RequestOrder()
         self.begun: list[str] = []
 
-    def ask(self, name: str, *, changes: bool) -> ResponseSlot:
+    def send_request(self, name: str, *, changes: bool) -> ResponseSlot:
         waits = must_wait(self.connection)
         slot = self.connection.reserve(api_key=3, now_ms=0, changes=changes)
         if waits:
@@ -61,7 +61,7 @@ class Client:
             self.begun.append(name)
         return slot
 
-    def answer(self, slot: ResponseSlot) -> None:
+    def respond(self, slot: ResponseSlot) -> None:
         slot.complete([b""])
         self.connection.touched = True
         if self.order.can_go_on([self.connection]):
@@ -70,27 +70,27 @@ class Client:
 
 def test_requests_wait_only_for_writes() -> None:
     client = Client()
-    client.ask("first question", changes=False)
-    change = client.ask("change", changes=True)
-    client.ask("second question", changes=False)
-    client.ask("third question", changes=False)
+    client.send_request("first question", changes=False)
+    change = client.send_request("change", changes=True)
+    client.send_request("second question", changes=False)
+    client.send_request("third question", changes=False)
     assert client.begun == ["first question", "change"]
-    client.answer(change)
+    client.respond(change)
     assert client.begun == ["first question", "change", "second question", "third question"]
 
 
 def test_writes_wait_for_each_other() -> None:
     client = Client()
-    first, second = client.ask("first", changes=True), client.ask("second", changes=True)
-    client.ask("question", changes=False)
-    client.answer(first)
+    first, second = client.send_request("first", changes=True), client.send_request("second", changes=True)
+    client.send_request("question", changes=False)
+    client.respond(first)
     assert client.begun == ["first", "second"]
-    client.answer(second)
+    client.respond(second)
     assert client.begun == ["first", "second", "question"]
     assert not client.order.can_go_on([client.connection])
 
 
 def test_describe_and_list_apis_count_as_reads() -> None:
     """A new read-only API must be added to `READS`."""
-    telling = {key for key in SERVED if "Describe" in APIS[key].name or APIS[key].name.startswith("List")}
+    telling = {key for key in SUPPORTED_APIS if "Describe" in APIS[key].name or APIS[key].name.startswith("List")}
     assert telling <= READS

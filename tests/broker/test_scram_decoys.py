@@ -18,7 +18,7 @@ from raftkafka.protocol.messages.alter_user_scram_credentials import (
 )
 from raftkafka.security.scram_decoys import Decoys
 from tests.broker.one_node import OneNode
-from tests.broker.test_logins import closed_node, log_in
+from tests.broker.test_authentication import authenticate, secured_node
 
 MECHANISM = "SCRAM-SHA-512"
 NAMES = [f"unknown{number}" for number in range(30)]
@@ -31,14 +31,14 @@ def add_user(node: OneNode, name: str, salt: bytes) -> None:
 
 
 def challenge(node: OneNode, name: str) -> tuple[bytes, int]:
-    response = log_in(node, node.connect("CLOSED"), f"n,,n={name},r=abc".encode(), mechanism=MECHANISM)
+    response = authenticate(node, node.connect("CLOSED"), f"n,,n={name},r=abc".encode(), mechanism=MECHANISM)
     _, salt, iterations = bytes(response.auth_bytes).split(b",")
     return base64.b64decode(salt[2:]), int(iterations[2:])
 
 
 @pytest.mark.slow
 def test_a_decoy_looks_real_and_survives_restarts_and_password_changes() -> None:
-    node = closed_node(mechanisms=MECHANISM)
+    node = secured_node(mechanisms=MECHANISM)
     add_user(node, "alice", JAVA_SALT)
     assert challenge(node, "alice") == (JAVA_SALT, 8_192)
     salt, iterations = challenge(node, "bob")
@@ -51,7 +51,7 @@ def test_a_decoy_looks_real_and_survives_restarts_and_password_changes() -> None
 
 @pytest.mark.slow
 def test_a_decoy_cannot_be_computed_from_the_cluster_id() -> None:
-    first, second = closed_node(mechanisms=MECHANISM), closed_node(mechanisms=MECHANISM)
+    first, second = secured_node(mechanisms=MECHANISM), secured_node(mechanisms=MECHANISM)
     second.restart()  # a different start time gives it a different random seed
     second.run(15_000)
     for node in (first, second):

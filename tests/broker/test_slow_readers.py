@@ -27,9 +27,9 @@ def node() -> OneNode:
 
 
 def fetch_request(*, offset: int = 0, min_bytes: int = 1, max_wait_ms: int = 500) -> FetchRequest:
-    asked = FetchPartition(partition=0, fetch_offset=offset, partition_max_bytes=1_000_000)
+    requested = FetchPartition(partition=0, fetch_offset=offset, partition_max_bytes=1_000_000)
     return FetchRequest(
-        max_wait_ms=max_wait_ms, min_bytes=min_bytes, max_bytes=1_000_000, topics=[FetchTopic(topic="t", partitions=[asked])]
+        max_wait_ms=max_wait_ms, min_bytes=min_bytes, max_bytes=1_000_000, topics=[FetchTopic(topic="t", partitions=[requested])]
     )
 
 

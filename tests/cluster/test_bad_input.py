@@ -17,7 +17,7 @@ import pytest
 from confluent_kafka import OFFSET_BEGINNING, Consumer, Producer, TopicPartition
 
 from raftkafka.base.errors import ErrorCode
-from raftkafka.broker.handlers import SERVED
+from raftkafka.broker.handlers import SUPPORTED_APIS
 from raftkafka.protocol.framing import encode_request, read_message, read_response_header
 from raftkafka.protocol.messages.api_versions import ApiVersionsRequest, ApiVersionsResponse
 from raftkafka.protocol.messages.produce import PartitionProduceData, ProduceRequest, ProduceResponse, TopicProduceData
@@ -147,7 +147,7 @@ def test_frame_that_never_ends_disturbs_nobody(broker: RealCluster, bystander: R
         connection.socket.close()
 
 
-@pytest.mark.parametrize("api_key", sorted(SERVED))
+@pytest.mark.parametrize("api_key", sorted(SUPPORTED_APIS))
 def test_garbage_in_a_body_is_answered_or_ends_its_connection_only(broker: RealCluster, bystander: Raw, api_key: int) -> None:
     draw = random.Random(api_key)
     api = APIS[api_key]

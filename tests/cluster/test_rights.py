@@ -8,7 +8,7 @@ from typing import Any
 import attrs
 import pytest
 
-from raftkafka.broker.handlers import SERVED
+from raftkafka.broker.handlers import SUPPORTED_APIS
 from raftkafka.client.cluster import ClusterClient
 from raftkafka.client.connection import api_of
 from raftkafka.cluster.systems import System
@@ -423,7 +423,7 @@ _OTHERS = frozenset({"AddRaftVoter", "RemoveRaftVoter"})
 
 
 def test_every_api_is_walked() -> None:
-    served = {APIS[key].name for key in SERVED}
+    served = {APIS[key].name for key in SUPPORTED_APIS}
     assert served - _SESSION - _OTHERS == {case.name for case in CASES}
 
 

@@ -21,7 +21,7 @@ import pytest
 
 from raftkafka.broker.config.loader import ConfigError, config_from_properties
 from raftkafka.broker.config.properties import PropertyEntry
-from raftkafka.broker.config.property_checks import refusal_of_key
+from raftkafka.broker.config.property_checks import key_error
 from raftkafka.cluster.ports import unused_ports
 from raftkafka.cluster.systems import wait_until
 from raftkafka.metadata.acls import AclResource, Operation, Permission
@@ -497,7 +497,7 @@ def test_every_security_key_has_a_row() -> None:
 def test_a_per_listener_key_without_a_row_is_rejected(prefix: str) -> None:
     for name in {prefix + key for key in (*BROKER_DEFS, *AUTHORIZER_KEYS)} - set(LISTENER_KEYS):
         if not prefix or name.startswith((f"{prefix}ssl.", f"{prefix}sasl.j", f"{prefix}conn")):
-            assert refusal_of_key(PropertyEntry(prefix_of("users") + name, "1", "test")), name
+            assert key_error(PropertyEntry(prefix_of("users") + name, "1", "test")), name
 
 
 @pytest.mark.parametrize("key", LISTENER_ROWS)

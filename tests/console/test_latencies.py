@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from raftkafka.broker.metrics.page import metrics_page
-from raftkafka.broker.metrics.text import chosen
+from raftkafka.broker.metrics.text import filter_families
 from raftkafka.console.latencies import METRIC, slowest
 from tests.broker.one_node import OneNode
 from tests.broker.records import produce_values
@@ -18,7 +18,7 @@ def test_the_slowest_broker_counts() -> None:
         produce_values(node, "orders", b"a")
         fetch_later(node, "orders", wait_ms=wait_ms)
         node.run(200)
-        pages.append("HTTP/1.1 200 OK\r\n\r\n" + "".join(chosen(metrics_page(node.node.components, [METRIC]), [METRIC])))
+        pages.append("HTTP/1.1 200 OK\r\n\r\n" + "".join(filter_families(metrics_page(node.node.components, [METRIC]), [METRIC])))
     assert all("_count" not in page for page in pages), "only what was asked for"
     times = slowest(pages)
     assert list(times) == ["Produce", "FetchConsumer"]

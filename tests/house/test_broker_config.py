@@ -7,7 +7,7 @@ import pytest
 
 from raftkafka.base.ids import NodeId
 from raftkafka.base.rules import BROKEN_RULES_KEY
-from raftkafka.broker.config.broker_config import ACTING_KEYS, BrokerConfig
+from raftkafka.broker.config.broker_config import EFFECTIVE_KEYS, BrokerConfig
 from raftkafka.broker.config.listeners import HostPort
 from raftkafka.broker.config.loader import ConfigError, config_from_properties, load_config
 from raftkafka.broker.config.properties import path_value
@@ -72,7 +72,7 @@ def test_http_door_is_shut_unless_an_address_is_given() -> None:
 
 
 def test_every_acting_key_is_a_known_one() -> None:
-    assert {*BROKER_DEFS, BROKEN_RULES_KEY} >= ACTING_KEYS, "one key is our own and not Kafka's"
+    assert {*BROKER_DEFS, BROKEN_RULES_KEY} >= EFFECTIVE_KEYS, "one key is our own and not Kafka's"
 
 
 def test_key_without_effect_is_accepted_and_named() -> None:

@@ -16,14 +16,14 @@ from raftkafka.protocol.messages.api_versions import ApiVersion, ApiVersionsResp
 from raftkafka.protocol.messages.describe_cluster import DescribeClusterRequest, DescribeClusterResponse
 
 Answer = Callable[[RequestHeader], bytes | None]
-SERVED = ApiVersionsResponse(
+SUPPORTED_APIS = ApiVersionsResponse(
     api_keys=[ApiVersion(api_key=18, min_version=0, max_version=4), ApiVersion(api_key=60, min_version=0, max_version=1)]
 )
 
 
 def well_behaved(header: RequestHeader) -> bytes:
     if header.api_key == 18:
-        return encode_response(header, SERVED)
+        return encode_response(header, SUPPORTED_APIS)
     return encode_response(header, DescribeClusterResponse(cluster_id=f"v{header.api_version}"))
 
 

@@ -9,19 +9,19 @@ import pytest
 
 import raftkafka
 from raftkafka.base.rules import BROKEN_RULES_KEY
-from raftkafka.broker.config.broker_config import ACTING_KEYS, ATTRIBUTE_OF_KEY, DERIVED_KEYS, SECURITY_KEYS
-from raftkafka.broker.config.ignored_configs import no_effect_notices, reason_without_effect
+from raftkafka.broker.config.broker_config import ATTRIBUTE_OF_KEY, DERIVED_KEYS, EFFECTIVE_KEYS, SECURITY_KEYS
+from raftkafka.broker.config.ignored_configs import ignored_reason, no_effect_notices
 from raftkafka.metadata.config_defs import BROKER_DEFS, ConfigType
 from raftkafka.metadata.config_layers import BrokerLayers
 from raftkafka.metadata.topic_config import topic_settings
 
 SOURCES = Path(raftkafka.__file__).parent
-FALLBACK_KEYS = sorted(ACTING_KEYS - set(DERIVED_KEYS) - set(ATTRIBUTE_OF_KEY) - SECURITY_KEYS - {BROKEN_RULES_KEY})
+FALLBACK_KEYS = sorted(EFFECTIVE_KEYS - set(DERIVED_KEYS) - set(ATTRIBUTE_OF_KEY) - SECURITY_KEYS - {BROKEN_RULES_KEY})
 
 
 @pytest.mark.parametrize("key", sorted(BROKER_DEFS))
 def test_key_acts_or_says_why_not(key: str) -> None:
-    acts, reason = key in ACTING_KEYS, reason_without_effect(key)
+    acts, reason = key in EFFECTIVE_KEYS, ignored_reason(key)
     assert acts or reason, "a key that is set must act, or broker/config/ignored_configs.py must say why it has no effect"
     assert not (acts and reason), f"it acts, and broker/config/ignored_configs.py says that it does not: {reason}"
 
@@ -48,7 +48,7 @@ def test_broker_key_changes_the_settings_of_topics(key: str) -> None:
 
 
 def test_keys_without_effect_are_named_once_with_the_reason() -> None:
-    notices = no_effect_notices(["num.io.threads", "ssl.provider", "num.network.threads", "num.partitions"], acting=ACTING_KEYS)
+    notices = no_effect_notices(["num.io.threads", "ssl.provider", "num.network.threads", "num.partitions"], acting=EFFECTIVE_KEYS)
     assert notices == [
         "accepted, but without effect here, since one event loop does all work: num.io.threads, num.network.threads",
         "accepted, but without effect here, since Python's OpenSSL does TLS here: ssl.provider",

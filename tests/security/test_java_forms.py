@@ -11,7 +11,7 @@ import pytest
 from cryptography import x509
 from cryptography.x509.oid import NameOID
 
-from raftkafka.broker.bootstrap.initial_users import BadUser, parse_user
+from raftkafka.broker.bootstrap.initial_users import InvalidScramUser, parse_user
 from raftkafka.cluster.certificates import LOCAL_HOSTS, CertificateAuthority
 from raftkafka.security.certificate_names import format_name
 from raftkafka.security.jaas import JaasError, module_of, parse_jaas
@@ -53,7 +53,7 @@ def test_add_scram_removes_double_quotes() -> None:
 
 @pytest.mark.parametrize("fields", ["password=open,sesame", "password=open,sesame=1", "password=sesame,iterations=many"])
 def test_an_add_scram_error_does_not_quote_the_password(fields: str) -> None:
-    with pytest.raises(BadUser) as raised:
+    with pytest.raises(InvalidScramUser) as raised:
         parse_user(f"SCRAM-SHA-256=[name=a,{fields}]")
     assert "sesame" not in str(raised.value)
 

@@ -22,7 +22,7 @@ CODES = {
     AclResource.CLUSTER: ErrorCode.CLUSTER_AUTHORIZATION_FAILED,
     AclResource.TRANSACTIONAL_ID: ErrorCode.TRANSACTIONAL_ID_AUTHORIZATION_FAILED,
 }
-_WORDS = {
+_RESOURCE_NAMES = {
     AclResource.TOPIC: "Topic",
     AclResource.GROUP: "Group",
     AclResource.CLUSTER: "Cluster",
@@ -31,7 +31,7 @@ _WORDS = {
 
 
 @attrs.frozen
-class Question:
+class AuthorizationRequest:
     """The input of a check: a client, its request, and the metadata image that resolves topic ids to names."""
 
     client: Client
@@ -54,7 +54,7 @@ class Question:
 
 
 @attrs.define
-class Verdict:
+class AuthorizationResult:
     """The result of a check.
 
     `request` is the authorized part of the request, or None if nothing is authorized. The list holds each denied part with its error.
@@ -62,11 +62,11 @@ class Verdict:
     """
 
     request: Any | None
-    refused: list[tuple[Any, ApiError]] = attrs.field(factory=list)
+    rejected: list[tuple[Any, ApiError]] = attrs.field(factory=list)
     finish: Callable[[Any], None] | None = None
 
 
-Judge = Callable[[Question], Verdict]
+AclCheck = Callable[[AuthorizationRequest], AuthorizationResult]
 
 
 def client_of(services: Services, context: RequestContext) -> Client | None:
@@ -76,89 +76,89 @@ def client_of(services: Services, context: RequestContext) -> Client | None:
     return Client(services.authorizer, context.connection.principal, context.client_host)
 
 
-def refusal(resource_type: AclResource) -> ApiError:
+def authorization_error(resource_type: AclResource) -> ApiError:
     """Returns the authorization error for a resource type."""
-    return ApiError(CODES[resource_type], f"{_WORDS[resource_type]} authorization failed.")
+    return ApiError(CODES[resource_type], f"{_RESOURCE_NAMES[resource_type]} authorization failed.")
 
 
-def free(question: Question) -> Verdict:
+def allow_all(incoming: AuthorizationRequest) -> AuthorizationResult:
     """Allows the request for every client."""
-    return Verdict(question.request)
+    return AuthorizationResult(incoming.request)
 
 
-def of_cluster(*operations: Operation) -> Judge:
+def require_on_cluster(*operations: Operation) -> AclCheck:
     """Returns a check that requires at least one of these operations on the cluster."""
 
-    def judge(question: Question) -> Verdict:
-        if not any(question.client.may_of_cluster(operation) for operation in operations):
-            raise refusal(AclResource.CLUSTER)
-        return Verdict(question.request)
+    def check(incoming: AuthorizationRequest) -> AuthorizationResult:
+        if not any(incoming.client.may_of_cluster(operation) for operation in operations):
+            raise authorization_error(AclResource.CLUSTER)
+        return AuthorizationResult(incoming.request)
 
-    return judge
+    return check
 
 
-def whole(resource_type: AclResource, operation: Operation, field: str) -> Judge:
+def require(resource_type: AclResource, operation: Operation, field: str) -> AclCheck:
     """Returns a check that denies the whole request unless the operation is allowed on the resource named in `field`."""
 
-    def judge(question: Question) -> Verdict:
-        if not question.client.may(operation, resource_type, getattr(question.request, field) or ""):
-            raise refusal(resource_type)
-        return Verdict(question.request)
+    def check(incoming: AuthorizationRequest) -> AuthorizationResult:
+        if not incoming.client.may(operation, resource_type, getattr(incoming.request, field) or ""):
+            raise authorization_error(resource_type)
+        return AuthorizationResult(incoming.request)
 
-    return judge
+    return check
 
 
-def each(resource_type: AclResource, operation: Operation, field: str) -> Judge:
+def each(resource_type: AclResource, operation: Operation, field: str) -> AclCheck:
     """Returns a check that removes the unauthorized items from the list in `field`. An unknown topic id is left for the
     handler to reject.
     """
 
-    def judge(question: Question) -> Verdict:
+    def check(incoming: AuthorizationRequest) -> AuthorizationResult:
         def may(item: Any) -> bool:
-            name = question.topic_name(item) if resource_type == AclResource.TOPIC else item
-            return name is None or question.client.may(operation, resource_type, name)
+            name = incoming.topic_name(item) if resource_type == AclResource.TOPIC else item
+            return name is None or incoming.client.may(operation, resource_type, name)
 
-        return split(question.request, field, may, refusal(resource_type))
+        return split(incoming.request, field, may, authorization_error(resource_type))
 
-    return judge
+    return check
 
 
-def split(request: Any, field: str, may: Callable[[Any], bool], error: ApiError) -> Verdict:
+def split(request: Any, field: str, may: Callable[[Any], bool], error: ApiError) -> AuthorizationResult:
     """Splits the list in `field` into the items that `may` allows and the items that are denied with `error`."""
     items: Sequence[Any] = getattr(request, field) or ()
-    refused = [item for item in items if not may(item)]
-    if not refused:
-        return Verdict(request)
-    part = attrs.evolve(request, **{field: refused})
+    rejected = [item for item in items if not may(item)]
+    if not rejected:
+        return AuthorizationResult(request)
+    part = attrs.evolve(request, **{field: rejected})
     allowed = [item for item in items if may(item)]
-    return Verdict(attrs.evolve(request, **{field: allowed}) if allowed else None, [(part, error)])
+    return AuthorizationResult(attrs.evolve(request, **{field: allowed}) if allowed else None, [(part, error)])
 
 
-def all_of(*judges: Judge) -> Judge:
+def all_of(*checks: AclCheck) -> AclCheck:
     """Returns a check that runs the given checks in order. Each one sees only the part of the request that the earlier ones allowed."""
 
-    def judge(question: Question) -> Verdict:
-        verdict = Verdict(question.request)
-        for one in judges:
-            if verdict.request is None:
+    def check(incoming: AuthorizationRequest) -> AuthorizationResult:
+        outcome = AuthorizationResult(incoming.request)
+        for one in checks:
+            if outcome.request is None:
                 break
-            further = one(attrs.evolve(question, request=verdict.request))
-            verdict = Verdict(further.request, verdict.refused + further.refused, _both(verdict.finish, further.finish))
-        return verdict
+            further = one(attrs.evolve(incoming, request=outcome.request))
+            outcome = AuthorizationResult(further.request, outcome.rejected + further.rejected, _both(outcome.finish, further.finish))
+        return outcome
 
-    return judge
+    return check
 
 
-def any_of(first: Judge, otherwise: Judge) -> Judge:
+def any_of(first: AclCheck, otherwise: AclCheck) -> AclCheck:
     """Returns a check that runs `first`, and falls back to `otherwise` if `first` denies the whole request."""
 
-    def judge(question: Question) -> Verdict:
+    def check(incoming: AuthorizationRequest) -> AuthorizationResult:
         try:
-            return first(question)
+            return first(incoming)
         except ApiError:
-            return otherwise(question)
+            return otherwise(incoming)
 
-    return judge
+    return check
 
 
 def sort_like(results: list[Any], result_key: Callable[[Any], Hashable], requested: Iterable[Hashable]) -> None:

@@ -11,7 +11,7 @@ from collections.abc import Callable
 from raftkafka.base.errors import ApiError, ErrorCode
 from raftkafka.base.ids import TopicId
 from raftkafka.base.rules import Rule
-from raftkafka.broker.authorization.checks import client_of, refusal
+from raftkafka.broker.authorization.checks import authorization_error, client_of
 from raftkafka.broker.requests.context import RequestContext
 from raftkafka.broker.services import Services
 from raftkafka.metadata.acls import AclResource, Operation
@@ -26,7 +26,7 @@ def _client(services: Services, context: RequestContext) -> Client:
     return client
 
 
-def take_out_unwritable(
+def remove_unauthorized_partitions(
     services: Services, context: RequestContext, request: ProduceRequestData
 ) -> list[tuple[ProducePartition, ApiError]]:
     """Removes the unauthorized partitions from a Produce request and returns them with their errors.
@@ -36,22 +36,24 @@ def take_out_unwritable(
     client, by_id = _client(services, context), services.image.topics.by_id
     transactional_id = request.transactional_id
     if transactional_id is not None and not client.may(Operation.WRITE, AclResource.TRANSACTIONAL_ID, transactional_id):
-        refused = [(partition, refusal(AclResource.TRANSACTIONAL_ID)) for partition in request.partitions]
+        rejected = [(partition, authorization_error(AclResource.TRANSACTIONAL_ID)) for partition in request.partitions]
         request.partitions = []
-        return refused
-    allowed, refused = [], []
+        return rejected
+    allowed, rejected = [], []
     for partition in request.partitions:
         topic = by_id.get(TopicId(partition.topic_id or b"")) if partition.topic is None else None
         name = partition.topic if topic is None else topic.name
         if name is None or client.may(Operation.WRITE, AclResource.TOPIC, name):
             allowed.append(partition)
         else:
-            refused.append((partition, refusal(AclResource.TOPIC)))
+            rejected.append((partition, authorization_error(AclResource.TOPIC)))
     request.partitions = allowed
-    return refused
+    return rejected
 
 
-def refused_follower(services: Services, context: RequestContext, request: FetchRequestData) -> list[FetchPartitionResult] | None:
+def reject_unauthorized_follower(
+    services: Services, context: RequestContext, request: FetchRequestData
+) -> list[FetchPartitionResult] | None:
     """Returns error results if a client without CLUSTER_ACTION fetches as a follower, and None otherwise.
 
     The leader must not trust the log position in such a request (CVE-2018-1288).
@@ -77,7 +79,7 @@ def readable(services: Services, context: RequestContext, request: FetchRequestD
     return lambda topic: client.may(Operation.READ, AclResource.TOPIC, topic)
 
 
-def right_to_share(services: Services, context: RequestContext) -> Callable[[TopicId], None]:
+def share_read_check(services: Services, context: RequestContext) -> Callable[[TopicId], None]:
     """Returns a function that raises `ApiError` if a share consumer lacks READ on a topic. The share session calls it on every access."""
     client = client_of(services, context)
 
@@ -87,12 +89,12 @@ def right_to_share(services: Services, context: RequestContext) -> Callable[[Top
             if topic is None:
                 raise ApiError(ErrorCode.UNKNOWN_TOPIC_ID, "this broker knows no such topic")
             if not client.may(Operation.READ, AclResource.TOPIC, topic.name):
-                raise refusal(AclResource.TOPIC)
+                raise authorization_error(AclResource.TOPIC)
 
     return require
 
 
-def sends_reader_away(services: Services, context: RequestContext) -> bool:
+def disconnect_if_acls_stale(services: Services, context: RequestContext) -> bool:
     """Disconnects a consumer if this broker's ACLs may be stale. Returns whether it closed the connection."""
     if services.authorizer is None or services.has_current_acls(context.now_ms):
         return False

@@ -12,24 +12,24 @@ from raftkafka.broker.authorization.authorized_operations import (
     NOT_REQUESTED,
     TOPIC_POSSIBLE,
 )
-from raftkafka.broker.authorization.checks import Judge, Question, Verdict
+from raftkafka.broker.authorization.checks import AclCheck, AuthorizationRequest, AuthorizationResult
 from raftkafka.metadata.acls import CLUSTER_NAME, AclResource, Operation
 from raftkafka.security.authorizer import Client
 
-Finish = Callable[[Client, Any], None]
+ResponseFilter = Callable[[Client, Any], None]
 
 
-def finishing(finish: Finish) -> Judge:
+def filter_response(finish: ResponseFilter) -> AclCheck:
     """Returns a check that allows the request and applies `finish` to its response."""
 
-    def judge(question: Question) -> Verdict:
-        client = question.client
-        return Verdict(question.request, finish=lambda response: finish(client, response))
+    def check(incoming: AuthorizationRequest) -> AuthorizationResult:
+        client = incoming.client
+        return AuthorizationResult(incoming.request, finish=lambda response: finish(client, response))
 
-    return judge
+    return check
 
 
-def only_described(field: str, resource_type: AclResource, name: str) -> Finish:
+def keep_describable(field: str, resource_type: AclResource, name: str) -> ResponseFilter:
     """Returns a filter that removes from the list in `field` every item that the client may not DESCRIBE."""
 
     def finish(client: Client, response: Any) -> None:
@@ -39,19 +39,19 @@ def only_described(field: str, resource_type: AclResource, name: str) -> Finish:
     return finish
 
 
-def groups_for_who_sees_all(client: Client, response: Any) -> None:
+def filter_listed_groups(client: Client, response: Any) -> None:
     """Filters a ListGroups response. A client with DESCRIBE on the cluster sees all groups."""
     if not client.may_of_cluster(Operation.DESCRIBE):
-        only_described("groups", AclResource.GROUP, "group_id")(client, response)
+        keep_describable("groups", AclResource.GROUP, "group_id")(client, response)
 
 
-def topics_of_transactions(client: Client, response: Any) -> None:
+def filter_transaction_topics(client: Client, response: Any) -> None:
     """Removes from a DescribeTransactions response the topics that the client may not DESCRIBE."""
     for state in response.transaction_states:
-        only_described("topics", AclResource.TOPIC, "topic")(client, state)
+        keep_describable("topics", AclResource.TOPIC, "topic")(client, state)
 
 
-def described_groups(client: Client, response: Any) -> None:
+def filter_described_groups(client: Client, response: Any) -> None:
     """Hides a group in a ConsumerGroupDescribe or ShareGroupDescribe response unless the client may DESCRIBE all of its topics."""
     for group in response.groups:
         topics = {
@@ -67,7 +67,7 @@ def described_groups(client: Client, response: Any) -> None:
             group.members = []
 
 
-def own_operations(client: Client, response: Any) -> None:
+def fill_authorized_operations(client: Client, response: Any) -> None:
     """Fills the `authorized_operations` fields that the client requested with its actual permissions."""
     if getattr(response, "cluster_authorized_operations", NOT_REQUESTED) != NOT_REQUESTED:
         knows = client.may_of_cluster(Operation.DESCRIBE)
@@ -80,7 +80,7 @@ def own_operations(client: Client, response: Any) -> None:
             group.authorized_operations = client.operations(GROUP_POSSIBLE, AclResource.GROUP, group.group_id)
 
 
-def configs_of_created(client: Client, response: Any) -> None:
+def filter_created_configs(client: Client, response: Any) -> None:
     """Removes a new topic's configs from a CreateTopics response unless the client has DESCRIBE_CONFIGS on the topic."""
     for topic in response.topics:
         if topic.error_code == ErrorCode.NONE and not client.may(Operation.DESCRIBE_CONFIGS, AclResource.TOPIC, topic.name):

@@ -7,7 +7,7 @@ from typing import Any
 import attrs
 
 from raftkafka.base.errors import ApiError, ErrorCode
-from raftkafka.broker.authorization.checks import Question, Verdict, refusal, split
+from raftkafka.broker.authorization.checks import AuthorizationRequest, AuthorizationResult, authorization_error, split
 from raftkafka.broker.requests.requested_topics import normalize_topics
 from raftkafka.metadata.acls import AclResource, Operation
 from raftkafka.metadata.configs import ResourceType
@@ -17,38 +17,38 @@ _DENIED = ErrorCode.TOPIC_AUTHORIZATION_FAILED
 _TRANSACTIONAL_KEY, _SHARE_KEY = 1, 2
 
 
-def metadata(question: Question) -> Verdict:
+def metadata(incoming: AuthorizationRequest) -> AuthorizationResult:
     """Authorizes a Metadata request.
 
     A listed topic is denied if the client may not DESCRIBE it, or if the request would auto-create it and the client may not CREATE it. A
     request for all topics returns only those that the client may DESCRIBE.
     """
-    client, request = question.client, normalize_topics(question.request, question.version)
-    if request.topics is None or (question.version == 0 and not request.topics):
+    client, request = incoming.client, normalize_topics(incoming.request, incoming.version)
+    if request.topics is None or (incoming.version == 0 and not request.topics):
 
         def finish(response: Any) -> None:
             response.topics = [topic for topic in response.topics if client.may(Operation.DESCRIBE, AclResource.TOPIC, topic.name or "")]
 
-        return Verdict(request, finish=finish)
-    creates = question.creates_topics and request.allow_auto_topic_creation and not client.may_of_cluster(Operation.CREATE)
+        return AuthorizationResult(request, finish=finish)
+    creates = incoming.creates_topics and request.allow_auto_topic_creation and not client.may_of_cluster(Operation.CREATE)
 
     def may(topic: Any) -> bool:
-        name = question.topic_name(topic)
+        name = incoming.topic_name(topic)
         if name is None:
             return True  # the handler rejects an unknown topic id
         if not client.may(Operation.DESCRIBE, AclResource.TOPIC, name):
             return False
-        exists = name in question.image.topics.by_name
+        exists = name in incoming.image.topics.by_name
         return exists or not creates or client.may(Operation.CREATE, AclResource.TOPIC, name)
 
-    verdict = split(request, "topics", may, refusal(AclResource.TOPIC))
-    if verdict.request is None and question.version > 0:
-        verdict.request = attrs.evolve(question.request, topics=[])  # every client may list the brokers
-    return verdict
+    outcome = split(request, "topics", may, authorization_error(AclResource.TOPIC))
+    if outcome.request is None and incoming.version > 0:
+        outcome.request = attrs.evolve(incoming.request, topics=[])  # every client may list the brokers
+    return outcome
 
 
-def find_coordinator(question: Question) -> Verdict:
-    client, request = question.client, question.request
+def find_coordinator(incoming: AuthorizationRequest) -> AuthorizationResult:
+    client, request = incoming.client, incoming.request
 
     def may(key: str) -> bool:
         if request.key_type == _SHARE_KEY:
@@ -56,65 +56,68 @@ def find_coordinator(question: Question) -> Verdict:
         return client.may(Operation.DESCRIBE, kind, key)
 
     kind = AclResource.TRANSACTIONAL_ID if request.key_type == _TRANSACTIONAL_KEY else AclResource.GROUP
-    error = refusal(AclResource.CLUSTER if request.key_type == _SHARE_KEY else kind)
-    if question.version >= 4:
+    error = authorization_error(AclResource.CLUSTER if request.key_type == _SHARE_KEY else kind)
+    if incoming.version >= 4:
         return split(request, "coordinator_keys", may, error)
     if not may(request.key):
         raise error
-    return Verdict(request)
+    return AuthorizationResult(request)
 
 
-def create_topics(question: Question) -> Verdict:
-    client = question.client
+def create_topics(incoming: AuthorizationRequest) -> AuthorizationResult:
+    client = incoming.client
     if client.may_of_cluster(Operation.CREATE):
-        return Verdict(question.request)
+        return AuthorizationResult(incoming.request)
     return split(
-        question.request, "topics", lambda topic: client.may(Operation.CREATE, AclResource.TOPIC, topic.name), refusal(AclResource.TOPIC)
+        incoming.request,
+        "topics",
+        lambda topic: client.may(Operation.CREATE, AclResource.TOPIC, topic.name),
+        authorization_error(AclResource.TOPIC),
     )
 
 
-def delete_topics(question: Question) -> Verdict:
-    client = question.client
+def delete_topics(incoming: AuthorizationRequest) -> AuthorizationResult:
+    client = incoming.client
     if client.may_of_cluster(Operation.DELETE):
-        return Verdict(question.request)
+        return AuthorizationResult(incoming.request)
 
     def may(topic: Any) -> bool:
-        name = question.topic_name(topic)
+        name = incoming.topic_name(topic)
         return name is None or client.may(Operation.DELETE, AclResource.TOPIC, name)
 
-    return split(question.request, "topics" if question.version >= 6 else "topic_names", may, refusal(AclResource.TOPIC))
+    return split(incoming.request, "topics" if incoming.version >= 6 else "topic_names", may, authorization_error(AclResource.TOPIC))
 
 
-def init_producer_id(question: Question) -> Verdict:
+def init_producer_id(incoming: AuthorizationRequest) -> AuthorizationResult:
     """Authorizes InitProducerId. Without a transactional id, WRITE on any topic also allows idempotent writes (KIP-679)."""
-    client, transactional_id = question.client, question.request.transactional_id
+    client, transactional_id = incoming.client, incoming.request.transactional_id
     if transactional_id is not None:
         if not client.may(Operation.WRITE, AclResource.TRANSACTIONAL_ID, transactional_id):
-            raise refusal(AclResource.TRANSACTIONAL_ID)
+            raise authorization_error(AclResource.TRANSACTIONAL_ID)
     elif not client.may_of_cluster(Operation.IDEMPOTENT_WRITE) and not client.may_of_any(Operation.WRITE, AclResource.TOPIC):
-        raise refusal(AclResource.CLUSTER)
-    return Verdict(question.request)
+        raise authorization_error(AclResource.CLUSTER)
+    return AuthorizationResult(incoming.request)
 
 
-def add_partitions_to_txn(question: Question) -> Verdict:
+def add_partitions_to_txn(incoming: AuthorizationRequest) -> AuthorizationResult:
     """Authorizes AddPartitionsToTxn. Only brokers send version 4 and later. In older versions, one denied topic fails the whole request."""
-    client, request = question.client, question.request
-    if question.version >= 4:
+    client, request = incoming.client, incoming.request
+    if incoming.version >= 4:
         if not client.may_of_cluster(Operation.CLUSTER_ACTION):
-            raise refusal(AclResource.CLUSTER)
-        return Verdict(request)
+            raise authorization_error(AclResource.CLUSTER)
+        return AuthorizationResult(request)
     if not client.may(Operation.WRITE, AclResource.TRANSACTIONAL_ID, request.v3_and_below_transactional_id):
-        raise refusal(AclResource.TRANSACTIONAL_ID)
-    verdict = split(
+        raise authorization_error(AclResource.TRANSACTIONAL_ID)
+    outcome = split(
         request,
         "v3_and_below_topics",
         lambda topic: client.may(Operation.WRITE, AclResource.TOPIC, topic.name),
-        refusal(AclResource.TOPIC),
+        authorization_error(AclResource.TOPIC),
     )
-    if verdict.refused and verdict.request is not None:
-        verdict.refused.append((verdict.request, ApiError(ErrorCode.OPERATION_NOT_ATTEMPTED)))
-        verdict.request = None
-    return verdict
+    if outcome.rejected and outcome.request is not None:
+        outcome.rejected.append((outcome.request, ApiError(ErrorCode.OPERATION_NOT_ATTEMPTED)))
+        outcome.request = None
+    return outcome
 
 
 def configs(operation: Operation) -> Any:
@@ -125,34 +128,37 @@ def configs(operation: Operation) -> Any:
             return AclResource.TOPIC
         return AclResource.GROUP if resource.resource_type == ResourceType.GROUP else AclResource.CLUSTER
 
-    def judge(question: Question) -> Verdict:
-        client = question.client
+    def check(incoming: AuthorizationRequest) -> AuthorizationResult:
+        client = incoming.client
 
         def may(resource: Any) -> bool:
             if kind(resource) == AclResource.CLUSTER:
                 return client.may_of_cluster(operation)
             return client.may(operation, kind(resource), resource.resource_name)
 
-        resources = question.request.resources
-        refused = [resource for resource in resources if not may(resource)]
-        if not refused:
-            return Verdict(question.request)
+        resources = incoming.request.resources
+        rejected = [resource for resource in resources if not may(resource)]
+        if not rejected:
+            return AuthorizationResult(incoming.request)
         allowed = [resource for resource in resources if may(resource)]
-        parts = [(attrs.evolve(question.request, resources=[resource]), refusal(kind(resource))) for resource in refused]
-        return Verdict(attrs.evolve(question.request, resources=allowed) if allowed else None, parts)
+        parts = [(attrs.evolve(incoming.request, resources=[resource]), authorization_error(kind(resource))) for resource in rejected]
+        return AuthorizationResult(attrs.evolve(incoming.request, resources=allowed) if allowed else None, parts)
 
-    return judge
+    return check
 
 
-def offset_delete_topics(question: Question) -> Verdict:
+def offset_delete_topics(incoming: AuthorizationRequest) -> AuthorizationResult:
     """Requires READ on each topic. The errors are built here because the handler's error response has no per-topic entries."""
-    client = question.client
-    verdict = split(
-        question.request, "topics", lambda topic: client.may(Operation.READ, AclResource.TOPIC, topic.name), refusal(AclResource.TOPIC)
+    client = incoming.client
+    outcome = split(
+        incoming.request,
+        "topics",
+        lambda topic: client.may(Operation.READ, AclResource.TOPIC, topic.name),
+        authorization_error(AclResource.TOPIC),
     )
-    refused = [topic for part, _ in verdict.refused for topic in part.topics]
-    if not refused:
-        return verdict
+    rejected = [topic for part, _ in outcome.rejected for topic in part.topics]
+    if not rejected:
+        return outcome
 
     def finish(response: Any) -> None:
         response.topics += [
@@ -163,96 +169,96 @@ def offset_delete_topics(question: Question) -> Verdict:
                     for each in topic.partitions
                 ],
             )
-            for topic in refused
+            for topic in rejected
         ]
 
-    return Verdict(verdict.request or attrs.evolve(question.request, topics=[]), finish=finish)
+    return AuthorizationResult(outcome.request or attrs.evolve(incoming.request, topics=[]), finish=finish)
 
 
-def offset_fetch_groups(question: Question) -> Verdict:
+def offset_fetch_groups(incoming: AuthorizationRequest) -> AuthorizationResult:
     """Requires DESCRIBE on each group and each listed topic. A request for all topics returns only those that the client may DESCRIBE."""
-    client, request = question.client, question.request
+    client, request = incoming.client, incoming.request
 
     def may_describe_group(group_id: str) -> bool:
         return client.may(Operation.DESCRIBE, AclResource.GROUP, group_id)
 
-    if question.version < 8:
+    if incoming.version < 8:
         if not may_describe_group(request.group_id):
-            raise refusal(AclResource.GROUP)
-        topics, denied = _allowed(question, request.topics)
+            raise authorization_error(AclResource.GROUP)
+        topics, denied = _allowed(incoming, request.topics)
         response_types = (offset_fetch.OffsetFetchResponseTopic, offset_fetch.OffsetFetchResponsePartition)
-        return Verdict(
-            attrs.evolve(request, topics=topics), finish=lambda response: _finish_offsets(question, response, denied, response_types)
+        return AuthorizationResult(
+            attrs.evolve(request, topics=topics), finish=lambda response: _finish_offsets(incoming, response, denied, response_types)
         )
-    verdict = split(request, "groups", lambda group: may_describe_group(group.group_id), refusal(AclResource.GROUP))
-    if verdict.request is None:
-        return verdict
+    outcome = split(request, "groups", lambda group: may_describe_group(group.group_id), authorization_error(AclResource.GROUP))
+    if outcome.request is None:
+        return outcome
     denied_of: dict[str, list[Any]] = {}
     groups = []
-    for group in verdict.request.groups:
-        topics, denied_of[group.group_id] = _allowed(question, group.topics)
+    for group in outcome.request.groups:
+        topics, denied_of[group.group_id] = _allowed(incoming, group.topics)
         groups.append(attrs.evolve(group, topics=topics))
     newer_types = (offset_fetch.OffsetFetchResponseTopics, offset_fetch.OffsetFetchResponsePartitions)
 
     def finish(response: Any) -> None:
         for group in response.groups:
-            _finish_offsets(question, group, denied_of.get(group.group_id, []), newer_types)
+            _finish_offsets(incoming, group, denied_of.get(group.group_id, []), newer_types)
 
-    verdict.request, verdict.finish = attrs.evolve(verdict.request, groups=groups), finish
-    return verdict
+    outcome.request, outcome.finish = attrs.evolve(outcome.request, groups=groups), finish
+    return outcome
 
 
-def share_group_offsets(question: Question) -> Verdict:
+def share_group_offsets(incoming: AuthorizationRequest) -> AuthorizationResult:
     """Authorizes DescribeShareGroupOffsets in the same way as OffsetFetch."""
-    client = question.client
-    verdict = split(
-        question.request,
+    client = incoming.client
+    outcome = split(
+        incoming.request,
         "groups",
         lambda group: client.may(Operation.DESCRIBE, AclResource.GROUP, group.group_id),
-        refusal(AclResource.GROUP),
+        authorization_error(AclResource.GROUP),
     )
-    if verdict.request is None:
-        return verdict
+    if outcome.request is None:
+        return outcome
     denied_of: dict[str, list[Any]] = {}
     groups = []
-    for group in verdict.request.groups:
-        topics, denied_of[group.group_id] = _allowed(question, group.topics)
+    for group in outcome.request.groups:
+        topics, denied_of[group.group_id] = _allowed(incoming, group.topics)
         groups.append(attrs.evolve(group, topics=topics))
 
     def finish(response: Any) -> None:
         for group in response.groups:
-            group.topics = [topic for topic in group.topics if _may_know(question, topic)]
+            group.topics = [topic for topic in group.topics if _may_describe(incoming, topic)]
             group.topics += map(_denied_share_offsets, denied_of.get(group.group_id, ()))
 
-    verdict.request, verdict.finish = attrs.evolve(verdict.request, groups=groups), finish
-    return verdict
+    outcome.request, outcome.finish = attrs.evolve(outcome.request, groups=groups), finish
+    return outcome
 
 
 def _denied_share_offsets(topic: Any) -> Any:
     partition_type = describe_share_group_offsets.DescribeShareGroupOffsetsResponsePartition
-    refused = [partition_type(partition_index=index, start_offset=-1, error_code=_DENIED) for index in topic.partitions]
-    return describe_share_group_offsets.DescribeShareGroupOffsetsResponseTopic(topic_name=topic.topic_name, partitions=refused)
+    rejected = [partition_type(partition_index=index, start_offset=-1, error_code=_DENIED) for index in topic.partitions]
+    return describe_share_group_offsets.DescribeShareGroupOffsetsResponseTopic(topic_name=topic.topic_name, partitions=rejected)
 
 
-def _allowed(question: Question, topics: list[Any] | None) -> tuple[list[Any] | None, list[Any]]:
+def _allowed(incoming: AuthorizationRequest, topics: list[Any] | None) -> tuple[list[Any] | None, list[Any]]:
     """Splits topics into those that the client may DESCRIBE and the rest."""
     if topics is None:
         return None, []
-    return [topic for topic in topics if _may_know(question, topic)], [topic for topic in topics if not _may_know(question, topic)]
+    return [topic for topic in topics if _may_describe(incoming, topic)], [topic for topic in topics if not _may_describe(incoming, topic)]
 
 
-def _may_know(question: Question, topic: Any) -> bool:
-    name = question.topic_name(topic)
-    return name is None or question.client.may(Operation.DESCRIBE, AclResource.TOPIC, name)
+def _may_describe(incoming: AuthorizationRequest, topic: Any) -> bool:
+    name = incoming.topic_name(topic)
+    return name is None or incoming.client.may(Operation.DESCRIBE, AclResource.TOPIC, name)
 
 
-def _finish_offsets(question: Question, response: Any, denied: list[Any], response_types: tuple[Any, Any]) -> None:
+def _finish_offsets(incoming: AuthorizationRequest, response: Any, denied: list[Any], response_types: tuple[Any, Any]) -> None:
     """Removes the topics that the client may not DESCRIBE from the response, and adds errors for those that the request listed."""
     topic_type, partition_type = response_types
-    response.topics = [topic for topic in response.topics if _may_know(question, topic)]
+    response.topics = [topic for topic in response.topics if _may_describe(incoming, topic)]
     for topic in denied:
-        refused = [
+        rejected = [
             partition_type(partition_index=index, committed_offset=-1, metadata="", error_code=_DENIED) for index in topic.partition_indexes
         ]
         named = {"topic_id": topic.topic_id} if getattr(topic, "topic_id", None) else {}
-        response.topics.append(topic_type(name=topic.name, partitions=refused, **named))
+        response.topics.append(topic_type(name=topic.name, partitions=rejected, **named))

@@ -81,9 +81,9 @@ def format_directories(
         check_identity(each.path, each.meta, node_id=config.node_id, cluster_id=cluster_id)
     fresh = tuple(each.path for each in found if each.meta is None)
     for path in fresh:
-        is_of_metadata = path == config.metadata_log_dir
-        _format_directory(config, cluster_id, Path(path), initial if is_of_metadata else None)
-        if is_of_metadata and users:
+        is_metadata_dir = path == config.metadata_log_dir
+        _format_directory(config, cluster_id, Path(path), initial if is_metadata_dir else None)
+        if is_metadata_dir and users:
             write_whole(Path(path) / INITIAL_USERS_FILE, encode_batch(users))
     return fresh
 

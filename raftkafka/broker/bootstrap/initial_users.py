@@ -24,7 +24,7 @@ _BASE64 = re.compile(r"(?:[A-Za-z0-9+/]{4})*(?:[A-Za-z0-9+/]{2}(?:==)?|[A-Za-z0-
 _SALT_BYTES = 32
 
 
-class BadUser(ValueError):
+class InvalidScramUser(ValueError):
     """An `--add-scram` value is invalid. The message says why."""
 
 
@@ -37,23 +37,23 @@ def read_initial_users(disk: Disk, config: BrokerConfig) -> list[ScramRecord]:
 
 
 def parse_user(text: str) -> ScramRecord:
-    """Parses `SCRAM-SHA-256=[name="admin",password="secret"]` as Kafka does. Raises `BadUser`, which never quotes the text.
+    """Parses `SCRAM-SHA-256=[name="admin",password="secret"]` as Kafka does. Raises `InvalidScramUser`, which never quotes the text.
 
     The quotes are optional. Further fields are `iterations`, and `salt` and `saltedpassword` in base64.
     """
     found = _GIVEN.fullmatch(trim(text))
     if found is None:
-        raise BadUser("A user is given as 'SCRAM-SHA-256=[name=alice,password=alice-secret]' (or SCRAM-SHA-512).")
+        raise InvalidScramUser("A user is given as 'SCRAM-SHA-256=[name=alice,password=alice-secret]' (or SCRAM-SHA-512).")
     mechanism, fields = found[1], _fields(found[2])
     if not fields.get("name"):
-        raise BadUser("You must supply 'name' to add-scram")
+        raise InvalidScramUser("You must supply 'name' to add-scram")
     if not fields.get("password", fields.get("saltedpassword")):
-        raise BadUser("You must supply one of 'password' or 'saltedpassword' to add-scram")
+        raise InvalidScramUser("You must supply one of 'password' or 'saltedpassword' to add-scram")
     if "password" not in fields and "salt" not in fields:
-        raise BadUser("You must supply 'salt' with 'saltedpassword' to add-scram")
+        raise InvalidScramUser("You must supply 'salt' with 'saltedpassword' to add-scram")
     count = re.fullmatch(r"\+?0*+([0-9]{1,9})", fields.get("iterations", str(MIN_ITERATIONS)))
     if count is None or not MIN_ITERATIONS <= (iterations := int(count[1])) <= MAX_ITERATIONS:
-        raise BadUser(f"The 'iterations' value must be from {MIN_ITERATIONS} to {MAX_ITERATIONS}.")
+        raise InvalidScramUser(f"The 'iterations' value must be from {MIN_ITERATIONS} to {MAX_ITERATIONS}.")
     salt = _from_base64(fields, "salt") if "salt" in fields else secrets.token_bytes(_SALT_BYTES)
     if "password" in fields:
         salted = salted_password(mechanism, fields["password"], salt, iterations)
@@ -71,7 +71,9 @@ def _fields(text: str) -> dict[str, str]:
         if not equals or name not in _FIELDS:
             # After a comma in a password, the name is the rest of that password. So it is shown only if it looks like a typo.
             typo = f" {name}" if equals and nearest_names(name, _FIELDS) else ""
-            raise BadUser(f"Unknown field{typo} of a SCRAM user. The fields are {', '.join(_FIELDS)}. A value cannot contain a comma.")
+            raise InvalidScramUser(
+                f"Unknown field{typo} of a SCRAM user. The fields are {', '.join(_FIELDS)}. A value cannot contain a comma."
+            )
         is_quoted = len(value) >= 2 and value[0] == value[-1] == '"'
         fields[name] = value[1:-1] if is_quoted else value
     return fields
@@ -80,5 +82,5 @@ def _fields(text: str) -> dict[str, str]:
 def _from_base64(fields: dict[str, str], name: str) -> bytes:
     """Decodes a field. As in Java, the padding is optional."""
     if not _BASE64.fullmatch(fields[name]):
-        raise BadUser(f"The '{name}' value must be base64.")
+        raise InvalidScramUser(f"The '{name}' value must be base64.")
     return base64.b64decode(fields[name] + "==")

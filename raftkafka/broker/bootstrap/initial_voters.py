@@ -15,7 +15,7 @@ from raftkafka.broker.config.broker_config import BrokerConfig
 from raftkafka.raft.voters import Endpoint, Voter, VoterSet
 
 
-class BadVoters(Exception):
+class InvalidVoters(Exception):
     """An `--initial-controllers` value is invalid. The message says why."""
 
 
@@ -41,15 +41,15 @@ def without_voters() -> InitialVoters:
 
 
 def parse_initial_controllers(text: str, *, node_id: NodeId, listener: str) -> InitialVoters:
-    """Parses a comma-separated list of `id@host:port:directory id`, which must be the same on every controller. Raises `BadVoters`."""
+    """Parses a comma-separated list of `id@host:port:directory id`, which must be the same on every controller. Raises `InvalidVoters`."""
     voters: dict[NodeId, Voter] = {}
     for part in filter(None, (each.strip() for each in text.split(","))):
         voter_id, voter = _voter(part, listener)
         if voter_id in voters:
-            raise BadVoters(f"Node id {voter_id} was specified more than once.")
+            raise InvalidVoters(f"Node id {voter_id} was specified more than once.")
         voters[voter_id] = voter
     if not voters:
-        raise BadVoters("No voters given.")
+        raise InvalidVoters("No voters given.")
     own = voters.get(node_id)
     directory_id = own.directory_id if own is not None else None
     return InitialVoters(voters=voters, directory_id=DirectoryId(directory_id) if directory_id is not None else None)
@@ -58,19 +58,19 @@ def parse_initial_controllers(text: str, *, node_id: NodeId, listener: str) -> I
 def _voter(text: str, listener: str) -> tuple[NodeId, Voter]:
     number, at, rest = text.partition("@")
     if not at:
-        raise BadVoters("No @ found in dynamic voter string.")
+        raise InvalidVoters("No @ found in dynamic voter string.")
     if not number.isdecimal() or int(number) >= 2**31:
-        raise BadVoters("Failed to parse node id in dynamic voter string.")
+        raise InvalidVoters("Failed to parse node id in dynamic voter string.")
     host, rest = _host(rest)
     port_text, colon, directory = rest.partition(":")
     if not colon:
-        raise BadVoters("No colon following port could be found.")
+        raise InvalidVoters("No colon following port could be found.")
     try:
         port = int(port_text)
     except ValueError:
-        raise BadVoters("Failed to parse port in dynamic voter string.") from None
+        raise InvalidVoters("Failed to parse port in dynamic voter string.") from None
     if not 0 <= port <= 65_535:
-        raise BadVoters(f"Invalid port {port} in dynamic voter string.")
+        raise InvalidVoters(f"Invalid port {port} in dynamic voter string.")
     endpoint: Endpoint = (listener, host, port)
     return NodeId(int(number)), Voter(directory_id=_directory_id(directory), endpoints=(endpoint,))
 
@@ -80,13 +80,13 @@ def _host(text: str) -> tuple[str, str]:
     if not text.startswith("["):
         host, colon, rest = text.partition(":")
         if not colon:
-            raise BadVoters("No colon following hostname could be found.")
+            raise InvalidVoters("No colon following hostname could be found.")
         return host, rest
     host, bracket, rest = text[1:].partition("]")
     if not bracket:
-        raise BadVoters("Hostname began with left bracket, but no right bracket was found.")
+        raise InvalidVoters("Hostname began with left bracket, but no right bracket was found.")
     if not rest.startswith(":"):
-        raise BadVoters("Port section must start with a colon.")
+        raise InvalidVoters("Port section must start with a colon.")
     return host, rest[1:]
 
 
@@ -96,5 +96,5 @@ def _directory_id(text: str) -> bytes:
     except (binascii.Error, ValueError):
         decoded = b""
     if len(decoded) != 16:
-        raise BadVoters("Failed to parse directory ID in dynamic voter string.")
+        raise InvalidVoters("Failed to parse directory ID in dynamic voter string.")
     return decoded

@@ -26,7 +26,7 @@ from raftkafka.security.tls import TlsError
 CORDONED_LOG_DIRS = "cordoned.log.dirs"
 LISTENER_KEYS = ("listeners", "listener.security.protocol.map")
 AnyResource = TypeVar("AnyResource", bound="Resource")
-AnyAnswer = TypeVar("AnyAnswer")
+AnyResult = TypeVar("AnyAnswer")
 _TYPES = frozenset(int(each) for each in ResourceType if each is not ResourceType.UNKNOWN)
 
 
@@ -48,11 +48,11 @@ class Resource(Protocol):
     resource_name: str
 
 
-def divide(
+def split_local_and_forwarded(
     resources: Sequence[AnyResource],
-    decide: Callable[[AnyResource], AnyAnswer | None],
-    refused: Callable[[AnyResource, ApiError], AnyAnswer],
-) -> tuple[list[AnyAnswer | None], list[AnyResource]]:
+    decide: Callable[[AnyResource], AnyResult | None],
+    error_result: Callable[[AnyResource, ApiError], AnyResult],
+) -> tuple[list[AnyResult | None], list[AnyResource]]:
     """Splits the resources of a request into those that this broker handles and those that it forwards to the controller.
 
     Returns one result per resource, with None for each forwarded one, and the list of forwarded resources. `decide` returns a result,
@@ -60,24 +60,24 @@ def divide(
     """
     names = [(resource.resource_type, resource.resource_name) for resource in resources]
     named_twice = frozenset(repeated(names))
-    answers: list[AnyAnswer | None] = []
-    left: list[AnyResource] = []
+    results: list[AnyResult | None] = []
+    remaining: list[AnyResource] = []
     for resource, name in zip(resources, names, strict=True):
         try:
             if name in named_twice:
                 raise ApiError(ErrorCode.INVALID_REQUEST, "Each resource must appear at most once.")
-            answers.append(decide(resource))
-            if answers[-1] is None:
-                left.append(resource)
-        except ApiError as refusal:
-            answers.append(refused(resource, refusal))
-    return answers, left
+            results.append(decide(resource))
+            if results[-1] is None:
+                remaining.append(resource)
+        except ApiError as failure:
+            results.append(error_result(resource, failure))
+    return results, remaining
 
 
-def merge(answers: Sequence[AnyAnswer | None], decided: Sequence[AnyAnswer]) -> list[AnyAnswer]:
+def merge(results: Sequence[AnyResult | None], decided: Sequence[AnyResult]) -> list[AnyResult]:
     """Returns the results in request order, with each None replaced by the controller's next result."""
     rest = iter(decided)
-    return [next(rest) if each is None else each for each in answers]
+    return [next(rest) if each is None else each for each in results]
 
 
 def check_change(services: Services, resource_type: int, resource_name: str, changes: Sequence[ConfigChange]) -> None:

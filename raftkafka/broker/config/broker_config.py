@@ -1,7 +1,7 @@
 """The config of one node as typed attributes, one for each key that has an effect. `loader.py` builds it from `server.properties`.
 
 Invariants
-- A key that has an effect is either an attribute here (with `_` for `.`) or the default of a topic config. `ACTING_KEYS` is derived from
+- A key that has an effect is either an attribute here (with `_` for `.`) or the default of a topic config. `EFFECTIVE_KEYS` is derived from
   that.
 - A `BrokerConfig` is already validated, so its readers do not validate it again.
 """
@@ -235,11 +235,11 @@ ATTRIBUTE_OF_KEY: Mapping[str, str] = {
     for field in attrs.fields(BrokerConfig)
     if (key := field.name.replace("_", ".")) in BROKER_DEFS and key not in DERIVED_KEYS
 }
-_IDLE_TOPIC_KEYS = ("local.retention.bytes", "local.retention.ms", "preallocate")
+_IGNORED_TOPIC_KEYS = ("local.retention.bytes", "local.retention.ms", "preallocate")
 _TOPIC_FALLBACK_KEYS = frozenset(
-    synonym for definition in TOPIC_DEFS.values() if definition.name not in _IDLE_TOPIC_KEYS for synonym in definition.broker_synonyms
+    synonym for definition in TOPIC_DEFS.values() if definition.name not in _IGNORED_TOPIC_KEYS for synonym in definition.broker_synonyms
 )
 SECURITY_KEYS = frozenset((*TLS_KEYS, *SASL_KEYS, AUTHORIZER_KEY))
 """The keys of `BrokerConfig.security_keys` that have no listener prefix and apply to all listeners."""
-ACTING_KEYS: frozenset[str] = frozenset((*DERIVED_KEYS, *SECURITY_KEYS, *ATTRIBUTE_OF_KEY, *_TOPIC_FALLBACK_KEYS, BROKEN_RULES_KEY))
+EFFECTIVE_KEYS: frozenset[str] = frozenset((*DERIVED_KEYS, *SECURITY_KEYS, *ATTRIBUTE_OF_KEY, *_TOPIC_FALLBACK_KEYS, BROKEN_RULES_KEY))
 """The broker keys that have an effect in this implementation."""

@@ -18,7 +18,7 @@ import attrs
 from raftkafka.base.rules import BROKEN_RULES_KEY
 from raftkafka.base.text_files import UnreadableText, read_text_file
 from raftkafka.broker.config.properties import PropertyEntry, environment_entries
-from raftkafka.broker.config.property_checks import is_gone
+from raftkafka.broker.config.property_checks import is_removed_key
 from raftkafka.metadata.config_checks import broker_value_error
 from raftkafka.metadata.config_defs import BROKER_DEFS, LISTENER_PREFIX, InvalidValue, nearest_names, parse_value
 from raftkafka.security.listener_keys import AUTHORIZER_KEYS, LISTENER_KEYS, prefix_of
@@ -86,7 +86,7 @@ def read_variables(environ: Mapping[str, str], *, others: Sequence[PropertyEntry
     secret_files = []
     for entry in entries:
         if _belongs_to_another_program(entry):
-            if entry.key in BROKER_DEFS or is_gone(entry.key) or entry.key.startswith(("ssl.", "sasl.", "security.")):
+            if entry.key in BROKER_DEFS or is_removed_key(entry.key) or entry.key.startswith(("ssl.", "sasl.", "security.")):
                 found.notices.append(f"{entry.origin} is not a setting of this broker, and is ignored.")
         elif entry.key in _STORE_VARIABLES or entry.key in _PASSWORD_FILE_VARIABLES:
             secret_files.append(entry)
@@ -126,7 +126,7 @@ def _belongs_to_another_program(entry: PropertyEntry) -> bool:
 
 def _is_meant_for_the_broker(key: str) -> bool:
     """Whether a variable is a broker key, or so close to one that ignoring it would hide a mistake."""
-    if key in BROKER_DEFS or key == BROKEN_RULES_KEY or is_gone(key) or key.startswith((*_SECURITY_PREFIXES, "config.providers.")):
+    if key in BROKER_DEFS or key == BROKEN_RULES_KEY or is_removed_key(key) or key.startswith((*_SECURITY_PREFIXES, "config.providers.")):
         return True
     if key.endswith(_RESTRICTING_KEYS) or (key.startswith("list") and (".ssl." in key or ".sasl." in key)):
         return True

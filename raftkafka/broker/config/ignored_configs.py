@@ -1,6 +1,6 @@
 """The Apache Kafka broker configs that have no effect here, each with a reason. The node logs the reason at startup if the key is set.
 
-Invariant: every key of Apache Kafka 4.3.1 either has an effect (`ACTING_KEYS` in `broker_config.py`) or has a reason here, never both. A
+Invariant: every key of Apache Kafka 4.3.1 either has an effect (`EFFECTIVE_KEYS` in `broker_config.py`) or has a reason here, never both. A
 test checks this.
 
 Sources: the keys of Apache Kafka 4.3.1 (`metadata.config_table`); ARCHITECTURE.md for the differences from Apache Kafka.
@@ -23,7 +23,7 @@ _WHOLE_SHARE_STATES = "the share coordinator writes whole states as they come, i
 _NO_METRICS = "there are no metric reporters"
 _NO_PURGATORY = "what has been answered leaves nothing to purge"
 _PUSHES = "the leader of the metadata quorum pushes entries, nobody polls for them"
-_CUT_AT_SNAPSHOTS = "the metadata log is cut at every snapshot"
+_TRUNCATED_AT_SNAPSHOTS = "the metadata log is cut at every snapshot"
 
 _REASONS: tuple[tuple[str, tuple[str, ...]], ...] = (
     (
@@ -109,7 +109,7 @@ _REASONS: tuple[tuple[str, tuple[str, ...]], ...] = (
     ),
     ("entries that are proposed while the disk is busy are written together", ("controller.quorum.append.linger.ms",)),
     (
-        _CUT_AT_SNAPSHOTS,
+        _TRUNCATED_AT_SNAPSHOTS,
         (
             "metadata.log.segment.bytes",
             "metadata.log.segment.ms",
@@ -139,7 +139,7 @@ _REASONS: tuple[tuple[str, tuple[str, ...]], ...] = (
 )
 
 
-def reason_without_effect(key: str) -> str | None:
+def ignored_reason(key: str) -> str | None:
     """Returns the reason why a Kafka config has no effect here, or None if no reason is listed."""
     for reason, patterns in _REASONS:
         if any(_matches(pattern, key) for pattern in patterns):
@@ -147,12 +147,12 @@ def reason_without_effect(key: str) -> str | None:
     return None
 
 
-def no_effect_notices(keys: Iterable[str], *, acting: Collection[str]) -> list[str]:
+def no_effect_notices(keys: Iterable[str], *, effective: Collection[str]) -> list[str]:
     """Returns one notice per reason. Each lists the keys that are set but ignored for that reason."""
     grouped: dict[str, list[str]] = {}
     for key in sorted(keys):
-        if key not in acting:
-            grouped.setdefault(reason_without_effect(key) or "nothing here reads it", []).append(key)
+        if key not in effective:
+            grouped.setdefault(ignored_reason(key) or "nothing here reads it", []).append(key)
     return [f"accepted, but without effect here, since {reason}: {', '.join(names)}" for reason, names in grouped.items()]
 
 

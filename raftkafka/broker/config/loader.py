@@ -20,7 +20,7 @@ from raftkafka.base.ids import NodeId
 from raftkafka.base.java_properties import read_properties_text
 from raftkafka.base.rules import BROKEN_RULES_KEY, NO_RULES, Rules, UnknownRule, names_of, rules_named
 from raftkafka.base.text_files import UnreadableText
-from raftkafka.broker.config.broker_config import ACTING_KEYS, ATTRIBUTE_OF_KEY, BrokerConfig
+from raftkafka.broker.config.broker_config import ATTRIBUTE_OF_KEY, EFFECTIVE_KEYS, BrokerConfig
 from raftkafka.broker.config.environment import read_variables, variable_of
 from raftkafka.broker.config.ignored_configs import no_effect_notices
 from raftkafka.broker.config.java_options import JAVA_OPTIONS, JavaOptionError, entries_of_java_options
@@ -37,10 +37,10 @@ from raftkafka.broker.config.listeners import (
     reachable,
 )
 from raftkafka.broker.config.properties import PropertiesError, PropertyEntry, parse_override, parse_properties, split_paths
-from raftkafka.broker.config.property_checks import refusal_of_key
+from raftkafka.broker.config.property_checks import key_error
 from raftkafka.broker.config.providers import ProviderError, resolve_entries
 from raftkafka.broker.config.security_checks import NodeSecurity, is_security_setting, scope_error, unused_notices
-from raftkafka.broker.coordinators.group_configs import faults_of_group_settings
+from raftkafka.broker.coordinators.group_configs import group_config_errors
 from raftkafka.metadata.config_checks import broker_value_error
 from raftkafka.metadata.config_defs import BROKER_DEFS, InvalidValue, nearest_names, parse_value
 from raftkafka.metadata.control_messages import ListenerEndpoint
@@ -111,7 +111,7 @@ def config_from_entries(entries: Sequence[PropertyEntry], *, notices: Sequence[s
         if earlier is not None and earlier.value != entry.value:
             notices.append(f"{entry.key} is set at {earlier.origin} and again at {entry.origin}: the latter counts.")
         winning[entry.key] = entry
-    problems = [problem for entry in winning.values() if (problem := refusal_of_key(entry))]
+    problems = [problem for entry in winning.values() if (problem := key_error(entry))]
     if problems:
         raise ConfigError(problems)
     reader = _Reader(winning, java_options)
@@ -153,7 +153,7 @@ class _Reader:
         self._check_roles(roles, node_id, brokers, controllers, controller_names, voters, contacts)
         inter_broker = self._inter_broker_name(brokers) if "broker" in roles else ""
         self._check_times(values)
-        for key, text in faults_of_group_settings({key: values[attribute] for key, attribute in ATTRIBUTE_OF_KEY.items()}):
+        for key, text in group_config_errors({key: values[attribute] for key, attribute in ATTRIBUTE_OF_KEY.items()}):
             self._problem(key, text)
         broken = self._broken_rules()
         http_listener = self._http_listener(listeners)
@@ -165,7 +165,7 @@ class _Reader:
             return None
         log_dirs = self._log_dirs()
         static = {key: entry.value for key, entry in self._entries.items() if key in BROKER_DEFS}
-        notices += no_effect_notices((key for key in self._entries if key in BROKER_DEFS), acting=ACTING_KEYS)
+        notices += no_effect_notices((key for key in self._entries if key in BROKER_DEFS), effective=EFFECTIVE_KEYS)
         notices += unused_notices(security)
         if broken:
             notices.append(f"RULES ARE BROKEN ON PURPOSE, records may be lost: {names_of(broken)}")

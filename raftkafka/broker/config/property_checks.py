@@ -13,7 +13,7 @@ from raftkafka.broker.config.security_checks import is_security_setting, setting
 from raftkafka.metadata.config_defs import BROKER_DEFS, TOPIC_DEFS, nearest_names
 from raftkafka.security.listener_keys import AUTHORIZER_KEYS
 
-_GONE_KEYS: Mapping[str, str] = {
+_REMOVED_KEYS: Mapping[str, str] = {
     "advertised.host.name": "Use advertised.listeners=PLAINTEXT://<host>:<port>.",
     "advertised.port": "Use advertised.listeners=PLAINTEXT://<host>:<port>.",
     "broker.id.generation.enable": "Set node.id.",
@@ -29,7 +29,7 @@ _GONE_KEYS: Mapping[str, str] = {
     "port": "Use listeners=PLAINTEXT://<host>:<port>.",
     "reserved.broker.max.id": "Set node.id.",
 }
-_GONE_PREFIXES: Mapping[str, str] = {
+_REMOVED_PREFIXES: Mapping[str, str] = {
     "zookeeper.": "The Raft quorum in the nodes takes ZooKeeper's place. Set process.roles and controller.quorum.voters instead.",
     "password.encoder.": "It belonged to ZooKeeper. Remove it.",
 }
@@ -43,7 +43,7 @@ _PROTECTING_KEYS: Mapping[str, str] = {
 _PLUGIN_PREFIXES = ("rsm.config.", "rlmm.config.", "metrics.", "confluent.")
 
 
-def refusal_of_key(entry: PropertyEntry) -> str | None:
+def key_error(entry: PropertyEntry) -> str | None:
     """Returns the error message for a key, or None if the key is allowed."""
     key, where = entry.key, f"{entry.origin}: {entry.key}"
     if key in _PROTECTING_KEYS and entry.value:
@@ -53,9 +53,9 @@ def refusal_of_key(entry: PropertyEntry) -> str | None:
         return problem and f"{where}: {problem}"
     if key in BROKER_DEFS or key == BROKEN_RULES_KEY:
         return None
-    if key in _GONE_KEYS:
-        return f"{where}: this key is gone since Kafka 4.0. {_GONE_KEYS[key]}"
-    for prefix, hint in _GONE_PREFIXES.items():
+    if key in _REMOVED_KEYS:
+        return f"{where}: this key is gone since Kafka 4.0. {_REMOVED_KEYS[key]}"
+    for prefix, hint in _REMOVED_PREFIXES.items():
         if key.startswith(prefix):
             return f"{where}: this key is gone since Kafka 4.0. {hint}"
     if key.startswith(_PLUGIN_PREFIXES):
@@ -69,6 +69,6 @@ def refusal_of_key(entry: PropertyEntry) -> str | None:
     return f"{where}: unknown key. {hint}"
 
 
-def is_gone(key: str) -> bool:
+def is_removed_key(key: str) -> bool:
     """Whether Kafka 4 has removed the key."""
-    return key in _GONE_KEYS or key.startswith(tuple(_GONE_PREFIXES))
+    return key in _REMOVED_KEYS or key.startswith(tuple(_REMOVED_PREFIXES))

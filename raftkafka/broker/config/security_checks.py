@@ -15,8 +15,8 @@ from collections.abc import Mapping
 
 import attrs
 
-from raftkafka.broker.config.broker_config import ACTING_KEYS
-from raftkafka.broker.config.ignored_configs import reason_without_effect
+from raftkafka.broker.config.broker_config import EFFECTIVE_KEYS
+from raftkafka.broker.config.ignored_configs import ignored_reason
 from raftkafka.metadata.config_defs import BROKER_DEFS, InvalidValue, parse_value
 from raftkafka.security.authorizer import ALLOW_KEY, AUTHORIZER_KEY, STANDARD_AUTHORIZER, SUPER_USERS_KEY
 from raftkafka.security.listener_keys import (
@@ -104,7 +104,7 @@ def setting_error(key: str, value: str) -> str | None:
         return _super_users_error(value)
     if scoped.listener and scoped.name in _NODE_WIDE_KEYS:
         return f"this key cannot be set for a single listener. Set {scoped.name} for the whole node instead."
-    if scoped.name not in ACTING_KEYS:
+    if scoped.name not in EFFECTIVE_KEYS:
         return _unsupported_error(scoped, value)
     if scoped.listener:
         try:
@@ -147,7 +147,7 @@ def dynamic_change_error(key: str, value: str, node: NodeSecurity) -> str | None
         return error
     name = split_key(key).name
     if name not in TLS_KEYS:
-        is_read_at_start = name in ACTING_KEYS or name not in BROKER_DEFS
+        is_read_at_start = name in EFFECTIVE_KEYS or name not in BROKER_DEFS
         return "this key cannot be changed while the broker runs. Set it in server.properties and restart." if is_read_at_start else None
     node = attrs.evolve(node, keys={**node.keys, key: value})
     if error := scope_error(key, node):
@@ -160,7 +160,7 @@ def dynamic_change_error(key: str, value: str, node: NodeSecurity) -> str | None
 
 def _unused_reason(key: str, node: NodeSecurity) -> str | None:
     listener, mechanism, name = split_key(key)
-    if name not in ACTING_KEYS or key == _RESERVED_KEY:
+    if name not in EFFECTIVE_KEYS or key == _RESERVED_KEY:
         return None
     if listener in node.foreign_listeners:
         return f"this controller does not open the listener {listener}"
@@ -202,7 +202,7 @@ def _unsupported_error(scoped: ScopedKey, value: str) -> str | None:
         return None
     advice = f"Use {_REPLACEMENTS[scoped.name]} instead" if scoped.name in _REPLACEMENTS else "Remove the key"
     alternative = f", or set it to {accepted[0]}" if accepted else ""
-    return f"this setting cannot be enforced, because {reason_without_effect(scoped.name)}. {advice}{alternative}."
+    return f"this setting cannot be enforced, because {ignored_reason(scoped.name)}. {advice}{alternative}."
 
 
 def _listener_error(scoped: ScopedKey, node: NodeSecurity) -> str | None:

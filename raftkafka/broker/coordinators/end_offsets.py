@@ -46,25 +46,25 @@ def fetch_end_offsets(
         with contextlib.suppress(ApiError):
             offset = services.replicas.list_offsets(key, LATEST, isolation_level=0, current_leader_epoch=-1, replica_id=-1).offset
             found[key] = offset
-    unanswered = len(by_leader)
-    if not unanswered:
+    outstanding = len(by_leader)
+    if not outstanding:
         done(found)
 
-    def answered(response: ListOffsetsResponse | None) -> None:
-        nonlocal unanswered
-        unanswered -= 1
+    def on_response(response: ListOffsetsResponse | None) -> None:
+        nonlocal outstanding
+        outstanding -= 1
         for topic in response.topics if response is not None else ():
             known = services.image.topics.by_name.get(topic.name)
             for partition in topic.partitions:
                 if known is not None and partition.error_code == ErrorCode.NONE:
                     found[PartitionKey(known.topic_id, partition.partition_index)] = partition.offset
-        if not unanswered:
+        if not outstanding:
             done(found)
 
     for leader, led in by_leader.items():
         topics: dict[str, list[ListOffsetsPartition]] = {}
         for topic_id, number in led:
-            asked = ListOffsetsPartition(partition_index=number, timestamp=LATEST)
-            topics.setdefault(services.image.topics.by_id[topic_id].name, []).append(asked)
+            requested = ListOffsetsPartition(partition_index=number, timestamp=LATEST)
+            topics.setdefault(services.image.topics.by_id[topic_id].name, []).append(requested)
         request = ListOffsetsRequest(topics=[ListOffsetsTopic(name=name, partitions=partitions) for name, partitions in topics.items()])
-        peers.ask(leader, LIST_OFFSETS_KEY, request, answered, deadline_ms=deadline_ms)
+        peers.ask(leader, LIST_OFFSETS_KEY, request, on_response, deadline_ms=deadline_ms)

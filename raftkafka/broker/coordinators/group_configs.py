@@ -77,7 +77,7 @@ def share_settings(config: BrokerConfig) -> ShareSettings:
     )
 
 
-def faults_of_group_settings(values: Mapping[str, Any]) -> Iterator[tuple[str, str]]:
+def group_config_errors(values: Mapping[str, Any]) -> Iterator[tuple[str, str]]:
     """Yields the key and an error message for each invalid group default. A default must be in the range that is allowed for overrides."""
     for name in BOUNDS:
         kind, _, rest = name.partition(".")
@@ -91,44 +91,44 @@ def faults_of_group_settings(values: Mapping[str, Any]) -> Iterator[tuple[str, s
         yield "group.coordinator.rebalance.protocols", "it must have classic, which every broker serves."
 
 
-class OfGroups(Protocol):
+class GroupOverridable(Protocol):
     """A set of group defaults that can apply a group's overrides."""
 
     def for_group(self: S, configs: Mapping[str, str]) -> S: ...
 
 
-S = TypeVar("S", bound=OfGroups)
+S = TypeVar("S", bound=GroupOverridable)
 
 
-class SettingsInEffect(Generic[S]):
+class EffectiveGroupSettings(Generic[S]):
     """Returns the effective settings of a group when called with its id, and caches them.
 
-    `config` and `image` return the current broker config and metadata image. `of_broker` derives the defaults from the broker config.
+    `config` and `image` return the current broker config and metadata image. `defaults_from` derives the defaults from the broker config.
     """
 
     def __init__(
-        self, of_broker: Callable[[BrokerConfig], S], config: Callable[[], BrokerConfig], image: Callable[[], MetadataImage]
+        self, defaults_from: Callable[[BrokerConfig], S], config: Callable[[], BrokerConfig], image: Callable[[], MetadataImage]
     ) -> None:
-        self._of_broker = of_broker
+        self._defaults_from = defaults_from
         self._config = config
         self._image = image
-        self._of_all: tuple[BrokerConfig, S] | None = None
-        self._of_groups: dict[str, tuple[Mapping[str, str], S]] = {}
+        self._defaults: tuple[BrokerConfig, S] | None = None
+        self._by_group: dict[str, tuple[Mapping[str, str], S]] = {}
         """For each group with overrides: the overrides, and the settings that were computed from them."""
 
     def __call__(self, group_id: str) -> S:
         config = self._config()
-        if self._of_all is None or self._of_all[0] is not config:
-            self._of_all = config, self._of_broker(config)
-            self._of_groups.clear()
-        own, settings = self._image().configs.get(ResourceType.GROUP, group_id), self._of_all[1]
+        if self._defaults is None or self._defaults[0] is not config:
+            self._defaults = config, self._defaults_from(config)
+            self._by_group.clear()
+        own, settings = self._image().configs.get(ResourceType.GROUP, group_id), self._defaults[1]
         if not own:
             return settings
-        known = self._of_groups.get(group_id)
+        known = self._by_group.get(group_id)
         if known is None or known[0] is not own:
-            if len(self._of_groups) > len(self._image().configs.by_resource):
-                self._of_groups.clear()  # some entries are for groups whose settings were deleted
-            known = self._of_groups[group_id] = own, settings.for_group(_within_bounds(own, config))
+            if len(self._by_group) > len(self._image().configs.by_resource):
+                self._by_group.clear()  # some entries are for groups whose settings were deleted
+            known = self._by_group[group_id] = own, settings.for_group(_within_bounds(own, config))
         return known[1]
 
 

@@ -81,7 +81,7 @@ class _Check:
     """One round of requests to all coordinators. `failure` says why the round proves nothing."""
 
     positions: dict[_Open, _Position]
-    unanswered: int = 0
+    outstanding: int = 0
     owned: set[tuple[int, TopicPartition]] = attrs.field(factory=set)
     failure: str = ""
 
@@ -135,7 +135,7 @@ class HangingTransactions:
             failure = f"a partition of {TRANSACTIONS_TOPIC} has no leader" if coordinators else f"{TRANSACTIONS_TOPIC} does not exist"
             self._finish(_Check(positions, failure=failure), instant)
             return
-        check = self._check = _Check(positions, unanswered=len(coordinators))
+        check = self._check = _Check(positions, outstanding=len(coordinators))
         producer_ids = sorted({each.producer_id for each in positions})
         for node_id, state_partitions in coordinators.items():
             request = FindTransactionOwnersRequest(state_partitions=state_partitions, producer_ids=producer_ids)
@@ -151,16 +151,16 @@ class HangingTransactions:
 
     def _send(self, check: _Check, node_id: NodeId, request: FindTransactionOwnersRequest, instant: Instant) -> None:
         def done(response: FindTransactionOwnersResponse | None) -> None:
-            self._defer(partial(self._answered, check, node_id, response))
+            self._defer(partial(self._on_response, check, node_id, response))
 
         if node_id == self._components.services.node_id:
             self._components.transactions.find_owners(request, done, instant)
         else:
             self._components.peers.ask(node_id, FIND_OWNERS_KEY, request, done, deadline_ms=instant.now_ms + TIMEOUT_MS)
 
-    def _answered(self, check: _Check, node_id: NodeId, response: FindTransactionOwnersResponse | None, instant: Instant) -> None:
-        check.unanswered -= 1
-        if not check.unanswered:
+    def _on_response(self, check: _Check, node_id: NodeId, response: FindTransactionOwnersResponse | None, instant: Instant) -> None:
+        check.outstanding -= 1
+        if not check.outstanding:
             self._check = None
         if response is None:
             check.failure = f"the coordinator on broker {node_id} did not respond"
@@ -168,7 +168,7 @@ class HangingTransactions:
             check.failure = f"the coordinator on broker {node_id} responded with error code {int(response.error_code)}"
         else:
             check.owned.update((each.producer_id, TopicPartition(each.topic, each.partition)) for each in response.owned)
-        if not check.unanswered:
+        if not check.outstanding:
             self._finish(check, instant)
 
     def _finish(self, check: _Check, instant: Instant) -> None:

@@ -37,15 +37,15 @@ def write_markers(
     results: list[WritableTxnMarkerPartitionResult] = []
     in_groups: list[tuple[MarkerEntry, WritableTxnMarkerPartitionResult]] = []
     for marker in request.markers:
-        answer = WritableTxnMarkerResult(producer_id=marker.producer_id)
-        response.markers.append(answer)
+        marker_result = WritableTxnMarkerResult(producer_id=marker.producer_id)
+        response.markers.append(marker_result)
         for topic in marker.topics:
-            topic_answer = WritableTxnMarkerTopicResult(name=topic.name)
-            answer.topics.append(topic_answer)
+            topic_result = WritableTxnMarkerTopicResult(name=topic.name)
+            marker_result.topics.append(topic_result)
             image = services.image.topics.by_name.get(topic.name)
             for index in topic.partition_indexes:
                 result = WritableTxnMarkerPartitionResult(partition_index=index)
-                topic_answer.partitions.append(result)
+                topic_result.partitions.append(result)
                 if image is None or index not in image.partitions:
                     result.error_code = ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
                     continue
@@ -55,34 +55,34 @@ def write_markers(
                 else:
                     entries.append(entry)
                     results.append(result)
-    unanswered = bool(entries) + len(in_groups)
+    outstanding = bool(entries) + len(in_groups)
 
-    def answered() -> None:
-        nonlocal unanswered
-        unanswered -= 1
-        if unanswered == 0:
+    def on_written() -> None:
+        nonlocal outstanding
+        outstanding -= 1
+        if outstanding == 0:
             done(response)
 
     def written(produced: list[ProducePartitionResult]) -> None:
         for result, outcome in zip(results, produced, strict=True):
             result.error_code = outcome.error_code
-        answered()
+        on_written()
 
-    if not unanswered:
+    if not outstanding:
         done(response)
         return
     if entries:
         services.replicas.write_markers(entries, timeout_ms=TIMEOUT_MS, wall_ms=instant.wall_ms, now_ms=instant.now_ms, done=written)
     for entry, result in in_groups:
-        _end_in_group(services, entry, result, answered, instant)
+        _end_in_group(services, entry, result, on_written, instant)
 
 
 def _end_in_group(
-    services: Services, entry: MarkerEntry, result: WritableTxnMarkerPartitionResult, answered: Callable[[], None], instant: Instant
+    services: Services, entry: MarkerEntry, result: WritableTxnMarkerPartitionResult, on_written: Callable[[], None], instant: Instant
 ) -> None:
     def ended(error: ApiError | None) -> None:
         result.error_code = ErrorCode.NONE if error is None else error.code
-        answered()
+        on_written()
 
     services.groups.end_transaction(
         entry.key.partition,

@@ -42,9 +42,9 @@ class ProducerIds:
         if self._next_id < self._end_id:
             self._serve()
         elif len(self._waiting) == 1:
-            self._ask()
+            self._request_block()
 
-    def _ask(self) -> None:
+    def _request_block(self) -> None:
         request = AllocateProducerIds(node_id=self._node_id, broker_epoch=self._broker_epoch())
         self._channel.request(request, self._allocated, deadline_ms=self._now_ms + REQUEST_TIMEOUT_MS, for_client=True)
 
@@ -54,12 +54,12 @@ class ProducerIds:
             self._end_id = reply.first_producer_id + reply.count
             self._serve()
             if self._waiting:  # more producers are waiting than one block can serve
-                self._ask()
+                self._request_block()
             return
-        refusal = ApiError(ErrorCode.COORDINATOR_LOAD_IN_PROGRESS, "the controller gave no producer ids yet")
+        failure = ApiError(ErrorCode.COORDINATOR_LOAD_IN_PROGRESS, "the controller gave no producer ids yet")
         waiting, self._waiting = self._waiting, deque()
         for done in waiting:
-            done(refusal)
+            done(failure)
 
     def _serve(self) -> None:
         while self._waiting and self._next_id < self._end_id:

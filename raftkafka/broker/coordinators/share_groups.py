@@ -20,7 +20,7 @@ from raftkafka.base.ids import NO_NODE, NodeId, PartitionKey, TopicId
 from raftkafka.base.slices import Slices
 from raftkafka.broker.coordinators.coordinator_log import GroupLog
 from raftkafka.broker.coordinators.end_offsets import EndOffsetServices, fetch_end_offsets
-from raftkafka.broker.coordinators.group_configs import SettingsInEffect, share_settings
+from raftkafka.broker.coordinators.group_configs import EffectiveGroupSettings, share_settings
 from raftkafka.broker.effects import NodeEffect
 from raftkafka.broker.network.inter_broker_client import PeerRequests
 from raftkafka.broker.quorum.controller_channel import FAR_FUTURE_MS
@@ -80,7 +80,7 @@ class ShareGroups:
             self._leader = ShareLeader(
                 log=ReplicasAsSharedLog(services.replicas),
                 ask=self.ask,
-                settings=SettingsInEffect(share_settings, lambda: services.config, lambda: services.image),
+                settings=EffectiveGroupSettings(share_settings, lambda: services.config, lambda: services.image),
                 session_limit=lambda: services.config.group_share_max_share_sessions,
                 has_topic=lambda topic_id: topic_id in services.image.topics.by_id,
                 session_lost=self._session_lost,
@@ -201,12 +201,12 @@ class ShareGroups:
     def _create_topic(self, api: StateApi, group_id: str, questions: ShareStateRequests, answered: Answered, instant: Instant) -> None:
         """Creates `__share_group_state` when the first share group of the cluster needs it, then retries the request."""
 
-        def created(refusals: dict[str, ApiError]) -> None:
+        def created(errors: dict[str, ApiError]) -> None:
             if self._partition_count():
                 self.ask(api, group_id, questions, answered)
                 return
-            refusal = refusals.get(SHARE_STATE_TOPIC)
-            answer = _not_available(f"{SHARE_STATE_TOPIC} is being created" if refusal is None else refusal.message)
+            failure = errors.get(SHARE_STATE_TOPIC)
+            answer = _not_available(f"{SHARE_STATE_TOPIC} is being created" if failure is None else failure.message)
             self._local.append(partial(answered, dict.fromkeys(questions, answer)))
 
         create_topics(self._services, [SHARE_STATE_TOPIC], created, now_ms=instant.now_ms)

@@ -54,14 +54,14 @@ class ReplicasAsSharedLog:
         raise ApiError(ErrorCode.OFFSET_NOT_AVAILABLE, "nobody knows yet where the log ends")
 
     def watch(self, key: PartitionKey) -> None:
-        if not self._is_of_coordinator(key):
+        if not self._is_internal_partition(key):
             self._replicas.watch_high_watermark(key)
 
     def unwatch(self, key: PartitionKey) -> None:
-        if not self._is_of_coordinator(key):
+        if not self._is_internal_partition(key):
             self._replicas.unwatch_high_watermark(key)
 
-    def _is_of_coordinator(self, key: PartitionKey) -> bool:
+    def _is_internal_partition(self, key: PartitionKey) -> bool:
         """Returns whether the partition belongs to an internal topic, whose high watermark a coordinator already watches.
 
         A share fetch on such a partition is not woken by new records. It reads again when it times out.

@@ -17,11 +17,11 @@ from typing import Any
 
 import attrs
 
-from raftkafka.broker.handlers.responder import Refuse, Respond
+from raftkafka.broker.handlers.responder import ErrorResponseBuilder, Respond
 from raftkafka.broker.requests.context import RequestContext
 from raftkafka.broker.services import Services
 
-SERVED: Mapping[int, str] = {
+SUPPORTED_APIS: Mapping[int, str] = {
     0: "produce",
     1: "fetch",
     2: "list_offsets",
@@ -94,7 +94,7 @@ SERVED: Mapping[int, str] = {
 }
 """The module of each API that is supported and advertised."""
 
-OWN: Mapping[int, str] = {10_001: "balance_cluster", 10_002: "describe_failures", 10_003: "find_transaction_owners"}
+CUSTOM_APIS: Mapping[int, str] = {10_001: "balance_cluster", 10_002: "describe_failures", 10_003: "find_transaction_owners"}
 """The module of each API that is specific to raftkafka. These are supported but not advertised."""
 
 Handle = Callable[[Services, Any, RequestContext, Respond], None]
@@ -105,7 +105,7 @@ class Handler:
     """The two entry points of a handler module."""
 
     handle: Handle
-    error_response: Refuse
+    error_response: ErrorResponseBuilder
 
 
 _loaded: dict[int, Handler] = {}
@@ -115,6 +115,6 @@ def handler(api_key: int) -> Handler:
     """Returns the handler of a supported API, and imports its module if necessary."""
     found = _loaded.get(api_key)
     if found is None:
-        module = importlib.import_module(f"{__name__}.{SERVED.get(api_key) or OWN[api_key]}")
+        module = importlib.import_module(f"{__name__}.{SUPPORTED_APIS.get(api_key) or CUSTOM_APIS[api_key]}")
         found = _loaded[api_key] = Handler(module.handle, module.error_response)
     return found

@@ -28,13 +28,13 @@ def handle(services: Services, request: AddOffsetsToTxnRequest, context: Request
     offsets = services.image.topics.by_name.get(OFFSETS_TOPIC)
     if offsets is None:
 
-        def created(refusals: dict[str, ApiError]) -> None:
-            raise refusals.get(OFFSETS_TOPIC) or ApiError(ErrorCode.COORDINATOR_NOT_AVAILABLE, "the offsets topic has just been created")
+        def created(errors: dict[str, ApiError]) -> None:
+            raise errors.get(OFFSETS_TOPIC) or ApiError(ErrorCode.COORDINATOR_NOT_AVAILABLE, "the offsets topic has just been created")
 
         create_topics(services, [OFFSETS_TOPIC], respond.later(created), now_ms=context.now_ms)
         return
 
-    def answer(code: ErrorCode) -> None:
+    def send_response(code: ErrorCode) -> None:
         shown = hide_fencing(code, knows_fenced=context.api_version >= FIRST_VERSION_WITH_FENCED)
         respond(AddOffsetsToTxnResponse(error_code=shown))
 
@@ -43,7 +43,7 @@ def handle(services: Services, request: AddOffsetsToTxnRequest, context: Request
         Producer(request.producer_id, request.producer_epoch),
         [TopicPartition(OFFSETS_TOPIC, partition_for(request.group_id, len(offsets.partitions)))],
         client_version=0,
-        done=answer,
+        done=send_response,
         now_ms=context.now_ms,
         wall_ms=context.wall_ms,
     )

@@ -31,24 +31,24 @@ from raftkafka.protocol.messages.add_partitions_to_txn import (
 from raftkafka.transaction.values import TRANSACTION_VERSION_2, Producer
 
 API_KEY = 24
-FIRST_VERSION_OF_BROKERS = 4
+FIRST_BROKER_VERSION = 4
 FIRST_VERSION_WITH_FENCED = 2
 FIRST_VERSION_WITH_ABORTABLE = 5
 
 
 def handle(services: Services, request: AddPartitionsToTxnRequest, context: RequestContext, respond: Respond) -> None:
     """Passes the request to the transaction coordinator. The error is NOT_COORDINATOR if another broker has that role."""
-    if context.api_version >= FIRST_VERSION_OF_BROKERS:
+    if context.api_version >= FIRST_BROKER_VERSION:
         _handle_many(services, request.transactions, context, respond)
         return
     partitions = list(_partitions(request.v3_and_below_topics))
-    refused = {each: code for each in partitions if (code := _refusal(services, each))}
-    if refused:
-        codes = dict.fromkeys(partitions, ErrorCode.OPERATION_NOT_ATTEMPTED) | refused
+    rejected = {each: code for each in partitions if (code := _partition_error(services, each))}
+    if rejected:
+        codes = dict.fromkeys(partitions, ErrorCode.OPERATION_NOT_ATTEMPTED) | rejected
         respond(AddPartitionsToTxnResponse(results_by_topic_v3_and_below=_results(codes)))
         return
 
-    def answer(code: ErrorCode) -> None:
+    def send_response(code: ErrorCode) -> None:
         shown = hide_fencing(code, knows_fenced=context.api_version >= FIRST_VERSION_WITH_FENCED)
         respond(AddPartitionsToTxnResponse(results_by_topic_v3_and_below=_results(dict.fromkeys(partitions, shown))))
 
@@ -57,7 +57,7 @@ def handle(services: Services, request: AddPartitionsToTxnRequest, context: Requ
         Producer(request.v3_and_below_producer_id, request.v3_and_below_producer_epoch),
         partitions,
         client_version=0,
-        done=answer,
+        done=send_response,
         now_ms=context.now_ms,
         wall_ms=context.wall_ms,
     )
@@ -68,7 +68,7 @@ def _handle_many(
 ) -> None:
     results: dict[int, AddPartitionsToTxnResult] = {}
 
-    def answer(index: int, codes: Mapping[TopicPartition, ErrorCode]) -> None:
+    def send_response(index: int, codes: Mapping[TopicPartition, ErrorCode]) -> None:
         if context.api_version < FIRST_VERSION_WITH_ABORTABLE:
             codes = {each: ErrorCode.INVALID_TXN_STATE if code is ErrorCode.TRANSACTION_ABORTABLE else code for each, code in codes.items()}
         results[index] = AddPartitionsToTxnResult(transactional_id=transactions[index].transactional_id, topic_results=_results(codes))
@@ -78,20 +78,20 @@ def _handle_many(
     if not transactions:
         respond(AddPartitionsToTxnResponse())
     for index, transaction in enumerate(transactions):
-        _handle_one(services, transaction, context, partial(answer, index))
+        _handle_one(services, transaction, context, partial(send_response, index))
 
 
 def _handle_one(
     services: Services,
     transaction: AddPartitionsToTxnTransaction,
     context: RequestContext,
-    answer: Callable[[Mapping[TopicPartition, ErrorCode]], None],
+    send_response: Callable[[Mapping[TopicPartition, ErrorCode]], None],
 ) -> None:
     producer = Producer(transaction.producer_id, transaction.producer_epoch)
     partitions = list(_partitions(transaction.topics))
     if transaction.verify_only:
         services.transactions.verify_partitions(
-            transaction.transactional_id, producer, partitions, done=answer, now_ms=context.now_ms, wall_ms=context.wall_ms
+            transaction.transactional_id, producer, partitions, done=send_response, now_ms=context.now_ms, wall_ms=context.wall_ms
         )
         return
     services.transactions.add_partitions(
@@ -99,7 +99,7 @@ def _handle_one(
         producer,
         partitions,
         client_version=TRANSACTION_VERSION_2,
-        done=lambda code: answer(dict.fromkeys(partitions, code)),
+        done=lambda code: send_response(dict.fromkeys(partitions, code)),
         now_ms=context.now_ms,
         wall_ms=context.wall_ms,
     )
@@ -107,13 +107,13 @@ def _handle_one(
 
 def error_response(request: AddPartitionsToTxnRequest, error: ApiError, version: int) -> AddPartitionsToTxnResponse:
     """Builds a response with this error for every partition."""
-    if version >= FIRST_VERSION_OF_BROKERS:
+    if version >= FIRST_BROKER_VERSION:
         return AddPartitionsToTxnResponse(error_code=error.code)
     codes = dict.fromkeys(_partitions(request.v3_and_below_topics), error.code)
     return AddPartitionsToTxnResponse(results_by_topic_v3_and_below=_results(codes))
 
 
-def _refusal(services: Services, place: TopicPartition) -> ErrorCode | None:
+def _partition_error(services: Services, place: TopicPartition) -> ErrorCode | None:
     if is_internal(place.topic):
         return ErrorCode.TOPIC_AUTHORIZATION_FAILED  # a marker would be written there without the knowledge of the topic's coordinator
     topic = services.image.topics.by_name.get(place.topic)

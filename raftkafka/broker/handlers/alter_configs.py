@@ -6,7 +6,7 @@
 from __future__ import annotations
 
 from raftkafka.base.errors import ApiError, ErrorCode
-from raftkafka.broker.config.alter_validation import check_change, divide, merge
+from raftkafka.broker.config.alter_validation import check_change, merge, split_local_and_forwarded
 from raftkafka.broker.handlers.responder import Respond
 from raftkafka.broker.requests.context import RequestContext
 from raftkafka.broker.requests.forwarding import forward
@@ -32,15 +32,15 @@ def handle(services: Services, request: AlterConfigsRequest, context: RequestCon
         changes = [ConfigChange(name=each.name, operation=Operation.SET, value=each.value) for each in resource.configs]
         check_change(services, resource.resource_type, resource.resource_name, changes)
 
-    answers, left = divide(request.resources, decide, _response)
+    local_results, remaining = split_local_and_forwarded(request.resources, decide, _response)
 
     def completed(response: AlterConfigsResponse) -> AlterConfigsResponse:
-        return AlterConfigsResponse(throttle_time_ms=response.throttle_time_ms, responses=merge(answers, response.responses))
+        return AlterConfigsResponse(throttle_time_ms=response.throttle_time_ms, responses=merge(local_results, response.responses))
 
-    if not left:
+    if not remaining:
         respond(completed(AlterConfigsResponse()))
         return
-    forwarded = AlterConfigsRequest(resources=left, validate_only=request.validate_only)
+    forwarded = AlterConfigsRequest(resources=remaining, validate_only=request.validate_only)
     forward(services, forwarded, AlterConfigsResponse, error_response, context, respond, completed=completed)
 
 

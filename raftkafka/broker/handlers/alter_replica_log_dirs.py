@@ -26,7 +26,7 @@ API_KEY = 34
 
 def handle(services: Services, request: AlterReplicaLogDirsRequest, context: RequestContext, respond: Respond) -> None:
     """Starts the moves, and responds with a result for each partition."""
-    respond(_response(request, lambda place, path: _moved(services, place, path)))
+    respond(_response(request, lambda place, path: _start_move(services, place, path)))
 
 
 def error_response(request: AlterReplicaLogDirsRequest, error: ApiError, version: int) -> AlterReplicaLogDirsResponse:
@@ -34,20 +34,20 @@ def error_response(request: AlterReplicaLogDirsRequest, error: ApiError, version
     return _response(request, lambda place, path: error.code)
 
 
-def _response(request: AlterReplicaLogDirsRequest, answer: Callable[[TopicPartition, str], ErrorCode]) -> AlterReplicaLogDirsResponse:
+def _response(request: AlterReplicaLogDirsRequest, error_of: Callable[[TopicPartition, str], ErrorCode]) -> AlterReplicaLogDirsResponse:
     """Builds the response, grouped by topic and in request order."""
     topics: dict[str, list[AlterReplicaLogDirPartitionResult]] = {}
     for directory in request.dirs:
         for topic in directory.topics:
             for index in topic.partitions:
-                code = answer(TopicPartition(topic.name, index), directory.path)
+                code = error_of(TopicPartition(topic.name, index), directory.path)
                 topics.setdefault(topic.name, []).append(AlterReplicaLogDirPartitionResult(partition_index=index, error_code=code))
     return AlterReplicaLogDirsResponse(
         results=[AlterReplicaLogDirTopicResult(topic_name=name, partitions=partitions) for name, partitions in topics.items()]
     )
 
 
-def _moved(services: Services, place: TopicPartition, path: str) -> ErrorCode:
+def _start_move(services: Services, place: TopicPartition, path: str) -> ErrorCode:
     try:
         services.logs.move(place, path)
     except ApiError as error:

@@ -14,7 +14,7 @@ from __future__ import annotations
 import re
 
 from raftkafka.base.errors import ApiError, ErrorCode
-from raftkafka.broker.handlers import SERVED
+from raftkafka.broker.handlers import SUPPORTED_APIS
 from raftkafka.broker.handlers.responder import Respond
 from raftkafka.broker.requests.context import RequestContext
 from raftkafka.broker.services import Services
@@ -62,7 +62,7 @@ def unsupported_version() -> ApiVersionsResponse:
 def describe(services: Services, version: int) -> ApiVersionsResponse:
     """Builds the response that lists the supported APIs and the features."""
     keys = []
-    for key in sorted(SERVED):
+    for key in sorted(SUPPORTED_APIS):
         api = APIS[key]
         minimum = PRODUCE_ADVERTISED_MIN_VERSION if key == 0 else api.min_version
         keys.append(ApiVersion(api_key=key, min_version=minimum, max_version=api.max_version))

@@ -21,5 +21,5 @@ def handle(services: Services, request: DeleteAclsRequest, context: RequestConte
 
 def error_response(request: DeleteAclsRequest, error: ApiError, version: int) -> DeleteAclsResponse:
     """Builds a response with this error for every filter."""
-    refused = DeleteAclsFilterResult(error_code=error.code, error_message=error.message or None)
-    return DeleteAclsResponse(filter_results=[refused] * len(request.filters))
+    rejected = DeleteAclsFilterResult(error_code=error.code, error_message=error.message or None)
+    return DeleteAclsResponse(filter_results=[rejected] * len(request.filters))

@@ -29,10 +29,10 @@ UNKNOWN_BYTES = -1
 
 def handle(services: Services, request: DescribeLogDirsRequest, context: RequestContext, respond: Respond) -> None:
     """Responds for the requested partitions, or for all partitions if the topic list is null."""
-    asked = None
+    requested = None
     if request.topics is not None:
-        asked = {TopicPartition(topic.topic, index) for topic in request.topics for index in topic.partitions}
-    wanted = _all if asked is None else asked.__contains__
+        requested = {TopicPartition(topic.topic, index) for topic in request.topics for index in topic.partitions}
+    wanted = _all if requested is None else requested.__contains__
     results = [_result(services, directory, wanted) for directory in services.logs.placement.directories]
     respond(DescribeLogDirsResponse(error_code=0, results=results))
 

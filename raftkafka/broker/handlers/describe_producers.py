@@ -28,7 +28,7 @@ def handle(services: Services, request: DescribeProducersRequest, context: Reque
             try:
                 partitions.append(PartitionResponse(partition_index=index, active_producers=_producers(services, topic.name, index)))
             except ApiError as error:
-                partitions.append(_refused(index, error))
+                partitions.append(_error_result(index, error))
         topics.append(TopicResponse(name=topic.name, partitions=partitions))
     respond(DescribeProducersResponse(topics=topics))
 
@@ -37,7 +37,7 @@ def error_response(request: DescribeProducersRequest, error: ApiError, version: 
     """Builds a response with this error for every partition."""
     return DescribeProducersResponse(
         topics=[
-            TopicResponse(name=topic.name, partitions=[_refused(index, error) for index in topic.partition_indexes])
+            TopicResponse(name=topic.name, partitions=[_error_result(index, error) for index in topic.partition_indexes])
             for topic in request.topics
         ]
     )
@@ -62,5 +62,5 @@ def _producers(services: Services, name: str, index: int) -> list[ProducerState]
     ]
 
 
-def _refused(index: int, error: ApiError) -> PartitionResponse:
+def _error_result(index: int, error: ApiError) -> PartitionResponse:
     return PartitionResponse(partition_index=index, error_code=error.code, error_message=error.message or None)

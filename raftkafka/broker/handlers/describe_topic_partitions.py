@@ -12,7 +12,7 @@ from raftkafka.base.ids import NO_NODE
 from raftkafka.broker.authorization.authorized_operations import TOPIC_OPERATIONS
 from raftkafka.broker.authorization.checks import client_of
 from raftkafka.broker.handlers.responder import Respond
-from raftkafka.broker.requests.auto_topic_creation import code_of_missing, is_internal
+from raftkafka.broker.requests.auto_topic_creation import is_internal, missing_topic_error
 from raftkafka.broker.requests.context import RequestContext
 from raftkafka.broker.services import Services
 from raftkafka.metadata.acls import AclResource, Operation
@@ -31,7 +31,7 @@ API_KEY = 75
 def handle(services: Services, request: DescribeTopicPartitionsRequest, context: RequestContext, respond: Respond) -> None:
     """Responds with one page."""
     cursor = request.cursor
-    names = sorted({topic.name for topic in request.topics} or _known_to_client(services, context))
+    names = sorted({topic.name for topic in request.topics} or _describable_topics(services, context))
     if cursor is not None:
         if cursor.partition_index < 0 or (request.topics and cursor.topic_name not in names):
             raise ApiError(ErrorCode.INVALID_REQUEST, f"there is no page that begins with {cursor.topic_name}-{cursor.partition_index}")
@@ -64,14 +64,14 @@ def error_response(request: DescribeTopicPartitionsRequest, error: ApiError, ver
     )
 
 
-def _known_to_client(services: Services, context: RequestContext) -> list[str]:
+def _describable_topics(services: Services, context: RequestContext) -> list[str]:
     """Returns the topics that the client may DESCRIBE. They are filtered before paging, because the cursor could reveal another topic."""
     client = client_of(services, context)
     return [name for name in services.image.topics.by_name if client is None or client.may(Operation.DESCRIBE, AclResource.TOPIC, name)]
 
 
 def _unknown(name: str) -> DescribeTopicPartitionsResponseTopic:
-    return DescribeTopicPartitionsResponseTopic(error_code=code_of_missing(name), name=name, is_internal=is_internal(name))
+    return DescribeTopicPartitionsResponseTopic(error_code=missing_topic_error(name), name=name, is_internal=is_internal(name))
 
 
 def _topic(services: Services, topic: TopicImage, indexes: list[int], alive: set[int]) -> DescribeTopicPartitionsResponseTopic:

@@ -27,11 +27,11 @@ def handle(services: Services, request: DescribeUserScramCredentialsRequest, con
     results = []
     for name, count in named.items():
         if count > 1:
-            results.append(_twice(name))
+            results.append(_duplicate_user(name))
         elif name in known:
             results.append(DescribeUserScramCredentialsResult(user=name, credential_infos=known[name]))
         else:
-            results.append(_nobody(name))
+            results.append(_unknown_user(name))
     respond(DescribeUserScramCredentialsResponse(results=results))
 
 
@@ -40,11 +40,11 @@ def error_response(request: DescribeUserScramCredentialsRequest, error: ApiError
     return DescribeUserScramCredentialsResponse(error_code=error.code, error_message=error.message or None)
 
 
-def _nobody(user: str) -> DescribeUserScramCredentialsResult:
+def _unknown_user(user: str) -> DescribeUserScramCredentialsResult:
     message = f"Attempt to describe a user credential that does not exist: {user}"
     return DescribeUserScramCredentialsResult(user=user, error_code=ErrorCode.RESOURCE_NOT_FOUND, error_message=message)
 
 
-def _twice(user: str) -> DescribeUserScramCredentialsResult:
+def _duplicate_user(user: str) -> DescribeUserScramCredentialsResult:
     message = f"Cannot describe SCRAM credentials for the same user twice in a single request: {user}"
     return DescribeUserScramCredentialsResult(user=user, error_code=ErrorCode.DUPLICATE_RESOURCE, error_message=message)

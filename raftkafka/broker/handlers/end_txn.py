@@ -24,7 +24,7 @@ FIRST_VERSION_WITH_OWN_EPOCH = 5
 def handle(services: Services, request: EndTxnRequest, context: RequestContext, respond: Respond) -> None:
     """Passes the request to the transaction coordinator. The error is NOT_COORDINATOR if another broker has that role."""
 
-    def answer(code: ErrorCode, producer: Producer) -> None:
+    def send_response(code: ErrorCode, producer: Producer) -> None:
         shown = hide_fencing(code, knows_fenced=context.api_version >= FIRST_VERSION_WITH_FENCED)
         respond(EndTxnResponse(error_code=shown, producer_id=producer.producer_id, producer_epoch=producer.epoch))
 
@@ -33,7 +33,7 @@ def handle(services: Services, request: EndTxnRequest, context: RequestContext, 
         Producer(request.producer_id, request.producer_epoch),
         commits=request.committed,
         client_version=TRANSACTION_VERSION_2 if context.api_version >= FIRST_VERSION_WITH_OWN_EPOCH else 0,
-        done=answer,
+        done=send_response,
         now_ms=context.now_ms,
         wall_ms=context.wall_ms,
     )

@@ -15,7 +15,7 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 
 from raftkafka.base.errors import DecodeError, ErrorCode
-from raftkafka.broker.authorization.records import readable, refused_follower, sends_reader_away
+from raftkafka.broker.authorization.records import disconnect_if_acls_stale, readable, reject_unauthorized_follower
 from raftkafka.broker.metrics.request_counts import FOLLOWERS_FETCH, ROUNDED, rounded
 from raftkafka.broker.network.connection import Connection
 from raftkafka.broker.requests.context import RequestContext
@@ -46,11 +46,13 @@ def handle_frame(services: Services, context: RequestContext, frame: memoryview,
     slot = connection.reserve(api_key=API_KEY, now_ms=context.now_ms, changes=False, request_bytes=len(frame))
     quotas = services.quotas
     waits_ms = 0
-    denied = refused_follower(services, context, request) if services.authorizer is not None and request.replica_id >= 0 else None
+    denied = (
+        reject_unauthorized_follower(services, context, request) if services.authorizer is not None and request.replica_id >= 0 else None
+    )
     if request.replica_id >= 0 and denied is None:
         connection.is_follower = True
         size_bytes = len(frame)
-        services.requests.received_of_followers[API_KEY, version, size_bytes & ROUNDED[size_bytes.bit_length()]] += 1
+        services.requests.received_from_followers[API_KEY, version, size_bytes & ROUNDED[size_bytes.bit_length()]] += 1
     elif len(frame) > MAX_FETCH_BYTES:
         raise DecodeError(f"a fetch of {len(frame)} bytes is more than a client may ask for at a time")
     elif quotas.limits_fetch or quotas.limits_requests:
@@ -63,7 +65,7 @@ def handle_frame(services: Services, context: RequestContext, frame: memoryview,
         throttle_ms = waits_ms
         try:
             if quotas.limits_fetch and request.replica_id < 0:
-                throttle_ms = max(throttle_ms, consumed(services, context, sum(result.records_size for result in reply.results)))
+                throttle_ms = max(throttle_ms, apply_fetch_quota(services, context, sum(result.records_size for result in reply.results)))
             if version < FIRST_VERSION_WITH_STORAGE_ERROR:
                 hide_storage_errors(reply.results)
             endpoints: Sequence[NodeEndpoint] = ()
@@ -100,7 +102,7 @@ def handle_frame(services: Services, context: RequestContext, frame: memoryview,
         return
     may_read: Callable[[str], bool] | None = None
     if services.authorizer is not None and request.replica_id < 0:
-        if sends_reader_away(services, context):
+        if disconnect_if_acls_stale(services, context):
             return
         may_read = readable(services, context, request)
 
@@ -112,7 +114,7 @@ def handle_frame(services: Services, context: RequestContext, frame: memoryview,
     )
 
 
-def consumed(services: Services, context: RequestContext, size_bytes: int) -> int:
+def apply_fetch_quota(services: Services, context: RequestContext, size_bytes: int) -> int:
     """Records fetched bytes against the consumer's quota, mutes its connection if necessary, and returns the throttle time."""
     now_ms = services.clock()
     throttle_ms = services.quotas.fetched(context.client_id, size_bytes, now_ms)

@@ -32,34 +32,34 @@ def handle(services: Services, request: FindCoordinatorRequest, context: Request
             ErrorCode.INVALID_REQUEST, "there are coordinators of groups (key type 0), transactions (1) and share-partitions (2)"
         )
 
-    def answer(refusal: ApiError | None) -> None:
-        coordinators = [_coordinator(services, topic, key, context.listener, refusal) for key in _keys(request, context.api_version)]
+    def send_response(creation_error: ApiError | None) -> None:
+        coordinators = [_coordinator(services, topic, key, context.listener, creation_error) for key in _keys(request, context.api_version)]
         if not (any(each.error_code for each in coordinators) and services.disconnect_if_isolated(context.connection)):
             respond(_response(coordinators, context.api_version))
 
     if topic in services.image.topics.by_name:
-        answer(None)
+        send_response(None)
         return
 
-    def created(refusals: dict[str, ApiError]) -> None:
-        answer(refusals.get(topic))
+    def created(errors: dict[str, ApiError]) -> None:
+        send_response(errors.get(topic))
 
     create_topics(services, [topic], respond.later(created), now_ms=context.now_ms)
 
 
 def error_response(request: FindCoordinatorRequest, error: ApiError, version: int) -> FindCoordinatorResponse:
     """Builds a response with this error for every key."""
-    return _response([_refused(key, error) for key in _keys(request, version)], version)
+    return _response([_error_result(key, error) for key in _keys(request, version)], version)
 
 
-def _coordinator(services: Services, topic_name: str, key: str, listener: str, refusal: ApiError | None) -> Coordinator:
-    """Returns the coordinator of a key, or an error entry. `refusal` is the error from creating the internal topic, if any."""
+def _coordinator(services: Services, topic_name: str, key: str, listener: str, creation_error: ApiError | None) -> Coordinator:
+    """Returns the coordinator of a key, or an error entry. `creation_error` is the error from creating the internal topic, if any."""
     try:
-        if refusal is not None:
-            raise refusal
+        if creation_error is not None:
+            raise creation_error
         return _locate(services, topic_name, key, listener)
     except ApiError as error:
-        return _refused(key, error)
+        return _error_result(key, error)
 
 
 def _locate(services: Services, topic_name: str, key: str, listener: str) -> Coordinator:
@@ -79,7 +79,7 @@ def _keys(request: FindCoordinatorRequest, version: int) -> list[str]:
     return request.coordinator_keys if version >= 4 else [request.key]
 
 
-def _refused(key: str, error: ApiError) -> Coordinator:
+def _error_result(key: str, error: ApiError) -> Coordinator:
     return Coordinator(key=key, node_id=-1, host="", port=-1, error_code=error.code, error_message=error.message or None)
 
 

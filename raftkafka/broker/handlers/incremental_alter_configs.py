@@ -10,7 +10,7 @@ Not implemented: changing `listeners` on a running broker (the change is rejecte
 from __future__ import annotations
 
 from raftkafka.base.errors import ApiError, ErrorCode
-from raftkafka.broker.config.alter_validation import change_log_levels, check_change, divide, merge
+from raftkafka.broker.config.alter_validation import change_log_levels, check_change, merge, split_local_and_forwarded
 from raftkafka.broker.handlers.responder import Respond
 from raftkafka.broker.requests.context import RequestContext
 from raftkafka.broker.requests.forwarding import forward
@@ -31,18 +31,18 @@ def handle(services: Services, request: IncrementalAlterConfigsRequest, context:
     """Validates the resources and forwards the valid ones to the active controller. The response lists them in request order."""
 
     def decide(resource: AlterConfigsResource) -> AlterConfigsResourceResponse | None:
-        return _response(resource) if _done_here(services, resource, validate_only=request.validate_only) else None
+        return _response(resource) if _handle_locally(services, resource, validate_only=request.validate_only) else None
 
-    answers, left = divide(request.resources, decide, _response)
+    local_results, remaining = split_local_and_forwarded(request.resources, decide, _response)
 
     def completed(response: IncrementalAlterConfigsResponse) -> IncrementalAlterConfigsResponse:
-        merged = merge(answers, response.responses)
+        merged = merge(local_results, response.responses)
         return IncrementalAlterConfigsResponse(throttle_time_ms=response.throttle_time_ms, responses=merged)
 
-    if not left:
+    if not remaining:
         respond(completed(IncrementalAlterConfigsResponse()))
         return
-    forwarded = IncrementalAlterConfigsRequest(resources=left, validate_only=request.validate_only)
+    forwarded = IncrementalAlterConfigsRequest(resources=remaining, validate_only=request.validate_only)
     forward(services, forwarded, IncrementalAlterConfigsResponse, error_response, context, respond, completed=completed)
 
 
@@ -51,7 +51,7 @@ def error_response(request: IncrementalAlterConfigsRequest, error: ApiError, ver
     return IncrementalAlterConfigsResponse(responses=[_response(resource, error) for resource in request.resources])
 
 
-def _done_here(services: Services, resource: AlterConfigsResource, *, validate_only: bool) -> bool:
+def _handle_locally(services: Services, resource: AlterConfigsResource, *, validate_only: bool) -> bool:
     """Validates a resource and applies it if it is a log level change. Returns whether it was handled here and needs no forwarding."""
     changes = [ConfigChange(name=each.name, operation=each.config_operation, value=each.value) for each in resource.configs]
     check_change(services, resource.resource_type, resource.resource_name, changes)

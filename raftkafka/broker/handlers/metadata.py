@@ -23,7 +23,7 @@ from raftkafka.base.errors import ApiError, ErrorCode
 from raftkafka.base.ids import NO_NODE, NO_TOPIC_ID, NodeId, PartitionKey, TopicId
 from raftkafka.broker.authorization.authorized_operations import cluster_operations, topic_operations
 from raftkafka.broker.handlers.responder import Respond
-from raftkafka.broker.requests.auto_topic_creation import code_of_missing, create_topics, is_internal
+from raftkafka.broker.requests.auto_topic_creation import create_topics, is_internal, missing_topic_error
 from raftkafka.broker.requests.context import RequestContext
 from raftkafka.broker.requests.requested_topics import FIRST_VERSION_WITH_TOPIC_IDS, normalize_topics
 from raftkafka.broker.services import Services
@@ -44,20 +44,20 @@ API_KEY = 3
 def handle(services: Services, request: MetadataRequest, context: RequestContext, respond: Respond) -> None:
     """Responds at once, or after the missing topics have been auto-created."""
     request = normalize_topics(request, context.api_version)
-    has_ids = any(asked.name is None or asked.topic_id != NO_TOPIC_ID for asked in request.topics or [])
+    has_ids = any(requested.name is None or requested.topic_id != NO_TOPIC_ID for requested in request.topics or [])
     if has_ids and context.api_version < FIRST_VERSION_WITH_TOPIC_IDS:
         raise ApiError(ErrorCode.INVALID_REQUEST, "topics can be asked for by id only from version 12")
     missing = _topics_to_create(services, request, context)
 
-    def answer() -> None:
-        if not (_should_ask_others(services, request) and services.disconnect_if_isolated(context.connection)):
+    def send_response() -> None:
+        if not (_may_have_lost_leadership(services, request) and services.disconnect_if_isolated(context.connection)):
             respond(_describe(services, request, context, {}))
 
     if not missing:
         if request.topics and len(services.image.brokers) > 1:
-            services.suspects.hold(lambda: _leaders(services, request), respond.later(answer), context.now_ms)
+            services.suspects.hold(lambda: _leaders(services, request), respond.later(send_response), context.now_ms)
         else:
-            answer()
+            send_response()
         return
 
     def created(errors: dict[str, ApiError]) -> None:
@@ -84,11 +84,13 @@ def _leaders(services: Services, request: MetadataRequest) -> set[NodeId]:
 def _known(services: Services, request: MetadataRequest) -> list[TopicImage]:
     """Returns the requested topics that exist."""
     topics = services.image.topics
-    asked = [topics.by_name.get(topic.name) if topic.name else topics.by_id.get(TopicId(topic.topic_id)) for topic in request.topics or []]
-    return [topic for topic in asked if topic is not None]
+    requested = [
+        topics.by_name.get(topic.name) if topic.name else topics.by_id.get(TopicId(topic.topic_id)) for topic in request.topics or []
+    ]
+    return [topic for topic in requested if topic is not None]
 
 
-def _should_ask_others(services: Services, request: MetadataRequest) -> bool:
+def _may_have_lost_leadership(services: Services, request: MetadataRequest) -> bool:
     """Returns whether the metadata names this broker as the leader of a requested partition that has probably moved to another broker."""
     if not services.replicas.has_lost_session:
         return False
@@ -150,28 +152,28 @@ def _topics(
     if wants_all:
         listed = [_topic(services, topic, reachable, context.api_version) for _, topic in sorted(topics.by_name.items())]
     else:
-        listed = [_asked_topic(services, asked, errors, reachable, context.api_version) for asked in request.topics or []]
+        listed = [_requested_topic(services, requested, errors, reachable, context.api_version) for requested in request.topics or []]
     for topic in listed:
         if topic.error_code == ErrorCode.NONE:
             topic.topic_authorized_operations = topic_operations(request.include_topic_authorized_operations)
     return listed
 
 
-def _asked_topic(
-    services: Services, asked: MetadataRequestTopic, errors: dict[str, ApiError], reachable: set[int], version: int
+def _requested_topic(
+    services: Services, requested: MetadataRequestTopic, errors: dict[str, ApiError], reachable: set[int], version: int
 ) -> MetadataResponseTopic:
     topics = services.image.topics
-    if asked.name is None:
-        by_id = topics.by_id.get(TopicId(asked.topic_id))
+    if requested.name is None:
+        by_id = topics.by_id.get(TopicId(requested.topic_id))
         if by_id is None:
-            return MetadataResponseTopic(error_code=ErrorCode.UNKNOWN_TOPIC_ID, name=None, topic_id=asked.topic_id)
+            return MetadataResponseTopic(error_code=ErrorCode.UNKNOWN_TOPIC_ID, name=None, topic_id=requested.topic_id)
         return _topic(services, by_id, reachable, version)
-    topic = topics.by_name.get(asked.name)
+    topic = topics.by_name.get(requested.name)
     if topic is not None:
         return _topic(services, topic, reachable, version)
-    error = errors.get(asked.name)
-    code = error.code if error is not None else code_of_missing(asked.name)
-    return MetadataResponseTopic(error_code=code, name=asked.name, is_internal=is_internal(asked.name))
+    error = errors.get(requested.name)
+    code = error.code if error is not None else missing_topic_error(requested.name)
+    return MetadataResponseTopic(error_code=code, name=requested.name, is_internal=is_internal(requested.name))
 
 
 def _topic(services: Services, topic: TopicImage, reachable: set[int], version: int) -> MetadataResponseTopic:

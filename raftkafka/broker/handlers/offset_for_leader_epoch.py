@@ -48,11 +48,11 @@ def error_response(request: OffsetForLeaderEpochRequest, error: ApiError, versio
     )
 
 
-def _lookup(services: Services, name: str, asked: OffsetForLeaderPartition) -> EpochEndOffset:
+def _lookup(services: Services, name: str, requested: OffsetForLeaderPartition) -> EpochEndOffset:
     topic = services.image.topics.by_name.get(name)
-    if topic is None or asked.partition not in topic.partitions:
-        raise ApiError(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, f"there is no partition {name}-{asked.partition}")
+    if topic is None or requested.partition not in topic.partitions:
+        raise ApiError(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, f"there is no partition {name}-{requested.partition}")
     epoch, end_offset = services.replicas.offset_for_leader_epoch(
-        PartitionKey(topic.topic_id, asked.partition), current_leader_epoch=asked.current_leader_epoch, epoch=asked.leader_epoch
+        PartitionKey(topic.topic_id, requested.partition), current_leader_epoch=requested.current_leader_epoch, epoch=requested.leader_epoch
     )
-    return EpochEndOffset(partition=asked.partition, leader_epoch=epoch, end_offset=end_offset)
+    return EpochEndOffset(partition=requested.partition, leader_epoch=epoch, end_offset=end_offset)

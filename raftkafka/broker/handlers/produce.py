@@ -20,7 +20,7 @@ from collections.abc import Callable, Sequence
 from raftkafka.base.disk import Buffer
 from raftkafka.base.errors import ApiError, ErrorCode
 from raftkafka.base.ids import PartitionKey, TopicId
-from raftkafka.broker.authorization.records import take_out_unwritable
+from raftkafka.broker.authorization.records import remove_unauthorized_partitions
 from raftkafka.broker.metrics.request_counts import rounded
 from raftkafka.broker.network.connection import Connection
 from raftkafka.broker.requests.auto_topic_creation import is_internal
@@ -60,16 +60,16 @@ def handle_frame(services: Services, context: RequestContext, frame: memoryview,
     request = decode_produce_request(frame, offset, context.api_version)
     connection = context.connection
     request.transactional_id = request.transactional_id or None  # "" is never a valid id, and needs no ACL
-    unwritable = [] if services.authorizer is None else take_out_unwritable(services, context, request)
-    problem = _problem(request)
+    unauthorized = [] if services.authorizer is None else remove_unauthorized_partitions(services, context, request)
+    problem = _request_error(request)
     if problem is None:
-        entries, refused = _resolve(services.image.topics, request, context.api_version)
+        entries, rejected = _resolve(services.image.topics, request, context.api_version)
     else:
-        entries, refused = [], [_refusal(partition, problem) for partition in request.partitions]
-    if refused:
-        _note_unknown_topics(services, request, refused)
-    if unwritable:
-        refused += [_refusal(partition, error) for partition, error in unwritable]
+        entries, rejected = [], [_error_result(partition, problem) for partition in request.partitions]
+    if rejected:
+        _note_unknown_topics(services, request, rejected)
+    if unauthorized:
+        rejected += [_error_result(partition, error) for partition, error in unauthorized]
     throttle_ms = context.throttle_ms
     if services.quotas.limits_produce:
         wait_ms = services.quotas.produced(context.client_id, len(frame), context.now_ms)
@@ -79,7 +79,7 @@ def handle_frame(services: Services, context: RequestContext, frame: memoryview,
     if request.acks == 0:
 
         def done_silently(results: list[ProducePartitionResult]) -> None:
-            failed = [result for result in (*refused, *results) if result.error_code]
+            failed = [result for result in (*rejected, *results) if result.error_code]
             if failed:
                 services.count_partition_errors(API_KEY, failed)
                 services.close_connection(connection, "a produce request with acks=0 was refused")
@@ -90,18 +90,18 @@ def handle_frame(services: Services, context: RequestContext, frame: memoryview,
 
     def done(results: list[ProducePartitionResult]) -> None:
         try:
-            answered = [*refused, *results] if refused else results
+            all_results = [*rejected, *results] if rejected else results
             if context.api_version < FIRST_VERSION_WITH_STORAGE_ERROR:
-                hide_storage_errors(answered)
+                hide_storage_errors(all_results)
             endpoints: Sequence[NodeEndpoint] = ()
-            failed = [result for result in answered if result.error_code]
+            failed = [result for result in all_results if result.error_code]
             if failed:
                 services.count_partition_errors(API_KEY, failed)
                 if context.api_version >= FIRST_VERSION_WITH_ENDPOINTS:
                     endpoints = node_endpoints(services, failed, context.listener)
             if throttle_ms:
                 services.requests.throttled[API_KEY, rounded(throttle_ms)] += 1
-            slot.complete([encode_produce_response(context.api_version, context.correlation_id, answered, endpoints, throttle_ms)])
+            slot.complete([encode_produce_response(context.api_version, context.correlation_id, all_results, endpoints, throttle_ms)])
         except Exception as error:
             services.failed(connection, error, api=API_KEY, version=context.api_version)
         touch(connection)
@@ -134,12 +134,12 @@ def _produce(
     )
 
 
-def _note_unknown_topics(services: Services, request: ProduceRequestData, refused: list[ProducePartitionResult]) -> None:
+def _note_unknown_topics(services: Services, request: ProduceRequestData, rejected: list[ProducePartitionResult]) -> None:
     """Records the batches that were rejected before they reached the replica manager.
 
     This broker may learn of a new topic before the producer's next batch arrives, and must not append that batch ahead of the rejected one.
     """
-    codes = {(result.topic, result.topic_id, result.partition): result.error_code for result in refused}
+    codes = {(result.topic, result.topic_id, result.partition): result.error_code for result in rejected}
     for partition in request.partitions:
         code = codes.get((partition.topic, partition.topic_id, partition.partition))
         if code is not None and partition.records is not None:
@@ -147,7 +147,7 @@ def _note_unknown_topics(services: Services, request: ProduceRequestData, refuse
             services.replicas.sequence_gaps.rejected(topic, partition.partition, partition.records, ErrorCode(code))
 
 
-def _problem(request: ProduceRequestData) -> ApiError | None:
+def _request_error(request: ProduceRequestData) -> ApiError | None:
     if request.acks not in ALLOWED_ACKS:
         return ApiError(ErrorCode.INVALID_REQUIRED_ACKS, f"acks must be -1, 0 or 1, not {request.acks}")
     if request.transactional_id is None and any(_is_transactional(partition.records) for partition in request.partitions):
@@ -170,29 +170,29 @@ def _is_zstd(records: Buffer) -> bool:
 def _resolve(topics: TopicsImage, request: ProduceRequestData, version: int) -> tuple[list[ProduceEntry], list[ProducePartitionResult]]:
     """Resolves the topics of a request. Returns the entries for the replica manager, and error results for the invalid partitions."""
     entries: list[ProduceEntry] = []
-    refused: list[ProducePartitionResult] = []
+    rejected: list[ProducePartitionResult] = []
     by_name, by_id = topics.by_name, topics.by_id
     for partition in request.partitions:
         name = partition.topic
         topic = by_name.get(name) if name is not None else by_id.get(TopicId(partition.topic_id or b""))
         if topic is None:
             code = ErrorCode.UNKNOWN_TOPIC_OR_PARTITION if name is not None else ErrorCode.UNKNOWN_TOPIC_ID
-            refused.append(_refusal(partition, ApiError(code, "this broker knows no such topic")))
+            rejected.append(_error_result(partition, ApiError(code, "this broker knows no such topic")))
         elif is_internal(topic.name):
             # only the coordinator may write the log from which it replays its state
             reason = f"Cannot append to internal topic {topic.name}"
-            refused.append(_refusal(partition, ApiError(ErrorCode.INVALID_TOPIC_EXCEPTION, reason)))
+            rejected.append(_error_result(partition, ApiError(ErrorCode.INVALID_TOPIC_EXCEPTION, reason)))
         elif partition.records is None:
-            refused.append(_refusal(partition, ApiError(ErrorCode.INVALID_RECORD, "there are no records for this partition")))
+            rejected.append(_error_result(partition, ApiError(ErrorCode.INVALID_RECORD, "there are no records for this partition")))
         elif version < ZSTD_VERSION and _is_zstd(partition.records):
             reason = f"Produce requests before version {ZSTD_VERSION} are not allowed to use zstd compression"
-            refused.append(_refusal(partition, ApiError(ErrorCode.UNSUPPORTED_COMPRESSION_TYPE, reason)))
+            rejected.append(_error_result(partition, ApiError(ErrorCode.UNSUPPORTED_COMPRESSION_TYPE, reason)))
         else:
             entries.append(ProduceEntry(PartitionKey(topic.topic_id, partition.partition), topic.name, partition.records))
-    return entries, refused
+    return entries, rejected
 
 
-def _refusal(partition: ProducePartition, error: ApiError) -> ProducePartitionResult:
+def _error_result(partition: ProducePartition, error: ApiError) -> ProducePartitionResult:
     return ProducePartitionResult(
         topic=partition.topic,
         topic_id=partition.topic_id,

@@ -23,7 +23,7 @@ from raftkafka.broker.requests.ordering import READS
 from raftkafka.protocol.framing import RequestHeader, encode_response
 from raftkafka.protocol.schema import field_specs
 
-Refuse = Callable[[Any, ApiError, int], Any]
+ErrorResponseBuilder = Callable[[Any, ApiError, int], Any]
 """Builds an error response from the request, the error and the API version."""
 
 P = ParamSpec("P")
@@ -54,7 +54,7 @@ class Respond:
         *,
         header: RequestHeader,
         connection: Connection,
-        error_response: Refuse,
+        error_response: ErrorResponseBuilder,
         throttle_ms: int,
         request_bytes: int,
         now_ms: int,
@@ -104,7 +104,7 @@ class Respond:
             return  # the response was already sent
         with contextlib.suppress(Exception):  # most likely the same error again
             response = self._error_response(self._request, refusal, header.api_version)
-            if _says(response, refusal.code, header.api_version):
+            if _contains_error(response, refusal.code, header.api_version):
                 self._send(response)
                 return
         self._close(connection, f"a request of API {header.api_key} failed, and its answer cannot say so")
@@ -114,7 +114,7 @@ class Respond:
         only this request.
         """
 
-        def go_on(*args: P.args, **kwargs: P.kwargs) -> None:
+        def guarded(*args: P.args, **kwargs: P.kwargs) -> None:
             try:
                 callback(*args, **kwargs)
             except ApiError as error:
@@ -122,19 +122,19 @@ class Respond:
             except Exception as error:
                 self.failed(error)
 
-        return go_on
+        return guarded
 
     def _send(self, response: Any) -> None:
         if self._throttle_ms and hasattr(response, "throttle_time_ms"):
             response.throttle_time_ms = max(response.throttle_time_ms, self._throttle_ms)
             self._counts.throttled[self._header.api_key, rounded(self._throttle_ms)] += 1
         encoded = encode_response(self._header, response)
-        self._counts.look_for_errors(self._header.api_key, response)
+        self._counts.count_errors(self._header.api_key, response)
         self.slot.complete([encoded])
         self._touch(self._connection)
 
 
-def _says(message: Any, code: ErrorCode, version: int) -> bool:
+def _contains_error(message: Any, code: ErrorCode, version: int) -> bool:
     """Returns whether a response carries this code in a field of its version. Otherwise it would look like an empty, successful result."""
     for name, spec in field_specs(type(message)).items():
         if not spec.versions.has(version):
@@ -142,6 +142,6 @@ def _says(message: Any, code: ErrorCode, version: int) -> bool:
         value = getattr(message, name)
         if value == code and name.endswith("error_code"):
             return True
-        if isinstance(value, list) and any(_says(each, code, version) for each in value if attrs.has(type(each))):
+        if isinstance(value, list) and any(_contains_error(each, code, version) for each in value if attrs.has(type(each))):
             return True
     return False

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from raftkafka.base.errors import ApiError, ErrorCode
 from raftkafka.broker.handlers.responder import Respond
-from raftkafka.broker.handlers.sasl_handshake import MISPLACED
+from raftkafka.broker.handlers.sasl_handshake import NOT_A_SASL_LISTENER
 from raftkafka.broker.requests.context import RequestContext
 from raftkafka.broker.services import Services
 from raftkafka.protocol.messages.sasl_authenticate import SaslAuthenticateRequest, SaslAuthenticateResponse
@@ -17,7 +17,7 @@ API_KEY = 36
 
 def handle(services: Services, request: SaslAuthenticateRequest, context: RequestContext, respond: Respond) -> None:
     """Rejects the request, because this listener does not use SASL."""
-    raise ApiError(ErrorCode.ILLEGAL_SASL_STATE, MISPLACED)
+    raise ApiError(ErrorCode.ILLEGAL_SASL_STATE, NOT_A_SASL_LISTENER)
 
 
 def error_response(request: SaslAuthenticateRequest, error: ApiError, version: int) -> SaslAuthenticateResponse:

@@ -12,12 +12,12 @@ from raftkafka.broker.services import Services
 from raftkafka.protocol.messages.sasl_handshake import SaslHandshakeRequest, SaslHandshakeResponse
 
 API_KEY = 17
-MISPLACED = "This listener has no SASL: a client needs security.protocol=PLAINTEXT or SSL here."
+NOT_A_SASL_LISTENER = "This listener has no SASL: a client needs security.protocol=PLAINTEXT or SSL here."
 
 
 def handle(services: Services, request: SaslHandshakeRequest, context: RequestContext, respond: Respond) -> None:
     """Rejects the request, because this listener does not use SASL."""
-    raise ApiError(ErrorCode.ILLEGAL_SASL_STATE, MISPLACED)
+    raise ApiError(ErrorCode.ILLEGAL_SASL_STATE, NOT_A_SASL_LISTENER)
 
 
 def error_response(request: SaslHandshakeRequest, error: ApiError, version: int) -> SaslHandshakeResponse:

@@ -6,9 +6,9 @@
 from __future__ import annotations
 
 from raftkafka.base.errors import ApiError
-from raftkafka.broker.authorization.records import right_to_share
+from raftkafka.broker.authorization.records import share_read_check
 from raftkafka.broker.handlers.responder import Respond
-from raftkafka.broker.handlers.share_fetch import name_leaders
+from raftkafka.broker.handlers.share_fetch import add_leader_hints
 from raftkafka.broker.handlers.share_group_heartbeat import require_share_groups
 from raftkafka.broker.requests.context import RequestContext
 from raftkafka.broker.services import Services
@@ -22,12 +22,12 @@ def handle(services: Services, request: ShareAcknowledgeRequest, context: Reques
     """Responds with a result for each partition."""
     require_share_groups(services)
 
-    def answer(response: ShareAcknowledgeResponse) -> None:
-        name_leaders(services, response, share_acknowledge, context.listener)
+    def send_response(response: ShareAcknowledgeResponse) -> None:
+        add_leader_hints(services, response, share_acknowledge, context.listener)
         respond(response)
 
     services.share.leader.acknowledge(
-        request, respond.later(answer), context.instant, connection=context.connection, authorize=right_to_share(services, context)
+        request, respond.later(send_response), context.instant, connection=context.connection, authorize=share_read_check(services, context)
     )
 
 

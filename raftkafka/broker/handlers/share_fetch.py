@@ -12,8 +12,8 @@ from typing import Any
 
 from raftkafka.base.errors import ApiError, ErrorCode
 from raftkafka.base.ids import NO_NODE, NodeId, PartitionKey, TopicId
-from raftkafka.broker.authorization.records import right_to_share, sends_reader_away
-from raftkafka.broker.handlers.fetch import consumed
+from raftkafka.broker.authorization.records import disconnect_if_acls_stale, share_read_check
+from raftkafka.broker.handlers.fetch import apply_fetch_quota
 from raftkafka.broker.handlers.responder import Respond
 from raftkafka.broker.handlers.share_group_heartbeat import require_share_groups
 from raftkafka.broker.requests.context import RequestContext
@@ -22,28 +22,33 @@ from raftkafka.protocol.messages import share_fetch
 from raftkafka.protocol.messages.share_fetch import ShareFetchRequest, ShareFetchResponse
 
 API_KEY = 78
-_ELSEWHERE = (ErrorCode.NOT_LEADER_OR_FOLLOWER, ErrorCode.FENCED_LEADER_EPOCH)
+_LEADER_MOVED_CODES = (ErrorCode.NOT_LEADER_OR_FOLLOWER, ErrorCode.FENCED_LEADER_EPOCH)
 
 
 def handle(services: Services, request: ShareFetchRequest, context: RequestContext, respond: Respond) -> None:
     """Responds when the acknowledgements are written, and either records are available or the wait has timed out."""
     require_share_groups(services)
-    if sends_reader_away(services, context):
+    if disconnect_if_acls_stale(services, context):
         return
     connection = context.connection
 
     def room() -> int:
         return min(services.config.fetch_max_bytes, connection.room() - sum(map(len, connection.out)))
 
-    def answer(response: ShareFetchResponse) -> None:
-        name_leaders(services, response, share_fetch, context.listener)
+    def send_response(response: ShareFetchResponse) -> None:
+        add_leader_hints(services, response, share_fetch, context.listener)
         if services.quotas.limits_fetch:
             size_bytes = sum(len(partition.records or b"") for topic in response.responses for partition in topic.partitions)
-            response.throttle_time_ms = consumed(services, context, size_bytes)
+            response.throttle_time_ms = apply_fetch_quota(services, context, size_bytes)
         respond(response)
 
     services.share.leader.fetch(
-        request, respond.later(answer), context.instant, connection=connection, room=room, authorize=right_to_share(services, context)
+        request,
+        respond.later(send_response),
+        context.instant,
+        connection=connection,
+        room=room,
+        authorize=share_read_check(services, context),
     )
 
 
@@ -52,10 +57,10 @@ def error_response(request: ShareFetchRequest, error: ApiError, version: int) ->
     return ShareFetchResponse(error_code=error.code, error_message=error.message or None)
 
 
-def name_leaders(services: Services, response: Any, messages: Any, listener: str) -> None:
+def add_leader_hints(services: Services, response: Any, messages: Any, listener: str) -> None:
     """Adds leader hints for the partitions that this broker does not lead. `messages` is the module that defines the response."""
     endpoints: dict[int, Any] = {}
-    for key, partition in _elsewhere(response.responses):
+    for key, partition in _moved_partitions(response.responses):
         registration = services.image.partition(key)
         if registration is None or registration.leader in (NO_NODE, services.node_id):
             continue
@@ -69,8 +74,8 @@ def name_leaders(services: Services, response: Any, messages: Any, listener: str
     response.node_endpoints = list(endpoints.values())
 
 
-def _elsewhere(topics: Iterable[Any]) -> Iterable[tuple[PartitionKey, Any]]:
+def _moved_partitions(topics: Iterable[Any]) -> Iterable[tuple[PartitionKey, Any]]:
     for topic in topics:
         for partition in topic.partitions:
-            if partition.error_code in _ELSEWHERE:
+            if partition.error_code in _LEADER_MOVED_CODES:
                 yield PartitionKey(TopicId(bytes(topic.topic_id)), partition.partition_index), partition

@@ -33,14 +33,14 @@ def handle(services: Services, request: Any, context: RequestContext, respond: R
     except DecodeError as error:
         raise ApiError(ErrorCode.INVALID_REQUEST, str(error)) from None
 
-    def answered(answers: Mapping[PartitionKey, ShareStateResult], _: Instant) -> None:
+    def on_response(answers: Mapping[PartitionKey, ShareStateResult], _: Instant) -> None:
         respond(response_of(api, answers))
 
-    services.share.coordinator.ask(api, request.group_id, questions, respond.later(answered), context.instant)
+    services.share.coordinator.ask(api, request.group_id, questions, respond.later(on_response), context.instant)
 
 
 def error_response(request: Any, error: ApiError, version: int) -> Any:
     """Builds a response with this error for every share-partition."""
     api = next(StateApi(key) for key in API_KEYS if APIS[key].request is type(request))
-    refusal = ShareStateResult(error_code=error.code, error_message=error.message or None)
-    return response_of(api, dict.fromkeys(asked_for(request), refusal))
+    failure = ShareStateResult(error_code=error.code, error_message=error.message or None)
+    return response_of(api, dict.fromkeys(asked_for(request), failure))

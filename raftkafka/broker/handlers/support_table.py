@@ -12,7 +12,7 @@ import re
 
 import attrs
 
-from raftkafka.broker.handlers import SERVED
+from raftkafka.broker.handlers import SUPPORTED_APIS
 from raftkafka.protocol.registry import APIS
 
 _NOT_IMPLEMENTED = re.compile(r"Not implemented:\s+(.*)", re.DOTALL)
@@ -32,9 +32,9 @@ class SupportRow:
 def support_rows() -> list[SupportRow]:
     """Returns a row for each supported API, sorted by key."""
     rows = []
-    for key in sorted(SERVED):
+    for key in sorted(SUPPORTED_APIS):
         api = APIS[key]
-        module = importlib.import_module(f"raftkafka.broker.handlers.{SERVED[key]}")
+        module = importlib.import_module(f"raftkafka.broker.handlers.{SUPPORTED_APIS[key]}")
         found = _NOT_IMPLEMENTED.search(inspect.getdoc(module) or "")
         missing = " ".join(found.group(1).split()).rstrip(".") if found else ""
         rows.append(SupportRow(key=key, name=api.name, min_version=api.min_version, max_version=api.max_version, missing=missing))

@@ -48,7 +48,7 @@ class DirectoryReports:
         self._lifecycle = lifecycle
         self._image = image
         self._failure_timeout_ms = failure_timeout_ms
-        self._doubtful: dict[PartitionKey, None] = {}
+        self._to_compare: dict[PartitionKey, None] = {}
         self._sent: tuple[AssignedReplica, ...] | None = None
         self._retry_ms = 0
         self._failed_count = 0
@@ -69,16 +69,16 @@ class DirectoryReports:
         for key in keys:
             partition = image.partition(key)
             if partition is not None and self._node_id in partition.replicas and (several or partition.directories):
-                self._doubtful[key] = None
+                self._to_compare[key] = None
 
     def process_pending(self, now_ms: int) -> None:
         """Sends a report if the directories differ from the metadata."""
         self._now_ms = now_ms
         if self._placement.changed:
-            self._doubtful.update(self._placement.changed)
+            self._to_compare.update(self._placement.changed)
             self._placement.changed.clear()
         self._watch_failures(now_ms)
-        if self._sent is not None or now_ms < self._retry_ms or not (self._doubtful or self._must_tell_cordoned()):
+        if self._sent is not None or now_ms < self._retry_ms or not (self._to_compare or self._must_report_cordoned()):
             return
         broker = self._registration()
         if broker is None:
@@ -89,7 +89,7 @@ class DirectoryReports:
             return
         self._sent = replicas
         request = AssignReplicas(node_id=self._node_id, broker_epoch=broker.broker_epoch, cordoned=cordoned, replicas=replicas)
-        self._channel.request(request, self._answered, deadline_ms=now_ms + REQUEST_TIMEOUT_MS)
+        self._channel.request(request, self._on_response, deadline_ms=now_ms + REQUEST_TIMEOUT_MS)
 
     def tick(self, now_ms: int) -> None:
         """Makes the broker exit if it could not report a failed directory in time."""
@@ -98,7 +98,7 @@ class DirectoryReports:
             self._logs.failure = f"the controller could not be told of a failed log directory within {self._failure_timeout_ms} ms"
 
     def next_deadline_ms(self) -> int:
-        waits = self._sent is None and self._retry_ms > self._now_ms and (bool(self._doubtful) or self._must_tell_cordoned())
+        waits = self._sent is None and self._retry_ms > self._now_ms and (bool(self._to_compare) or self._must_report_cordoned())
         return min(self._give_up_ms, self._retry_ms if waits else FAR_FUTURE_MS)
 
     def _registration(self) -> BrokerRegistration | None:
@@ -109,9 +109,9 @@ class DirectoryReports:
     def _differences(self) -> tuple[AssignedReplica, ...]:
         image = self._image()
         found: list[AssignedReplica] = []
-        while self._doubtful and len(found) < MAX_REPLICAS_PER_REQUEST:
-            key = next(iter(self._doubtful))
-            del self._doubtful[key]
+        while self._to_compare and len(found) < MAX_REPLICAS_PER_REQUEST:
+            key = next(iter(self._to_compare))
+            del self._to_compare[key]
             partition, directory = image.partition(key), self._placement.assignment(key)
             if partition is None or directory == NO_DIRECTORY_ID or self._node_id not in partition.replicas:
                 continue
@@ -122,17 +122,17 @@ class DirectoryReports:
                 found.append(AssignedReplica(topic_id=key.topic_id, partition=key.partition, directory=directory, made_anew=made_anew))
         return tuple(found)
 
-    def _must_tell_cordoned(self) -> bool:
+    def _must_report_cordoned(self) -> bool:
         broker = self._registration()
         return broker is not None and broker.cordoned != self._placement.cordoned()
 
-    def _answered(self, reply: ControlReply | None) -> None:
+    def _on_response(self, reply: ControlReply | None) -> None:
         """Handles the controller's response. The next report is delayed, because an accepted change reaches the metadata a moment later."""
         sent, self._sent = self._sent or (), None
         self._retry_ms = self._now_ms + RETRY_MS
         keys = [PartitionKey(each.topic_id, each.partition) for each in sent]
         if not isinstance(reply, AssignReplicasReply) or reply.error != ErrorCode.NONE:
-            self._doubtful.update(dict.fromkeys(keys))
+            self._to_compare.update(dict.fromkeys(keys))
             return
         for key in keys:
             self._placement.mark_reported(key)  # only the recreation counts as reported; the replica may have moved since

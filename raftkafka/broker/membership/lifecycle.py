@@ -222,7 +222,7 @@ class BrokerLifecycle:
 
         The controller stops waiting as soon as it reads a request to shut down, which is before this broker gets the response.
         """
-        return not self._last_reply_said_fenced and not self.session.has_unheard_fencing and not self.shutting_down
+        return not self._last_reply_said_fenced and not self.session.has_unapplied_fencing and not self.shutting_down
 
     def _wants_fence(self, timeout_ms: int) -> bool:
         """Whether the logs are not open yet, or the controller's responses keep coming without renewing the session. The controller then

@@ -60,7 +60,7 @@ class ControllerSession:
         self.state = SessionState.VALID
         self.timeout_ms = timeout_ms
         """The session timeout that the controller granted most recently."""
-        self._never_lapses = Rule.SERVE_WITHIN_SESSION in disabled_rules
+        self._unsafe_never_lapses = Rule.SERVE_WITHIN_SESSION in disabled_rules
         self._applied_offset = applied_offset
         self._is_irreplaceable = is_irreplaceable
         self._deadline_ms = FAR_FUTURE_MS
@@ -73,18 +73,18 @@ class ControllerSession:
     @property
     def deadline_ms(self) -> int:
         """The time at which the session lapses. It never lapses before the broker has registered, or if this node is the only voter."""
-        return FAR_FUTURE_MS if self._never_lapses or self._is_irreplaceable() else self._deadline_ms
+        return FAR_FUTURE_MS if self._unsafe_never_lapses or self._is_irreplaceable() else self._deadline_ms
 
     def is_lost(self, now_ms: int) -> bool:
         """Whether the session is lapsed or expired: a controller may have moved this broker's leaderships."""
-        return now_ms >= self._deadline_ms and not self._never_lapses and not self._is_irreplaceable()
+        return now_ms >= self._deadline_ms and not self._unsafe_never_lapses and not self._is_irreplaceable()
 
     def is_expired(self, now_ms: int) -> bool:
         """Whether the session has lapsed for longer than requests wait for it. This implies `is_lost`."""
         return self.is_lost(now_ms) and (self.state is SessionState.EXPIRED or not self._waits)
 
     @property
-    def has_unheard_fencing(self) -> bool:
+    def has_unapplied_fencing(self) -> bool:
         """Whether the controller has fenced or unfenced this broker in a metadata record that the broker has not applied yet."""
         return self._unapplied is not None
 

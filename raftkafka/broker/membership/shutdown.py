@@ -17,7 +17,7 @@ from raftkafka.broker.components import Components
 from raftkafka.broker.membership.lifecycle import BrokerState
 from raftkafka.broker.quorum.controller_channel import FAR_FUTURE_MS
 
-ANSWER_TIMEOUT_MS = 1_000
+PENDING_ACKS_TIMEOUT_MS = 1_000
 HAND_OVER_TIMEOUT_MS = 500
 
 
@@ -55,7 +55,7 @@ class Shutdown:
         """Runs as many steps as possible without waiting."""
         if self.step is Step.LEAVING and self._has_left():
             self.step = Step.ANSWERING
-            self._deadline_ms = now_ms + ANSWER_TIMEOUT_MS
+            self._deadline_ms = now_ms + PENDING_ACKS_TIMEOUT_MS
         if self.step is Step.ANSWERING and (not self._components.replicas.has_pending_acks or now_ms >= self._deadline_ms):
             self._hand_over(now_ms)
         if self.step is Step.HANDING_OVER and (not self._leads_quorum(now_ms) or now_ms >= self._deadline_ms):

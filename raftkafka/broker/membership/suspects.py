@@ -9,7 +9,7 @@ Invariants
 - Every such response first waits `GRACE_MS`. The kernel closes the sockets of a killed process one by one, so the client may notice the
   crash a few milliseconds before this node does.
 - A suspicion ends when the broker reconnects, when it is fenced, or after `HOLD_MS`.
-- At most `AT_ONCE` held responses are sent in one step, so that other requests are served in between.
+- At most `RESPONSES_PER_STEP` held responses are sent in one step, so that other requests are served in between.
 """
 
 from __future__ import annotations
@@ -23,7 +23,7 @@ from raftkafka.metadata.image import MetadataImage
 
 HOLD_MS = 400
 GRACE_MS = 20
-AT_ONCE = 5
+RESPONSES_PER_STEP = 5
 
 Leaders = Callable[[], Set[NodeId]]
 
@@ -55,27 +55,27 @@ class Suspects:
                 del self._until_ms[node_id]
         self._release()
 
-    def hold(self, leaders: Leaders, answer: Callable[[], None], now_ms: int) -> None:
+    def hold(self, leaders: Leaders, respond: Callable[[], None], now_ms: int) -> None:
         """Runs the callback after the grace period, or later when none of the leaders is a suspect any more."""
-        self._new.append((now_ms + GRACE_MS, leaders, answer))
+        self._new.append((now_ms + GRACE_MS, leaders, respond))
 
-    def _grace_over(self, leaders: Leaders, answer: Callable[[], None]) -> None:
+    def _grace_over(self, leaders: Leaders, respond: Callable[[], None]) -> None:
         if not self._until_ms:
-            answer()
+            respond()
             return
         suspected = leaders() & self._until_ms.keys()
         if suspected:
-            self._held.append((suspected, answer))
+            self._held.append((suspected, respond))
         else:
-            answer()
+            respond()
 
     def tick(self, now_ms: int) -> None:
         """Processes the responses whose grace period is over, and ends the suspicions that have timed out."""
-        for _ in range(AT_ONCE):
+        for _ in range(RESPONSES_PER_STEP):
             if not self._new or self._new[0][0] > now_ms:
                 break
-            _, leaders, answer = self._new.popleft()
-            self._grace_over(leaders, answer)
+            _, leaders, respond = self._new.popleft()
+            self._grace_over(leaders, respond)
         if min(self._until_ms.values(), default=FAR_FUTURE_MS) > now_ms:
             return
         for node_id, until_ms in list(self._until_ms.items()):
@@ -91,12 +91,12 @@ class Suspects:
 
     def _release(self) -> None:
         held, self._held = self._held, []
-        settled = []
-        for suspected, answer in held:
+        released = []
+        for suspected, respond in held:
             if suspected & self._until_ms.keys():
-                self._held.append((suspected, answer))
+                self._held.append((suspected, respond))
             else:
-                settled.append(answer)
-        self._new.extendleft((0, set, answer) for answer in reversed(settled[AT_ONCE:]))
-        for answer in settled[:AT_ONCE]:
-            answer()
+                released.append(respond)
+        self._new.extendleft((0, set, respond) for respond in reversed(released[RESPONSES_PER_STEP:]))
+        for respond in released[:RESPONSES_PER_STEP]:
+            respond()

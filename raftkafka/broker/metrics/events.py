@@ -15,8 +15,8 @@ from raftkafka.base.observed import Observed
 COUNTED = frozenset({"isr-refused", "group-assigned", "group-stable", "share-group-assigned", "snapshot-installed"})
 """The event kinds that are counted without looking at their fields."""
 ELECTION_BEGINS = frozenset({"prospective", "candidate"})
-PARTS_OF_CONTROLLER = frozenset({"controller", "balancer"})
-SESSION_OVER = "its session timed out"
+CONTROLLER_COMPONENTS = frozenset({"controller", "balancer"})
+SESSION_TIMED_OUT = "its session timed out"
 
 
 class NodeEvents:
@@ -51,9 +51,9 @@ class NodeEvents:
         elif kind == "metadata-leader":
             self._led_by(fields["leader"])
         elif kind == "broker-fenced":
-            self.timed_out_brokers += fields["why"] == SESSION_OVER
+            self.timed_out_brokers += fields["why"] == SESSION_TIMED_OUT
         elif kind == UNFORESEEN:
-            self.controller_failures += fields.get("part") in PARTS_OF_CONTROLLER
+            self.controller_failures += fields.get("part") in CONTROLLER_COMPONENTS
         elif kind == "offsets-expired":
             self.expired_offsets += fields["tombstones"]
         elif kind == "snapshot-saved":

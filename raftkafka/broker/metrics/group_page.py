@@ -7,7 +7,7 @@ from collections.abc import Iterator, Mapping
 
 from raftkafka.base.ids import PartitionKey
 from raftkafka.broker.components import Components
-from raftkafka.broker.metrics.text import Bits, Sample, gauge, gauges
+from raftkafka.broker.metrics.text import Chunks, Sample, gauge, gauges
 from raftkafka.group.classic_group import ClassicGroupState
 
 GROUP_STATES = (
@@ -19,12 +19,12 @@ GROUP_STATES = (
 )
 AS_CLASSIC = {"Assigning": ClassicGroupState.PREPARING_REBALANCE.value, "Reconciling": ClassicGroupState.COMPLETING_REBALANCE.value}
 """Maps the transient states of KIP-848 consumer groups to classic states, because dashboards know only the classic ones."""
-OF_CONSUMERS = ("Empty", "Assigning", "Reconciling", "Stable", "Dead")
-OF_SHARES = ("Empty", "Stable", "Dead")
+CONSUMER_GROUP_STATES = ("Empty", "Assigning", "Reconciling", "Stable", "Dead")
+SHARE_GROUP_STATES = ("Empty", "Stable", "Dead")
 """The states of KIP-848 consumer groups and of share groups. No group stays in the Dead state here."""
 
 
-def group_page(components: Components, now_ms: int) -> Bits:
+def group_page(components: Components, now_ms: int) -> Chunks:
     """Yields the metrics for groups by state, committed offsets and rebalances."""
     total, offsets, states = 0, 0, Counter[str]()
     consumers, shares = Counter[str](), Counter[str]()
@@ -51,9 +51,11 @@ def group_page(components: Components, now_ms: int) -> Bits:
     prefix = "server_group_coordinator_metrics"
     by_protocol = {"classic": total - consumers.total(), "consumer": consumers.total(), "share": shares.total()}
     yield from gauges(f"{prefix}_group_count", "Groups by protocol.", _by("protocol", by_protocol))
-    in_states = {state: consumers[state] for state in OF_CONSUMERS}
+    in_states = {state: consumers[state] for state in CONSUMER_GROUP_STATES}
     yield from gauges(f"{prefix}_consumer_group_count", "Consumer groups of the new protocol by state.", _by("state", in_states))
-    yield from gauges(f"{prefix}_share_group_count", "Share groups by state.", _by("state", {state: shares[state] for state in OF_SHARES}))
+    yield from gauges(
+        f"{prefix}_share_group_count", "Share groups by state.", _by("state", {state: shares[state] for state in SHARE_GROUP_STATES})
+    )
     yield from load_times("server_group_coordinator_metrics", components.groups.load_times_ms)
     yield from load_times("server_transaction_coordinator_metrics", components.transactions.load_times_ms)
     events = components.counts.events
@@ -81,7 +83,7 @@ def _by(label: str, counts: Mapping[str, int]) -> Iterator[Sample]:
     return ((f'{{{label}="{value}"}}', count) for value, count in counts.items())
 
 
-def load_times(prefix: str, times_ms: Mapping[int, int]) -> Bits:
+def load_times(prefix: str, times_ms: Mapping[int, int]) -> Chunks:
     """Yields a coordinator's partition load times. Loads are rare, so they cover the time since startup. They are NaN before the first."""
     average = sum(ms * count for ms, count in times_ms.items()) / sum(times_ms.values()) if times_ms else float("nan")
     text = "Time in ms to load a partition of the coordinator's topic"

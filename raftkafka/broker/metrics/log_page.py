@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 from raftkafka.broker.components import Components
-from raftkafka.broker.metrics.text import Bits, gauge, histogram
+from raftkafka.broker.metrics.text import Chunks, gauge, histogram
 
 
-def log_page(components: Components, now_ms: int) -> Bits:
+def log_page(components: Components, now_ms: int) -> Chunks:
     failed = sum(directory.offline_reason is not None for directory in components.logs.placement.directories)
     yield from gauge("log_logmanager_offlinelogdirectorycount", "Log directories that have failed.", failed)
     counts = components.counts
@@ -16,7 +16,7 @@ def log_page(components: Components, now_ms: int) -> Bits:
     yield from _cleaner(components)
 
 
-def _cleaner(components: Components) -> Bits:
+def _cleaner(components: Components) -> Chunks:
     """Yields the statistics of the last log cleaning. As in Apache Kafka, they are 0 before the first one."""
     last = components.counts.events.last_cleaning
     done = last.fields if last is not None else {"bytes_before": 1, "bytes_after": 0, "took_ms": 0, "memory_percent": 0}

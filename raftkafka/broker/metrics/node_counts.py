@@ -8,8 +8,8 @@ from collections.abc import Callable
 import attrs
 
 from raftkafka.broker.metrics.commit_times import CommitTimes
+from raftkafka.broker.metrics.counter_history import CounterHistory
 from raftkafka.broker.metrics.events import NodeEvents
-from raftkafka.broker.metrics.recently import Recently
 
 
 @attrs.define(eq=False, kw_only=True)
@@ -30,7 +30,7 @@ class NodeCounts:
     open_connections: Counter[str] = attrs.field(factory=Counter)
     """The number of open connections on each listener."""
     opened_connections: Counter[str] = attrs.field(factory=Counter)
-    recently: Recently = attrs.field(factory=Recently)
+    recently: CounterHistory = attrs.field(factory=CounterHistory)
     events: NodeEvents = attrs.field(init=False)
 
     def __attrs_post_init__(self) -> None:

@@ -18,7 +18,7 @@ from raftkafka.broker.metrics.replica_page import replica_page
 from raftkafka.broker.metrics.request_page import PREFIX as REQUEST_METRICS
 from raftkafka.broker.metrics.request_page import request_page, request_times_page
 from raftkafka.broker.metrics.share_page import share_page
-from raftkafka.broker.metrics.text import Bits, counter, gauge
+from raftkafka.broker.metrics.text import Chunks, counter, gauge
 from raftkafka.broker.metrics.thread_page import thread_page
 
 BROKER_STATES = {
@@ -34,7 +34,7 @@ BROKER_STATES = {
 TIMES = f"kafka_{REQUEST_METRICS}_"
 
 
-def metrics_page(components: Components, wanted: Collection[str] = ()) -> Bits:
+def metrics_page(components: Components, wanted: Collection[str] = ()) -> Chunks:
     """Yields the page in chunks. An empty chunk only lets the node do other work.
 
     If `wanted` lists only request metrics, nothing else is computed. The console requests those every two seconds.
@@ -56,10 +56,10 @@ def metrics_page(components: Components, wanted: Collection[str] = ()) -> Bits:
         yield from request_page(components)
         yield from group_page(components, now_ms)
         yield from share_page(components, now_ms)
-        yield from _never_here()
+        yield from _always_zero()
 
 
-def _never_here() -> Bits:
+def _always_zero() -> Chunks:
     """Yields metrics that are always 0 here. Dashboards add them to others, and in Prometheus a sum with a missing series is empty."""
     yield from gauge("network_requestchannel_responsequeuesize", "Always 0: answers pass no queue.", 0)
     yield from gauge("server_group_coordinator_metrics_event_queue_size", "Always 0: the coordinator has no queue of its own.", 0)
@@ -67,7 +67,7 @@ def _never_here() -> Bits:
         yield from counter(f"server_brokertopicmetrics_{api}messageconversions", "Always 0: records have one format.", [("", 0)])
 
 
-def _broker(components: Components, now_ms: int) -> Bits:
+def _broker(components: Components, now_ms: int) -> Chunks:
     assert components.lifecycle is not None
     yield from gauge("server_kafkaserver_brokerstate", "3 is running.", BROKER_STATES[components.lifecycle.state])
     prefix, age_ms = "server_broker_metadata_metrics_last_applied_record", age_of_metadata_ms(components, now_ms)

@@ -11,19 +11,19 @@ from collections.abc import Mapping
 from itertools import islice
 
 from raftkafka.broker.components import Components
-from raftkafka.broker.metrics.recently import Grown, Key
-from raftkafka.broker.metrics.text import Bits, counter, family, gauge, histogram
+from raftkafka.broker.metrics.counter_history import Growth, Key
+from raftkafka.broker.metrics.text import Chunks, counter, family, gauge, histogram
 from raftkafka.raft.roles import Follower, Leader
 from raftkafka.raft.status import role_name
 
-REGISTRATIONS_PER_BIT = 500
+REGISTRATIONS_PER_CHUNK = 500
 """Processing this many partitions takes about a millisecond."""
 
 RAFT_PREFIXES = ("server_raft_metrics", "server_raftmetrics")
 """The prefix in the JMX exporter's examples, and the prefix in Strimzi's dashboard."""
 
 
-def quorum_page(components: Components, now_ms: int) -> Bits:
+def quorum_page(components: Components, now_ms: int) -> Chunks:
     """Yields the quorum metrics, which every node has."""
     for prefix in RAFT_PREFIXES:
         yield from _raft(components, now_ms, prefix)
@@ -41,7 +41,7 @@ def quorum_page(components: Components, now_ms: int) -> Bits:
     yield from gauge("server_snapshotemitter_latestsnapshotgeneratedagems", text, now_ms - since_ms)
 
 
-def _raft(components: Components, now_ms: int, prefix: str) -> Bits:
+def _raft(components: Components, now_ms: int, prefix: str) -> Chunks:
     state = components.raft.state
     name, label = ("current_state_info", "state") if prefix == RAFT_PREFIXES[0] else ("current_state", "current_state")
     yield from family(f"kafka_{prefix}_{name}", "gauge", "The node's role in the quorum.", [(f'{{{label}="{role_name(state)}"}}', 1)])
@@ -76,7 +76,7 @@ def _raft(components: Components, now_ms: int, prefix: str) -> Bits:
     )
 
 
-def _growth(components: Components, name: str, counts: Mapping[Key, int], now_ms: int) -> Grown[Key]:
+def _growth(components: Components, name: str, counts: Mapping[Key, int], now_ms: int) -> Growth[Key]:
     return components.counts.recently.growth(name, counts, started_ms=components.counts.started_ms, now_ms=now_ms)
 
 
@@ -95,16 +95,16 @@ def age_of_metadata_ms(components: Components, now_ms: int) -> int:
     return now_ms - (counts.started_ms if lost_ms is None else lost_ms)
 
 
-def controller_page(components: Components, now_ms: int) -> Bits:
+def controller_page(components: Components, now_ms: int) -> Chunks:
     """Yields the controller's metrics: the state of the cluster, and the controller's own activity."""
     assert components.controller is not None
     image, prefix, events = components.services.image, "controller_kafkacontroller", components.counts.events
-    offline = away = total = 0
+    offline = not_preferred = total = 0
     registrations = image.topics.partitions()
-    while some := list(islice(registrations, REGISTRATIONS_PER_BIT)):
+    while some := list(islice(registrations, REGISTRATIONS_PER_CHUNK)):
         total += len(some)
         offline += sum(each.leader < 0 for _, each in some)
-        away += sum(each.leader != each.replicas[0] for _, each in some)
+        not_preferred += sum(each.leader != each.replicas[0] for _, each in some)
         yield ""
     brokers = image.brokers.values()
     yield from gauge(f"{prefix}_activecontrollercount", "1 on the active controller.", int(components.controller.active))
@@ -115,7 +115,7 @@ def controller_page(components: Components, now_ms: int) -> Bits:
     yield from gauge(f"{prefix}_globaltopiccount", "Topics of the cluster.", len(image.topics.by_id))
     yield from gauge(f"{prefix}_globalpartitioncount", "Partitions of the cluster.", total)
     yield from gauge(f"{prefix}_offlinepartitionscount", "Partitions without a leader.", offline)
-    yield from gauge(f"{prefix}_preferredreplicaimbalancecount", "Partitions that another than their first replica leads.", away)
+    yield from gauge(f"{prefix}_preferredreplicaimbalancecount", "Partitions that another than their first replica leads.", not_preferred)
     yield from gauge(f"{prefix}_lastappliedrecordoffset", "The last metadata that this controller knows.", image.offset)
     committed = components.raft.state.high_watermark - 1
     yield from gauge(f"{prefix}_lastcommittedrecordoffset", "The last metadata that is committed.", committed)

@@ -25,9 +25,9 @@ from raftkafka.replication.replica_manager import ReplicaManager
 from raftkafka.replication.traffic import CountedTraffic
 
 PRODUCE_KEY = 0
-EXPECTED_OF_ALL = frozenset({ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, ErrorCode.NOT_LEADER_OR_FOLLOWER, ErrorCode.KAFKA_STORAGE_ERROR})
-EXPECTED_OF_PRODUCE = EXPECTED_OF_ALL | {ErrorCode.MESSAGE_TOO_LARGE, ErrorCode.RECORD_LIST_TOO_LARGE, ErrorCode.CORRUPT_MESSAGE}
-EXPECTED_OF_FETCH = EXPECTED_OF_ALL | {
+EXPECTED_ERRORS = frozenset({ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, ErrorCode.NOT_LEADER_OR_FOLLOWER, ErrorCode.KAFKA_STORAGE_ERROR})
+EXPECTED_PRODUCE_ERRORS = EXPECTED_ERRORS | {ErrorCode.MESSAGE_TOO_LARGE, ErrorCode.RECORD_LIST_TOO_LARGE, ErrorCode.CORRUPT_MESSAGE}
+EXPECTED_FETCH_ERRORS = EXPECTED_ERRORS | {
     ErrorCode.UNKNOWN_LEADER_EPOCH,
     ErrorCode.FENCED_LEADER_EPOCH,
     ErrorCode.REPLICA_NOT_AVAILABLE,
@@ -126,12 +126,12 @@ class ReplicaCounts:
     def refused(self, api_key: int, topic: str | None, error_code: int) -> None:
         """Counts an error for one partition of a Produce or Fetch request. `topic` is None if the topic does not exist."""
         if api_key == PRODUCE_KEY:
-            news = TrafficCounts(produce_requests=1, failed_produce_requests=int(error_code not in EXPECTED_OF_PRODUCE))
+            increment = TrafficCounts(produce_requests=1, failed_produce_requests=int(error_code not in EXPECTED_PRODUCE_ERRORS))
         else:
-            news = TrafficCounts(fetch_requests=1, failed_fetch_requests=int(error_code not in EXPECTED_OF_FETCH))
-        self._all_topics.add(news)
+            increment = TrafficCounts(fetch_requests=1, failed_fetch_requests=int(error_code not in EXPECTED_FETCH_ERRORS))
+        self._all_topics.add(increment)
         if topic is not None:
-            self._topics.setdefault(topic, TrafficCounts()).add(news)
+            self._topics.setdefault(topic, TrafficCounts()).add(increment)
 
     def _count_one(self, key: PartitionKey) -> None:
         partition = self._replicas.partition(key)
@@ -147,7 +147,7 @@ class ReplicaCounts:
             if seen is None or seen.led_since_ms != partition.led_since_ms:
                 seen = self._seen[partition.key] = _Seen(partition.led_since_ms, leader.start_offset)
             end_offset = partition.log.log_end_offset
-            news = TrafficCounts(
+            increment = TrafficCounts(
                 records_in=end_offset - seen.end_offset,
                 bytes_in=partition.bytes_in - seen.bytes_in,
                 bytes_out=partition.bytes_out - seen.bytes_out,
@@ -156,5 +156,5 @@ class ReplicaCounts:
             )
             seen.end_offset, seen.bytes_in, seen.bytes_out = end_offset, partition.bytes_in, partition.bytes_out
             seen.requests, seen.reads = partition.requests, partition.reads
-            self._all_topics.add(news)
-            self._topics.setdefault(partition.topic, TrafficCounts()).add(news)
+            self._all_topics.add(increment)
+            self._topics.setdefault(partition.topic, TrafficCounts()).add(increment)

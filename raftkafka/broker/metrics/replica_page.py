@@ -8,10 +8,10 @@ from typing import NamedTuple
 
 from raftkafka.base.errors import Flaw
 from raftkafka.broker.components import Components
-from raftkafka.broker.metrics.text import Bits, Sample, counter, gauge, gauges
+from raftkafka.broker.metrics.text import Chunks, Sample, counter, gauge, gauges
 from raftkafka.replication.partition import Partition
 
-PARTITIONS_PER_BIT = 25
+PARTITIONS_PER_CHUNK = 25
 """Processing this many partitions takes about a millisecond."""
 
 LATE_AFTER_MS = 300_000
@@ -25,7 +25,7 @@ class ReplicaRow(NamedTuple):
     labels: str
     leads: bool
     is_offline: bool
-    is_moving: bool
+    is_reassigning: bool
     replicas: int
     in_sync: int
     is_under_replicated: bool
@@ -62,13 +62,13 @@ REPLICA_SUMS: tuple[tuple[str, str, Callable[[ReplicaRow], int]], ...] = (
     ("underreplicatedpartitions", "Led partitions of which a replica is not in sync.", lambda row: row.is_under_replicated),
     ("underminisrpartitioncount", "Led partitions that refuse acks=all.", lambda row: row.is_under_min_isr),
     ("atminisrpartitioncount", "Led partitions that can lose no more replica.", lambda row: row.is_at_min_isr),
-    ("reassigningpartitions", "Led partitions whose replicas move.", lambda row: row.is_moving),
+    ("reassigningpartitions", "Led partitions whose replicas move.", lambda row: row.is_reassigning),
     ("offlinereplicacount", "Replicas whose log cannot be used.", lambda row: row.is_offline),
     ("produceridcount", "Producers that the logs remember, by which they know what was sent twice.", lambda row: row.producers),
     ("partitionswithlatetransactionscount", "Partitions with a transaction that should have ended.", lambda row: row.has_late_transaction),
 )
 
-FLAWS = (
+INVALID_BATCH_METRICS = (
     (Flaw.CHECKSUM, "invalidmessagecrcrecords", "Batches refused for their checksum."),
     (Flaw.NUMBERS, "invalidoffsetorsequencerecords", "Batches refused for their offsets or sequence numbers."),
     (Flaw.MAGIC, "invalidmagicnumberrecords", "Batches refused for a format that nobody writes any more, or yet."),
@@ -76,12 +76,12 @@ FLAWS = (
 )
 
 
-def replica_page(components: Components, now_ms: int) -> Bits:
+def replica_page(components: Components, now_ms: int) -> Chunks:
     """Yields the replica metrics. Each replica is read once."""
     rows: list[ReplicaRow] = []
     hosted = iter(list(components.replicas.hosted.values()))
     late_before_ms = now_ms + components.group_log.wall_offset_ms - _max_transaction_ms(components) - LATE_AFTER_MS
-    while some := [_row(components, partition, late_before_ms) for partition in islice(hosted, PARTITIONS_PER_BIT)]:
+    while some := [_row(components, partition, late_before_ms) for partition in islice(hosted, PARTITIONS_PER_CHUNK)]:
         rows += some
         yield ""
     for name, text, value in REPLICA_SUMS:
@@ -113,7 +113,7 @@ def _row(components: Components, partition: Partition, late_before_ms: int) -> R
         labels=f'{{topic="{partition.topic}",partition="{partition.key.partition}"}}',
         leads=leader is not None,
         is_offline=log.offline_reason is not None,
-        is_moving=registration is not None and bool(adding or registration.removing_replicas),
+        is_reassigning=registration is not None and bool(adding or registration.removing_replicas),
         replicas=replicas,
         in_sync=in_sync,
         is_under_replicated=in_sync < replicas - adding,
@@ -131,7 +131,7 @@ def _row(components: Components, partition: Partition, late_before_ms: int) -> R
     )
 
 
-def _fetchers(components: Components, rows: list[ReplicaRow], now_ms: int) -> Bits:
+def _fetchers(components: Components, rows: list[ReplicaRow], now_ms: int) -> Chunks:
     """Yields the follower metrics, labeled like Apache Kafka's fetcher threads. Here each leader has one fetcher, without
     its own thread.
     """
@@ -154,7 +154,7 @@ def _lags(followed: list[ReplicaRow]) -> Iterator[Sample]:
         yield f'{{clientId="ReplicaFetcherThread-0-{row.leader_id}",{row.labels[1:]}', row.lag
 
 
-def _traffic(components: Components) -> Bits:
+def _traffic(components: Components) -> Chunks:
     of_all, topics = components.replica_counts.traffic()
     counts = [("", of_all), *((f'{{topic="{name}"}}', of_topic) for name, of_topic in topics.items())]
     prefix = "server_brokertopicmetrics"
@@ -175,6 +175,6 @@ def _traffic(components: Components) -> Bits:
         ("replicationbytesout", "Bytes that followers have fetched.", meter.replicated_out_bytes),
         ("reassignmentbytesin", "The part of it for replicas that a reassignment brings here.", meter.moved_in_bytes),
         ("reassignmentbytesout", "The part of it for replicas that a reassignment adds elsewhere.", meter.moved_out_bytes),
-        *((name, text, meter.rejections[flaw]) for flaw, name, text in FLAWS),
+        *((name, text, meter.rejections[flaw]) for flaw, name, text in INVALID_BATCH_METRICS),
     ):
         yield from counter(f"{prefix}_{name}", text, [("", value)])

@@ -25,7 +25,7 @@ FOLLOWERS_FETCH = -1
 """A pseudo API key for the Fetch requests of followers."""
 
 KEPT_BITS = 7
-ROUNDED = tuple(-1 if bits <= KEPT_BITS else -1 << (bits - KEPT_BITS) for bits in range(64))
+ROUNDED = tuple(-1 if chunks <= KEPT_BITS else -1 << (chunks - KEPT_BITS) for chunks in range(64))
 """The mask that rounds a number down, indexed by the number's bit length."""
 
 
@@ -58,7 +58,7 @@ class RequestCounts:
     def __init__(self, clock_ms: Callable[[], int] | None = None) -> None:
         self.received: Counter[Counted] = Counter()
         """The received requests, by API key, version and size in bytes."""
-        self.received_of_followers: Counter[Counted] = Counter()
+        self.received_from_followers: Counter[Counted] = Counter()
         """The subset of `received` that are follower fetches."""
         self.answered: Counter[Counted] = Counter()
         """The completed requests, by API key (or `FOLLOWERS_FETCH`), waiting time and processing time in ms."""
@@ -68,7 +68,7 @@ class RequestCounts:
         """The responses with a throttle time, by API key and throttle time in ms."""
         self.errors: Counter[Counted] = Counter()
         """The error codes in responses, by API key and code."""
-        self.answers_with_errors: Counter[int] = Counter()
+        self.responses_with_errors: Counter[int] = Counter()
         """The responses with at least one error code, by API key."""
         self._clock_ms = clock_ms
 
@@ -88,15 +88,15 @@ class RequestCounts:
 
     def refused(self, api_key: int, results: Iterable[HasErrorCode]) -> None:
         """Counts a Produce or Fetch response with these failed results."""
-        self.answers_with_errors[api_key] += 1
+        self.responses_with_errors[api_key] += 1
         for result in results:
             self.errors[api_key, result.error_code] += 1
 
-    def look_for_errors(self, api_key: int, response: object) -> None:
+    def count_errors(self, api_key: int, response: object) -> None:
         """Counts the error codes in a response of any other API."""
         codes = list(error_codes(response))
         if codes:
-            self.answers_with_errors[api_key] += 1
+            self.responses_with_errors[api_key] += 1
             for code in codes:
                 self.errors[api_key, code] += 1
 

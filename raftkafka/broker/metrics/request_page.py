@@ -11,7 +11,7 @@ from collections.abc import Callable, Collection, Iterator, Mapping
 from raftkafka.base.errors import ErrorCode
 from raftkafka.broker.components import Components
 from raftkafka.broker.metrics.request_counts import FOLLOWERS_FETCH, Counted
-from raftkafka.broker.metrics.text import Bits, Sample, counter, gauge, gauges, histogram
+from raftkafka.broker.metrics.text import Chunks, Sample, counter, gauge, gauges, histogram
 from raftkafka.protocol.registry import APIS
 
 FETCH_KEY = 1
@@ -21,7 +21,7 @@ Values = dict[int, Counter[int]]
 """The number of occurrences of each value, by API key."""
 
 
-def request_page(components: Components) -> Bits:
+def request_page(components: Components) -> Chunks:
     """Yields the metrics for waiting requests and for connections."""
     yield from _waiting(components)
     yield from _connections(components)
@@ -51,7 +51,7 @@ def _split(components: Components) -> Counter[Counted]:
     """Returns the counts of received requests, with follower fetches under their own key."""
     requests = components.services.requests
     counts = Counter(requests.received)
-    for (api_key, version, size_bytes), count in requests.received_of_followers.items():
+    for (api_key, version, size_bytes), count in requests.received_from_followers.items():
         counts[api_key, version, size_bytes] -= count
         counts[FOLLOWERS_FETCH, version, size_bytes] += count
     return counts
@@ -63,7 +63,7 @@ def _errors(components: Components) -> Iterator[Sample]:
     for (api_key, _, _), count in requests.answered.items():
         for name in names_of(api_key):
             samples[f'{{request="{name}",error="NONE"}}'] += count
-    for api_key, count in requests.answers_with_errors.items():
+    for api_key, count in requests.responses_with_errors.items():
         for name in names_of(api_key):
             samples[f'{{request="{name}",error="NONE"}}'] -= count
     for (api_key, code), count in requests.errors.items():
@@ -72,7 +72,7 @@ def _errors(components: Components) -> Iterator[Sample]:
     return ((labels, max(0, count)) for labels, count in sorted(samples.items()))
 
 
-def request_times_page(components: Components, now_ms: int, wanted: Collection[str] = ()) -> Bits:
+def request_times_page(components: Components, now_ms: int, wanted: Collection[str] = ()) -> Chunks:
     """Yields the counts, errors, latencies and sizes of requests. If `wanted` is not empty, only those metrics are computed."""
 
     def is_wanted(name: str) -> bool:
@@ -84,10 +84,10 @@ def request_times_page(components: Components, now_ms: int, wanted: Collection[s
         yield from counter(f"{PREFIX}_errors", "Error codes in answers; NONE: answers without one.", _errors(components))
     requests, recently, started_ms = components.services.requests, components.counts.recently, components.counts.started_ms
 
-    def lately(name: str, counts: Mapping[Counted, int]) -> Mapping[Counted, int]:
+    def recent_growth(name: str, counts: Mapping[Counted, int]) -> Mapping[Counted, int]:
         return recently.growth(name, counts, started_ms=started_ms, now_ms=now_ms).counts
 
-    answered, totals = lately("answered", requests.answered), _totals(requests.answered)
+    answered, totals = recent_growth("answered", requests.answered), _totals(requests.answered)
     yield ""
     for name, text, value in (
         ("totaltimems", "Time in ms from a request to its answer, lately.", lambda waited_ms, worked_ms: waited_ms + worked_ms),
@@ -103,11 +103,11 @@ def request_times_page(components: Components, now_ms: int, wanted: Collection[s
         ("throttletimems", "Time in ms that a client was told to wait for a quota, lately.", requests.throttled),
     ):
         if is_wanted(name):
-            yield from _histogram(name, text, _with_zeros(lately(name, counts), answered), totals)
+            yield from _histogram(name, text, _with_zeros(recent_growth(name, counts), answered), totals)
     if is_wanted("requestbytes"):
         received = _split(components)
         yield ""
-        sizes = _by_api(lately("received", received), lambda _, size_bytes: size_bytes)
+        sizes = _by_api(recent_growth("received", received), lambda _, size_bytes: size_bytes)
         yield from _histogram("requestbytes", "Size of requests in bytes, lately.", sizes, _totals(received))
 
 
@@ -136,7 +136,7 @@ def _with_zeros(counts: Mapping[Counted, int], answered: Mapping[Counted, int]) 
     return values
 
 
-def _histogram(name: str, text: str, recent: Values, ever: Mapping[int, int]) -> Bits:
+def _histogram(name: str, text: str, recent: Values, ever: Mapping[int, int]) -> Chunks:
     by_name: dict[str, Counter[int]] = {}
     for api_key, counts in sorted(recent.items()):
         for request in names_of(api_key):
@@ -148,7 +148,7 @@ def _histogram(name: str, text: str, recent: Values, ever: Mapping[int, int]) ->
     return histogram(f"{PREFIX}_{name}", text, by_name, totals)
 
 
-def _waiting(components: Components) -> Bits:
+def _waiting(components: Components) -> Chunks:
     waiting = components.replicas.waiting_requests()
     prefix = "server_delayedoperationpurgatory"
     labels = {name: f'{{delayedOperation="{name}"}}' for name in waiting}
@@ -164,7 +164,7 @@ def _waiting(components: Components) -> Bits:
     yield from counter(f"{prefix}_incrementalfetchsessionevictions", "Sessions that gave way to others.", [("", sessions.evicted_count)])
 
 
-def _connections(components: Components) -> Bits:
+def _connections(components: Components) -> Chunks:
     counts, prefix = components.counts, "server_socket_server_metrics"
     labels = {listener: f'{{listener="{listener}",networkProcessor="0"}}' for listener in counts.opened_connections}
     is_open = [(labels[listener], counts.open_connections[listener]) for listener in labels]

@@ -8,17 +8,17 @@ from collections.abc import Callable, Iterable, Iterator, Mapping
 from raftkafka.base.ids import TopicId
 from raftkafka.broker.components import Components
 from raftkafka.broker.metrics.group_page import load_times
-from raftkafka.broker.metrics.replica_counts import EXPECTED_OF_FETCH
-from raftkafka.broker.metrics.text import Bits, Sample, counter, escaped, gauge, gauges, histogram
+from raftkafka.broker.metrics.replica_counts import EXPECTED_FETCH_ERRORS
+from raftkafka.broker.metrics.text import Chunks, Sample, counter, escaped, gauge, gauges, histogram
 from raftkafka.metadata.topics import TopicImage
 from raftkafka.share.counts import ShareCounts
 from raftkafka.share.led_partition import LedPartition
 
-SAID = ((1, "Accept"), (2, "Release"), (3, "Reject"), (4, "Renew"))
+ACK_TYPES = ((1, "Accept"), (2, "Release"), (3, "Reject"), (4, "Renew"))
 """The acknowledgement types, with their names in Kafka's metrics."""
 
 
-def share_page(components: Components, now_ms: int) -> Bits:
+def share_page(components: Components, now_ms: int) -> Chunks:
     """Yields the share group metrics. They are zero on a broker that has not served a share group yet."""
     leader, coordinator = components.services.share.in_use
     counts = ShareCounts() if leader is None else leader.counts
@@ -27,11 +27,11 @@ def share_page(components: Components, now_ms: int) -> Bits:
         ("sharefetchrequests", "Answers to share fetches with records, or an error, of a partition", counts.fetches),
         ("shareacknowledgementrequests", "Requests that say something of records of a partition", counts.acknowledgements),
     ):
-        failed = {key: count for key, count in of.items() if key[1] and key[1] not in EXPECTED_OF_FETCH}
+        failed = {key: count for key, count in of.items() if key[1] and key[1] not in EXPECTED_FETCH_ERRORS}
         yield from counter(f"server_brokertopicmetrics_total{name}", f"{text}.", _by_topic(of, topics))
         yield from counter(f"server_brokertopicmetrics_failed{name}", f"{text}, and failed.", _by_topic(failed, topics))
-    said = ((f'{{ackType="{name}"}}', counts.records[kind]) for kind, name in SAID)
-    yield from counter("server_sharegroupmetrics_recordacknowledgements", "Records by what members have said of them.", said)
+    by_ack_type = ((f'{{ackType="{name}"}}', counts.records[kind]) for kind, name in ACK_TYPES)
+    yield from counter("server_sharegroupmetrics_recordacknowledgements", "Records by what members have said of them.", by_ack_type)
     loaded = counts.load_times_ms
     text = "Time in ms until members can read from a partition that this broker begins to lead for their group."
     yield from histogram("server_sharegroupmetrics_partitionloadtimems", text, {"": loaded}, {"": loaded.total()})
@@ -77,7 +77,7 @@ def _labels(led: Iterable[LedPartition], components: Components) -> Iterator[str
         yield f'{{group="{escaped(each.key.group_id)}",topic="{topic}",partition="{key.partition}"}}'
 
 
-def _coordinator(components: Components, times_ms: Mapping[int, int], now_ms: int) -> Bits:
+def _coordinator(components: Components, times_ms: Mapping[int, int], now_ms: int) -> Chunks:
     """Yields the rate and the latency of the share coordinator's writes."""
     prefix = "server_share_coordinator_metrics"
     recently = components.counts.recently.growth("share states", times_ms, started_ms=components.counts.started_ms, now_ms=now_ms)

@@ -15,40 +15,40 @@ from __future__ import annotations
 from collections.abc import Collection, Generator, Iterable, Iterator, Mapping
 from itertools import islice
 
-LINES_PER_BIT = 200
+LINES_PER_CHUNK = 200
 """Formatting this many lines takes about a millisecond."""
 
 QUANTILES = ("0.50", "0.75", "0.95", "0.98", "0.99", "0.999")
 
-Bits = Generator[str, None, None]
+Chunks = Generator[str, None, None]
 Sample = tuple[str, float]
 """The formatted labels (`{topic="orders"}`, or an empty string) and the value."""
 
 
-def family(name: str, kind: str, text: str, samples: Iterable[Sample]) -> Bits:
+def family(name: str, kind: str, text: str, samples: Iterable[Sample]) -> Chunks:
     """Yields a metric family: its header and all its samples."""
     yield f"# HELP {name} {text}\n# TYPE {name} {kind}\n"
     rest = iter(samples)
-    while lines := "".join(f"{name}{labels} {_shown(value)}\n" for labels, value in islice(rest, LINES_PER_BIT)):
+    while lines := "".join(f"{name}{labels} {_shown(value)}\n" for labels, value in islice(rest, LINES_PER_CHUNK)):
         yield lines
 
 
-def gauge(name: str, text: str, value: float, labels: str = "") -> Bits:
+def gauge(name: str, text: str, value: float, labels: str = "") -> Chunks:
     """Yields a gauge with one sample."""
     return gauges(name, text, [(labels, value)])
 
 
-def gauges(name: str, text: str, samples: Iterable[Sample]) -> Bits:
+def gauges(name: str, text: str, samples: Iterable[Sample]) -> Chunks:
     """Yields a gauge with several samples."""
     return family(f"kafka_{name}", "gauge", text, samples)
 
 
-def counter(name: str, text: str, samples: Iterable[Sample]) -> Bits:
+def counter(name: str, text: str, samples: Iterable[Sample]) -> Chunks:
     """Yields a counter, which only grows while the process runs."""
     return family(f"kafka_{name}_total", "counter", text, samples)
 
 
-def histogram(name: str, text: str, recent: Mapping[str, Mapping[int, int]], totals: Mapping[str, int]) -> Bits:
+def histogram(name: str, text: str, recent: Mapping[str, Mapping[int, int]], totals: Mapping[str, int]) -> Chunks:
     """Yields quantiles of the `recent` values and the `totals` since startup. Both are keyed by a label such as `request="Fetch"`, or by
     "".
     """
@@ -64,13 +64,13 @@ def _quantiles(recent: Mapping[str, Mapping[int, int]]) -> Iterator[Sample]:
             yield f'{{{label}{"," if label else ""}quantile="{quantile}"}}', value_at(counts, float(quantile))
 
 
-def chosen(bits: Iterable[str], names: Collection[str]) -> Bits:
+def filter_families(chunks: Iterable[str], names: Collection[str]) -> Chunks:
     """Filters a page down to the metric families with these names."""
     is_wanted = False
-    for bit in bits:
-        if bit.startswith("# HELP "):
-            is_wanted = bit.split(" ", 3)[2] in names
-        yield bit if is_wanted else ""
+    for chunk in chunks:
+        if chunk.startswith("# HELP "):
+            is_wanted = chunk.split(" ", 3)[2] in names
+        yield chunk if is_wanted else ""
 
 
 def value_at(counts: Mapping[int, int], quantile: float) -> float:

@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 from raftkafka.broker.components import Components
-from raftkafka.broker.metrics.text import Bits, gauge
+from raftkafka.broker.metrics.text import Chunks, gauge
 
 NS_PER_MS = 1_000_000
 
-OF_EVERY_NODE = ("server_raft_metrics_poll_idle_ratio_avg", "server_raftmetrics_poll_idle_ratio_avg")
-OF_CONTROLLERS = ("controller_controllereventmanager_avgidleratio",)
-OF_BROKERS = (
+NODE_IDLE_METRICS = ("server_raft_metrics_poll_idle_ratio_avg", "server_raftmetrics_poll_idle_ratio_avg")
+CONTROLLER_IDLE_METRICS = ("controller_controllereventmanager_avgidleratio",)
+BROKER_IDLE_METRICS = (
     "network_socketserver_networkprocessoravgidlepercent",
     "network_socketserver_networkprocessoravgidle_percent",
     "server_kafkarequesthandlerpool_requesthandleravgidle_percent",
@@ -17,7 +17,7 @@ OF_BROKERS = (
 """The first metric appears twice, because the JMX exporter's examples and Strimzi spell it differently."""
 
 
-def thread_page(components: Components, now_ms: int) -> Bits:
+def thread_page(components: Components, now_ms: int) -> Chunks:
     """Yields the idle ratio metrics. Yields nothing in the simulator, which does not measure processing time."""
     timer = components.services.request_timer
     if timer is None:
@@ -25,8 +25,8 @@ def thread_page(components: Components, now_ms: int) -> Bits:
     busy = components.counts.recently.growth("thread", {"": timer()}, started_ms=components.counts.started_ms, now_ms=now_ms)
     idle = min(1.0, max(0.0, 1 - busy.counts.get("", 0) / NS_PER_MS / max(1, busy.span_ms)))
     for name in (
-        *OF_EVERY_NODE,
-        *(OF_CONTROLLERS if components.controller is not None else ()),
-        *(OF_BROKERS if components.lifecycle is not None else ()),
+        *NODE_IDLE_METRICS,
+        *(CONTROLLER_IDLE_METRICS if components.controller is not None else ()),
+        *(BROKER_IDLE_METRICS if components.lifecycle is not None else ()),
     ):
         yield from gauge(name, "The share of time in which the node's thread had nothing to do, lately: 1 is idle.", round(idle, 4))

@@ -42,13 +42,13 @@ _RAW = RequestHeader(AUTHENTICATE, -1, 0, None)
 
 
 @attrs.frozen
-class _Refusal:
+class _DelayedError:
     """A delayed error response, after which the connection is closed."""
 
     due_ms: int
     connection: Connection
     slot: ResponseSlot | None
-    answer: bytes
+    payload: bytes
     reason: str
 
 
@@ -94,7 +94,7 @@ class Logins:
         self._touch = touch
         self._close = close
         self._mute = mute
-        self._refusals: list[_Refusal] = []
+        self._delayed_errors: list[_DelayedError] = []
         self._deferrals: dict[Connection, _Deferral] = {}
         self._poll_ms = FAR_FUTURE_MS
 
@@ -141,8 +141,8 @@ class Logins:
         if key == HANDSHAKE:
             self._handshake(connection, login, header, request.mechanism, now_ms)
         elif login.exchange is None:
-            refused = SaslAuthenticateResponse(error_code=ErrorCode.ILLEGAL_SASL_STATE, error_message="SaslHandshake comes first")
-            self._answer(connection, header, refused, now_ms)
+            rejected = SaslAuthenticateResponse(error_code=ErrorCode.ILLEGAL_SASL_STATE, error_message="SaslHandshake comes first")
+            self._respond(connection, header, rejected, now_ms)
         else:
             self._token(connection, login, header, bytes(request.auth_bytes), now_ms, wall_ms)
         return True
@@ -151,17 +151,17 @@ class Logins:
         """Resumes deferred authentications, sends the errors whose delay has passed, and closes their connections."""
         if now_ms >= self._poll_ms:
             self._resume_deferred(now_ms, wall_ms)
-        due = [each for each in self._refusals if each.due_ms <= now_ms]
+        due = [each for each in self._delayed_errors if each.due_ms <= now_ms]
         if due:
-            self._refusals = [each for each in self._refusals if each.due_ms > now_ms]
-        for refusal in due:
-            if not refusal.connection.closed:
-                if refusal.slot is not None:
-                    refusal.slot.complete([refusal.answer])
-                self._close(refusal.connection, refusal.reason)
+            self._delayed_errors = [each for each in self._delayed_errors if each.due_ms > now_ms]
+        for failure in due:
+            if not failure.connection.closed:
+                if failure.slot is not None:
+                    failure.slot.complete([failure.payload])
+                self._close(failure.connection, failure.reason)
 
     def next_deadline_ms(self) -> int:
-        return min(self._poll_ms, min((each.due_ms for each in self._refusals), default=FAR_FUTURE_MS))
+        return min(self._poll_ms, min((each.due_ms for each in self._delayed_errors), default=FAR_FUTURE_MS))
 
     def _resume_deferred(self, now_ms: int, wall_ms: int) -> None:
         for connection, deferral in list(self._deferrals.items()):
@@ -183,13 +183,13 @@ class Logins:
     def _handshake(self, connection: Connection, login: Login, header: RequestHeader, mechanism: str, now_ms: int) -> None:
         enabled = list(login.settings.mechanisms)
         if login.principal and now_ms < login.begun_ms + MIN_REAUTH_MS:
-            self._answer(connection, header, SaslHandshakeResponse(error_code=ErrorCode.ILLEGAL_SASL_STATE, mechanisms=enabled), now_ms)
+            self._respond(connection, header, SaslHandshakeResponse(error_code=ErrorCode.ILLEGAL_SASL_STATE, mechanisms=enabled), now_ms)
             return
         if login.principal and mechanism != login.mechanism:
             raise PeerError(f"it logged in with {login.mechanism}, and wants to go on with {mechanism}")
         if mechanism not in enabled:
-            refused = SaslHandshakeResponse(error_code=ErrorCode.UNSUPPORTED_SASL_MECHANISM, mechanisms=enabled)
-            self._refuse(connection, header, refused, f"the mechanism {mechanism!r} is not enabled", now_ms)
+            rejected = SaslHandshakeResponse(error_code=ErrorCode.UNSUPPORTED_SASL_MECHANISM, mechanisms=enabled)
+            self._reject(connection, header, rejected, f"the mechanism {mechanism!r} is not enabled", now_ms)
             return
         login.mechanism, login.raw, login.begun_ms = mechanism, header.api_version == 0, now_ms
         login.exchange = login.settings.server(
@@ -199,12 +199,12 @@ class Logins:
             nonce=b"%048x" % self._rng.getrandbits(192),
             decoys_of=self._decoys_of,
         )
-        self._answer(connection, header, SaslHandshakeResponse(mechanisms=enabled), now_ms)
+        self._respond(connection, header, SaslHandshakeResponse(mechanisms=enabled), now_ms)
 
     def _token(self, connection: Connection, login: Login, header: RequestHeader, token: bytes, now_ms: int, wall_ms: int) -> None:
         assert login.exchange is not None
         try:
-            answer, known = login.exchange.step(token, wall_ms)
+            payload, known = login.exchange.step(token, wall_ms)
             principal = f"User:{known.name}" if known is not None else ""
             if known is not None and login.principal not in ("", principal):
                 raise PeerError(f"it was {login.principal}, and wants to go on as {principal}")
@@ -214,9 +214,9 @@ class Logins:
             )
             self._poll_ms = min(self._poll_ms, now_ms + DEFERRAL_POLL_MS)
             return
-        except LoginRefused as refusal:
+        except LoginRefused as failure:
             login.exchange = None
-            self._refuse(connection, header, _failed(login.mechanism), str(refusal), now_ms)
+            self._reject(connection, header, _failed(login.mechanism), str(failure), now_ms)
             return
         lifetime_ms = 0
         if known is not None:
@@ -225,23 +225,23 @@ class Logins:
             login.exchange = None
             login.principal = connection.principal = principal
             connection.let_in()
-        self._answer(connection, header, SaslAuthenticateResponse(auth_bytes=answer, session_lifetime_ms=lifetime_ms), now_ms)
+        self._respond(connection, header, SaslAuthenticateResponse(auth_bytes=payload, session_lifetime_ms=lifetime_ms), now_ms)
 
-    def _answer(self, connection: Connection, header: RequestHeader, response: object, now_ms: int) -> None:
+    def _respond(self, connection: Connection, header: RequestHeader, response: object, now_ms: int) -> None:
         slot = connection.reserve(api_key=header.api_key, now_ms=now_ms, changes=False)
         slot.complete([_encoded(header, response)])
         self._touch(connection)
 
-    def _refuse(self, connection: Connection, header: RequestHeader, response: object, reason: str, now_ms: int) -> None:
+    def _reject(self, connection: Connection, header: RequestHeader, response: object, reason: str, now_ms: int) -> None:
         """Schedules an error response after a fixed delay, which slows down password guessing and hides timing differences.
 
         A raw token gets no response. Its connection is only closed.
         """
         self._emit(observed("authentication-failed", listener=connection.listener, peer=connection.peer, reason=reason))
         slot = None if header is _RAW else connection.reserve(api_key=header.api_key, now_ms=now_ms, changes=False)
-        answer = b"" if slot is None else _encoded(header, response)
+        payload = b"" if slot is None else _encoded(header, response)
         due_ms = now_ms + self._delay_ms
-        self._refusals.append(_Refusal(due_ms, connection, slot, answer, reason))
+        self._delayed_errors.append(_DelayedError(due_ms, connection, slot, payload, reason))
         self._mute(connection, due_ms + 1)
 
 

@@ -111,9 +111,9 @@ class PeerRequests:
 
     def link_closed(self, link_id: LinkId) -> None:
         """Fails the pending requests of a link that has closed or could not be opened."""
-        self._lose(self._links.pop(_node_of(link_id)))
+        self._fail_pending(self._links.pop(_node_of(link_id)))
 
-    def _lose(self, link: _Link) -> None:
+    def _fail_pending(self, link: _Link) -> None:
         self._lost.extend(pending.done for pending in link.pending.values())
         link.pending.clear()
 
@@ -134,7 +134,7 @@ class PeerRequests:
         link = self._links.pop(node_id, None)
         if link is not None:
             self._emit(CloseLink(_link_id(node_id)))
-            self._lose(link)
+            self._fail_pending(link)
 
     def process_pending(self) -> bool:
         """Calls the callbacks of failed requests with None. Returns whether there were any."""

@@ -27,7 +27,7 @@ from raftkafka.broker.quorum.control_frames import ControlMessage, Hello, decode
 from raftkafka.broker.quorum.controller_channel import FAR_FUTURE_MS
 
 REDIAL_BACKOFF_MS = 100
-CONTACT_PATIENCE_MS = 3_000
+CONTACT_DELAY_MS = 3_000
 """How long a node waits for a leader among its known voters before it dials the contacts."""
 LINK_PREFIX = "control/"
 PROBE_PREFIX = "probe/"
@@ -143,7 +143,7 @@ class ControlLinks:
         """Schedules dialing the contacts when no leader is known, and cancels it when one is."""
         for contact in self._contacts.values():
             if not contact.open and not contact.dialing:
-                contact.redial_at_ms = now_ms + CONTACT_PATIENCE_MS if leader_id is None else FAR_FUTURE_MS
+                contact.redial_at_ms = now_ms + CONTACT_DELAY_MS if leader_id is None else FAR_FUTURE_MS
                 self._redial_ms = min(self._redial_ms, contact.redial_at_ms)
 
     def voters_changed(self, peers: Mapping[NodeId, tuple[str, int]]) -> None:
@@ -221,7 +221,7 @@ class ControlLinks:
         node_id = self._by_link_id.get(link_id)
         if node_id is None:
             if link_id in self._contacts:  # otherwise the contact is already identified, and this frame arrived before its link closed
-                self._contact_answered(link_id, message)
+                self._on_contact_hello(link_id, message)
             return None
         if isinstance(message, Hello):
             self._check(message, node_id)
@@ -232,7 +232,7 @@ class ControlLinks:
         """Handles a frame on an inbound connection. Returns the message, unless it is `Hello`."""
         message, correlation_id = decode_control(frame)
         if isinstance(message, Hello):
-            self._introduced(connection, message)
+            self._on_hello(connection, message)
             return None
         hello = self._inbound.get(connection)
         if hello is None:
@@ -245,8 +245,8 @@ class ControlLinks:
         if hello is None or self._connection_of.get(hello.node_id) is not connection:
             return None
         del self._connection_of[hello.node_id]
-        for other, said in self._inbound.items():
-            if said == hello and not other.closed:
+        for other, other_hello in self._inbound.items():
+            if other_hello == hello and not other.closed:
                 self._connection_of[hello.node_id] = other
         if hello.node_id in self._connection_of:
             return None
@@ -293,7 +293,7 @@ class ControlLinks:
         node_id = self._by_link_id.get(link_id)
         return self._contacts[link_id] if node_id is None else self._links[node_id]
 
-    def _contact_answered(self, link_id: LinkId, message: ControlMessage) -> None:
+    def _on_contact_hello(self, link_id: LinkId, message: ControlMessage) -> None:
         """Handles a contact's `Hello`, and replaces the contact link with a link to the node that it identifies."""
         if not isinstance(message, Hello):
             raise PeerError("a contact spoke before it said who it is")
@@ -308,7 +308,7 @@ class ControlLinks:
             self._dial(self._links[message.node_id])
         self._learned(message.node_id)
 
-    def _introduced(self, connection: Connection, hello: Hello) -> None:
+    def _on_hello(self, connection: Connection, hello: Hello) -> None:
         if not self._admits(connection):
             raise PeerError(f"{connection.principal} has no right to speak for node {hello.node_id}: make it a super user")
         self._check(hello, None)

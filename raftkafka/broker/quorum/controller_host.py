@@ -122,7 +122,7 @@ class ControllerHost:
                 self._failed(forward, reply, error)
 
         def answer(response: Any) -> None:
-            _add_refused(response, admitted)
+            _add_quota_errors(response, admitted)
             if not self.controller.active:
                 # The controller has lost leadership. As in Kafka, the broker retries on the next controller, and the client does not
                 # notice.
@@ -200,15 +200,15 @@ class ControllerHost:
         )
 
 
-def _add_refused(response: Any, admitted: Admitted) -> None:
+def _add_quota_errors(response: Any, admitted: Admitted) -> None:
     """Adds the throttle time and the results that the mutation quota rejected to a response."""
     if admitted.throttle_ms:
         response.throttle_time_ms = admitted.throttle_ms
-    if admitted.refused:
+    if admitted.rejected:
         match response:
             case CreateTopicsResponse():
-                response.topics.extend(admitted.refused)
+                response.topics.extend(admitted.rejected)
             case CreatePartitionsResponse():
-                response.results.extend(admitted.refused)
+                response.results.extend(admitted.rejected)
             case _:
-                response.responses.extend(admitted.refused)
+                response.responses.extend(admitted.rejected)

@@ -32,10 +32,10 @@ from raftkafka.raft import effects
 from raftkafka.raft.messages import Entry
 from raftkafka.transaction.coordinator import TRANSACTIONS_TOPIC
 
-SHORT_BYTES = 8_000
+MAX_INLINE_REPLAY_BYTES = 8_000
 """The largest amount of metadata that is replayed in a single step, about 200 records."""
 
-AT_ONCE, BROUGHT_AT_ONCE, US_PER_ROLE = 100, 12, 60
+MAX_ROLES_AT_ONCE, ROLES_PER_STEP, US_PER_ROLE = 100, 12, 60
 """The number of changed partitions above which roles are applied in steps, the partitions per step, and the cost of one in microseconds."""
 
 MetadataEffect = effects.Committed | effects.SnapshotLoaded | effects.LeadershipGained | effects.LeadershipLost
@@ -59,7 +59,7 @@ class MetadataFlow:
         self._gained: effects.LeadershipGained | None = None
         self._active = False
         self._publishing = False
-        self._bringing: dict[Work, None] = {}
+        self._role_tasks: dict[Work, None] = {}
         """The running tasks that apply leader and follower roles."""
         self._applied_late: dict[PartitionKey, None] = {}
         """Partitions that changed while logs were still being created. Their directories are known only afterwards."""
@@ -116,8 +116,8 @@ class MetadataFlow:
         if not self._publishing and self._holds_own_registration() and self._components.logs.ready:
             self._publishing = True
             image = self._components.services.image
-            self._publish_to_broker(image, everything_but_partitions(image), now_ms)
-            self._bring(key for key, _ in image.topics.partitions())
+            self._publish_to_broker(image, full_delta_without_partitions(image), now_ms)
+            self._apply_roles(key for key, _ in image.topics.partitions())
             moved = True
         if self._publishing and not self.serving:
             broker = self._components.services.image.brokers.get(self._components.services.config.node_id)
@@ -128,7 +128,7 @@ class MetadataFlow:
             moved = True
         if services.applied_offset != services.image.offset and self._has_applied_all:
             services.applied_offset = services.image.offset
-            self._look_at_directories(self._applied_late)
+            self._check_directories(self._applied_late)
             self._applied_late = {}
             moved = True
         return moved
@@ -152,7 +152,7 @@ class MetadataFlow:
             size_bytes = sum(len(entry.data) for entry in entries)
             self._bytes_since_snapshot += size_bytes
             work = self._replay_entries(entries)
-        if size_bytes <= SHORT_BYTES:
+        if size_bytes <= MAX_INLINE_REPLAY_BYTES:
             for _ in work:
                 pass
         else:
@@ -174,32 +174,32 @@ class MetadataFlow:
         if self._active and self._components.controller is not None:
             self._components.controller.committed(image, image.offset, now_ms)
         if self._publishing:
-            delta = delta or replaced(before, image)
+            delta = delta or snapshot_delta(before, image)
             self._components.replica_counts.metadata_changes(before, image, delta)
-            if len(delta.changed_partitions) > AT_ONCE:
+            if len(delta.changed_partitions) > MAX_ROLES_AT_ONCE:
                 hosted = [key for key in delta.changed_partitions if self._components.replicas.partition(key) is not None]
                 others = {key: None for key in delta.changed_partitions if self._components.replicas.partition(key) is None}
                 delta = attrs.evolve(delta, changed_partitions=others)
-                self._bring(hosted)
+                self._apply_roles(hosted)
             self._publish_to_broker(image, delta, now_ms)
 
     @property
     def _has_applied_all(self) -> bool:
-        return not self._bringing and self._components.replicas.has_applied_all
+        return not self._role_tasks and self._components.replicas.has_applied_all
 
-    def _bring(self, keys: Iterable[PartitionKey]) -> None:
+    def _apply_roles(self, keys: Iterable[PartitionKey]) -> None:
         """Starts a task that gives these replicas the roles that they have in the newest image."""
 
         def work() -> Work:
-            for some in batched(keys, BROUGHT_AT_ONCE):
+            for some in batched(keys, ROLES_PER_STEP):
                 image, now_ms = self._components.services.image, self._components.slices.now_ms
-                self._components.replicas.apply_metadata(image, attrs.evolve(NOTHING, changed_partitions=dict.fromkeys(some)), now_ms)
-                self._look_at_directories(dict.fromkeys(some))
+                self._components.replicas.apply_metadata(image, attrs.evolve(EMPTY_DELTA, changed_partitions=dict.fromkeys(some)), now_ms)
+                self._check_directories(dict.fromkeys(some))
                 yield US_PER_ROLE * len(some)
-            del self._bringing[added]
+            del self._role_tasks[added]
 
         added = self._components.slices.add(work())
-        self._bringing[added] = None
+        self._role_tasks[added] = None
 
     def _publish_to_broker(self, image: MetadataImage, delta: MetadataDelta, now_ms: int) -> None:
         components = self._components
@@ -211,7 +211,7 @@ class MetadataFlow:
             topic = image.topics.by_name.get(name)
             log.topic_id = topic.topic_id if topic is not None else None
         components.replicas.apply_metadata(image, delta, now_ms)
-        self._look_at_directories(delta.changed_partitions)
+        self._check_directories(delta.changed_partitions)
         if not components.replicas.has_applied_all:
             self._applied_late.update(delta.changed_partitions)
         self._settings.apply(image, delta)
@@ -221,7 +221,7 @@ class MetadataFlow:
             components.groups.topics_deleted(removed, now_ms=now_ms, wall_ms=now_ms + components.group_log.wall_offset_ms)
             components.services.share.topics_deleted(removed.values())
 
-    def _look_at_directories(self, keys: Mapping[PartitionKey, None]) -> None:
+    def _check_directories(self, keys: Mapping[PartitionKey, None]) -> None:
         if self._components.directories is not None and keys:
             self._components.directories.metadata_changed(keys)
 
@@ -258,18 +258,18 @@ class MetadataFlow:
         self._components.emit(observed("metadata-snapshot", end_offset=image.offset + 1))
 
 
-NOTHING = MetadataDelta(
+EMPTY_DELTA = MetadataDelta(
     changed_partitions={}, created_topics={}, removed_topics={}, changed_brokers={}, changed_configs={}, features_changed=False
 )
 
 
-def everything(image: MetadataImage) -> MetadataDelta:
+def full_delta(image: MetadataImage) -> MetadataDelta:
     """Returns a delta that marks everything in an image as changed."""
-    return attrs.evolve(everything_but_partitions(image), changed_partitions={key: None for key, _ in image.topics.partitions()})
+    return attrs.evolve(full_delta_without_partitions(image), changed_partitions={key: None for key, _ in image.topics.partitions()})
 
 
-def everything_but_partitions(image: MetadataImage) -> MetadataDelta:
-    """Returns the same delta as `everything` without the partitions, of which there may be very many."""
+def full_delta_without_partitions(image: MetadataImage) -> MetadataDelta:
+    """Returns the same delta as `full_delta` without the partitions, of which there may be very many."""
     return MetadataDelta(
         changed_partitions={},
         created_topics=image.topics.by_id,
@@ -281,9 +281,9 @@ def everything_but_partitions(image: MetadataImage) -> MetadataDelta:
     )
 
 
-def replaced(before: MetadataImage, after: MetadataImage) -> MetadataDelta:
+def snapshot_delta(before: MetadataImage, after: MetadataImage) -> MetadataDelta:
     """Returns the delta between two images when the second was loaded from a snapshot."""
-    whole = everything(after)
+    whole = full_delta(after)
     return MetadataDelta(
         changed_partitions=whole.changed_partitions,
         created_topics={topic_id: topic for topic_id, topic in after.topics.by_id.items() if topic_id not in before.topics.by_id},

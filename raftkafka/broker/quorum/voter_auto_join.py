@@ -71,13 +71,13 @@ class OwnVote:
         self._raft = raft
         self._channel = channel
         self._emit = emit
-        self._asking = False
-        self._has_voted = False
+        self._in_flight = False
+        self._has_been_voter = False
         self._due_ms = FAR_FUTURE_MS
 
     def news(self, now_ms: int) -> None:
         """Schedules a check because the leader or the voters have changed."""
-        if self._may_want_something():
+        if self._may_need_change():
             self._due_ms = min(self._due_ms, now_ms)
 
     def next_deadline_ms(self) -> int:
@@ -87,22 +87,22 @@ class OwnVote:
         """Sends the next voter change, if one is needed and the node has caught up."""
         if now_ms < self._due_ms:
             return
-        self._due_ms = now_ms + POLL_MS if self._may_want_something() else FAR_FUTURE_MS
-        if self._asking or not self._is_up_to_date():
+        self._due_ms = now_ms + POLL_MS if self._may_need_change() else FAR_FUTURE_MS
+        if self._in_flight or not self._is_up_to_date():
             return
         state = self._raft.state
-        self._has_voted = self._has_voted or state.is_voter
-        request = self._wanted()
+        self._has_been_voter = self._has_been_voter or state.is_voter
+        request = self._next_request()
         if request is not None:
-            self._ask(request, now_ms)
+            self._send(request, now_ms)
 
-    def _may_want_something(self) -> bool:
+    def _may_need_change(self) -> bool:
         state, settings = self._raft.state, self._settings
         if not state.history.is_dynamic:
             return False
         if state.is_voter:
-            return not self._has_voted or not self._is_known_as_it_is(state.voters[settings.node_id])
-        return settings.joins and not self._has_voted
+            return not self._has_been_voter or not self._is_entry_current(state.voters[settings.node_id])
+        return settings.joins and not self._has_been_voter
 
     def _is_up_to_date(self) -> bool:
         """Returns whether this node has all committed entries and no voter change is in progress."""
@@ -115,14 +115,14 @@ class OwnVote:
             case _:
                 return False
 
-    def _is_known_as_it_is(self, voter: Voter) -> bool:
+    def _is_entry_current(self, voter: Voter) -> bool:
         return voter.directory_id is not None and voter.endpoints == self._settings.endpoints
 
-    def _wanted(self) -> _Request | None:
+    def _next_request(self) -> _Request | None:
         state, settings = self._raft.state, self._settings
         known = state.voters.get(settings.node_id)
         if known is None or not state.is_voter:
-            if not settings.joins or self._has_voted:
+            if not settings.joins or self._has_been_voter:
                 return None
             if known is not None and known.directory_id is not None:
                 return RemoveRaftVoterRequest(
@@ -136,7 +136,7 @@ class OwnVote:
                 listeners=[add_raft_voter.Listener(name=name, host=host, port=port) for name, host, port in settings.endpoints],
                 ack_when_committed=False,
             )
-        if self._is_known_as_it_is(known):
+        if self._is_entry_current(known):
             return None
         return UpdateRaftVoterRequest(
             cluster_id=settings.cluster_id,
@@ -147,14 +147,14 @@ class OwnVote:
             k_raft_version_feature=KRaftVersionFeature(min_supported_version=0, max_supported_version=1),
         )
 
-    def _ask(self, request: _Request, now_ms: int) -> None:
+    def _send(self, request: _Request, now_ms: int) -> None:
         api_key, version, response_class = _API[type(request)]
-        self._asking = True
+        self._in_flight = True
         self._due_ms = now_ms + RETRY_MS
-        self._emit(observed(_WORDS[type(request)], leader=self._raft.state.leader_id))
+        self._emit(observed(_EVENT_KINDS[type(request)], leader=self._raft.state.leader_id))
 
-        def answered(reply: ControlReply | None) -> None:
-            self._asking = False
+        def on_response(reply: ControlReply | None) -> None:
+            self._in_flight = False
             if isinstance(reply, ForwardReply) and reply.error == ErrorCode.NONE:
                 response: Any
                 response, _ = read_message(response_class, version, reply.body)
@@ -164,10 +164,10 @@ class OwnVote:
         forward = Forward(
             api_key=api_key, api_version=version, client_id=None, client_host="", principal=NODE, body=write_message(request, version)
         )
-        self._channel.request(forward, answered, deadline_ms=now_ms + REPLY_TIMEOUT_MS)
+        self._channel.request(forward, on_response, deadline_ms=now_ms + REPLY_TIMEOUT_MS)
 
 
-_WORDS: dict[type[_Request], str] = {
+_EVENT_KINDS: dict[type[_Request], str] = {
     AddRaftVoterRequest: "asks-for-a-vote",
     RemoveRaftVoterRequest: "gives-up-the-vote-of-a-lost-directory",
     UpdateRaftVoterRequest: "tells-its-endpoints",

@@ -11,7 +11,7 @@ quotas independently.
 
 Invariants
 - If no quota of a kind is set, its `limits_...` flag is false and that kind of usage is not measured.
-- At most `MAX_COUNTED` clients are tracked. The least recently seen client is evicted first, and a client that is idle for an hour is
+- At most `MAX_TRACKED_CLIENTS` clients are tracked. The least recently seen client is evicted first, and a client that is idle for an hour is
   evicted too.
 
 Sources: KIP-13, KIP-124, KIP-219; Apache Kafka's ClientQuotaManager.
@@ -25,7 +25,7 @@ from raftkafka.broker.quota.lookup import ANONYMOUS, SharedQuota, is_limited, qu
 from raftkafka.broker.quota.rates import SampledRate
 from raftkafka.metadata.client_quotas import CONSUMER_BYTE_RATE, PRODUCER_BYTE_RATE, REQUEST_PERCENTAGE, ClientQuotasImage
 
-MAX_COUNTED = 10_000
+MAX_TRACKED_CLIENTS = 10_000
 FORGET_AFTER_MS = 3_600_000
 NO_LIMIT = 2**31 - 1
 MICROSECONDS_PER_PERCENT = 10_000
@@ -99,13 +99,13 @@ class ClientQuotas:
         name = client_id or ""
         known = (key, name)
         if known not in self._known:
-            if len(self._known) >= MAX_COUNTED:
+            if len(self._known) >= MAX_TRACKED_CLIENTS:
                 self._known.clear()
             self._known[known] = quota_of(self._quotas, key, user=ANONYMOUS, client_id=name)
         return self._known[known]
 
     def _rate(self, key: str, quota: SharedQuota) -> SampledRate:
-        identity = (key, quota.sharers)
+        identity = (key, quota.shared_by)
         rate = self._rates.get(identity)
         if rate is None:
             rate = self._rates[identity] = SampledRate(window_count=self._window_count, window_ms=self._window_ms)
@@ -117,6 +117,6 @@ class ClientQuotas:
         rates = self._rates
         while rates:
             identity, oldest = next(iter(rates.items()))
-            if len(rates) <= MAX_COUNTED and now_ms - oldest.used_ms < FORGET_AFTER_MS:
+            if len(rates) <= MAX_TRACKED_CLIENTS and now_ms - oldest.used_ms < FORGET_AFTER_MS:
                 return
             del rates[identity]

@@ -62,8 +62,8 @@ class ConnectionLimits:
 
     def configure(self, config: BrokerConfig, quotas: ClientQuotasImage) -> None:
         """Applies new limits."""
-        self._most = config.max_connections
-        self._most_per_ip = config.max_connections_per_ip
+        self._max_connections = config.max_connections
+        self._max_per_ip = config.max_connections_per_ip
         self._overrides = parse_connection_overrides(config.max_connections_per_ip_overrides)
         self._rate_limit = config.max_connection_creation_rate
         self._quotas = quotas
@@ -73,11 +73,11 @@ class ConnectionLimits:
         """Decides whether to accept a new connection from this address, given the numbers of open connections."""
         if listener == self._controller_listener:
             return ADMITTED
-        if open_count >= self._most:
-            return Admission(f"max.connections ({self._most}) reached", only_nodes=True)
-        most_per_ip = self._overrides.get(address, self._most_per_ip)
-        if open_from_address >= most_per_ip:
-            return Admission(f"max.connections.per.ip ({most_per_ip}) reached", only_nodes=True)
+        if open_count >= self._max_connections:
+            return Admission(f"max.connections ({self._max_connections}) reached", only_nodes=True)
+        max_per_ip = self._overrides.get(address, self._max_per_ip)
+        if open_from_address >= max_per_ip:
+            return Admission(f"max.connections.per.ip ({max_per_ip}) reached", only_nodes=True)
         if self._limits_addresses:
             wait_ms = self._from_address(address, now_ms)
             if wait_ms:

@@ -21,7 +21,7 @@ class SharedQuota(NamedTuple):
     """A quota, and the (user, client id) pair whose connections share it. An empty string matches any user or client id."""
 
     limit: float
-    sharers: tuple[str, str]
+    shared_by: tuple[str, str]
 
 
 def quota_of(quotas: ClientQuotasImage, key: str, *, user: str, client_id: str) -> SharedQuota | None:

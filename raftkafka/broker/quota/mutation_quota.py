@@ -45,7 +45,7 @@ class Admitted:
     """The accepted part of a request (None if nothing is accepted), the error results for the rest, and the client's throttle time."""
 
     request: Any | None
-    refused: Sequence[Any] = ()
+    rejected: Sequence[Any] = ()
     throttle_ms: int = 0
 
 
@@ -65,39 +65,39 @@ class MutationQuota:
         quota = quota_of(image.quotas, CONTROLLER_MUTATION_RATE, user=ANONYMOUS, client_id=client_id or "")
         if quota is None:
             return Admitted(request)
-        bucket, limit = self._bucket(quota.sharers, quota.limit, now_ms), quota.limit
+        bucket, limit = self._bucket(quota.shared_by, quota.limit, now_ms), quota.limit
         is_strict = version >= FIRST_STRICT_VERSION[type(request)]
 
-        def begins(cost: int) -> bool:
+        def accepts(cost: int) -> bool:
             if cost and is_strict and bucket.wait_ms(limit, now_ms):
                 return False
             bucket.take(cost, limit, now_ms)
             return True
 
-        admitted, refused = self._split(request, image, begins)
-        is_held_back = refused or not is_strict
-        return Admitted(admitted, refused, bucket.wait_ms(limit, now_ms) if is_held_back else 0)
+        admitted, rejected = self._split(request, image, accepts)
+        is_throttled = rejected or not is_strict
+        return Admitted(admitted, rejected, bucket.wait_ms(limit, now_ms) if is_throttled else 0)
 
-    def _split(self, request: Any, image: MetadataImage, begins: Callable[[int], bool]) -> Split:
+    def _split(self, request: Any, image: MetadataImage, accepts: Callable[[int], bool]) -> Split:
         match request:
             case CreateTopicsRequest():
-                return _split_creation(request, lambda topic: begins(self._cost_of_creation(topic, image)))
+                return _split_creation(request, lambda topic: accepts(self._cost_of_creation(topic, image)))
             case CreatePartitionsRequest():
-                return _split_growth(request, lambda topic: begins(_cost_of_growth(topic, image)))
+                return _split_growth(request, lambda topic: accepts(_cost_of_growth(topic, image)))
             case DeleteTopicsRequest():
-                return _split_deletion(request, lambda state: begins(_cost_of_deletion(state, image)))
+                return _split_deletion(request, lambda state: accepts(_cost_of_deletion(state, image)))
             case _:
                 raise AssertionError("no change of topics")
 
-    def _bucket(self, sharers: tuple[str, str], limit: float, now_ms: int) -> TokenBucket:
-        bucket = self._buckets.get(sharers)
+    def _bucket(self, shared_by: tuple[str, str], limit: float, now_ms: int) -> TokenBucket:
+        bucket = self._buckets.get(shared_by)
         if bucket is None:
             bucket = TokenBucket(window_count=self._window_count, window_ms=self._window_ms, quota=limit, now_ms=now_ms)
-            self._buckets[sharers] = bucket
+            self._buckets[shared_by] = bucket
             if len(self._buckets) > MAX_CLIENTS:
                 self._buckets.popitem(last=False)
         else:
-            self._buckets.move_to_end(sharers)
+            self._buckets.move_to_end(shared_by)
         return bucket
 
     def _cost_of_creation(self, topic: CreatableTopic, image: MetadataImage) -> int:
@@ -108,32 +108,32 @@ class MutationQuota:
         return topic.num_partitions if topic.num_partitions > 0 else self._default_partitions
 
 
-def _split_creation(request: CreateTopicsRequest, begins: Callable[[CreatableTopic], bool]) -> Split:
-    begun, others = _divide(request.topics, begins)
-    left = CreateTopicsRequest(topics=begun, timeout_ms=request.timeout_ms)
-    return left if begun else None, [_refused_creation(topic) for topic in others]
+def _split_creation(request: CreateTopicsRequest, accepts: Callable[[CreatableTopic], bool]) -> Split:
+    accepted, others = _divide(request.topics, accepts)
+    left = CreateTopicsRequest(topics=accepted, timeout_ms=request.timeout_ms)
+    return left if accepted else None, [_rejected_creation(topic) for topic in others]
 
 
-def _split_growth(request: CreatePartitionsRequest, begins: Callable[[CreatePartitionsTopic], bool]) -> Split:
-    begun, others = _divide(request.topics, begins)
-    left = CreatePartitionsRequest(topics=begun, timeout_ms=request.timeout_ms)
-    return left if begun else None, [_refused_growth(topic) for topic in others]
+def _split_growth(request: CreatePartitionsRequest, accepts: Callable[[CreatePartitionsTopic], bool]) -> Split:
+    accepted, others = _divide(request.topics, accepts)
+    left = CreatePartitionsRequest(topics=accepted, timeout_ms=request.timeout_ms)
+    return left if accepted else None, [_rejected_growth(topic) for topic in others]
 
 
-def _split_deletion(request: DeleteTopicsRequest, begins: Callable[[DeleteTopicState], bool]) -> Split:
-    states, others = _divide(request.topics, begins)
-    names, other_names = _divide(request.topic_names, lambda name: begins(DeleteTopicState(name=name)))
+def _split_deletion(request: DeleteTopicsRequest, accepts: Callable[[DeleteTopicState], bool]) -> Split:
+    states, others = _divide(request.topics, accepts)
+    names, other_names = _divide(request.topic_names, lambda name: accepts(DeleteTopicState(name=name)))
     left = DeleteTopicsRequest(topics=states, topic_names=names, timeout_ms=request.timeout_ms)
-    refused = [*others, *(DeleteTopicState(name=name) for name in other_names)]
-    return left if states or names else None, [_refused_deletion(state) for state in refused]
+    rejected = [*others, *(DeleteTopicState(name=name) for name in other_names)]
+    return left if states or names else None, [_rejected_deletion(state) for state in rejected]
 
 
-def _divide(items: Sequence[Item], begins: Callable[[Item], bool]) -> tuple[list[Item], list[Item]]:
-    begun: list[Item] = []
-    refused: list[Item] = []
+def _divide(items: Sequence[Item], accepts: Callable[[Item], bool]) -> tuple[list[Item], list[Item]]:
+    accepted: list[Item] = []
+    rejected: list[Item] = []
     for item in items:
-        (begun if begins(item) else refused).append(item)
-    return begun, refused
+        (accepted if accepts(item) else rejected).append(item)
+    return accepted, rejected
 
 
 def _cost_of_growth(wanted: CreatePartitionsTopic, image: MetadataImage) -> int:
@@ -147,14 +147,14 @@ def _cost_of_deletion(state: DeleteTopicState, image: MetadataImage) -> int:
     return len(topic.partitions) if topic is not None else 0
 
 
-def _refused_creation(topic: CreatableTopic) -> CreatableTopicResult:
+def _rejected_creation(topic: CreatableTopic) -> CreatableTopicResult:
     return CreatableTopicResult(name=topic.name, error_code=ErrorCode.THROTTLING_QUOTA_EXCEEDED, error_message=EXCEEDED, configs=[])
 
 
-def _refused_growth(topic: CreatePartitionsTopic) -> CreatePartitionsTopicResult:
+def _rejected_growth(topic: CreatePartitionsTopic) -> CreatePartitionsTopicResult:
     return CreatePartitionsTopicResult(name=topic.name, error_code=ErrorCode.THROTTLING_QUOTA_EXCEEDED, error_message=EXCEEDED)
 
 
-def _refused_deletion(state: DeleteTopicState) -> DeletableTopicResult:
+def _rejected_deletion(state: DeleteTopicState) -> DeletableTopicResult:
     code = ErrorCode.THROTTLING_QUOTA_EXCEEDED
     return DeletableTopicResult(name=state.name, topic_id=state.topic_id, error_code=code, error_message=EXCEEDED)

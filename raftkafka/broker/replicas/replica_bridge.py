@@ -58,16 +58,16 @@ class ReplicaFlow:
         self._now_ms = now_ms
         replicas = self._components.replicas
         replicas.process_pending(now_ms)
-        told_others = False
+        notified_others = False
         for output in replicas.drain():
             if type(output) is values.SendFetch:
                 self._links.send(output.leader_id, output.request)
             else:
-                self._carry_out(output, now_ms, wall_ms)
-                told_others = True
-        return told_others
+                self._execute(output, now_ms, wall_ms)
+                notified_others = True
+        return notified_others
 
-    def _carry_out(self, output: values.ReplicaOutput, now_ms: int, wall_ms: int) -> None:
+    def _execute(self, output: values.ReplicaOutput, now_ms: int, wall_ms: int) -> None:
         match output:
             case values.SendFetch():
                 raise AssertionError("carried out by settle")

@@ -41,12 +41,12 @@ def is_internal(topic: str) -> bool:
     return topic in (OFFSETS_TOPIC, TRANSACTIONS_TOPIC, SHARE_STATE_TOPIC)
 
 
-def code_of_missing(topic: str) -> ErrorCode:
+def missing_topic_error(topic: str) -> ErrorCode:
     """Returns the error code for a missing topic. An invalid name gets its own error, so that the client does not wait for the topic."""
     try:
         validate_topic_name(topic)
-    except ApiError as refusal:
-        return refusal.code
+    except ApiError as failure:
+        return failure.code
     return ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
 
 
@@ -65,22 +65,22 @@ def create_topics(services: TopicCreationServices, names: Sequence[str], done: C
         body=write_message(request, CREATE_TOPICS_VERSION),
     )
 
-    def answered(reply: ControlReply | None) -> None:
+    def on_response(reply: ControlReply | None) -> None:
         if not isinstance(reply, ForwardReply) or reply.error != ErrorCode.NONE:
             error = ApiError(ErrorCode.LEADER_NOT_AVAILABLE, "the controller did not answer")
             done(dict.fromkeys(names, error))
             return
         response, _ = read_message(CreateTopicsResponse, CREATE_TOPICS_VERSION, memoryview(reply.body))
-        refusals = {}
+        errors = {}
         for topic in response.topics:
             code = ErrorCode(topic.error_code)
             if code not in (ErrorCode.NONE, ErrorCode.TOPIC_ALREADY_EXISTS):
                 if code == ErrorCode.INVALID_REPLICATION_FACTOR and is_internal(topic.name):
                     code = ErrorCode.COORDINATOR_NOT_AVAILABLE
-                refusals[topic.name] = ApiError(code, topic.error_message or "")
-        done(refusals)
+                errors[topic.name] = ApiError(code, topic.error_message or "")
+        done(errors)
 
-    services.channel.request(forward, answered, deadline_ms=now_ms + TIMEOUT_MS, for_client=True)
+    services.channel.request(forward, on_response, deadline_ms=now_ms + TIMEOUT_MS, for_client=True)
 
 
 def _replication_factor(config: BrokerConfig, key: str, factor: int) -> int:

@@ -6,7 +6,7 @@ from collections.abc import Callable
 from typing import Any
 
 from raftkafka.base.errors import ApiError, ErrorCode
-from raftkafka.broker.handlers.responder import Refuse, Respond
+from raftkafka.broker.handlers.responder import ErrorResponseBuilder, Respond
 from raftkafka.broker.quorum.control_frames import ControlReply, Forward, ForwardReply
 from raftkafka.broker.requests.context import RequestContext
 from raftkafka.broker.services import Services
@@ -21,7 +21,7 @@ def forward(
     services: Services,
     request: Any,
     response_class: type[Any],
-    error_response: Refuse,
+    error_response: ErrorResponseBuilder,
     context: RequestContext,
     respond: Respond,
     *,
@@ -42,7 +42,7 @@ def forward(
         principal=context.connection.principal,
     )
 
-    def answered(reply: ControlReply | None) -> None:
+    def on_response(reply: ControlReply | None) -> None:
         if isinstance(reply, ForwardReply) and reply.error == ErrorCode.NONE:
             response = read_message(response_class, version, reply.body)[0]
             throttle_ms = getattr(response, "throttle_time_ms", 0)  # a response without this field is never throttled
@@ -54,4 +54,4 @@ def forward(
         respond(completed(error_response(request, ApiError(code, "the active controller did not decide this request"), version)))
 
     deadline_ms = context.now_ms + services.config.request_timeout_ms
-    services.channel.request(message, respond.later(answered), deadline_ms=deadline_ms, repeatable=context.api_key not in NOT_REPEATABLE)
+    services.channel.request(message, respond.later(on_response), deadline_ms=deadline_ms, repeatable=context.api_key not in NOT_REPEATABLE)

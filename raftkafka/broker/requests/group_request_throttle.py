@@ -17,15 +17,15 @@ from raftkafka.broker.network.connection import Connection
 
 MEMBERS_KEYS = frozenset({11, 12, 13, 14, 68, 76})
 """The APIs that are throttled."""
-AT_ONCE, WITHIN_MS = 10, 100
-"""At most `AT_ONCE` requests start immediately in each `WITHIN_MS`, which is far longer than they take. The rest run when
+MAX_BURST, BURST_WINDOW_MS = 10, 100
+"""At most `MAX_BURST` requests start immediately in each `BURST_WINDOW_MS`, which is far longer than they take. The rest run when
 the node is idle.
 """
 US_PER_REQUEST = 600
 """The estimated processing time of one request."""
 
 _SHARE_STATES = ("share.state_records", "share.coordinator", "broker.coordinators.share_state_messages")
-CODE = {
+LAZY_MODULES = {
     68: (
         "group.modern.changes",
         "group.consumer.values",
@@ -44,12 +44,12 @@ Begin = Callable[[int], None]
 """Starts processing a request. The argument is the current time in ms."""
 
 
-class Crowds:
+class GroupRequestThrottle:
     """The queue of delayed group requests on one node."""
 
     def __init__(self, slices: Slices, *, loading_takes_time: bool) -> None:
         self._slices = slices
-        self._unloaded = dict(CODE) if loading_takes_time else {}
+        self._unloaded = dict(LAZY_MODULES) if loading_takes_time else {}
         self._waiting: deque[tuple[int, Connection, Begin]] = deque()
         self._since_ms = self._count = 0
 
@@ -59,18 +59,18 @@ class Crowds:
             return True
         if api_key not in MEMBERS_KEYS:
             return False
-        if now_ms - self._since_ms >= WITHIN_MS:
+        if now_ms - self._since_ms >= BURST_WINDOW_MS:
             self._since_ms, self._count = now_ms, 0
         self._count += 1
-        return bool(self._waiting) or self._count > AT_ONCE
+        return bool(self._waiting) or self._count > MAX_BURST
 
     def wait(self, api_key: int, connection: Connection, begin: Begin) -> None:
         """Queues a request. It is dropped if its connection closes before it starts."""
         if not self._waiting:
-            self._slices.add(self._go_on())
+            self._slices.add(self._process_queue())
         self._waiting.append((api_key, connection, begin))
 
-    def _go_on(self) -> Work:
+    def _process_queue(self) -> Work:
         while self._waiting:
             api_key, connection, begin = self._waiting[0]
             if api_key in self._unloaded:

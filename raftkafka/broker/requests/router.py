@@ -16,8 +16,8 @@ from collections.abc import Callable
 
 from raftkafka.base.errors import ApiError, DecodeError, PeerError
 from raftkafka.base.slices import Slices
-from raftkafka.broker.authorization.api_table import pass_judge
-from raftkafka.broker.handlers import OWN, SERVED, handler
+from raftkafka.broker.authorization.api_table import authorize_and_handle
+from raftkafka.broker.handlers import CUSTOM_APIS, SUPPORTED_APIS, handler
 from raftkafka.broker.handlers.api_versions import API_KEY as API_VERSIONS_KEY
 from raftkafka.broker.handlers.api_versions import unsupported_version
 from raftkafka.broker.handlers.fetch import handle_frame as handle_fetch
@@ -27,7 +27,7 @@ from raftkafka.broker.metrics.request_counts import ROUNDED, rounded
 from raftkafka.broker.network.connection import Connection
 from raftkafka.broker.network.inter_broker_client import CLIENT_PREFIX as PEER_CLIENT_PREFIX
 from raftkafka.broker.requests.context import RequestContext
-from raftkafka.broker.requests.group_request_throttle import Crowds
+from raftkafka.broker.requests.group_request_throttle import GroupRequestThrottle
 from raftkafka.broker.requests.ordering import RequestOrder, must_wait
 from raftkafka.broker.services import Services
 from raftkafka.protocol.framing import RequestHeader, encode_response, read_request_body, read_request_header
@@ -37,7 +37,7 @@ from raftkafka.security.authorizer import may_act_for_cluster
 PRODUCE_KEY = 0
 FETCH_KEY = 1
 SUPPORTED_VERSIONS = frozenset(
-    (key, version) for key in (*SERVED, *OWN) for version in range(APIS[key].min_version, APIS[key].max_version + 1)
+    (key, version) for key in (*SUPPORTED_APIS, *CUSTOM_APIS) for version in range(APIS[key].min_version, APIS[key].max_version + 1)
 )
 
 MAX_REQUEST_BYTES = 1 << 20
@@ -66,7 +66,7 @@ class Router:
 
     def __init__(self, services: Services, touch: Touch, slices: Slices) -> None:
         self.order = RequestOrder()
-        self._crowds = Crowds(slices, loading_takes_time=services.request_timer is not None)
+        self._group_throttle = GroupRequestThrottle(slices, loading_takes_time=services.request_timer is not None)
         self._services = services
         self._touch = touch
 
@@ -124,7 +124,7 @@ class Router:
         if header.client_id is not None and header.client_id.startswith(PEER_CLIENT_PREFIX):
             self._note_peer_link(context.connection, header.client_id)
         waits_for_earlier = must_wait(context.connection)
-        is_throttled = self._crowds.has_to_wait(header.api_key, context.now_ms)
+        is_throttled = self._group_throttle.has_to_wait(header.api_key, context.now_ms)
         if waits_for_earlier or is_throttled:
             frame = memoryview(bytes(frame))  # the request may hold parts of it
         request = read_request_body(header, frame, offset)
@@ -152,7 +152,7 @@ class Router:
                 if services.authorizer is None:
                     chosen.handle(services, request, now, respond)
                 else:
-                    pass_judge(chosen, services, request, now, respond)
+                    authorize_and_handle(chosen, services, request, now, respond)
             except ApiError as error:
                 respond.send_error(error)
             except Exception as error:
@@ -162,7 +162,7 @@ class Router:
             self.order.wait(respond.slot, begin)
         elif is_throttled:
             wall_offset_ms = context.wall_ms - context.now_ms
-            self._crowds.wait(header.api_key, context.connection, lambda now_ms: begin(now_ms, now_ms + wall_offset_ms))
+            self._group_throttle.wait(header.api_key, context.connection, lambda now_ms: begin(now_ms, now_ms + wall_offset_ms))
         else:
             begin(context.now_ms, context.wall_ms)
 
@@ -173,7 +173,7 @@ class Router:
 
     def _respond_unsupported(self, connection: Connection, header: RequestHeader, now_ms: int) -> None:
         key = header.api_key
-        if key not in SERVED and key not in OWN:
+        if key not in SUPPORTED_APIS and key not in CUSTOM_APIS:
             raise DecodeError(f"API key {key} is not served here")
         if key != API_VERSIONS_KEY:
             raise DecodeError(f"version {header.api_version} of {APIS[key].name} is not served here")

@@ -15,11 +15,11 @@ from raftkafka.metadata.topics import TopicImage
 from raftkafka.protocol.messages.metadata import MetadataResponsePartition
 from raftkafka.protocol.primitives import Kept
 
-LEAST_PARTITIONS, MOST_TOPICS = 50, 16
+MIN_CACHED_PARTITIONS, MAX_CACHED_TOPICS = 50, 16
 """The minimum number of partitions of a cached topic, and the maximum number of cached topics."""
 
 
-class _Described(NamedTuple):
+class _CacheEntry(NamedTuple):
     topic: TopicImage
     brokers: Mapping[NodeId, BrokerRegistration]
     reachable: Set[int]
@@ -30,7 +30,7 @@ class DescribedTopics:
     """The cache of one broker."""
 
     def __init__(self) -> None:
-        self._kept: dict[tuple[TopicId, bool], _Described] = {}
+        self._cache: dict[tuple[TopicId, bool], _CacheEntry] = {}
 
     def partitions(
         self,
@@ -42,13 +42,13 @@ class DescribedTopics:
         describe: Callable[[], Iterable[MetadataResponsePartition]],
     ) -> list[MetadataResponsePartition]:
         """Returns the result of `describe`, from the cache if possible. That result must depend only on the other arguments."""
-        if len(topic.partitions) < LEAST_PARTITIONS:
+        if len(topic.partitions) < MIN_CACHED_PARTITIONS:
             return list(describe())
         key = (topic.topic_id, is_old)
-        kept = self._kept.get(key)
+        kept = self._cache.get(key)
         if kept is None or kept.topic is not topic or kept.brokers is not brokers or kept.reachable != reachable:
-            self._kept.pop(key, None)
-            if len(self._kept) == MOST_TOPICS:
-                del self._kept[next(iter(self._kept))]
-            kept = self._kept[key] = _Described(topic, brokers, reachable, Kept(describe()))
+            self._cache.pop(key, None)
+            if len(self._cache) == MAX_CACHED_TOPICS:
+                del self._cache[next(iter(self._cache))]
+            kept = self._cache[key] = _CacheEntry(topic, brokers, reachable, Kept(describe()))
         return kept.partitions

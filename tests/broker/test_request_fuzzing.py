@@ -8,7 +8,7 @@ from hypothesis import strategies as st
 
 from raftkafka.base.errors import ErrorCode
 from raftkafka.base.failures import UNFORESEEN
-from raftkafka.broker.handlers import OWN, SERVED
+from raftkafka.broker.handlers import CUSTOM_APIS, SUPPORTED_APIS
 from raftkafka.protocol.framing import encode_request
 from raftkafka.protocol.messages.describe_groups import DescribeGroupsRequest, DescribeGroupsResponse
 from raftkafka.protocol.messages.find_coordinator import FindCoordinatorRequest, FindCoordinatorResponse
@@ -16,9 +16,9 @@ from raftkafka.protocol.messages.join_group import JoinGroupRequest, JoinGroupRe
 from raftkafka.protocol.messages.metadata import MetadataRequest, MetadataResponse
 from raftkafka.protocol.primitives import MAX_STRING_BYTES
 from raftkafka.protocol.registry import APIS
-from tests.broker.odd_messages import requests
 from tests.broker.one_node import OneNode
 from tests.broker.records import produce_values
+from tests.broker.request_strategies import requests
 
 
 def busy_node() -> tuple[OneNode, bytes]:
@@ -39,13 +39,13 @@ def busy_node() -> tuple[OneNode, bytes]:
 TOPIC_ID = busy_node()[1]
 
 
-@pytest.mark.parametrize("api_key", [*SERVED, *OWN], ids=lambda key: APIS[key].name)
+@pytest.mark.parametrize("api_key", [*SUPPORTED_APIS, *CUSTOM_APIS], ids=lambda key: APIS[key].name)
 @given(data=st.data())
 @settings(max_examples=max(1, settings.default.max_examples * 6 // 100))
 def test_unusual_requests_cause_no_unexpected_error(api_key: int, data: st.DataObject) -> None:
     api = APIS[api_key]
     versions = st.integers(api.min_version, api.max_version)
-    asked = data.draw(
+    requested = data.draw(
         st.lists(
             versions.flatmap(lambda version: st.tuples(st.just(version), requests(api.request, version, topic_id=TOPIC_ID))),
             min_size=1,
@@ -53,7 +53,7 @@ def test_unusual_requests_cause_no_unexpected_error(api_key: int, data: st.DataO
         )
     )
     node, _ = busy_node()
-    for version, request in asked:
+    for version, request in requested:
         node.send(node.connect(), encode_request(api_key, version, 1, "odd", request)[4:])
         node.run(30)
     node.run(40_000)

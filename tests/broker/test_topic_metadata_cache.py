@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import attrs
 
-from raftkafka.broker.requests.topic_metadata_cache import LEAST_PARTITIONS
+from raftkafka.broker.requests.topic_metadata_cache import MIN_CACHED_PARTITIONS
 from raftkafka.protocol.messages.metadata import MetadataRequest, MetadataRequestTopic, MetadataResponse, MetadataResponseTopic
 from tests.broker.one_node import OneNode
 
@@ -17,25 +17,25 @@ def described(node: OneNode, version: int = 12) -> MetadataResponseTopic:
 
 def test_unchanged_topic_is_served_from_the_cache() -> None:
     node = OneNode()
-    node.create_topic("large", partitions=LEAST_PARTITIONS)
+    node.create_topic("large", partitions=MIN_CACHED_PARTITIONS)
     first = described(node)
-    assert [each.partition_index for each in first.partitions] == list(range(LEAST_PARTITIONS))
+    assert [each.partition_index for each in first.partitions] == list(range(MIN_CACHED_PARTITIONS))
     assert described(node) == first
-    (kept,) = node.node.components.services.described_topics._kept.values()
+    (kept,) = node.node.components.services.described_topics._cache.values()
     described(node)
-    assert [kept] == list(node.node.components.services.described_topics._kept.values())
+    assert [kept] == list(node.node.components.services.described_topics._cache.values())
 
 
 def test_cached_description_is_encoded_for_each_version() -> None:
     node = OneNode()
-    node.create_topic("large", partitions=LEAST_PARTITIONS)
+    node.create_topic("large", partitions=MIN_CACHED_PARTITIONS)
     assert {each.leader_epoch for each in described(node, version=6).partitions} == {-1}
     assert {each.leader_epoch for each in described(node, version=7).partitions} == {0}
 
 
 def test_changed_topic_invalidates_the_cache() -> None:
     node = OneNode()
-    node.create_topic("large", partitions=LEAST_PARTITIONS)
+    node.create_topic("large", partitions=MIN_CACHED_PARTITIONS)
     before = described(node)
     services = node.node.components.services
     topic = services.image.topics.by_name["large"]

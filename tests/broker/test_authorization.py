@@ -53,7 +53,7 @@ TOPIC = "orders"
 DENIED = 29
 
 
-def closed_node() -> OneNode:
+def secured_node() -> OneNode:
     node = OneNode(authorizer_class_name=STANDARD_AUTHORIZER, super_users="User:ANONYMOUS")
     node.create_topic(TOPIC)
     return node
@@ -77,7 +77,7 @@ def allow(node: OneNode, user: str, operation: int, name: str = TOPIC, kind: Acl
     node.request(CreateAclsRequest(creations=[rule]), CreateAclsResponse, version=3)
 
 
-def forbid(node: OneNode, user: str) -> None:
+def revoke(node: OneNode, user: str) -> None:
     wanted = DeleteAclsFilter(
         resource_type_filter=1, pattern_type_filter=1, principal_filter=f"User:{user}", operation=1, permission_type=1
     )
@@ -96,13 +96,13 @@ def fetch(node: OneNode, connection: Connection, offset: int | None = 0, **other
 
 
 def test_revoked_acl_applies_to_the_next_fetch_of_a_session() -> None:
-    node = closed_node()
+    node = secured_node()
     allow(node, "bob", Operation.READ)
     assert write(node) == 0
     consumer = connect(node, "bob")
     first = fetch(node, consumer, session_epoch=0)
     assert first.responses[0].partitions[0].records
-    forbid(node, "bob")
+    revoke(node, "bob")
     assert write(node) == 0
     second = fetch(node, consumer, None, session_id=first.session_id, session_epoch=1)
     assert [each.error_code for each in second.responses[0].partitions] == [DENIED]
@@ -110,7 +110,7 @@ def test_revoked_acl_applies_to_the_next_fetch_of_a_session() -> None:
 
 
 def test_client_cannot_fetch_as_a_follower() -> None:
-    node = closed_node()
+    node = secured_node()
     allow(node, "bob", Operation.READ)
     response = fetch(node, connect(node, "bob"), 5, replica_id=1)
     assert response.responses[0].partitions[0].error_code == DENIED
@@ -122,7 +122,7 @@ NODES_ONLY = (52, 53, 54, 56, 58, 59, 62, 63, 67, 70, 73, 82)
 
 
 def test_client_cannot_act_as_a_node() -> None:
-    node = closed_node()
+    node = secured_node()
     allow(node, "bob", Operation.ALL)
     for key in NODES_ONLY:
         with pytest.raises(DecodeError, match="is not served here"):
@@ -146,7 +146,7 @@ def test_client_cannot_act_as_a_node() -> None:
 
 def test_controller_authorizes_the_principal_of_a_forwarded_request() -> None:
     """This holds even if the broker allowed the request, as it would before it learns of an ACL change."""
-    node = closed_node()
+    node = secured_node()
     allow(node, "bob", Operation.CREATE, "his", host="10.0.0.1")
     peer = node.connect("CONTROLLER")
     peer.principal = "User:ANONYMOUS"
@@ -169,7 +169,7 @@ def test_controller_authorizes_the_principal_of_a_forwarded_request() -> None:
 
 def test_key_store_is_read_only_after_authorization() -> None:
     """Otherwise any client could probe which files exist (CVE-2026-112375)."""
-    node = closed_node()
+    node = secured_node()
     looked_at: list[str] = []
 
     def check(dynamic: Mapping[str, str], changed: Collection[str]) -> None:
@@ -180,17 +180,17 @@ def test_key_store_is_read_only_after_authorization() -> None:
     change = AlterableConfig(name="listener.name.plaintext.ssl.keystore.location", config_operation=0, value="/etc/secret")
     request = IncrementalAlterConfigsRequest(resources=[AlterConfigsResource(resource_type=4, resource_name="1", configs=[change])])
 
-    def ask(connection: Connection | None) -> tuple[int, str | None]:
+    def send_request(connection: Connection | None) -> tuple[int, str | None]:
         (result,) = node.request(request, IncrementalAlterConfigsResponse, version=1, connection=connection).responses
         return result.error_code, result.error_message
 
-    assert ask(connect(node, "bob")) == (ErrorCode.CLUSTER_AUTHORIZATION_FAILED, "Cluster authorization failed.")
+    assert send_request(connect(node, "bob")) == (ErrorCode.CLUSTER_AUTHORIZATION_FAILED, "Cluster authorization failed.")
     assert looked_at == []
-    assert ask(None) == (ErrorCode.INVALID_REQUEST, "/etc/secret cannot be read: Permission denied.")
+    assert send_request(None) == (ErrorCode.INVALID_REQUEST, "/etc/secret cannot be read: Permission denied.")
 
 
 def test_write_and_read_are_separate_permissions() -> None:
-    node = closed_node()
+    node = secured_node()
     allow(node, "ann", Operation.WRITE)
     assert write(node, connect(node, "ann")) == 0
     assert fetch(node, connect(node, "ann")).responses[0].partitions[0].error_code == DENIED
@@ -198,7 +198,7 @@ def test_write_and_read_are_separate_permissions() -> None:
 
 
 def test_topic_write_permission_does_not_cover_transactional_ids() -> None:
-    node = closed_node()
+    node = secured_node()
     allow(node, "ann", Operation.WRITE)
     data = TopicProduceData(name=TOPIC, partition_data=[PartitionProduceData(index=0, records=build_batch([record(b"x")]))])
     request = ProduceRequest(transactional_id="payments", acks=-1, timeout_ms=1_000, topic_data=[data])
@@ -207,7 +207,7 @@ def test_topic_write_permission_does_not_cover_transactional_ids() -> None:
 
 
 def test_regex_subscription_matches_only_authorized_topics() -> None:
-    node = closed_node()
+    node = secured_node()
     known = node.create_topic("his")
     allow(node, "bob", Operation.READ, "his")
     allow(node, "bob", Operation.READ, "readers", AclResource.GROUP)
@@ -227,7 +227,7 @@ def test_regex_subscription_matches_only_authorized_topics() -> None:
 
 
 def test_metadata_does_not_reveal_unauthorized_topics() -> None:
-    node = closed_node()
+    node = secured_node()
     allow(node, "bob", Operation.DESCRIBE, "his")
     node.create_topic("his")
     request = MetadataRequest(topics=[MetadataRequestTopic(name=name) for name in (TOPIC, "nowhere")], allow_auto_topic_creation=False)
@@ -243,7 +243,7 @@ def test_metadata_does_not_reveal_unauthorized_topics() -> None:
 
 @pytest.mark.parametrize("version", range(4, 19))
 def test_write_permission_does_not_allow_fetch_by_name_or_id(version: int) -> None:
-    node = closed_node()
+    node = secured_node()
     allow(node, "ann", Operation.WRITE)
     assert write(node) == 0
     topic = FetchTopic(topic=TOPIC, topic_id=id_of_topic(node), partitions=[FetchPartition(partition_max_bytes=100_000)])
@@ -256,14 +256,14 @@ def id_of_topic(node: OneNode) -> bytes:
 
 
 def test_client_cannot_use_the_fetch_session_of_a_follower() -> None:
-    node = closed_node()
+    node = secured_node()
     allow(node, "bob", Operation.READ)
     session_id = fetch(node, node.connect(), replica_id=2, session_epoch=0).session_id
     assert fetch(node, connect(node, "bob"), session_id=session_id, session_epoch=1).error_code == ErrorCode.FETCH_SESSION_ID_NOT_FOUND
 
 
 def test_client_that_claims_to_be_a_follower_keeps_client_limits() -> None:
-    node = closed_node()
+    node = secured_node()
     connection = connect(node, "bob")
     fetch(node, connection, replica_id=2)
     assert not connection.is_follower
@@ -283,9 +283,9 @@ def member_with_a_record(node: OneNode) -> Member:
 
 
 def test_revoked_acl_applies_to_the_next_request_of_a_share_session() -> None:
-    node = closed_node()
+    node = secured_node()
     member = member_with_a_record(node)
-    forbid(node, "bob")
+    revoke(node, "bob")
     assert write(node) == 0
     naming_nothing = ShareFetchRequest(group_id="workers", member_id="a", share_session_epoch=member.session_epoch, max_records=9)
     response = node.request(naming_nothing, ShareFetchResponse, version=2, connection=member.connection)
@@ -295,7 +295,7 @@ def test_revoked_acl_applies_to_the_next_request_of_a_share_session() -> None:
 
 
 def test_broker_with_stale_acls_disconnects_share_consumers(monkeypatch: pytest.MonkeyPatch) -> None:
-    node = closed_node()
+    node = secured_node()
     member = member_with_a_record(node)
     monkeypatch.setattr(node.node.components.services, "has_current_acls", lambda now_ms: False)
     node.send(member.connection, encode_request(78, 2, 1, "a", ShareFetchRequest(group_id="workers", member_id="a"))[4:])
@@ -304,7 +304,7 @@ def test_broker_with_stale_acls_disconnects_share_consumers(monkeypatch: pytest.
 
 
 def test_topic_pages_skip_unauthorized_topics() -> None:
-    node = closed_node()
+    node = secured_node()
     for name in ("a", "z"):
         node.create_topic(name)
         allow(node, "bob", Operation.DESCRIBE, name)
@@ -318,7 +318,7 @@ def test_topic_pages_skip_unauthorized_topics() -> None:
 )
 def test_denied_topics_are_not_compared_pairwise(api_key: int, version: int, topic_class: type, monkeypatch: pytest.MonkeyPatch) -> None:
     """With the thousands of topics that fit into a request, that would take minutes."""
-    node = closed_node()
+    node = secured_node()
     allow(node, "bob", Operation.ALL, "g", AclResource.GROUP)
     compared: list[object] = []
     monkeypatch.setattr(topic_class, "__eq__", lambda _, other: compared.append(other))
@@ -336,7 +336,7 @@ def test_create_permission_is_checked_only_with_auto_creation_enabled(creates: s
 
 
 def test_share_offset_changes_report_the_unauthorized_topic() -> None:
-    node, alter, delete = closed_node(), alter_share_group_offsets, delete_share_group_offsets
+    node, alter, delete = secured_node(), alter_share_group_offsets, delete_share_group_offsets
     allow(node, "bob", Operation.ALL, "g", AclResource.GROUP)
     bob = connect(node, "bob")
     topic = alter.AlterShareGroupOffsetsRequestTopic(topic_name=TOPIC, partitions=[alter.AlterShareGroupOffsetsRequestPartition()])
@@ -348,7 +348,7 @@ def test_share_offset_changes_report_the_unauthorized_topic() -> None:
 
 
 def test_client_cannot_close_an_inter_broker_link_by_using_its_client_id() -> None:
-    node = closed_node()
+    node = secured_node()
     client, broker = connect(node, "alice"), node.connect()
     node.send(client, encode_request(3, 9, 1, f"{CLIENT_PREFIX}2/a/99", MetadataRequest())[4:])
     node.send(broker, encode_request(3, 9, 1, f"{CLIENT_PREFIX}2/a/1", MetadataRequest())[4:])
@@ -357,7 +357,7 @@ def test_client_cannot_close_an_inter_broker_link_by_using_its_client_id() -> No
 
 @pytest.mark.parametrize("name", [None, "", TOPIC])
 def test_metadata_request_by_id_is_authorized_by_id_and_not_by_name(name: str | None) -> None:
-    node = closed_node()
+    node = secured_node()
     hidden_id = node.create_topic("hidden")
     allow(node, "alice", Operation.DESCRIBE)
     request = MetadataRequest(topics=[MetadataRequestTopic(topic_id=hidden_id, name=name)])
@@ -367,7 +367,7 @@ def test_metadata_request_by_id_is_authorized_by_id_and_not_by_name(name: str | 
 
 @pytest.mark.parametrize(("is_transactional", "code"), [(False, ErrorCode.NONE), (True, ErrorCode.TRANSACTIONAL_ID_AUTHORIZATION_FAILED)])
 def test_an_empty_transactional_id_in_a_produce_request_means_none(is_transactional: bool, code: ErrorCode) -> None:
-    node = closed_node()
+    node = secured_node()
     allow(node, "alice", Operation.WRITE)
     batch = bytearray(build_batch([record(b"v")]))
     batch[CRC_START + 1] |= TRANSACTIONAL_FLAG if is_transactional else 0
@@ -378,23 +378,26 @@ def test_an_empty_transactional_id_in_a_produce_request_means_none(is_transactio
 
 
 def test_unauthorized_groups_and_resources_keep_their_place_in_the_response() -> None:
-    node = closed_node()
+    node = secured_node()
     allow(node, "alice", Operation.DESCRIBE, "open", AclResource.GROUP)
     allow(node, "alice", Operation.ALTER_CONFIGS)
     names = ["hidden", "open"]
 
-    def ask(request: Any, version: int) -> Any:
+    def send_request(request: Any, version: int) -> Any:
         return node.request(request, api_of(request).response, version=version, connection=connect(node, "alice"))
 
-    fetched = ask(OffsetFetchRequest(groups=[OffsetFetchRequestGroup(group_id=name) for name in names]), 10)
+    fetched = send_request(OffsetFetchRequest(groups=[OffsetFetchRequestGroup(group_id=name) for name in names]), 10)
     assert [group.group_id for group in fetched.groups] == names
-    assert [found.key for found in ask(FindCoordinatorRequest(coordinator_keys=names), 4).coordinators] == names
+    assert [found.key for found in send_request(FindCoordinatorRequest(coordinator_keys=names), 4).coordinators] == names
     resources = [AlterConfigsResource(resource_type=2, resource_name=name) for name in ("hidden", TOPIC)]
-    assert [each.resource_name for each in ask(IncrementalAlterConfigsRequest(resources=resources), 1).responses] == ["hidden", TOPIC]
+    assert [each.resource_name for each in send_request(IncrementalAlterConfigsRequest(resources=resources), 1).responses] == [
+        "hidden",
+        TOPIC,
+    ]
 
 
 def test_transactional_offset_commit_by_topic_id_needs_read_permission() -> None:
-    node = closed_node()
+    node = secured_node()
     hidden_id = node.create_topic("hidden")
     allow(node, "alice", Operation.WRITE, "t", AclResource.TRANSACTIONAL_ID)
     allow(node, "alice", Operation.READ, "g", AclResource.GROUP)

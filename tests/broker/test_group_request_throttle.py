@@ -7,7 +7,7 @@ import itertools
 
 import pytest
 
-from raftkafka.broker.requests.group_request_throttle import AT_ONCE, CODE
+from raftkafka.broker.requests.group_request_throttle import LAZY_MODULES, MAX_BURST
 from raftkafka.protocol.framing import encode_request
 from raftkafka.protocol.messages.consumer_group_heartbeat import ConsumerGroupHeartbeatRequest
 from raftkafka.protocol.messages.find_coordinator import FindCoordinatorRequest, FindCoordinatorResponse
@@ -34,25 +34,25 @@ def _joining(number: int) -> bytes:
 
 def test_producers_are_served_during_a_burst_of_heartbeats() -> None:
     node = _with_coordinator(OneNode())
-    crowd = [node.connect() for _ in range(MEMBERS)]
-    for number, connection in enumerate(crowd):
+    connections = [node.connect() for _ in range(MEMBERS)]
+    for number, connection in enumerate(connections):
         node.send(connection, _joining(number))
-    assert sum(bool(node.frames(connection)) for connection in crowd) == AT_ONCE
+    assert sum(bool(node.frames(connection)) for connection in connections) == MAX_BURST
     assert produce_values(node, "orders", b"a").error_code == 0
-    node.node.connection_closed(crowd[-1], node.now_ms)
+    node.node.connection_closed(connections[-1], node.now_ms)
     steps = 0
     while node.node.components.slices:
         node.tick()
         steps += 1
-    assert steps > MEMBERS // AT_ONCE // 2, "a few at a time"
+    assert steps > MEMBERS // MAX_BURST // 2, "a few at a time"
     members = {member for table in _tables(node) for member in table}
     assert members == {f"m{number}" for number in range(MEMBERS - 1)}
-    assert all(node.frames(connection) for connection in crowd[AT_ONCE:-1])
+    assert all(node.frames(connection) for connection in connections[MAX_BURST:-1])
 
 
-@pytest.mark.parametrize("modules", [CODE[HEARTBEAT], ("group.missing", "group.lost")])
+@pytest.mark.parametrize("modules", [LAZY_MODULES[HEARTBEAT], ("group.missing", "group.lost")])
 def test_producers_are_served_while_group_modules_are_imported(monkeypatch: pytest.MonkeyPatch, modules: tuple[str]) -> None:
-    monkeypatch.setitem(CODE, HEARTBEAT, modules)
+    monkeypatch.setitem(LAZY_MODULES, HEARTBEAT, modules)
     node = _with_coordinator(OneNode(request_timer=lambda: 0))
     first, later = node.connect(), node.connect()
     node.send(first, _joining(0))
@@ -66,7 +66,7 @@ def test_producers_are_served_while_group_modules_are_imported(monkeypatch: pyte
     assert node.frames(later)
 
 
-@pytest.mark.parametrize("module", sorted(set(itertools.chain(*CODE.values()))))
+@pytest.mark.parametrize("module", sorted(set(itertools.chain(*LAZY_MODULES.values()))))
 def test_lazily_imported_modules_exist(module: str) -> None:
     assert importlib.import_module(f"raftkafka.{module}").__file__
 

@@ -16,10 +16,10 @@ from tests.broker.one_node import OneNode
 
 LOGIN = {17, 18, 36}
 USERS = 'org.apache.kafka.common.security.plain.PlainLoginModule required user_alice="secret" user_bob="other";'
-RIGHT, WRONG, NOBODY = b"\0alice\0secret", b"\0alice\0wrong", b"\0carol\0secret"
+RIGHT, WRONG, UNKNOWN_USER = b"\0alice\0secret", b"\0alice\0wrong", b"\0carol\0secret"
 
 
-def closed_node(*, is_up: bool = True, mechanisms: str = "PLAIN", **more: str) -> OneNode:
+def secured_node(*, is_up: bool = True, mechanisms: str = "PLAIN", **more: str) -> OneNode:
     settings = {
         "listeners": "PLAINTEXT://127.0.0.1:9092,CLOSED://127.0.0.1:9094,CONTROLLER://127.0.0.1:9093",
         "listener.security.protocol.map": "PLAINTEXT:PLAINTEXT,CLOSED:SASL_PLAINTEXT,CONTROLLER:PLAINTEXT",
@@ -30,7 +30,7 @@ def closed_node(*, is_up: bool = True, mechanisms: str = "PLAIN", **more: str) -
     return OneNode(is_up=is_up, **settings, **more)
 
 
-def log_in(node: OneNode, connection: Connection, token: bytes, *, mechanism: str = "PLAIN") -> SaslAuthenticateResponse:
+def authenticate(node: OneNode, connection: Connection, token: bytes, *, mechanism: str = "PLAIN") -> SaslAuthenticateResponse:
     handshake = node.request(SaslHandshakeRequest(mechanism=mechanism), SaslHandshakeResponse, version=1, connection=connection)
     assert handshake.error_code == ErrorCode.NONE
     return node.request(SaslAuthenticateRequest(auth_bytes=token), SaslAuthenticateResponse, version=2, connection=connection)
@@ -38,7 +38,7 @@ def log_in(node: OneNode, connection: Connection, token: bytes, *, mechanism: st
 
 @pytest.mark.parametrize("is_up", [True, False], ids=["up", "starting"])
 def test_other_requests_before_authentication_close_the_connection(is_up: bool) -> None:
-    node = closed_node(is_up=is_up)
+    node = secured_node(is_up=is_up)
     for key in APIS.keys() - LOGIN:
         connection = node.connect("CLOSED")
         with pytest.raises(PeerError, match=f"API {key} before it has logged in"):
@@ -47,43 +47,43 @@ def test_other_requests_before_authentication_close_the_connection(is_up: bool) 
 
 
 def test_api_versions_needs_no_authentication() -> None:
-    node = closed_node()
+    node = secured_node()
     request = ApiVersionsRequest(client_software_name="a", client_software_version="1")
     assert node.request(request, ApiVersionsResponse, version=3, connection=node.connect("CLOSED")).api_keys
 
 
 def test_large_frame_is_rejected_before_authentication() -> None:
-    node = closed_node()
+    node = secured_node()
     connection = node.connect("CLOSED")
     with pytest.raises(PeerError, match="bytes before a login"):
         node.send(connection, encode_request(36, 2, 1, "nobody", SaslAuthenticateRequest(auth_bytes=bytes(600_000)))[4:])
 
 
 def test_wrong_password_and_unknown_user_get_the_same_error_and_delay() -> None:
-    told = []
-    for token in (WRONG, NOBODY):
-        node = closed_node()
+    outcomes = []
+    for token in (WRONG, UNKNOWN_USER):
+        node = secured_node()
         connection, begun_ms = node.connect("CLOSED"), node.now_ms
-        response = log_in(node, connection, token)
-        told.append((response.error_code, response.error_message, node.now_ms - begun_ms))
+        response = authenticate(node, connection, token)
+        outcomes.append((response.error_code, response.error_message, node.now_ms - begun_ms))
         node.run(10)
         assert [each for each, _ in node.closed] == [connection]
-    assert told[0] == told[1]
-    assert told[0][0] == ErrorCode.SASL_AUTHENTICATION_FAILED
-    assert told[0][2] >= 100
+    assert outcomes[0] == outcomes[1]
+    assert outcomes[0][0] == ErrorCode.SASL_AUTHENTICATION_FAILED
+    assert outcomes[0][2] >= 100
 
 
 def test_failed_authentication_does_not_delay_other_clients() -> None:
-    node = closed_node()
+    node = secured_node()
     guesser = node.connect("CLOSED")
     node.request(SaslHandshakeRequest(mechanism="PLAIN"), SaslHandshakeResponse, version=1, connection=guesser)
     node.send(guesser, encode_request(36, 2, 1, "guesser", SaslAuthenticateRequest(auth_bytes=WRONG))[4:])
-    assert log_in(node, node.connect("CLOSED"), RIGHT).error_code == ErrorCode.NONE
+    assert authenticate(node, node.connect("CLOSED"), RIGHT).error_code == ErrorCode.NONE
     assert node.frames(guesser) == [], "the one who has to wait was answered first"
 
 
 def test_disabled_mechanism_is_rejected_with_the_enabled_list() -> None:
-    node = closed_node(mechanisms="SCRAM-SHA-512")
+    node = secured_node(mechanisms="SCRAM-SHA-512")
     for mechanism in ("PLAIN", "SCRAM-SHA-256"):
         response = node.request(
             SaslHandshakeRequest(mechanism=mechanism), SaslHandshakeResponse, version=1, connection=node.connect("CLOSED")
@@ -93,7 +93,7 @@ def test_disabled_mechanism_is_rejected_with_the_enabled_list() -> None:
 
 def test_tokens_have_no_header_after_handshake_version_0() -> None:
     """sarama sends them this way with `Net.SASL.Version = 0`."""
-    node = closed_node()
+    node = secured_node()
     for token, is_right in ((RIGHT, True), (WRONG, False)):
         connection = node.connect("CLOSED")
         handshake = node.request(SaslHandshakeRequest(mechanism="PLAIN"), SaslHandshakeResponse, version=0, connection=connection)
@@ -107,17 +107,17 @@ def test_tokens_have_no_header_after_handshake_version_0() -> None:
 
 
 def test_handshake_is_rejected_on_a_listener_without_sasl() -> None:
-    response = closed_node().request(SaslHandshakeRequest(mechanism="PLAIN"), SaslHandshakeResponse, version=1)
+    response = secured_node().request(SaslHandshakeRequest(mechanism="PLAIN"), SaslHandshakeResponse, version=1)
     assert response.error_code == ErrorCode.ILLEGAL_SASL_STATE
 
 
 def test_expired_session_closes_the_connection_at_the_next_request() -> None:
-    node = closed_node(connections_max_reauth_ms="5000")
+    node = secured_node(connections_max_reauth_ms="5000")
     connection = node.connect("CLOSED")
-    assert log_in(node, connection, RIGHT).session_lifetime_ms == 5_000
+    assert authenticate(node, connection, RIGHT).session_lifetime_ms == 5_000
     node.request(MetadataRequest(topics=[]), MetadataResponse, version=9, connection=connection)
     node.run(2_000)
-    assert log_in(node, connection, RIGHT).error_code == ErrorCode.NONE, "it may log in again"
+    assert authenticate(node, connection, RIGHT).error_code == ErrorCode.NONE, "it may log in again"
     node.run(4_000)
     node.request(MetadataRequest(topics=[]), MetadataResponse, version=9, connection=connection)
     node.run(1_500)
@@ -126,24 +126,24 @@ def test_expired_session_closes_the_connection_at_the_next_request() -> None:
 
 
 def test_reauthentication_cannot_change_the_principal() -> None:
-    node = closed_node()
+    node = secured_node()
     connection = node.connect("CLOSED")
-    assert log_in(node, connection, RIGHT).error_code == ErrorCode.NONE
+    assert authenticate(node, connection, RIGHT).error_code == ErrorCode.NONE
     node.run(2_000)
     with pytest.raises(PeerError, match="User:bob"):
-        log_in(node, connection, b"\0bob\0other")
+        authenticate(node, connection, b"\0bob\0other")
 
 
 def test_authentication_during_startup_completes_when_the_node_is_up() -> None:
-    node = closed_node(is_up=False)
-    assert log_in(node, node.connect("CLOSED"), RIGHT).error_code == ErrorCode.NONE
+    node = secured_node(is_up=False)
+    assert authenticate(node, node.connect("CLOSED"), RIGHT).error_code == ErrorCode.NONE
 
 
 def test_exception_during_authentication_closes_only_its_connection(monkeypatch: pytest.MonkeyPatch) -> None:
-    node = closed_node()
+    node = secured_node()
     monkeypatch.setattr("raftkafka.security.plain.PlainServer.step", lambda *_: 1 / 0)
     with pytest.raises(PeerError, match="its login failed"):
-        log_in(node, node.connect("CLOSED"), RIGHT)
+        authenticate(node, node.connect("CLOSED"), RIGHT)
     monkeypatch.undo()
     assert node.node.components.services.failures.count == 1
-    assert log_in(node, node.connect("CLOSED"), RIGHT).error_code == ErrorCode.NONE
+    assert authenticate(node, node.connect("CLOSED"), RIGHT).error_code == ErrorCode.NONE

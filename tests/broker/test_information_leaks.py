@@ -6,18 +6,18 @@ import random
 
 import pytest
 
-from raftkafka.broker.handlers import OWN, SERVED
+from raftkafka.broker.handlers import CUSTOM_APIS, SUPPORTED_APIS
 from raftkafka.metadata.acls import AclResource, Operation
 from raftkafka.protocol.framing import encode_request
 from raftkafka.protocol.messages.consumer_group_heartbeat import ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse
 from raftkafka.protocol.messages.find_coordinator import FindCoordinatorRequest, FindCoordinatorResponse
 from raftkafka.protocol.registry import APIS
 from raftkafka.security.authorizer import STANDARD_AUTHORIZER
-from tests.broker.odd_client import OddClient
+from tests.broker.fuzzing_client import FuzzingClient
 from tests.broker.one_node import OneNode
 from tests.broker.records import produce_values
-from tests.broker.test_odd_conversations import SMALL, answer, failures
-from tests.broker.test_rights import allow, connect
+from tests.broker.test_authorization import allow, connect
+from tests.broker.test_stateful_fuzzing import SMALL, await_response, failures
 from tests.share.test_one_node import Member, configure
 
 SECRET = "secret"
@@ -50,14 +50,14 @@ def node_with_secrets() -> tuple[OneNode, list[bytes]]:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("api_key", [*SERVED, *OWN], ids=lambda key: APIS[key].name)
+@pytest.mark.parametrize("api_key", [*SUPPORTED_APIS, *CUSTOM_APIS], ids=lambda key: APIS[key].name)
 def test_no_response_leaks_a_secret(api_key: int) -> None:
     api, rng = APIS[api_key], random.Random(api_key)
     node, topic_ids = node_with_secrets()
     connection = connect(node, "bob")
     for version in range(api.min_version, api.max_version + 1):
         for group in GROUPS * REQUESTS_PER_VERSION:
-            request = OddClient(rng, name=group, topic_ids=topic_ids).request(api.request, version)
+            request = FuzzingClient(rng, name=group, topic_ids=topic_ids).request(api.request, version)
             node.send(connection, encode_request(api_key, version, 1, "bob", request)[4:])
-            assert SECRET.encode() not in answer(node, connection, request), f"version {version} of {request}"
+            assert SECRET.encode() not in await_response(node, connection, request), f"version {version} of {request}"
     assert failures(node) == []

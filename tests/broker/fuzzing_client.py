@@ -17,8 +17,8 @@ from raftkafka.protocol.framing import write_versioned
 from raftkafka.protocol.messages.consumer_protocol import ConsumerProtocolSubscription
 from raftkafka.protocol.primitives import MAX_STRING_BYTES
 from raftkafka.storage.record_batch import build_batch
-from tests.broker.odd_messages import BITS, CONFIGS, STRINGS
 from tests.broker.records import record
+from tests.broker.request_strategies import BITS, CONFIGS, STRINGS
 
 TOPICS = ("t", "u")
 ODD_STRINGS = [*STRINGS, "y" * MAX_STRING_BYTES, "한" * (MAX_STRING_BYTES // 3), "(", ".*", "a:b:c", "²", "__transaction_state"]
@@ -50,7 +50,7 @@ GIVEN = ("member_id", "member_epoch", "producer_id", "producer_epoch")
 SAME_AS = {"generation_id": "member_epoch", "generation_id_or_member_epoch": "member_epoch"}
 
 
-class OddClient:
+class FuzzingClient:
     """Generates requests. `name` is used as both the group id and the transactional id."""
 
     def __init__(self, rng: random.Random, *, name: str, topic_ids: list[bytes]) -> None:
@@ -64,7 +64,7 @@ class OddClient:
         self._oddness = self._rng.choice([0, 0, 0.05, 0.2])
         return self._struct(cls, version)
 
-    def hear(self, request: Any, response: Any) -> None:
+    def observe(self, request: Any, response: Any) -> None:
         """Stores the ids and epochs from a response for use in later requests."""
         if getattr(response, "error_code", 0):
             return

@@ -56,7 +56,7 @@ class Controller:
         self.sent.append((correlation_id, request))
         return True
 
-    def hears(self, *sets: VoterSet, committed: int | None = None) -> None:
+    def replicate(self, *sets: VoterSet, committed: int | None = None) -> None:
         """Replicates one entry per voter set from the leader. All are committed unless `committed` sets another high watermark."""
         base = self.raft.state.log.end_offset
         entries = tuple(Entry(base + i, 1, EntryKind.VOTERS, encode_voters(voters), True) for i, voters in enumerate(sets))
@@ -72,13 +72,13 @@ class Controller:
             0,
         )
 
-    def asks(self, now_ms: int = 0) -> list[Any]:
+    def sent_requests(self, now_ms: int = 0) -> list[Any]:
         """Notifies the component of a change, and returns the requests that it has sent."""
         self.own_vote.news(now_ms)
         self.own_vote.tick(now_ms)
         return [read_message(REQUESTS[each.api_key], each.api_version, each.body)[0] for _, each in self.sent]
 
-    def is_answered(self, error_code: int = 0) -> None:
+    def respond(self, error_code: int = 0) -> None:
         correlation_id, forward = self.sent.pop()
         body = write_message(AddRaftVoterResponse(error_code=error_code), forward.api_version)
         self.channel.reply(correlation_id, ForwardReply(body=body), 0)
@@ -86,21 +86,21 @@ class Controller:
 
 def test_caught_up_observer_sends_add_voter() -> None:
     controller = Controller()
-    assert controller.asks() == []
-    controller.hears(LEADER_ALONE)
-    (asked,) = controller.asks(100)
-    assert isinstance(asked, AddRaftVoterRequest)
-    assert (asked.voter_id, asked.voter_directory_id, asked.ack_when_committed) == (OWN, OWN_DIRECTORY, False)
-    assert [(each.name, each.host, each.port) for each in asked.listeners] == list(HERE)
+    assert controller.sent_requests() == []
+    controller.replicate(LEADER_ALONE)
+    (requested,) = controller.sent_requests(100)
+    assert isinstance(requested, AddRaftVoterRequest)
+    assert (requested.voter_id, requested.voter_directory_id, requested.ack_when_committed) == (OWN, OWN_DIRECTORY, False)
+    assert [(each.name, each.host, each.port) for each in requested.listeners] == list(HERE)
 
 
 def test_one_request_is_in_flight_and_is_retried_after_an_error() -> None:
     controller = Controller()
-    controller.hears(LEADER_ALONE)
-    assert len(controller.asks(100)) == 1
+    controller.replicate(LEADER_ALONE)
+    assert len(controller.sent_requests(100)) == 1
     controller.own_vote.tick(100 + RETRY_MS)
     assert len(controller.sent) == 1
-    controller.is_answered(error_code=7)
+    controller.respond(error_code=7)
     controller.own_vote.tick(100 + RETRY_MS + RETRY_MS)
     assert len(controller.sent) == 1
 
@@ -108,30 +108,30 @@ def test_one_request_is_in_flight_and_is_retried_after_an_error() -> None:
 def test_voter_with_a_lost_directory_is_removed_first() -> None:
     """KIP-853: a voter with this node id and another directory id belongs to a replaced disk."""
     controller = Controller()
-    controller.hears({**LEADER_ALONE, OWN: Voter(directory_id=OTHER_DIRECTORY)})
-    (asked,) = controller.asks()
-    assert isinstance(asked, RemoveRaftVoterRequest)
-    assert (asked.voter_id, asked.voter_directory_id) == (OWN, OTHER_DIRECTORY)
-    controller.is_answered()
-    controller.hears(LEADER_ALONE)
-    (then,) = controller.asks(RETRY_MS)
+    controller.replicate({**LEADER_ALONE, OWN: Voter(directory_id=OTHER_DIRECTORY)})
+    (requested,) = controller.sent_requests()
+    assert isinstance(requested, RemoveRaftVoterRequest)
+    assert (requested.voter_id, requested.voter_directory_id) == (OWN, OTHER_DIRECTORY)
+    controller.respond()
+    controller.replicate(LEADER_ALONE)
+    (then,) = controller.sent_requests(RETRY_MS)
     assert isinstance(then, AddRaftVoterRequest)
 
 
 def test_no_request_before_catching_up_or_during_a_voter_change() -> None:
     controller = Controller()
-    controller.hears(LEADER_ALONE, committed=9)
-    assert controller.asks() == []
+    controller.replicate(LEADER_ALONE, committed=9)
+    assert controller.sent_requests() == []
     other = Controller()
-    other.hears(LEADER_ALONE, {**LEADER_ALONE, OWN: Voter(directory_id=OTHER_DIRECTORY)}, committed=1)
-    assert other.asks() == []
+    other.replicate(LEADER_ALONE, {**LEADER_ALONE, OWN: Voter(directory_id=OTHER_DIRECTORY)}, committed=1)
+    assert other.sent_requests() == []
     assert other.own_vote.next_deadline_ms() < FAR_FUTURE_MS
 
 
 def test_no_request_without_auto_join() -> None:
     controller = Controller(joins=False)
-    controller.hears(LEADER_ALONE)
-    assert controller.asks() == []
+    controller.replicate(LEADER_ALONE)
+    assert controller.sent_requests() == []
     assert controller.own_vote.next_deadline_ms() == FAR_FUTURE_MS
 
 
@@ -142,17 +142,17 @@ def test_no_request_in_a_static_quorum() -> None:
         AppendRequest(epoch=1, base_offset=0, previous_epoch=0, entries=(Entry(0, 1, EntryKind.DATA, b"", True),), high_watermark=1),
         0,
     )
-    assert controller.asks() == []
+    assert controller.sent_requests() == []
     assert controller.own_vote.next_deadline_ms() == FAR_FUTURE_MS
 
 
 def test_removed_voter_does_not_rejoin_until_it_restarts() -> None:
     """As in Apache Kafka 4.3, a controller process joins at most once."""
     controller = Controller()
-    controller.hears({**LEADER_ALONE, OWN: Voter(directory_id=OWN_DIRECTORY, endpoints=HERE)})
-    assert controller.asks() == []
-    controller.hears(LEADER_ALONE)
-    assert controller.asks(200) == []
+    controller.replicate({**LEADER_ALONE, OWN: Voter(directory_id=OWN_DIRECTORY, endpoints=HERE)})
+    assert controller.sent_requests() == []
+    controller.replicate(LEADER_ALONE)
+    assert controller.sent_requests(200) == []
     assert controller.own_vote.next_deadline_ms() == FAR_FUTURE_MS
 
 
@@ -160,8 +160,8 @@ def test_voter_updates_its_endpoints_and_directory_id() -> None:
     elsewhere = (("CONTROLLER", "there", 9093),)
     for known in (Voter(directory_id=OWN_DIRECTORY, endpoints=elsewhere), Voter(endpoints=HERE)):
         controller = Controller(joins=False)
-        controller.hears({**LEADER_ALONE, OWN: known})
-        (asked,) = controller.asks()
-        assert isinstance(asked, UpdateRaftVoterRequest)
-        assert asked.voter_directory_id == OWN_DIRECTORY
-        assert [(each.name, each.host, each.port) for each in asked.listeners] == list(HERE)
+        controller.replicate({**LEADER_ALONE, OWN: known})
+        (requested,) = controller.sent_requests()
+        assert isinstance(requested, UpdateRaftVoterRequest)
+        assert requested.voter_directory_id == OWN_DIRECTORY
+        assert [(each.name, each.host, each.port) for each in requested.listeners] == list(HERE)

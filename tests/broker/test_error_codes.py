@@ -9,7 +9,7 @@ import pytest
 from raftkafka.base.errors import ApiError, CorruptRecord, ErrorCode
 from raftkafka.base.ids import NO_TOPIC_ID, PartitionKey
 from raftkafka.broker.coordinators.share_state_messages import request_of
-from raftkafka.broker.handlers import OWN, SERVED
+from raftkafka.broker.handlers import CUSTOM_APIS, SUPPORTED_APIS
 from raftkafka.coordinator.share_states import ShareStateRequest, StateApi
 from raftkafka.protocol.messages.delete_topics import DeleteTopicsRequest, DeleteTopicsResponse, DeleteTopicState
 from raftkafka.protocol.messages.describe_producers import DescribeProducersRequest, DescribeProducersResponse
@@ -38,7 +38,7 @@ from raftkafka.storage.record_batch import build_batch
 from tests.broker.one_node import OneNode
 from tests.broker.records import record
 
-IMPOSSIBLE_NAMES = ["", ".", "..", "a b", "a/b", "ü", "x" * 250]
+INVALID_NAMES = ["", ".", "..", "a b", "a/b", "ü", "x" * 250]
 
 
 @pytest.fixture
@@ -55,8 +55,8 @@ def metadata(node: OneNode, *names: str | None, version: int = 13, creates: bool
 
 @pytest.mark.parametrize("creates", [False, True])
 def test_metadata_rejects_invalid_topic_names(node: OneNode, creates: bool) -> None:
-    codes = {topic.name: topic.error_code for topic in metadata(node, *IMPOSSIBLE_NAMES, creates=creates).topics}
-    assert codes == dict.fromkeys(IMPOSSIBLE_NAMES, ErrorCode.INVALID_TOPIC_EXCEPTION)
+    codes = {topic.name: topic.error_code for topic in metadata(node, *INVALID_NAMES, creates=creates).topics}
+    assert codes == dict.fromkeys(INVALID_NAMES, ErrorCode.INVALID_TOPIC_EXCEPTION)
 
 
 def test_describe_topic_partitions_distinguishes_invalid_from_unknown_topics(node: OneNode) -> None:
@@ -96,8 +96,8 @@ def test_old_fetch_versions_get_not_leader_for_a_storage_error(node: OneNode, ve
     """Source: KIP-112."""
     for log in node.node.components.logs:
         log.failed(CorruptRecord("a batch is damaged"))
-    asked = FetchTopic(topic="orders", partitions=[FetchPartition(partition=0, fetch_offset=0, partition_max_bytes=1_000)])
-    response = node.request(FetchRequest(max_wait_ms=0, topics=[asked]), FetchResponse, version=version)
+    requested = FetchTopic(topic="orders", partitions=[FetchPartition(partition=0, fetch_offset=0, partition_max_bytes=1_000)])
+    response = node.request(FetchRequest(max_wait_ms=0, topics=[requested]), FetchResponse, version=version)
     assert response.responses[0].partitions[0].error_code == code
 
 
@@ -119,8 +119,8 @@ def test_old_list_offsets_versions_get_leader_not_available(
         raise ApiError(ErrorCode.OFFSET_NOT_AVAILABLE)
 
     monkeypatch.setattr(node.node.components.services.replicas, "list_offsets", not_known_yet)
-    asked = ListOffsetsTopic(name="orders", partitions=[ListOffsetsPartition(partition_index=0, timestamp=-1)])
-    response = node.request(ListOffsetsRequest(topics=[asked]), ListOffsetsResponse, version=version)
+    requested = ListOffsetsTopic(name="orders", partitions=[ListOffsetsPartition(partition_index=0, timestamp=-1)])
+    response = node.request(ListOffsetsRequest(topics=[requested]), ListOffsetsResponse, version=version)
     assert response.topics[0].partitions[0].error_code == code
 
 
@@ -149,13 +149,13 @@ def test_disabled_share_apis_return_unsupported_version(node: OneNode, key: int)
         request = request_of(StateApi(key), "g", {PartitionKey(NO_TOPIC_ID, 0): ShareStateRequest()})
     for version in range(api.min_version, api.max_version + 1):
         response = node.request(request, api.response, version=version)
-        refused = response.groups[0] if hasattr(response, "groups") else response
-        refused = response.results[0].partitions[0] if hasattr(response, "results") else refused
-        assert refused.error_code == ErrorCode.UNSUPPORTED_VERSION
+        rejected = response.groups[0] if hasattr(response, "groups") else response
+        rejected = response.results[0].partitions[0] if hasattr(response, "results") else rejected
+        assert rejected.error_code == ErrorCode.UNSUPPORTED_VERSION
 
 
 def test_every_handler_module_declares_its_api_key() -> None:
-    for key, name in {**SERVED, **OWN}.items():
+    for key, name in {**SUPPORTED_APIS, **CUSTOM_APIS}.items():
         module = importlib.import_module(f"raftkafka.broker.handlers.{name}")
         assert key in getattr(module, "API_KEYS", ()) or key == module.API_KEY
 

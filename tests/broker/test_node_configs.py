@@ -43,8 +43,8 @@ def test_topic_is_auto_created_only_if_broker_and_client_allow_it() -> None:
     """Tests auto.create.topics.enable, num.partitions, and the client's `allow.auto.create.topics`."""
 
     def partitions(node: OneNode, name: str, *, allowed: bool = True) -> int:
-        asked = MetadataRequest(topics=[MetadataRequestTopic(name=name)], allow_auto_topic_creation=allowed)
-        return len(node.request(asked, MetadataResponse, version=9).topics[0].partitions)
+        requested = MetadataRequest(topics=[MetadataRequestTopic(name=name)], allow_auto_topic_creation=allowed)
+        return len(node.request(requested, MetadataResponse, version=9).topics[0].partitions)
 
     willing = OneNode(num_partitions="3")
     assert partitions(willing, "asked", allowed=False) == 0

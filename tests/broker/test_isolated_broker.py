@@ -15,7 +15,7 @@ NEW_PRODUCER = InitProducerIdRequest(transactional_id=None, transaction_timeout_
 NAMED = MetadataRequest(topics=[MetadataRequestTopic(name="t")])
 
 
-def cut_off_node(*, in_sync: tuple[int, ...]) -> OneNode:
+def isolated_node(*, in_sync: tuple[int, ...]) -> OneNode:
     """Returns a node that leads the topic `t` and whose session has expired."""
     node = OneNode()
     key = PartitionKey(TopicId(node.create_topic("t")), 0)
@@ -36,7 +36,7 @@ def lose_session(node: OneNode) -> None:
     assert lifecycle.session.is_expired(node.now_ms)
 
 
-def is_sent_away(node: OneNode, request: object, *, api_key: int, version: int) -> bool:
+def is_disconnected(node: OneNode, request: object, *, api_key: int, version: int) -> bool:
     """Returns whether the node disconnects the client at once, without a response."""
     connection = node.connect()
     node.send(connection, encode_request(api_key, version, 7, "test", request)[4:])
@@ -45,17 +45,17 @@ def is_sent_away(node: OneNode, request: object, *, api_key: int, version: int) 
 
 def test_metadata_request_for_a_named_topic_is_disconnected() -> None:
     """librdkafka keeps querying the same broker as long as it has no connection to another one."""
-    assert is_sent_away(cut_off_node(in_sync=(1, 2, 3)), NAMED, api_key=API_KEY, version=VERSION)
+    assert is_disconnected(isolated_node(in_sync=(1, 2, 3)), NAMED, api_key=API_KEY, version=VERSION)
 
 
 def test_metadata_request_that_needs_auto_creation_is_disconnected() -> None:
     request = MetadataRequest(topics=[MetadataRequestTopic(name="new")], allow_auto_topic_creation=True)
-    assert is_sent_away(cut_off_node(in_sync=(1, 2, 3)), request, api_key=API_KEY, version=VERSION)
+    assert is_disconnected(isolated_node(in_sync=(1, 2, 3)), request, api_key=API_KEY, version=VERSION)
 
 
 def test_new_producer_is_disconnected_when_no_ids_are_left() -> None:
     """The broker cannot get the next block of ids from the controller."""
-    assert is_sent_away(cut_off_node(in_sync=(1, 2, 3)), NEW_PRODUCER, api_key=22, version=4)
+    assert is_disconnected(isolated_node(in_sync=(1, 2, 3)), NEW_PRODUCER, api_key=22, version=4)
 
 
 def test_new_producer_gets_an_id_while_the_block_lasts() -> None:
@@ -71,18 +71,18 @@ def test_find_coordinator_is_disconnected_if_the_coordinator_may_have_moved() ->
     request = FindCoordinatorRequest(key_type=0, coordinator_keys=["group"])
     assert node.request(request, FindCoordinatorResponse, version=4).coordinators[0].node_id == 1
     lose_session(node)
-    assert is_sent_away(node, request, api_key=10, version=4)
+    assert is_disconnected(node, request, api_key=10, version=4)
 
 
 def test_metadata_request_for_all_topics_gets_leader_not_available() -> None:
-    node = cut_off_node(in_sync=(1, 2, 3))
+    node = isolated_node(in_sync=(1, 2, 3))
     (topic,) = node.request(MetadataRequest(topics=None), MetadataResponse, version=VERSION).topics
     assert (topic.partitions[0].error_code, topic.partitions[0].leader_id) == (ErrorCode.LEADER_NOT_AVAILABLE, -1)
 
 
 def test_connection_with_pending_responses_stays_open() -> None:
     """Otherwise a non-idempotent producer would resend records that may be committed."""
-    node = cut_off_node(in_sync=(1, 2, 3))
+    node = isolated_node(in_sync=(1, 2, 3))
     connection = node.connect()
     waiting = connection.reserve(api_key=3, now_ms=0, changes=False)
     node.send(connection, encode_request(API_KEY, VERSION, 7, "test", NAMED)[4:])
@@ -93,6 +93,6 @@ def test_connection_with_pending_responses_stays_open() -> None:
 
 
 def test_only_isr_member_still_names_itself_as_leader() -> None:
-    node = cut_off_node(in_sync=(1,))
+    node = isolated_node(in_sync=(1,))
     (topic,) = node.request(NAMED, MetadataResponse, version=VERSION).topics
     assert topic.partitions[0].leader_id == 1

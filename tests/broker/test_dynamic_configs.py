@@ -104,8 +104,8 @@ def test_values_of_unknown_configs_are_hidden(node: OneNode) -> None:
 
 def test_listeners_cannot_be_changed_while_the_broker_runs(node: OneNode) -> None:
     own = "PLAINTEXT://127.0.0.1:9092,CONTROLLER://127.0.0.1:9093"
-    refused = alter(node, BROKER, "1", ("listeners", SET, own + ",MORE://127.0.0.1:9094"))
-    assert refused.error_message == "listeners cannot be changed while this broker runs. Change its file, and start it again."
+    rejected = alter(node, BROKER, "1", ("listeners", SET, own + ",MORE://127.0.0.1:9094"))
+    assert rejected.error_message == "listeners cannot be changed while this broker runs. Change its file, and start it again."
     assert alter(node, BROKER, "1", ("listeners", SET, own)).error_code == 0
 
 
@@ -139,8 +139,8 @@ def test_resources_are_listed(node: OneNode) -> None:
     assert listed() == [("g", GROUP), ("m", METRICS), ("1", LOGGER), ("1", BROKER), ("t", TOPIC)]
     assert listed(TOPIC) == [("t", TOPIC)]
     assert listed(version=0) == [("m", METRICS)]
-    refused = node.request(ListConfigResourcesRequest(resource_types=[7]), ListConfigResourcesResponse, version=1)
-    assert refused.error_code == ErrorCode.UNSUPPORTED_VERSION
+    rejected = node.request(ListConfigResourcesRequest(resource_types=[7]), ListConfigResourcesResponse, version=1)
+    assert rejected.error_code == ErrorCode.UNSUPPORTED_VERSION
 
 
 def test_log_levels_can_be_changed_and_reset(node: OneNode) -> None:
@@ -197,18 +197,18 @@ def test_duplicated_resources_are_rejected_and_the_others_applied(node: OneNode)
 
 
 def test_alter_configs_has_the_same_checks(node: OneNode) -> None:
-    def refused(kind: int, name: str, key: str, value: str | None) -> str | None:
+    def rejected(kind: int, name: str, key: str, value: str | None) -> str | None:
         config = legacy.AlterableConfig(name=key, value=value)
         resource = legacy.AlterConfigsResource(resource_type=kind, resource_name=name, configs=[config])
         response = node.request(legacy.AlterConfigsRequest(resources=[resource]), legacy.AlterConfigsResponse, version=2)
         message: str | None = response.responses[0].error_message
         return message
 
-    assert refused(TOPIC, "t", "retention.ms", None) == "Null value not supported for : retention.ms"
-    assert refused(LOGGER, "1", "root", "INFO") == "Unknown resource type 8"
-    assert refused(BROKER, "9", "log.cleaner.threads", "1") == "Unexpected broker id, expected 1, but received 9"
-    assert refused(BROKER, "1", "num.partitions", "1") == "Cannot update these configs dynamically: [num.partitions]"
-    assert refused(TOPIC, "t", "retention.ms", "5") is None
+    assert rejected(TOPIC, "t", "retention.ms", None) == "Null value not supported for : retention.ms"
+    assert rejected(LOGGER, "1", "root", "INFO") == "Unknown resource type 8"
+    assert rejected(BROKER, "9", "log.cleaner.threads", "1") == "Unexpected broker id, expected 1, but received 9"
+    assert rejected(BROKER, "1", "num.partitions", "1") == "Cannot update these configs dynamically: [num.partitions]"
+    assert rejected(TOPIC, "t", "retention.ms", "5") is None
 
 
 Quotas = list[tuple[list[tuple[str, str | None]], dict[str, float]]]
@@ -269,18 +269,18 @@ def test_invalid_quota_filters_are_rejected(
 
 
 def test_describe_scram_credentials_of_unknown_users(node: OneNode) -> None:
-    def ask(*names: str) -> list[tuple[str, int]]:
+    def send_request(*names: str) -> list[tuple[str, int]]:
         users = [UserName(name=name) for name in names] or None
         request = DescribeUserScramCredentialsRequest(users=users)
         response = node.request(request, DescribeUserScramCredentialsResponse, version=0)
         return [(each.user, each.error_code) for each in response.results]
 
-    assert ask() == []
-    assert ask("a", "b", "b") == [("a", ErrorCode.RESOURCE_NOT_FOUND), ("b", ErrorCode.DUPLICATE_RESOURCE)]
+    assert send_request() == []
+    assert send_request("a", "b", "b") == [("a", ErrorCode.RESOURCE_NOT_FOUND), ("b", ErrorCode.DUPLICATE_RESOURCE)]
 
 
 @pytest.mark.parametrize("prefix", ["", "listener.name.plaintext."])
 def test_mistyped_security_key_is_rejected_in_a_dynamic_change(node: OneNode, prefix: str) -> None:
-    refused = alter(node, 4, "1", (f"{prefix}ssl.client.aut", 0, "required"))
-    assert refused.error_message == f"{prefix}ssl.client.aut: unknown key. Did you mean {prefix}ssl.client.auth?"
+    rejected = alter(node, 4, "1", (f"{prefix}ssl.client.aut", 0, "required"))
+    assert rejected.error_message == f"{prefix}ssl.client.aut: unknown key. Did you mean {prefix}ssl.client.auth?"
     assert alter(node, 4, "1", (f"{prefix}ssl.client.aut", 1, None)).error_code == 0, "it can be deleted"

@@ -19,7 +19,7 @@ KEPT_EVERY_MS = 10_000
 Key = TypeVar("Key", bound=Hashable)
 
 
-class Grown(NamedTuple, Generic[Key]):
+class Growth(NamedTuple, Generic[Key]):
     """The increase of each counter that has changed, and the length of the window in ms."""
 
     counts: dict[Key, int]
@@ -30,13 +30,13 @@ class Grown(NamedTuple, Generic[Key]):
         return 1000 * self.counts.get(key, 0) / self.span_ms if self.span_ms else 0.0
 
 
-class Recently:
+class CounterHistory:
     """Stores earlier samples of named sets of counters."""
 
     def __init__(self) -> None:
         self._kept: dict[str, deque[tuple[int, Mapping[Any, int]]]] = {}
 
-    def growth(self, name: str, counts: Mapping[Key, int], *, started_ms: int, now_ms: int) -> Grown[Key]:
+    def growth(self, name: str, counts: Mapping[Key, int], *, started_ms: int, now_ms: int) -> Growth[Key]:
         """Returns the recent increase of these counters, which were all zero at `started_ms`."""
         kept = self._kept.setdefault(name, deque([(started_ms, {})]))
         while len(kept) > 1 and kept[1][0] <= now_ms - SPAN_MS:
@@ -45,4 +45,4 @@ class Recently:
         grown = {key: count - before.get(key, 0) for key, count in counts.items() if count != before.get(key, 0)}
         if now_ms - kept[-1][0] >= KEPT_EVERY_MS:
             kept.append((now_ms, dict(counts)))
-        return Grown(grown, now_ms - since_ms)
+        return Growth(grown, now_ms - since_ms)

@@ -27,9 +27,9 @@ def checked_host(host: str) -> str:
     try:
         found = parse_host_port(str(HostPort(text, 1))).host
     except ListenerError:
-        raise ClusterError(f"{host!r} is no host. Name the one by which clients reach this machine, such as 192.168.1.5.") from None
+        raise ClusterError(f"{host!r} is not a valid host. Pass the name or address that clients use, such as 192.168.1.5.") from None
     if found in ("0.0.0.0", "::"):
-        raise ClusterError(f"no client can connect to {found}. Name the host by which clients reach this machine, such as 192.168.1.5.")
+        raise ClusterError(f"clients cannot connect to {found}. Pass the name or address that clients use, such as 192.168.1.5.")
     if _is_loopback(found) and listening_host(found) != found:
         # Otherwise the nodes would listen on all addresses, for clients that cannot reach them. macOS has only 127.0.0.1 and ::1.
         raise ClusterError(f"this machine does not have the loopback address {found}. Advertise localhost or 127.0.0.1 instead.")

@@ -15,7 +15,7 @@ from importlib import metadata
 
 import attrs
 
-from raftkafka.cluster import network_faults as cuts
+from raftkafka.cluster import network_faults
 from raftkafka.cluster.advertising import checked_host
 from raftkafka.cluster.console_process import start_console, stop_console
 from raftkafka.cluster.deletion import delete_cluster
@@ -81,7 +81,9 @@ def up(
         layout = attrs.evolve(layout, advertised_host=advertised_host)
     if secured and not is_secured(layout.directory):
         if layout.formed:
-            raise ClusterError(f"cluster {name} exists and is open. `{advise(name, 'secure')}` closes it while it works.")
+            raise ClusterError(
+                f"cluster {name} already exists as a plaintext cluster. `{advise(name, 'secure')}` secures it without downtime."
+            )
         secure(layout)
     stopped = [node for node in layout.nodes if process_state(node) is ProcessState.STOPPED]
     started_at = time.monotonic()
@@ -127,7 +129,7 @@ def start(*, name: str, node_id: int) -> None:
     pid = start_node(layout, node)
     began = time.monotonic()
     _wait_ready(layout, [node])
-    print(f"node {node_id} runs (pid {pid}), unfenced after {time.monotonic() - began:.1f} s")
+    print(f"node {node_id} is running (pid {pid}), unfenced after {time.monotonic() - began:.1f} s")
 
 
 def status(*, name: str, as_json: bool, watch_s: float | None = None) -> bool:
@@ -158,7 +160,7 @@ def down(*, name: str) -> None:
     slow = [node for node in running if not wait_until_stopped(node)]
     for node in slow:
         _force_kill(node)
-        print(f"node {node.node_id} showed no progress with its stop for {SHUTDOWN_STALL_S:.0f} s and was killed")
+        print(f"node {node.node_id} made no shutdown progress for {SHUTDOWN_STALL_S:.0f} s and was killed")
     again, away = advise(name, "cluster"), advise(name, "cluster-clean")
     print(f"cluster {name} is down; its data is kept. `{again}` starts it again, `{away}` deletes it.")
 
@@ -185,7 +187,7 @@ def clean(*, name: str) -> None:
         with contextlib.suppress(OSError):  # it holds other clusters
             directory.parent.rmdir()
     forget(directory)
-    print(f"cluster {name} is gone, with its data.")
+    print(f"cluster {name} and its data were deleted.")
 
 
 def kill(*, name: str, node_id: int) -> None:
@@ -193,19 +195,19 @@ def kill(*, name: str, node_id: int) -> None:
     node = existing_layout(name).node(node_id)
     pid = send_signal(node, signal.SIGKILL)
     wait_until_exited(node, timeout_s=KILL_TIMEOUT_S)
-    print(f"node {node_id} (pid {pid}) was killed. `{advise(name, 'start', NODE=node_id)}` brings it back.")
+    print(f"node {node_id} (pid {pid}) was killed. `{advise(name, 'start', NODE=node_id)}` starts it again.")
 
 
 def pause(*, name: str, node_id: int) -> None:
     """Pauses a node with SIGSTOP. Its connections stay open, as in a long garbage collection pause."""
     pid = send_signal(existing_layout(name).node(node_id), signal.SIGSTOP)
-    print(f"node {node_id} (pid {pid}) is frozen. `{advise(name, 'resume', NODE=node_id)}` lets it go on.")
+    print(f"node {node_id} (pid {pid}) is paused. `{advise(name, 'resume', NODE=node_id)}` resumes it.")
 
 
 def resume(*, name: str, node_id: int) -> None:
     """Resumes a paused node with SIGCONT."""
     pid = send_signal(existing_layout(name).node(node_id), signal.SIGCONT)
-    print(f"node {node_id} (pid {pid}) goes on.")
+    print(f"node {node_id} (pid {pid}) was resumed.")
 
 
 def stop(*, name: str, node_id: int) -> None:
@@ -215,9 +217,11 @@ def stop(*, name: str, node_id: int) -> None:
     pid = _request_shutdown(node)
     if not wait_until_stopped(node):
         raise ClusterError(
-            f"node {node_id} (pid {pid}) does not stop. Its log is {node.log_path}; `{advise(name, 'kill', NODE=node_id)}` ends it."
+            f"node {node_id} (pid {pid}) did not shut down. Its log is {node.log_path}; `{advise(name, 'kill', NODE=node_id)}` kills it."
         )
-    print(f"node {node_id} stopped cleanly in {time.monotonic() - began:.1f} s. `{advise(name, 'start', NODE=node_id)}` brings it back.")
+    print(
+        f"node {node_id} shut down gracefully in {time.monotonic() - began:.1f} s. `{advise(name, 'start', NODE=node_id)}` starts it again."
+    )
 
 
 def partition(*, name: str, from_ids: Sequence[int], to_ids: Sequence[int], one_way: bool, delay_ms: int = 0) -> None:
@@ -225,16 +229,16 @@ def partition(*, name: str, from_ids: Sequence[int], to_ids: Sequence[int], one_
 
     With `one_way`, only the traffic from the first set to the second is affected.
     """
-    targets = cuts.shape(existing_layout(name), from_ids=from_ids, to_ids=to_ids, one_way=one_way, delay_ms=delay_ms)
+    targets = network_faults.shape(existing_layout(name), from_ids=from_ids, to_ids=to_ids, one_way=one_way, delay_ms=delay_ms)
     arrow = "->" if one_way else "<->"
-    what = f"{delay_ms} ms late" if delay_ms else "cut"
-    print(f"{what}: {_joined(from_ids)} {arrow} {_joined(targets)}. `{advise(name, 'heal')}` restores it.")
+    what = f"{delay_ms} ms delay" if delay_ms else "network partition"
+    print(f"{what}: {_joined(from_ids)} {arrow} {_joined(targets)}. `{advise(name, 'heal')}` removes it.")
 
 
 def heal(*, name: str) -> None:
     """Removes all network partitions and delays."""
-    cuts.heal(existing_layout(name))
-    print("every cut is undone.")
+    network_faults.heal(existing_layout(name))
+    print("all network partitions and delays were removed.")
 
 
 def _layout_for_start(name: str, node_count: int | None, first_port: int | None) -> ClusterLayout:
@@ -246,7 +250,7 @@ def _layout_for_start(name: str, node_count: int | None, first_port: int | None)
     wanted = (node_count or layout.node_count, first_port or layout.first_port)
     if wanted != (layout.node_count, layout.first_port):
         raise ClusterError(
-            f"cluster {name} exists with {layout.node_count} nodes from port {layout.first_port} on, and keeps them with its data. "
+            f"cluster {name} exists with {layout.node_count} nodes from port {layout.first_port} on, and this command cannot change that. "
             f"`{advise(name, 'scale-out')}` adds a node and `{advise(name, 'scale-in', NODE=layout.nodes[-1].node_id)}` removes one; "
             f"`{advise(name, 'cluster-clean')}` deletes the cluster; "
             f"or start another beside it: {advise('other', 'cluster', NODES=wanted[0], PORT=free_range(wanted[0]))}"
@@ -260,7 +264,7 @@ def _avoid_unknown_port_owner(layout: ClusterLayout) -> ClusterLayout:
     if not taken or any(map(owner_of, taken)):
         return layout
     port = free_range(layout.node_count)
-    print(f"port {taken[0]} is taken, and the system does not say by whom: the cluster begins at port {port}.")
+    print(f"port {taken[0]} is in use by an unknown process, so the cluster starts at port {port}.")
     return new_layout(name=layout.name, node_count=layout.node_count, first_port=port)
 
 
@@ -285,7 +289,9 @@ def _wait_ready(layout: ClusterLayout, nodes: Sequence[NodeLayout]) -> None:
         if progress != (progress := [opening_progress(node) for node in nodes]):
             deadline = time.monotonic() + START_TIMEOUT_S
         if not majority:
-            print(f"Only {len(voters)} of {len(layout.controllers)} controllers run: without a majority no broker can be unfenced.")
+            print(
+                f"Only {len(voters)} of {len(layout.controllers)} controllers are running. Without a majority, no broker can be unfenced."
+            )
             return
         if trio.run(lambda: wait_until_ready(layout, running, timeout_s=0.5)):
             return

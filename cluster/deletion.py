@@ -42,20 +42,20 @@ def require_own_data(node: NodeLayout) -> None:
     if places:
         listed = " and ".join(map(str, places))
         raise ClusterError(
-            f"node {node.node_id} keeps data in {listed}, which is no part of the cluster's folder. Delete by hand what is to go there."
+            f"node {node.node_id} keeps data in {listed}, which is outside the cluster's directory. Delete that data manually."
         )
 
 
 def delete_data(node: NodeLayout) -> None:
     """Deletes a node's data directory. If that is a symlink, only the link is deleted. Log directories elsewhere are kept."""
     if node.data_dir.is_symlink():
-        print(f"{node.data_dir.resolve()} stays, to which {node.data_dir} was a link")
+        print(f"kept {node.data_dir.resolve()}: only the symlink {node.data_dir} was deleted")
         node.data_dir.unlink()
     elif node.data_dir.exists():
         shutil.rmtree(node.data_dir)
     for path in log_directories(node):
         if path.exists():
-            print(f"{path} stays: it is a log directory of node {node.node_id}, outside of the cluster's folder")
+            print(f"kept {path}: this log directory of node {node.node_id} is outside the cluster's directory")
 
 
 def _remove_if_empty(directory: Path) -> None:
@@ -63,6 +63,6 @@ def _remove_if_empty(directory: Path) -> None:
         return
     left = sorted(path.name for path in directory.iterdir())
     if left:
-        print(f"{directory} stays: no part of the cluster is {', '.join(left[:5])}{' ...' if len(left) > 5 else ''}")
+        print(f"kept {directory}: it contains other files: {', '.join(left[:5])}{' ...' if len(left) > 5 else ''}")
     elif not directory.is_symlink():
         directory.rmdir()

@@ -210,7 +210,7 @@ def load_layout(name: str, *, home: Path | None = None) -> ClusterLayout | None:
     except (ValueError, KeyError, TypeError, AttributeError) as error:
         reason = f"{error} is missing" if isinstance(error, KeyError) else error
         raise CorruptLayout(
-            f"{directory / CLUSTER_FILE} is damaged: {reason}. "
+            f"{directory / CLUSTER_FILE} is corrupt: {reason}. "
             f"Correct it, or delete the cluster, data included, with `{advise(name, 'cluster-clean')}`."
         ) from None
 

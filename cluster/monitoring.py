@@ -15,32 +15,37 @@ NO_FETCH_TOTAL = "request!='Fetch'"
 FAULTS = "UNKNOWN_SERVER_ERROR|KAFKA_STORAGE_ERROR|NOT_ENOUGH_REPLICAS.*|REQUEST_TIMED_OUT"
 
 ALERTS: tuple[tuple[str, str, str, str], ...] = (
-    ("KafkaNodeDown", 'up{job="kafka"} == 0', "30s", "Node {{ $labels.instance }} does not answer."),
-    ("KafkaNoController", "sum(kafka_controller_kafkacontroller_activecontrollercount) != 1", "30s", "There is not one active controller."),
+    ("KafkaNodeDown", 'up{job="kafka"} == 0', "30s", "Node {{ $labels.instance }} does not respond."),
+    (
+        "KafkaNoController",
+        "sum(kafka_controller_kafkacontroller_activecontrollercount) != 1",
+        "30s",
+        "The number of active controllers is not 1.",
+    ),
     ("KafkaPartitionsOffline", "max(kafka_controller_kafkacontroller_offlinepartitionscount) > 0", "30s", "Partitions have no leader."),
-    ("KafkaUnderMinIsr", "sum(kafka_server_replicamanager_underminisrpartitioncount) > 0", "30s", "Partitions refuse acks=all."),
-    ("KafkaUnderReplicated", "sum(kafka_server_replicamanager_underreplicatedpartitions) > 0", "2m", "Replicas are not in sync."),
+    ("KafkaUnderMinIsr", "sum(kafka_server_replicamanager_underminisrpartitioncount) > 0", "30s", "Partitions reject acks=all."),
+    ("KafkaUnderReplicated", "sum(kafka_server_replicamanager_underreplicatedpartitions) > 0", "2m", "Partitions are under-replicated."),
     ("KafkaLogDirectoryOffline", "kafka_log_logmanager_offlinelogdirectorycount > 0", "0s", "A disk of {{ $labels.instance }} has failed."),
     (
         "KafkaUncleanElection",
         "increase(kafka_controller_controllerstats_uncleanleaderelections_total[10m]) > 0",
         "0s",
-        "A replica that was out of sync leads: records may be lost.",
+        "An out-of-sync replica was elected leader. Records may be lost.",
     ),
     (
         "KafkaRequestsFail",
         f"sum(rate(kafka_network_requestmetrics_errors_total{{{NO_FETCH_TOTAL},error=~'{FAULTS}'}}[5m]))"
         f" > 0.01 * sum(rate(kafka_network_requestmetrics_errors_total{{{NO_FETCH_TOTAL}}}[5m]))",
         "1m",
-        "More than one in a hundred requests fails for a reason of the cluster's own.",
+        "More than 1% of requests fail with a server-side error.",
     ),
     (
         "KafkaReplicaStuck",
         "sum(kafka_server_replicafetchermanager_failedpartitionscount) > 0",
         "5m",
-        "Replicas cannot follow their leaders.",
+        "Followers cannot replicate from their leaders.",
     ),
-    ("KafkaElectionsWithoutEnd", "changes(kafka_server_raft_metrics_current_epoch[5m]) > 5", "0s", "The quorum elects again and again."),
+    ("KafkaElectionsWithoutEnd", "changes(kafka_server_raft_metrics_current_epoch[5m]) > 5", "0s", "The quorum has repeated elections."),
 )
 """Each alert's name, condition, duration and summary."""
 
@@ -52,17 +57,17 @@ PANELS: tuple[tuple[str, str, str, str], ...] = (
     ("Records in", "sum by (topic) (rate(kafka_server_brokertopicmetrics_messagesin_total{topic!=''}[1m]))", "{{topic}}", "short"),
     ("Bytes in", "sum by (topic) (rate(kafka_server_brokertopicmetrics_bytesin_total{topic!=''}[1m]))", "{{topic}}", "Bps"),
     ("Bytes out", "sum by (topic) (rate(kafka_server_brokertopicmetrics_bytesout_total{topic!=''}[1m]))", "{{topic}}", "Bps"),
-    ("Records that the furthest follower lacks", "kafka_server_replicafetchermanager_maxlag", "{{instance}}", "short"),
-    ("Bytes between brokers", "rate(kafka_server_brokertopicmetrics_replicationbytesin_total[1m])", "{{instance}}", "Bps"),
+    ("Maximum follower lag in records", "kafka_server_replicafetchermanager_maxlag", "{{instance}}", "short"),
+    ("Replication bytes in", "rate(kafka_server_brokertopicmetrics_replicationbytesin_total[1m])", "{{instance}}", "Bps"),
     ("Requests", f"sum by (request) (rate(kafka_network_requestmetrics_requests_total{{{NO_FETCH_TOTAL}}}[1m]))", "{{request}}", "reqps"),
     (
-        "Errors in answers",
+        "Error responses",
         f"sum by (request, error) (rate(kafka_network_requestmetrics_errors_total{{{NO_FETCH_TOTAL},error!='NONE'}}[1m]))",
         "{{request}} {{error}}",
         "reqps",
     ),
     (
-        "99 of 100 records are acknowledged within",
+        "Produce latency, p99",
         "kafka_network_requestmetrics_totaltimems{request='Produce',quantile='0.99'}",
         "{{instance}}",
         "ms",

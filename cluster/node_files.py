@@ -47,8 +47,8 @@ def server_properties(layout: ClusterLayout, node: NodeLayout) -> str:
     listener = SECURED_LISTENER if secured else "PLAINTEXT"
     protocols = f"\nlistener.security.protocol.map={listener}:{listener},{CONTROLLER_LISTENER}:SSL" if secured else ""
     return f"""\
-# Node {node.node_id} of cluster {layout.name}, written when it was first started. Edit it as you like: it is not written again, but for
-# the addresses in {_SERVERS_KEY}, which follow the controllers that there are, and for log.dirs, which follows this folder.
+# Node {node.node_id} of cluster {layout.name}, written when it was first started. You can edit this file. The cluster commands update only
+# the addresses in {_SERVERS_KEY} when controllers change, and the paths when this directory moves.
 
 node.id={node.node_id}
 process.roles={",".join(node.roles)}
@@ -65,7 +65,7 @@ default.replication.factor={replicas}
 offsets.topic.replication.factor={replicas}
 transaction.state.log.replication.factor={replicas}
 
-# Kafka waits three seconds for more consumers of a new group: good in production, a nuisance on a desk.
+# Kafka waits three seconds for more consumers of a new group: useful in production, but slow in development.
 group.initial.rebalance.delay.ms=0
 {node_settings(layout, node) if secured else ""}"""
 

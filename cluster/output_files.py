@@ -35,4 +35,4 @@ def _require_room(folder: Path) -> None:
         with tempfile.TemporaryFile(dir=existing):
             pass
     except OSError as error:
-        raise click.BadParameter(f"nothing can be written into {folder}: {(error.strerror or str(error)).lower()}") from None
+        raise click.BadParameter(f"cannot write to {folder}: {(error.strerror or str(error)).lower()}") from None

@@ -52,8 +52,8 @@ def require_free(nodes: Sequence[NodeLayout], *, node_count: int) -> None:
                 owner = owner_of(port)
                 held = f" by {owner}" if owner else ""
                 raise ClusterError(
-                    f"port {port} is taken{held}, and node {node.node_id} needs it. Stop what holds it, "
-                    f"or start the cluster elsewhere: {advise('other', 'cluster', PORT=free_range(node_count))}"
+                    f"port {port} is in use{held}, and node {node.node_id} needs it. Stop that process, "
+                    f"or start a cluster on other ports: {advise('other', 'cluster', PORT=free_range(node_count))}"
                 )
 
 

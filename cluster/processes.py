@@ -62,8 +62,8 @@ def startup_failure(node: NodeLayout) -> ClusterError:
     lines = node.log_path.read_text(errors="replace").splitlines() if node.log_path.exists() else []
     shown = "\n".join(f"  {line}" for line in lines[-_LOG_LINES_SHOWN:]) or "  (it is empty)"
     left_bytes = shutil.disk_usage(node.directory).free
-    full = f"\nIts disk is full: {left_bytes // 1024} KB are left. Make room, and start it again." if left_bytes < _FULL_BYTES else ""
-    return ClusterError(f"node {node.node_id} ended while starting. The end of {node.log_path}:\n{shown}{full}")
+    full = f"\nIts disk is full: {left_bytes // 1024} KB are left. Free some space and start it again." if left_bytes < _FULL_BYTES else ""
+    return ClusterError(f"node {node.node_id} exited during startup. The end of {node.log_path}:\n{shown}{full}")
 
 
 class Launch(Protocol):
@@ -141,7 +141,7 @@ def send_signal(node: NodeLayout, number: signal.Signals) -> int:
     try:
         os.kill(pid, number)
     except ProcessLookupError:
-        raise ClusterError(f"node {node.node_id} has just ended by itself; its log is {node.log_path}.") from None
+        raise ClusterError(f"node {node.node_id} has just exited; its log is {node.log_path}.") from None
     except PermissionError:
         raise ClusterError(f"node {node.node_id} (pid {pid}) belongs to another user.") from None
     return pid

@@ -70,13 +70,13 @@ def known_clusters() -> list[KnownCluster]:
 def clusters_table(known: list[KnownCluster]) -> str:
     """Returns a row for each cluster, and a hint on how to address clusters in other directories."""
     if not known:
-        return "there is no cluster of yours on this machine."
+        return "you have no clusters on this machine."
     rows = [["NAME", "NODES", "BOOTSTRAP", "FOLDER"]]
     for each in known:
         layout = each.layout
-        nodes = f"{each.running} of {layout.node_count} run" if layout else "damaged"
+        nodes = f"{each.running} of {layout.node_count} running" if layout else "corrupt"
         rows.append([each.directory.name, nodes, layout.nodes[0].address if layout and layout.nodes else "-", str(_folder(each.directory))])
-    return f"{table(rows)}\n\nThe commands work on the clusters of the folder they are called in; RAFTKAFKA_HOME names another one."
+    return f"{table(rows)}\n\nCommands apply to the clusters of the current folder. Set RAFTKAFKA_HOME to select another one."
 
 
 def clusters_json(known: list[KnownCluster]) -> str:

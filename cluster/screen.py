@@ -70,10 +70,10 @@ def _advertised(layout: ClusterLayout) -> Iterator[str]:
     if layout.advertised_host:
         updated = [node for node in layout.nodes if node.advertised_host == layout.advertised_host]
         listed = ",".join(advertised_address(node.advertised, settings_of(node)) for node in updated)
-        warning = "" if is_secured(layout.directory) else "   (whoever reaches this can read and change everything)"
-        yield f"elsewhere  {listed or layout.advertised_host}{warning}"
+        warning = "" if is_secured(layout.directory) else "   (no authentication: any client can read and change everything)"
+        yield f"remote     {listed or layout.advertised_host}{warning}"
     if any(node.advertised_host != layout.advertised_host for node in layout.nodes):
-        yield f"           the nodes that run do as before until they are restarted: {advise(layout.name, 'roll')}"
+        yield f"           running nodes keep their old addresses until they are restarted: {advise(layout.name, 'roll')}"
 
 
 def quorum_line(view: ClusterView) -> str:
@@ -87,7 +87,7 @@ def quorum_line(view: ClusterView) -> str:
 def failures_report(layout: ClusterLayout, views: Mapping[int, ClusterView | None]) -> str:
     """Returns a line for each node that has contained unexpected errors, or an empty string."""
     return "\n".join(
-        f"node {node.node_id}: {view.failure_count} x failed at something unforeseen ({view.last_failure}); "
+        f"node {node.node_id}: {view.failure_count} x unexpected error ({view.last_failure}); "
         f"see {_short(layout.directory)}/node{node.node_id}/broker.log"
         for node in layout.nodes
         if (view := views.get(node.node_id)) is not None and view.failure_count
@@ -105,7 +105,7 @@ def _process_state(node: NodeLayout, process: ProcessState, own: ClusterView | N
         return str(process.value)
     fenced = best.fenced.get(node.node_id) if best is not None else None
     if fenced is None:
-        return "no answer" if own is None else "unregistered"
+        return "no response" if own is None else "unregistered"
     return "fenced" if fenced else "unfenced"
 
 

@@ -84,7 +84,7 @@ def node_settings(layout: ClusterLayout, node: NodeLayout) -> str:
     users = " ".join(f'user_{name}="{password}"' for name, password in {NODE: own, **passwords}.items())
     line = f'{_PLAIN} username="{NODE}" password="{own}" {users};'
     return f"""
-# Who connects needs a password, over TLS; a node needs a certificate of this cluster's own authority.
+# Clients authenticate with SASL over TLS. The controller listener requires a certificate from this cluster's certificate authority.
 ssl.keystore.type=PEM
 ssl.keystore.location={path_value(str(node.directory / NODE_FILE))}
 ssl.truststore.type=PEM
@@ -147,7 +147,7 @@ def how_to_connect(layout: ClusterLayout) -> Sequence[str]:
     folder = layout.directory / FOLDER
     password = password_in(folder / USER)
     return (
-        f"secured    {USER_NAME} may use all topics and groups, {ADMIN_NAME} may do everything, also in the console and at the metrics",
+        f"secured    {USER_NAME} may use all topics and groups, {ADMIN_NAME} is a super user, and the login for the console and metrics",
         f"java       --command-config {_short(folder / USER)}   (or {ADMIN}, which has {ADMIN_NAME}'s password)",
         "python     {" + f"'security.protocol': 'SASL_SSL', 'sasl.mechanism': 'PLAIN', 'sasl.username': '{USER_NAME}',",
         f"            'sasl.password': '{password}', 'ssl.ca.location': '{_short(folder / TRUSTED)}'" + "}",
@@ -156,7 +156,7 @@ def how_to_connect(layout: ClusterLayout) -> Sequence[str]:
 
 def _client_properties(layout: ClusterLayout, name: str, password: str) -> str:
     return f"""\
-# How {name} gets into cluster {layout.name}: for Java's clients, Apache Kafka's tools and those of raftkafka.
+# The credentials of {name} for cluster {layout.name}. Use them with Java clients and the command line tools.
 security.protocol=SASL_SSL
 sasl.mechanism=PLAIN
 {_JAAS}={_PLAIN} username="{name}" password="{password}";

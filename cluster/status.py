@@ -37,10 +37,12 @@ def status_of(layout: ClusterLayout) -> Status:
     paragraphs = [nodes_now(layout, views=views)]
     if view is None and answering:
         again = f"`{advise(layout.name, 'cluster-down')}` and then `{advise(layout.name, 'cluster')}`"
-        paragraphs.append(f"No node answers, though {len(answering)} run. Their logs are in {layout.directory}; {again} start them anew.")
+        paragraphs.append(
+            f"No node responds, though {len(answering)} are running. Their logs are in {layout.directory}; {again} restart them."
+        )
     elif view is None:
         paragraphs.append(
-            f"No node answers. Start the cluster with `{advise(layout.name, 'cluster')}`; the logs are in {layout.directory}."
+            f"No node responds. Start the cluster with `{advise(layout.name, 'cluster')}`; the logs are in {layout.directory}."
         )
     else:
         waiting = waiting_report(layout, view.partitions, fenced=view.fenced, running=[node.node_id for node in answering])

@@ -40,8 +40,8 @@ def partitions_report(partitions: Sequence[PartitionView]) -> str:
             lines.append(f"... and {len(unseen) - MAX_LINES} more")
     leaders = Counter(each.leader_id for each in partitions if each.leader_id >= 0)
     spread = ", ".join(f"node {node_id} leads {count}" for node_id, count in sorted(leaders.items()))
-    lines += ["", f"{_count(len(topics), 'topic')}, {_count(len(partitions), 'partition')}: {spread or 'nobody leads'}"]
-    lines.append(f"{_count(len(unhealthy), 'partition')} without all replicas in sync" if unhealthy else "every replica is in sync")
+    lines += ["", f"{_count(len(topics), 'topic')}, {_count(len(partitions), 'partition')}: {spread or 'no leaders'}"]
+    lines.append(f"{_count(len(unhealthy), 'partition')} under-replicated or offline" if unhealthy else "every replica is in sync")
     return "\n".join(lines)
 
 
@@ -63,13 +63,13 @@ def waiting_report(
         first = f"{each[0].topic}-{each[0].partition}"
         what = f"{first} has no leader and waits" if len(each) == 1 else f"{len(each)} partitions, such as {first}, have no leader and wait"
         nodes = " or ".join(f"node {node_id}" for node_id in awaited)
-        why = "alone surely has" if len(awaited) == 1 else "surely have"
+        why = "is the only replica known to have" if len(awaited) == 1 else "are known to have"
         ways = [_recovery_hint(layout, node_id, running) for node_id in awaited]
-        paragraphs.append("\n".join([f"{what} for {nodes}, which {why} all their records:", *(f"  {way}" for way in ways)]))
+        paragraphs.append("\n".join([f"{what} for {nodes}, which {why} all committed records:", *(f"  {way}" for way in ways)]))
     if any(fenced.get(replica) is False for each in waiting.values() for partition in each for replica in partition.replicas):
         live = ",".join(node.address for node in layout.nodes if fenced.get(node.node_id) is False)
         paragraphs.append(
-            "To go on without them, and lose the records that only they have:\n"
+            "To elect an out-of-sync replica instead, which may lose records:\n"
             f"  raftkafka leader-election --bootstrap-server {live} --election-type unclean --all-topic-partitions"
         )
     return "\n".join(paragraphs)
@@ -78,9 +78,9 @@ def waiting_report(
 def _recovery_hint(layout: ClusterLayout, node_id: int, running: Collection[int]) -> str:
     node = next((node for node in layout.nodes if node.node_id == node_id), None)
     if node is None:
-        return f"node {node_id} is no part of cluster {layout.name} any more"
+        return f"node {node_id} is no longer part of cluster {layout.name}"
     if node_id in running:
-        return f"node {node_id} runs, and is not ready yet; its log is {node.log_path}"
+        return f"node {node_id} is running but not ready yet; its log is {node.log_path}"
     return advise(layout.name, "start", NODE=node_id)
 
 
@@ -97,14 +97,15 @@ def _summary(partitions: Sequence[PartitionView]) -> list[str]:
     replicas = sorted({replica for each in partitions for replica in each.replicas})
     in_sync = [replica for replica in replicas if all(replica in each.isr for each in partitions if replica in each.replicas)]
     numbers = "0" if len(partitions) == 1 else f"0-{len(partitions) - 1}"
-    problem = f"{len(unhealthy)} in trouble" if unhealthy else ""
+    problem = f"{len(unhealthy)} unhealthy" if unhealthy else ""
     return [partitions[0].topic, numbers, _ids(leaders) or "none", _ids(replicas), _ids(in_sync), problem]
 
 
 def _problem(partition: PartitionView) -> str:
     if partition.leader_id < 0:
         return "offline"
-    return f"{_ids([node_id for node_id in partition.replicas if node_id not in partition.isr])} behind"
+    lagging = [node_id for node_id in partition.replicas if node_id not in partition.isr]
+    return f"({'broker' if len(lagging) == 1 else 'brokers'} {_ids(lagging)} out of sync)"
 
 
 def _ids(node_ids: Collection[int]) -> str:

@@ -14,9 +14,11 @@ from raftkafka.operating_system import exit_on_windows
 def main(arguments: Sequence[str] | None = None) -> int:
     """Runs the command and returns its exit code."""
     exit_on_windows()
-    parser = argparse.ArgumentParser(prog="python -m jepsen_like", description="Judge what clients of a log saw.")
+    parser = argparse.ArgumentParser(
+        prog="python -m jepsen_like", description="Check a history of client operations on a log for anomalies."
+    )
     commands = parser.add_subparsers(required=True, metavar="COMMAND")
-    checking = commands.add_parser("check", help="Judge a history. Exit code 0: valid, 1: invalid, 2: bad input, 3: unknown.")
+    checking = commands.add_parser("check", help="Check a history. Exit code 0: valid, 1: invalid, 2: bad input, 3: unknown.")
     checking.add_argument("history", type=Path, metavar="HISTORY", help="A history as JSON lines.")
     checking.add_argument("--out", type=Path, metavar="DIRECTORY", help="Also write plots, as SVG files.")
     given = parser.parse_args(arguments)

@@ -134,7 +134,7 @@ def read_history(path: Path | str) -> History:
     try:
         lines = _text_of(path.read_bytes()).rstrip().split("\n")
     except (OSError, UnicodeDecodeError) as error:
-        reason = error.strerror if isinstance(error, OSError) else "not a text in UTF-8"
+        reason = error.strerror if isinstance(error, OSError) else "not UTF-8 text"
         raise HistoryError(f"{path}: {reason}") from None
     try:
         return _history_of(lines)
@@ -176,10 +176,10 @@ def _history_of(lines: list[str]) -> History:
             if line["end"] != len(operations):
                 raise _Garbled(number, f"the end says {line['end']} operations, but there are {len(operations)}")
             if number != len(lines):
-                raise _Garbled(number + 1, "there is something after the end")
+                raise _Garbled(number + 1, "there is data after the end line")
             return History(options=options, operations=tuple(operations))
         operations.append(_operation(number, line, operations[-1] if operations else None))
-    raise _Garbled(len(lines), f"the history is truncated: after {len(operations)} operations there is no line that says so")
+    raise _Garbled(len(lines), f"the history is truncated: after {len(operations)} operations the end line is missing")
 
 
 def _object(number: int, text: str) -> dict[str, Any]:
@@ -188,7 +188,7 @@ def _object(number: int, text: str) -> dict[str, Any]:
     except ValueError as error:
         raise _Garbled(number, f"not JSON: {error}") from None
     except RecursionError:
-        raise _Garbled(number, "not JSON that can be read: it has too many brackets in each other") from None
+        raise _Garbled(number, "not JSON that can be read: it is nested too deeply") from None
     if not isinstance(value, dict):
         raise _Garbled(number, "not a JSON object")
     return value
@@ -211,13 +211,13 @@ def _operation(number: int, line: dict[str, Any], before: Op | None) -> Op:
     except KeyError as error:
         raise _Garbled(number, f"{error} is missing, or not a type of operation") from None
     except TypeError:
-        raise _Garbled(number, "the type of an operation is a text") from None
+        raise _Garbled(number, "the type of an operation must be a string") from None
     if type(op.index) is not int or op.index != (before.index + 1 if before else 0):
         raise _Garbled(number, f"index {op.index} does not follow {before.index if before else 'the start'}")
     if type(op.time_ns) is not int or (before is not None and op.time_ns < before.time_ns):
         raise _Garbled(number, f"time {op.time_ns} is not a number of nanoseconds at or after that of the line before")
     if not isinstance(op.f, str) or not (type(op.process) is int or op.process == NEMESIS):
-        raise _Garbled(number, 'f must be a text, and process a number or "nemesis"')
+        raise _Garbled(number, 'f must be a string, and process a number or "nemesis"')
     if op.process != NEMESIS and not _is_value(op):
         raise _Garbled(number, f"not the value of a {op.f}: {json.dumps(op.value)[:200]}")
     return op

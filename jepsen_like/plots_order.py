@@ -90,7 +90,7 @@ def _picture(order: VersionOrder, rows: Sequence[_Row], offsets: Sequence[int], 
     cell = min(40.0, (svg.WIDTH - svg.RIGHT - left) / max(1, len(offsets)))
     place = {offset: left + i * cell for i, offset in enumerate(offsets)}
     bottom = top + ROW * len(rows)
-    parts = [svg.text(left, 40, "offset →", colour=svg.FAINT), svg.text(8, 54, "operation, as they ended ↓", colour=svg.FAINT)]
+    parts = [svg.text(left, 40, "offset →", colour=svg.FAINT), svg.text(8, 54, "operations, by completion ↓", colour=svg.FAINT)]
     every = max(1, -(-len(offsets) // max(1, int((svg.WIDTH - left) / 44))))
     for i, offset in enumerate(offsets):
         if i % every == 0:
@@ -107,7 +107,7 @@ def _picture(order: VersionOrder, rows: Sequence[_Row], offsets: Sequence[int], 
             Legend(colour=colour, word=word)
             for colour, word in ((CONFLICTS[0], "two values at one offset:"), (CONFLICTS[1], "a colour for each"))
         ),
-        Legend(colour="#fff", word="black frame: a value twice, or never read"),
+        Legend(colour="#fff", word="black frame: duplicated, or never read"),
     ]
     words, height = svg.legend(entries, x=8, y=bottom + 12)
     kept = f", {len(offsets)} of {total} offsets" if len(offsets) < total else ""

@@ -13,30 +13,30 @@ SHOWN_OPERATIONS = 4
 MAX_LINE = 240
 
 _MEANINGS = {
-    "lost-write": "acknowledged, passed by readers, and read by nobody",
-    "lost-transaction": "committed, passed by readers, and read by nobody",
-    "torn-transaction": "one part of a transaction is there, and another is not",
+    "lost-write": "acknowledged but never read, although consumers read past it",
+    "lost-transaction": "committed but never read, although consumers read past it",
+    "torn-transaction": "only part of a transaction is visible",
     "inconsistent-offsets": "two values at one offset",
     "duplicate": "one value at two offsets",
-    "resent-duplicate": "one value at two offsets, that was sent again for want of an answer",
-    "G1a": "a read of what certainly failed",
-    "invented-read": "a read of what nobody had sent",
+    "resent-duplicate": "one value at two offsets, after a retry for a missing response",
+    "G1a": "a read of a send that definitely failed",
+    "invented-read": "a read of a value that was never sent",
     "precommitted-read": "a read of one's own value before it was committed",
-    "unseen": "acknowledged, and read by nobody until the end",
-    "poll-skip": "a consumer's next poll left something out",
+    "unseen": "acknowledged but not read by the end of the history",
+    "poll-skip": "a consumer's next poll skipped records",
     "nonmonotonic-poll": "a consumer's next poll went back",
-    "int-poll-skip": "one poll left something out",
+    "int-poll-skip": "one poll skipped records",
     "int-nonmonotonic-poll": "one poll went back",
     "nonmonotonic-send": "a producer's later send is earlier in the log",
-    "int-send-skip": "others wrote between the sends of one operation",
+    "int-send-skip": "other producers wrote between the sends of one operation",
     "int-nonmonotonic-send": "sends of one operation are in the wrong order",
     "nonmonotonic-realtime": "a send that began after an acknowledgement got a lower offset",
-    "group-offset-lost": "a committed group offset was forgotten",
-    "group-offset-invented": "a group offset that nobody committed",
+    "group-offset-lost": "a committed group offset was lost",
+    "group-offset-invented": "a group offset that was never committed",
     "processed-twice": "two transactions consumed the same value",
     "not-processed": "a group went past a value that no transaction consumed",
-    "G0": "writes depend on each other in a circle",
-    "G1c": "writes and reads depend on each other in a circle",
+    "G0": "writes form a dependency cycle",
+    "G1c": "writes and reads form a dependency cycle",
 }
 
 
@@ -61,14 +61,14 @@ def _checked(history: History, verdict: Verdict) -> list[str]:
     who = f"{counts['processes']} processes on {counts['keys']} keys in {counts['seconds']} s"
     lines = [
         f"Checked    {counts['operations']} operations of {who}",
-        f"Sent       {counts['sent ok']} acknowledged, {counts['sent fail']} refused, {counts['sent info']} with an unknown outcome",
-        f"Read       {counts['values read']} values in {counts['polls ok']} polls, {counts['distinct values read']} of them different",
+        f"Sent       {counts['sent ok']} acknowledged, {counts['sent fail']} failed, {counts['sent info']} with an unknown outcome",
+        f"Read       {counts['values read']} values in {counts['polls ok']} polls, {counts['distinct values read']} of them distinct",
     ]
     if options:
         lines.append(f"Options    {options}")
     if verdict.lags:
         worst = max(verdict.lags, key=lambda lag: lag.lag_ns)
-        behind = f"{worst.lag_ns / 1e9:.2f} s behind what was known"
+        behind = f"{worst.lag_ns / 1e9:.2f} s behind the known log end"
         lines.append(f"Lag        at worst a poll of {worst.key} by process {worst.process} was {behind}")
     if verdict.consume_counts:
         times = ", ".join(f"{count} values {times} x" for times, count in verdict.consume_counts.items())
@@ -82,11 +82,11 @@ def _option(value: object) -> str:
 
 def _availability(verdict: Verdict) -> list[str]:
     width = max(len(row.fault) for row in verdict.availability)
-    lines = [f"{'Served under':<{width + 2}}  times  seconds  acknowledged  served  longest gap"]
+    lines = [f"{'Fault':<{width + 2}}  times  seconds  acknowledged  availability  longest gap"]
     for row in verdict.availability:
         lines.append(
             f"  {row.fault:<{width}}  {row.times:>5}  {row.seconds:>7.1f}  {row.acknowledged:>12}"
-            f"  {row.share:>6.1%}  {row.longest_gap_s:>9.2f} s"
+            f"  {row.share:>12.1%}  {row.longest_gap_s:>9.2f} s"
         )
     return lines
 
@@ -94,12 +94,12 @@ def _availability(verdict: Verdict) -> list[str]:
 def _why_allowed(history: History) -> str:
     reasons = ["producers interleave"]
     if history.options.get("subscribe"):
-        reasons.append("a group's keys change hands")
+        reasons.append("a group rebalances its keys")
     if history.options.get("ww_deps"):
         reasons.append("ww_deps is on")
     acks = str(history.options.get("acks", "all"))
     if acks not in ("all", "-1"):
-        reasons.append(f"acks={acks} promises nothing about what a leader had alone when it died")
+        reasons.append(f"acks={acks} can lose unreplicated records when a leader crashes")
     return "; ".join(reasons)
 
 

@@ -12,9 +12,20 @@ from raftkafka.operating_system import exit_on_windows
 
 
 @click.command()
-@click.option("--time", "seconds", type=click.FloatRange(min=4), default=60.0, show_default=True, help="Seconds; at half the load shifts.")
 @click.option(
-    "--svg", "picture_path", type=click.Path(path_type=Path), callback=writable_file, help="Also draw the loads over time into this file."
+    "--time",
+    "seconds",
+    type=click.FloatRange(min=4),
+    default=60.0,
+    show_default=True,
+    help="Duration in seconds. The load shifts halfway through.",
+)
+@click.option(
+    "--svg",
+    "picture_path",
+    type=click.Path(path_type=Path),
+    callback=writable_file,
+    help="Also write a chart of the load over time to this file.",
 )
 def main(seconds: float, picture_path: Path | None) -> None:
     """Show how three brokers balance a skewed load: all leaders on one, then a load that shifts."""

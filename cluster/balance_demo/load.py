@@ -67,7 +67,7 @@ class SkewedLoad:
             if missing:
                 problems.append(f"partition {partition}: {len(missing)} acknowledged records were not read, such as {min(missing)}")
             if any(after != (before[0] + 1, before[1] + 1) for before, after in pairwise(seen)):
-                problems.append(f"partition {partition}: the consumer saw records out of order, twice, or not at all")
+                problems.append(f"partition {partition}: the consumer saw reordered, duplicated or missing records")
         return problems
 
     @property

@@ -68,8 +68,8 @@ def _show(bootstrap: str, *, seconds: float, picture_path: Path | None) -> int:
     create_topic_with_one_leader(bootstrap)
     first = 100 * zipf(PARTITIONS)[0]
     print(f"{len(BROKERS)} brokers, topic {TOPIC} with {PARTITIONS} partitions; broker 1 leads them all.")
-    print(f"{BYTES_PER_SECOND / 1e6:.0f} MB/s, read by one consumer; {first:.0f} % for partition 0, ever less for the others.")
-    print(f"Shown is what goes through each broker, in MB/s; | is {LIMIT} times the mean.\n")
+    print(f"{BYTES_PER_SECOND / 1e6:.0f} MB/s, read by one consumer; {first:.0f} % for partition 0, and less for each further one.")
+    print(f"Each bar is one broker's network traffic in MB/s; | is {LIMIT} times the mean.\n")
     load = SkewedLoad(bootstrap, TOPIC, zipf(PARTITIONS), bytes_per_second=BYTES_PER_SECOND)
     sampler, reasons = LoadSampler(bootstrap, TOPIC, load), Reasons(bootstrap)
     try:
@@ -84,7 +84,7 @@ def _show(bootstrap: str, *, seconds: float, picture_path: Path | None) -> int:
     if picture_path is not None:
         title = f"{PARTITIONS} partitions that one broker leads, and a load that shifts"
         write_whole(picture_path, picture(sampler.samples, title=title, events=[(0.0, "all on broker 1"), (shift_s, "the load shifts")]))
-        print(f"\nThe picture is {picture_path}.")
+        print(f"\nWrote the chart to {picture_path}.")
     return _conclude(load, sampler, shift_s)
 
 
@@ -123,10 +123,10 @@ def _conclude(load: SkewedLoad, sampler: LoadSampler, shift_s: float) -> int:
         last = f", the last after {moves[-1][0]:.1f} s" if moves else ""
         balanced_s = balanced_after_s(window, limit=LIMIT)
         is_good = is_good and balanced_s is not None
-        when = "not balanced at the end" if balanced_s is None else f"no broker beyond {LIMIT} times the mean from {balanced_s:.1f} s on"
-        print(f"{what}: {when}; {sum(count for _, count in moves)} leaderships moved{last}; in the end {peak_to_mean(window[-10:]):.2f}")
+        when = "not balanced at the end" if balanced_s is None else f"every broker within {LIMIT} times the mean after {balanced_s:.1f} s"
+        print(f"{what}: {when}; {sum(count for _, count in moves)} leaderships moved{last}; final ratio {peak_to_mean(window[-10:]):.2f}")
     pauses = [load.longest_pause_s(partition) for partition, share in enumerate(zipf(PARTITIONS)) if share > 0.03]
     print(f"{load.record_count} records were acknowledged; the longest pause of a busy partition was {1000 * max(pauses):.0f} ms")
     problems = load.verdict()
-    print("\n".join(problems[:10]) if problems else "no error to the clients; nothing lost, nothing twice, everything in order")
+    print("\n".join(problems[:10]) if problems else "no client errors; no records lost, duplicated or reordered")
     return 0 if is_good and not problems else 1

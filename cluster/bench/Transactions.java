@@ -7,9 +7,9 @@ import org.apache.kafka.common.TopicPartition;
 import org.apache.kafka.common.serialization.*;
 
 /**
- * Measures transactions with Apache's client, whose every transaction has an epoch of its own (KIP-890), as `transactions.py` does with
- * librdkafka: BOOTSTRAP TOPIC SECONDS COMMITS. Prints how many there are a second, one after the other, and the median milliseconds from a
- * commit to its first record at a reader of committed records.
+ * Measures transactions with the Java client, which gets a new epoch for each transaction (KIP-890), as `transactions.py` does with
+ * librdkafka: BOOTSTRAP TOPIC SECONDS COMMITS. Prints the sequential transactions per second, and the median milliseconds from a
+ * commit to its first record at a read_committed consumer.
  */
 public class Transactions {
     private static final int PARTITIONS = 3;

@@ -68,7 +68,7 @@ def measure_storm(system: System, name: str) -> StormLatency:
         p50, p99 = latency_ms(system, written, rate=RATE, seconds=SECONDS)
         while not crowd.share and len(settled) < PROCESSES:
             if time.monotonic() - begun > _SETTLED_TIMEOUT_S:
-                raise TimeoutError(f"{name}: not all had partitions within {_SETTLED_TIMEOUT_S} s")
+                raise TimeoutError(f"{name}: not all members had partitions within {_SETTLED_TIMEOUT_S} s")
             time.sleep(_ROUND_S)
     return StormLatency(p50_ms=p50, p99_ms=p99, settled_s=None if crowd.share else max(settled) - begun)
 

@@ -41,7 +41,7 @@ def prefer(system: System, client: AdminClient, topic: str, orders: Mapping[int,
         response = await cluster.send_to_controller(request)
         rejected = [each for part in response.responses for each in part.partitions if each.error_code]
         if response.error_code or rejected:
-            raise TimeoutError(f"{system.name} refuses the order: {response.error_message or rejected[0].error_message}")
+            raise TimeoutError(f"{system.name} rejected the replica order: {response.error_message or rejected[0].error_message}")
 
     _with_cluster(system, ask)
 

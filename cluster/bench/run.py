@@ -38,7 +38,7 @@ FAULTS = (
     ("leader stopped (SIGTERM), longest pause", signal.SIGTERM, False),
 )
 TRANSACTIONS = "transactions of 10 records for 3 partitions"
-COMMIT = "commit asked for, to its record at a read_committed consumer"
+COMMIT = "latency from commit to a read_committed consumer"
 SIMULATED_LOADS = (10, 50)
 """The simulated loads, in batches per virtual second."""
 
@@ -145,7 +145,7 @@ def main(*, quick: bool, output: Path | None, only: Collection[str] = ()) -> int
         kafka_home()
         makers.append(systems.apache_kafka)
     except KafkaUnavailable as error:
-        _log(f"raftkafka alone: {error}")
+        _log(f"measuring only raftkafka: {error}")
     with tempfile.TemporaryDirectory(prefix="raftkafka-bench-") as scratch:
         if whole:
             _start_times(table, plan, makers, Path(scratch))
@@ -219,7 +219,7 @@ def _measure(table: Table, plan: Plan, clusters: list[System]) -> None:
         with table.attempt(f"{cluster.name:13} single requests"):
             _single_requests(table, plan, cluster)
         table.add("memory per broker, after load", "MB", cluster, measures.memory_mb(cluster))
-        row = f"CreateTopics, {plan.partitions:,} partitions, until each took a record"
+        row = f"CreateTopics, {plan.partitions:,} partitions, until each has a record"
         with table.attempt(f"{cluster.name:13} {row}"):
             table.add(row, "s", cluster, measures.create_many_partitions_s(cluster, partitions=plan.partitions))
     if len(clusters) > 1:
@@ -263,13 +263,13 @@ def _transactions(table: Table, plan: Plan, clusters: list[System]) -> None:
     for cluster in _turns(clusters, plan, plan.rounds):
         with table.attempt(f"{cluster.name:13} {TRANSACTIONS}, librdkafka"):
             a_second = transactions.transactions_per_second(cluster, seconds=plan.transactions_s)
-            table.add(f"{TRANSACTIONS}, librdkafka", "a second", cluster, a_second)
+            table.add(f"{TRANSACTIONS}, librdkafka", "per second", cluster, a_second)
         with table.attempt(f"{cluster.name:13} {COMMIT}, librdkafka"):
             table.add(f"{COMMIT}, librdkafka", "ms", cluster, transactions.commit_to_reader_ms(cluster, count=plan.commits))
         if len(clusters) > 1:  # Java is available
             with table.attempt(f"{cluster.name:13} {TRANSACTIONS}, Java"):
                 a_second, to_reader_ms = transactions.with_java(cluster, seconds=plan.transactions_s, count=plan.commits)
-                table.add(f"{TRANSACTIONS}, Java", "a second", cluster, a_second)
+                table.add(f"{TRANSACTIONS}, Java", "per second", cluster, a_second)
                 table.add(f"{COMMIT}, Java", "ms", cluster, to_reader_ms)
 
 
@@ -290,8 +290,8 @@ def _crowds(table: Table, plan: Plan, clusters: list[System]) -> None:
         with _running(cluster, plan):
             topic = measures.new_topic(cluster, partitions=3)
             p50, p99 = measures.latency_ms(cluster, topic, rate=crowds.RATE, seconds=crowds.SECONDS / 3)
-            table.add("nobody else: produce p50", "ms", cluster, p50)
-            table.add("nobody else: produce p99", "ms", cluster, p99)
+            table.add("no rebalance: produce p50", "ms", cluster, p50)
+            table.add("no rebalance: produce p99", "ms", cluster, p99)
         for name in crowds.CROWDS:
             with _running(cluster, plan), table.attempt(f"{cluster.name:13} {name}"):
                 latency = crowds.felt(cluster, name)
@@ -312,7 +312,7 @@ def _encrypted(table: Table, plan: Plan, clusters: list[System]) -> None:
                 rate = measures.consume_throughput(cluster, topic, partitions=PARTITIONS, count=plan.records_1k)
             table.add("over TLS: consume 1 KiB, librdkafka", "MB/s", cluster, rate * 1024 / 1e6)
             measures.delete_topic(cluster, topic)
-            table.add("over TLS: new connections", "a second", cluster, connections_per_second(cluster, seconds=plan.transactions_s))
+            table.add("over TLS: new connections", "per second", cluster, connections_per_second(cluster, seconds=plan.transactions_s))
 
 
 @contextmanager
@@ -320,7 +320,7 @@ def _cpu(table: Table, what: str, cluster: System, records: int) -> Iterator[Non
     """Adds a row with the brokers' CPU time per record during the block."""
     before = cluster.cpu_s()
     yield
-    table.add(f"{what}: CPU time of all brokers for a record", "µs", cluster, 1e6 * (cluster.cpu_s() - before) / records)
+    table.add(f"{what}: CPU time of all brokers per record", "µs", cluster, 1e6 * (cluster.cpu_s() - before) / records)
 
 
 def _leaders(table: Table, plan: Plan, clusters: list[System]) -> None:
@@ -337,7 +337,7 @@ def _leaders(table: Table, plan: Plan, clusters: list[System]) -> None:
             table.add("rolling restart of 3 nodes, records that failed", "", cluster, errors)
         with table.attempt(f"{cluster.name:13} skewed load"):
             _skewed(table, plan, cluster)
-    row = "broker back after 5 s away, from its launch until it leads again what it should"
+    row = "broker restarted after 5 s, from its launch until the preferred leaders are restored"
     for index, cluster in enumerate(clusters):
         for running in _turns([cluster], plan, plan.return_rounds if index == 0 else 1):
             with table.attempt(f"{running.name:13} {row}"):
@@ -345,13 +345,13 @@ def _leaders(table: Table, plan: Plan, clusters: list[System]) -> None:
 
 
 def _skewed(table: Table, plan: Plan, cluster: System) -> None:
-    row = f"skewed load on one leader of 24, until no broker has more than {balance.BALANCED} of the mean"
+    row = f"skewed load, 24 partitions on one leader, until every broker is within {balance.BALANCED} times the mean"
     run = balance.skewed_load(cluster, seconds=plan.skewed_s)
     if run.balanced_after_s is None:
         table.note(row, cluster, f"not within {plan.skewed_s:.0f} s")
     else:
         table.add(row, "s", cluster, run.balanced_after_s)
-    table.add("skewed load on one leader of 24, hottest broker in the end, of the mean", "", cluster, run.ratio)
+    table.add("skewed load, 24 partitions on one leader, final ratio of the highest load to the mean", "", cluster, run.ratio)
 
 
 def _simulator(table: Table, plan: Plan, ours: System) -> None:

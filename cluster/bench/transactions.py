@@ -67,7 +67,7 @@ def commit_to_reader_ms(system: System, *, count: int) -> float:
             producer.commit_transaction(_TIMEOUT_S)
             while number not in arrived:
                 if time.monotonic() > requested[-1] + _TIMEOUT_S:
-                    raise TimeoutError(f"no reader saw a committed record of {system.name}")
+                    raise TimeoutError(f"no consumer saw a committed record of {system.name}")
                 time.sleep(0.0005)
     finally:
         done.set()
@@ -83,7 +83,7 @@ def with_java(system: System, *, seconds: float, count: int) -> tuple[float, flo
     command = source_command(program, system.bootstrap, topic, str(seconds), str(count))
     done = subprocess.run(command, capture_output=True, text=True, timeout=10 * _TIMEOUT_S, check=False)
     if done.returncode:
-        raise TimeoutError(f"{program.name} ended with {done.stderr[-500:]}")
+        raise TimeoutError(f"{program.name} failed with {done.stderr[-500:]}")
     a_second, to_reader_ms = map(float, done.stdout.split())
     return a_second, to_reader_ms
 

@@ -24,7 +24,7 @@ def scale_out(*, name: str, roles: Sequence[str] = (BROKER,), bytes_per_second: 
     """Adds a node to a running cluster and moves a fair share of replicas to it."""
     layout = existing_layout(name)
     if is_migrating(layout.directory):
-        raise ClusterError(f"cluster {name} is being closed. Finish that first: {advise(name, 'secure', ONLY=1)}")
+        raise ClusterError(f"cluster {name} is being secured. Finish that first: {advise(name, 'secure', ONLY=1)}")
     _run(lambda: add_node(layout, roles=roles, bytes_per_second=bytes_per_second))
 
 
@@ -62,6 +62,6 @@ def _run(work: Callable[[], Awaitable[None]]) -> None:
     try:
         trio.run(work)
     except RequestFailed as error:
-        raise ClusterError(f"the cluster does not answer: {error}. Call this again to go on.") from None
+        raise ClusterError(f"the cluster does not respond: {error}. Run this command again to continue.") from None
     except KeyboardInterrupt:
-        raise ClusterError("interrupted. What was begun goes on by itself; call this again to go on with the rest.") from None
+        raise ClusterError("interrupted. Ongoing reassignments continue in the background. Run this command again to finish.") from None

@@ -61,7 +61,7 @@ async def client_of(layout: ClusterLayout) -> AsyncIterator[ClusterClient]:
     """Opens a client to the running nodes. Raises `ClusterError` if none is running or none responds."""
     running = [node.address for node in layout.nodes if process_state(node) is ProcessState.RUNNING]
     if not running:
-        raise ClusterError(f"no node of cluster {layout.name} runs. Start it with `{advise(layout.name, 'cluster')}`.")
+        raise ClusterError(f"no node of cluster {layout.name} is running. Start it with `{advise(layout.name, 'cluster')}`.")
     try:
         async with open_cluster(
             ",".join(running), client_id="raftkafka-elastic", timeout_s=CLIENT_TIMEOUT_S, security=security_of(layout.directory)
@@ -117,7 +117,7 @@ async def describe_log_dirs(client: ClusterClient, brokers: Sequence[int]) -> Di
 def raise_on_error(code: int, message: str | None = None) -> None:
     """Raises `ClusterError` with the cluster's message unless the error code is NONE."""
     if code != ErrorCode.NONE:
-        raise ClusterError(f"the cluster refuses it: {ErrorCode(code).name}{f' ({message})' if message else ''}")
+        raise ClusterError(f"the cluster rejected the request: {ErrorCode(code).name}{f' ({message})' if message else ''}")
 
 
 async def _quorum(client: ClusterClient) -> QuorumView:

@@ -56,7 +56,7 @@ async def add_secured_listeners(layout: ClusterLayout) -> None:
     """Runs steps 1 and 2."""
     state = layout.directory / FOLDER / MIGRATION_FILE
     if is_secured(layout.directory):
-        raise ClusterError(f"cluster {layout.name} is a closed one already.")
+        raise ClusterError(f"cluster {layout.name} is already secured.")
     if not state.exists():
         for node in layout.nodes:
             _require_plain(node)
@@ -87,8 +87,10 @@ async def add_secured_listeners(layout: ClusterLayout) -> None:
     if any(_INTER_BROKER.encode() not in node.properties_path.read_bytes() for node in layout.nodes):
         await _restart_with(layout, with_listener)
     await _restart_with(layout, with_authorizer)
-    print(f"closed     {secured.bootstrap}", *how_to_connect(layout), sep="\n")
-    print(f"Everybody still gets in through {layout.bootstrap}. When all clients have moved: {advise(layout.name, 'secure', ONLY=1)}")
+    print(f"secured    {secured.bootstrap}", *how_to_connect(layout), sep="\n")
+    print(
+        f"{layout.bootstrap} still accepts unauthenticated clients. When all clients have migrated: {advise(layout.name, 'secure', ONLY=1)}"
+    )
 
 
 async def remove_plaintext_listeners(layout: ClusterLayout) -> None:
@@ -96,13 +98,13 @@ async def remove_plaintext_listeners(layout: ClusterLayout) -> None:
     state = layout.directory / FOLDER / MIGRATION_FILE
     if state.exists():
         if any(_INTER_BROKER.encode() not in node.properties_path.read_bytes() for node in layout.nodes):
-            raise ClusterError(f"not every node has a closed listener yet: {advise(layout.name, 'secure')}")
+            raise ClusterError(f"not every node has a secured listener yet. First run: {advise(layout.name, 'secure')}")
         layout = _with_secured_ports(layout)
         save_layout(layout)
         state.unlink()
         await allow_user(layout)
     elif not is_secured(layout.directory):
-        raise ClusterError(f"cluster {layout.name} has open listeners only. First: {advise(layout.name, 'secure')}")
+        raise ClusterError(f"cluster {layout.name} has only plaintext listeners. First run: {advise(layout.name, 'secure')}")
 
     def without_plaintext(text: bytes, _: NodeLayout) -> bytes:
         for key in ("listeners", "advertised.listeners"):
@@ -112,7 +114,7 @@ async def remove_plaintext_listeners(layout: ClusterLayout) -> None:
         return text.replace(_ALLOW_EVERYONE.encode(), b"")
 
     await _restart_with(layout, without_plaintext)
-    print(f"closed     {layout.bootstrap}", *how_to_connect(layout), sep="\n")
+    print(f"secured    {layout.bootstrap}", *how_to_connect(layout), sep="\n")
 
 
 async def _restart_with(layout: ClusterLayout, change: Rewrite) -> None:
@@ -142,6 +144,6 @@ def _require_plain(node: NodeLayout) -> None:
     own = next((key for key in settings if key.startswith(_OWN_KEYS)), None)
     if own is not None or not settings.get("listeners", "").startswith(f"{PLAINTEXT}://"):
         raise ClusterError(
-            f"{node.properties_path} has listeners or security of its own{f' ({own})' if own else ''}. "
-            "docs/security.md tells how to close such a cluster by hand."
+            f"{node.properties_path} has custom listener or security configs{f' ({own})' if own else ''}. "
+            "docs/security.md explains how to secure such a cluster manually."
         )

@@ -53,7 +53,7 @@ async def wait_until_fenced(client: ClusterClient, node: NodeLayout) -> None:
     deadline = time.monotonic() + FENCE_TIMEOUT_S
     while node.node_id in (await describe_cluster(client)).live:
         if time.monotonic() >= deadline:
-            raise ClusterError(f"node {node.node_id} is down, but the cluster still counts on it after {FENCE_TIMEOUT_S:.0f} s.")
+            raise ClusterError(f"node {node.node_id} is down, but the controller has not fenced it after {FENCE_TIMEOUT_S:.0f} s.")
         await trio.sleep(_POLL_S)
 
 
@@ -67,7 +67,7 @@ async def stop(node: NodeLayout, *, number: signal.Signals = signal.SIGTERM) -> 
     gone = await trio.to_thread.run_sync(lambda: wait_until_stopped(node))
     if not gone:
         kill = advise(node.cluster, "kill", NODE=node.node_id)
-        raise ClusterError(f"node {node.node_id} does not stop. Its log is {node.log_path}; `{kill}` ends it.")
+        raise ClusterError(f"node {node.node_id} did not shut down. Its log is {node.log_path}; `{kill}` kills it.")
 
 
 async def wait_until_in_sync(client: ClusterClient) -> ClusterView:
@@ -80,6 +80,6 @@ async def wait_until_in_sync(client: ClusterClient) -> ClusterView:
             return view
         if time.monotonic() >= deadline:
             raise ClusterError(
-                f"{len(lagging)} partitions lack a replica in sync after {IN_SYNC_TIMEOUT_S:.0f} s, such as {lagging[0].id}."
+                f"{len(lagging)} partitions are still under-replicated after {IN_SYNC_TIMEOUT_S:.0f} s, such as {lagging[0].id}."
             )
         await trio.sleep(_POLL_S)

@@ -54,7 +54,7 @@ async def remove_voter(client: ClusterClient, node_id: int) -> bool:
             if node_id not in view.quorum.voters and view.quorum.leader_id not in (-1, node_id):
                 return True
             await trio.sleep(_POLL_S)
-    raise ClusterError(f"the quorum did not settle in {VOTE_TIMEOUT_S:.0f} s after node {node_id} had left it. Call this again.")
+    raise ClusterError(f"the quorum has no new leader {VOTE_TIMEOUT_S:.0f} s after node {node_id} left it. Run this command again.")
 
 
 async def wait_until_voter(client: ClusterClient, node: NodeLayout, *, timeout_s: float = VOTE_TIMEOUT_S) -> None:
@@ -67,7 +67,7 @@ async def wait_until_voter(client: ClusterClient, node: NodeLayout, *, timeout_s
                 return
             await trio.sleep(_POLL_S)
     status = advise(node.cluster, "cluster-status")
-    raise ClusterError(f"node {node.node_id} is no voter that has caught up, after {timeout_s:.0f} s. `{status}` shows the quorum.")
+    raise ClusterError(f"node {node.node_id} has not caught up as a voter after {timeout_s:.0f} s. `{status}` shows the quorum.")
 
 
 def require_quorum_without(view: ClusterView, node: NodeLayout, alive: Sequence[int]) -> None:
@@ -83,7 +83,8 @@ def require_quorum_without(view: ClusterView, node: NodeLayout, alive: Sequence[
     if len(up) <= len(others) // 2:
         down = ", ".join(str(other) for other in others if other not in alive)
         raise ClusterError(
-            f"without node {node_id} only {len(up)} of {len(others)} controllers would be up, which is no majority: start node {down} first"
+            f"without node {node_id} only {len(up)} of {len(others)} controllers would be up, "
+            f"too few for a majority: start node {down} first"
         )
 
 

@@ -136,7 +136,7 @@ def _raise_if_reassigned(view: ClusterView, left: Sequence[Target]) -> None:
     for target in left:
         now = _now(view, target)
         if now is not None and not now.adding and not now.removing and now.replicas != target.replicas:
-            raise ClusterError(f"somebody else has changed the replicas of {now.id} to {now.replicas}. Call this again to plan anew.")
+            raise ClusterError(f"another client has reassigned {now.id} to {now.replicas}. Run this command again for a new plan.")
 
 
 def _now(view: ClusterView, target: Target) -> PartitionView | None:
@@ -147,7 +147,7 @@ def _why_stuck(view: ClusterView, left: Sequence[Target], cluster: str) -> str:
     down = sorted({node_id for each in left for node_id in each.replicas if node_id not in view.live})
     if down:
         return f"waiting for broker {', '.join(map(str, down))}, which is down (`{advise(cluster, 'start', NODE=down[0])}`)"
-    return f"still copying {left[0].partition.id}; a THROTTLE below what is written to it never ends"
+    return f"still copying {left[0].partition.id}; this never finishes if THROTTLE is below its produce rate"
 
 
 class _ProgressTracker:

@@ -33,10 +33,10 @@ async def roll(layout: ClusterLayout) -> None:
     async with client_of(layout) as client:
         await describe_cluster(client)
         if done.node_ids:
-            print(f"going on: node {', '.join(map(str, done.node_ids))} was restarted before")
+            print(f"continuing: node {', '.join(map(str, done.node_ids))} was already restarted")
     for node in layout.nodes:
         if process_state(node) is ProcessState.STOPPED:
-            print(f"node {node.node_id} does not run: starting it first")
+            print(f"node {node.node_id} is not running: starting it first")
             nodes.start(layout, node)
     with progress("rolling", lines_every_s=0) as report:
         count = layout.node_count

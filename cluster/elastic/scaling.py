@@ -62,7 +62,7 @@ async def scale_out(layout: ClusterLayout, *, roles: Sequence[str], bytes_per_se
         await describe_cluster(client)  # Fails early if the cluster does not respond.
         if joining:
             node = joining[0]
-            print(f"node {node.node_id} is on its way in: going on with it")
+            print(f"node {node.node_id} is still joining: continuing with it")
         else:
             added = next_node(layout, roles)
             layout = with_extra_ports(layout.with_node(added))
@@ -70,13 +70,13 @@ async def scale_out(layout: ClusterLayout, *, roles: Sequence[str], bytes_per_se
             node = layout.node(added.node_id)
         nodes.start(layout, node)
         await nodes.wait_until_unfenced(client, node)
-        print(f"node {node.node_id} runs on {node.address} as {' and '.join(node.roles)}", flush=True)
+        print(f"node {node.node_id} is running on {node.address} as {' and '.join(node.roles)}", flush=True)
         if node.is_controller:
             await add_voter(client, node)
-            print(f"node {node.node_id} votes on the metadata", flush=True)
+            print(f"node {node.node_id} is a voter in the metadata quorum", flush=True)
         before = await describe_cluster(client, with_sizes=True)
         plan = fair_share(placed_brokers(before, leaving=leaving), placed_partitions(before))
-        await _move(layout, client, before, plan, what=f"sharing with node {node.node_id}", bytes_per_second=bytes_per_second)
+        await _move(layout, client, before, plan, what=f"moving replicas to node {node.node_id}", bytes_per_second=bytes_per_second)
         layout = layout.with_node(attrs.evolve(node, state=NodeState.MEMBER))
         save_layout(layout)
         print(shares_table(before, await describe_cluster(client, with_sizes=True)))
@@ -116,7 +116,10 @@ async def scale_in(layout: ClusterLayout, *, node_id: int, bytes_per_second: int
         view = await describe_cluster(client)
         require_quorum_without(view, node, view.live)
         if await remove_voter(client, node_id):
-            print(f"node {node_id} votes no more; node {(await describe_cluster(client)).quorum.leader_id} leads the quorum", flush=True)
+            print(
+                f"node {node_id} is no longer a voter; node {(await describe_cluster(client)).quorum.leader_id} leads the quorum",
+                flush=True,
+            )
         await nodes.stop(node)
         # A topic that was created during the drain may have a replica on this node, if the cordon took effect too late.
         await _drain(layout, client, node, bytes_per_second=bytes_per_second)
@@ -125,10 +128,10 @@ async def scale_in(layout: ClusterLayout, *, node_id: int, bytes_per_second: int
         save_layout(layout)
         print(shares_table(before, await describe_cluster(client, with_sizes=True)))
     if keep_data:
-        print(f"node {node_id} is gone from cluster {layout.name}; its files stay in {node.directory}")
+        print(f"node {node_id} was removed from cluster {layout.name}; its files are kept in {node.directory}")
     else:
         delete_node(node)
-        print(f"node {node_id} is gone from cluster {layout.name}, with its files. KEEP_DATA=1 would have kept them.")
+        print(f"node {node_id} was removed from cluster {layout.name}, and its files were deleted. KEEP_DATA=1 keeps them.")
 
 
 def _others(layout: ClusterLayout, node: NodeLayout) -> ClusterLayout:
@@ -143,14 +146,14 @@ def _require_removable(view: ClusterView, layout: ClusterLayout, node: NodeLayou
     others = [each for each in layout.in_state(NodeState.LEAVING) if each.node_id != node.node_id]
     if others:
         first = others[0].node_id
-        raise ClusterError(f"node {first} is on its way out: {advise(layout.name, 'scale-in', NODE=first)} first.")
+        raise ClusterError(f"node {first} is still being removed. First run: {advise(layout.name, 'scale-in', NODE=first)}")
     require_quorum_without(view, node, view.live)
     _plan_drain(view, node)
     if node.node_id not in view.live:
         alone = [partition.id for partition in view.on(node.node_id) if not [each for each in partition.isr if each != node.node_id]]
         if alone:
             raise ClusterError(
-                f"node {node.node_id} is down, and only it has all records of {len(alone)} partitions, such as {alone[0]}: "
+                f"node {node.node_id} is down, and is the only in-sync replica of {len(alone)} partitions, such as {alone[0]}: "
                 f"{advise(layout.name, 'start', NODE=node.node_id)} first"
             )
 
@@ -172,7 +175,7 @@ async def _drain(layout: ClusterLayout, client: ClusterClient, node: NodeLayout,
             return
         plan = _plan_drain(view, node)
         await _move(layout, client, view, plan, what=f"draining node {node_id}", bytes_per_second=bytes_per_second)
-    raise ClusterError(f"node {node_id} gets new replicas as fast as they are moved off it. Stop creating topics, and call this again.")
+    raise ClusterError(f"node {node_id} gets new replicas as fast as they are moved off it. Stop creating topics, and try again.")
 
 
 async def _cordon(client: ClusterClient, view: ClusterView, node_id: int) -> None:

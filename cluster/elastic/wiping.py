@@ -23,14 +23,14 @@ async def wipe(layout: ClusterLayout, *, node_id: int, kill: bool, force: bool) 
     if not force:
         others = layout.without_node(node_id)
         if not others.nodes:
-            raise ClusterError(f"node {node_id} is the only one: its data is all there is. FORCE=1 deletes it all the same.")
+            raise ClusterError(f"node {node_id} is the only node, so all data would be lost. FORCE=1 deletes it anyway.")
         async with client_of(others) as client:
             _require_copies(await describe_cluster(client), node)
     await nodes.stop(node, number=signal.SIGKILL if kill else signal.SIGTERM)
     delete_data(node)
     how = "was killed" if kill else "was stopped"
     start = advise(layout.name, "start", NODE=node_id)
-    print(f"node {node_id} {how}, and its data is deleted. `{start}` brings it back empty, and the others refill it.")
+    print(f"node {node_id} {how}, and its data is deleted. `{start}` starts it empty, and it then replicates from the other nodes.")
 
 
 def _require_copies(view: ClusterView, node: NodeLayout) -> None:
@@ -43,6 +43,6 @@ def _require_copies(view: ClusterView, node: NodeLayout) -> None:
     ]
     if alone:
         raise ClusterError(
-            f"only node {node.node_id} has all records of {len(alone)} partitions, such as {alone[0]}: they would be lost. "
-            "Give these topics more replicas, or wait until others are in sync; FORCE=1 deletes them all the same."
+            f"node {node.node_id} is the only live in-sync replica of {len(alone)} partitions, such as {alone[0]}: they would be lost. "
+            "Give these topics more replicas, or wait until other replicas are in sync. FORCE=1 deletes them anyway."
         )

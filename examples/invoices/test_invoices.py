@@ -79,7 +79,7 @@ def test_lost_response_does_not_duplicate_an_invoice(kafka, topics, application,
 
 def test_every_order_gets_one_invoice_when_a_leader_crashes(kafka, topics, application, order: Orders, invoiced: Invoices) -> None:
     order(range(10))
-    assert invoiced(10) == list(range(10)), "the application is at work"
+    assert invoiced(10) == list(range(10)), "the application is running"
     order(range(10, 50))
     kafka.cluster.kill(kafka.cluster.leader_of(topics[1]))
     order(range(50, 100))

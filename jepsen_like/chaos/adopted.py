@@ -78,9 +78,7 @@ def adopted(name: str) -> Cluster:
         pid = pid_of(each)
         if pid is None:
             start = advise(name, "start", NODE=each.node_id)
-            raise ClusterError(
-                f"node {each.node_id} of cluster {name} does not run. `{start}` starts it, so that only chaos is wrong there."
-            )
+            raise ClusterError(f"node {each.node_id} of cluster {name} is not running. Chaos needs all nodes: start it with `{start}`.")
         nodes.append(Node(each.node_id, each.port, each.directory, AdoptedProcess(each, pid)))
     system = AdoptedNodes("raftkafka", nodes, layout=layout)
     return Cluster(

@@ -20,8 +20,8 @@ class Sample:
     """The numbers of offline and of under-replicated partitions at one moment. Both are None if no node responded."""
 
     at_s: float
-    leaderless: int | None
-    incomplete: int | None
+    offline: int | None
+    under_replicated: int | None
 
 
 @attrs.frozen(kw_only=True)
@@ -38,7 +38,7 @@ class AvailabilityMonitor(threading.Thread):
     """Samples the partition states until the run ends."""
 
     def __init__(self, *, cluster: Cluster, recording: Recording, stop: threading.Event) -> None:
-        super().__init__(name="onlooker", daemon=True)
+        super().__init__(name="availability-monitor", daemon=True)
         self.samples: list[Sample] = []
         self.error: BaseException | None = None
         self._cluster = cluster
@@ -57,10 +57,10 @@ class AvailabilityMonitor(threading.Thread):
         at_s = self._recording.elapsed_s()
         view = self._cluster.view()
         if view is None:
-            self.samples.append(Sample(at_s=at_s, leaderless=None, incomplete=None))
+            self.samples.append(Sample(at_s=at_s, offline=None, under_replicated=None))
             return
-        leaderless = sum(each.leader_id < 0 for each in view.partitions)
-        self.samples.append(Sample(at_s=at_s, leaderless=leaderless, incomplete=sum(not each.healthy for each in view.partitions)))
+        offline = sum(each.leader_id < 0 for each in view.partitions)
+        self.samples.append(Sample(at_s=at_s, offline=offline, under_replicated=sum(not each.healthy for each in view.partitions)))
 
 
 def fault_impacts(samples: Sequence[Sample], spans: Iterable[FaultSpan]) -> list[FaultImpact]:
@@ -68,7 +68,9 @@ def fault_impacts(samples: Sequence[Sample], spans: Iterable[FaultSpan]) -> list
     ordered = sorted(spans, key=lambda span: span.begin_ns)
     end_s = samples[-1].at_s if samples else 0.0
     rows = [
-        FaultImpact(fault=WHOLE_RUN, times=1, offline_s=_longest(samples, "leaderless"), under_replicated_s=_longest(samples, "incomplete"))
+        FaultImpact(
+            fault=WHOLE_RUN, times=1, offline_s=_longest(samples, "offline"), under_replicated_s=_longest(samples, "under_replicated")
+        )
     ]
     periods: dict[str, list[tuple[float, float]]] = {}
     for span, following in zip(ordered, [*ordered[1:], None], strict=True):
@@ -80,8 +82,8 @@ def fault_impacts(samples: Sequence[Sample], spans: Iterable[FaultSpan]) -> list
             FaultImpact(
                 fault=fault,
                 times=len(times),
-                offline_s=max(_longest(each, "leaderless") for each in during),
-                under_replicated_s=max(_longest(each, "incomplete") for each in during),
+                offline_s=max(_longest(each, "offline") for each in during),
+                under_replicated_s=max(_longest(each, "under_replicated") for each in during),
             )
         )
     return rows

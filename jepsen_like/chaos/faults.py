@@ -58,9 +58,9 @@ def faults_named(text: str) -> tuple[str, ...]:
         if name not in FAULTS:
             near = difflib.get_close_matches(name, FAULTS, n=1, cutoff=0.5)
             hint = f"Did you mean {near[0]}? " if near else ""
-            raise UnknownFault(f"there is no fault {name!r}. {hint}Those there are: {', '.join(FAULTS)}.")
+            raise UnknownFault(f"there is no fault {name!r}. {hint}The faults are: {', '.join(FAULTS)}.")
     if not names:
-        raise UnknownFault(f"no fault is named. Those there are: {', '.join(FAULTS)}.")
+        raise UnknownFault(f"no fault is named. The faults are: {', '.join(FAULTS)}.")
     return names
 
 
@@ -100,13 +100,13 @@ def _kill_all(cluster: Cluster, _rng: Random) -> ActiveFault:
 def _pause(cluster: Cluster, rng: Random) -> ActiveFault:
     node_id, what = _victim(cluster, rng)
     cluster.pause([node_id])
-    return ActiveFault(nodes=[node_id], text=f"freeze {what}", undo=lambda: cluster.resume([node_id]))
+    return ActiveFault(nodes=[node_id], text=f"pause {what}", undo=lambda: cluster.resume([node_id]))
 
 
 def _stop(cluster: Cluster, rng: Random) -> ActiveFault:
     node_id, what = _victim(cluster, rng)
     cluster.stop([node_id])
-    return ActiveFault(nodes=[node_id], text=f"stop {what}, cleanly", undo=lambda: cluster.start([node_id]))
+    return ActiveFault(nodes=[node_id], text=f"gracefully shut down {what}", undo=lambda: cluster.start([node_id]))
 
 
 def _rolling(cluster: Cluster, rng: Random) -> ActiveFault:
@@ -144,7 +144,7 @@ def _both(a: int, others: Sequence[int]) -> list[Pair]:
 
 def _isolate(cluster: Cluster, rng: Random) -> ActiveFault:
     node_id, what = _victim(cluster, rng)
-    return _cut(cluster, _both(node_id, cluster.node_ids), [node_id], f"cut {what}, off from all others")
+    return _cut(cluster, _both(node_id, cluster.node_ids), [node_id], f"isolate {what}")
 
 
 def _isolate_leader(cluster: Cluster, rng: Random) -> ActiveFault:
@@ -153,12 +153,12 @@ def _isolate_leader(cluster: Cluster, rng: Random) -> ActiveFault:
     view = cluster.view()
     led = sorted({each.leader_id for each in view.partitions if each.leader_id in cluster.node_ids}) if view else []
     node_id = led[int(place * len(led))] if led else anyone
-    return _cut(cluster, _both(node_id, cluster.node_ids), [node_id], f"cut node {node_id}, a leader, off from all others")
+    return _cut(cluster, _both(node_id, cluster.node_ids), [node_id], f"isolate node {node_id}, a partition leader")
 
 
 def _pair(cluster: Cluster, rng: Random) -> ActiveFault:
     a, b = rng.sample(cluster.node_ids, 2) if len(cluster.node_ids) > 1 else (1, 1)
-    return _cut(cluster, _both(a, [b]), [a, b], f"cut nodes {a} and {b} off from each other: the others still reach both (a bridge)")
+    return _cut(cluster, _both(a, [b]), [a, b], f"drop the traffic between nodes {a} and {b}; the others still reach both (a bridge)")
 
 
 def _one_way(cluster: Cluster, rng: Random) -> ActiveFault:
@@ -167,9 +167,9 @@ def _one_way(cluster: Cluster, rng: Random) -> ActiveFault:
     if rng.random() < 0.5:
         others = others[: 1 + int(rng.random() * len(others))]
     if rng.random() < 0.5:
-        pairs, text = [(node_id, each) for each in others], f"nothing passes from {what}, to {_list(others)}; the way back is open"
+        pairs, text = [(node_id, each) for each in others], f"drop the outbound traffic to {_list(others)} of {what}"
     else:
-        pairs, text = [(each, node_id) for each in others], f"nothing passes from {_list(others)} to {what}; the way back is open"
+        pairs, text = [(each, node_id) for each in others], f"drop the inbound traffic from {_list(others)} to {what}"
     return _cut(cluster, pairs, [node_id, *others], text)
 
 
@@ -191,7 +191,7 @@ def _halves(cluster: Cluster, rng: Random) -> ActiveFault:
     minority = sorted(order[: (len(order) - 1) // 2])
     majority = [each for each in cluster.node_ids if each not in minority]
     pairs = [pair for each in minority for pair in _both(each, majority)]
-    return _cut(cluster, pairs, minority, f"cut {_list(minority)} off from {_list(majority)}")
+    return _cut(cluster, pairs, minority, f"isolate {_list(minority)} from {_list(majority)}")
 
 
 _PARTITIONS: tuple[Begin, ...] = (_isolate, _isolate_leader, _pair, _one_way, _ring, _halves)
@@ -208,7 +208,7 @@ def _delay(cluster: Cluster, rng: Random) -> ActiveFault:
         delays[pair] = rng.randint(10, MAX_DELAY_MS)
     cluster.shape(delays_ms=delays)
     longest = max(delays.values(), default=0)
-    return ActiveFault(nodes=[node_id], text=f"frames of {what}, from and to others, take up to {longest} ms longer", undo=cluster.shape)
+    return ActiveFault(nodes=[node_id], text=f"add up to {longest} ms of delay to the traffic of {what}", undo=cluster.shape)
 
 
 def _list(node_ids: Sequence[int]) -> str:
@@ -216,19 +216,19 @@ def _list(node_ids: Sequence[int]) -> str:
 
 
 FAULTS: Mapping[str, Fault] = {
-    "kill": Fault("SIGKILL to a node (any, a partition's leader, or the active controller), and a start a while later", _kill),
-    "kill-all": Fault("SIGKILL to all nodes at once, and their start: memory is lost, the page cache is not", _kill_all, (1.0, 3.0)),
-    "pause": Fault("SIGSTOP to a node, SIGCONT a while later: it was away and does not know it", _pause, (3.0, 15.0)),
-    "stop": Fault("a clean stop of a node, and a start a while later", _stop, (1.0, 6.0)),
-    "rolling": Fault("a clean restart of every node, one after the other", _rolling, (1.0, 3.0)),
-    "partition": Fault("one of the partitions below, drawn each time", _any_partition, (5.0, 15.0)),
-    "isolate": Fault("a node is cut off from all others", _isolate, (5.0, 15.0)),
-    "isolate-leader": Fault("the leader of a partition is cut off from all others", _isolate_leader, (5.0, 15.0)),
-    "bridge": Fault("two nodes are cut off from each other, the others reach both", _pair, (5.0, 15.0)),
-    "one-way": Fault("nothing passes from a node to others, or from others to it; the way back is open", _one_way, (5.0, 15.0)),
-    "ring": Fault("every node reaches a majority, no two the same one", _ring, (5.0, 15.0)),
-    "halves": Fault("a minority is cut off from the majority", _halves, (5.0, 15.0)),
-    "delay": Fault(f"frames of a node take 10 to {MAX_DELAY_MS} ms longer, each way another time", _delay, (5.0, 15.0)),
+    "kill": Fault("crash a node with SIGKILL (any, a partition leader, or the active controller), and restart it later", _kill),
+    "kill-all": Fault("crash all nodes at once and restart them; the page cache survives", _kill_all, (1.0, 3.0)),
+    "pause": Fault("pause a node with SIGSTOP, and resume it later", _pause, (3.0, 15.0)),
+    "stop": Fault("shut a node down gracefully, and restart it later", _stop, (1.0, 6.0)),
+    "rolling": Fault("restart every node gracefully, one after the other", _rolling, (1.0, 3.0)),
+    "partition": Fault("one of the network partitions below, chosen at random each time", _any_partition, (5.0, 15.0)),
+    "isolate": Fault("isolate a node from all others", _isolate, (5.0, 15.0)),
+    "isolate-leader": Fault("isolate a partition leader from all others", _isolate_leader, (5.0, 15.0)),
+    "bridge": Fault("drop the traffic between two nodes; the others reach both", _pair, (5.0, 15.0)),
+    "one-way": Fault("drop only the outbound or only the inbound traffic of a node", _one_way, (5.0, 15.0)),
+    "ring": Fault("let every node reach a different majority", _ring, (5.0, 15.0)),
+    "halves": Fault("isolate a minority from the majority", _halves, (5.0, 15.0)),
+    "delay": Fault(f"delay a node's traffic by 10 to {MAX_DELAY_MS} ms, differently on each link", _delay, (5.0, 15.0)),
 }
 
 DEFAULT_FAULTS = "kill,pause,stop,rolling,partition,delay,kill-all"

@@ -93,7 +93,7 @@ class Nemesis(threading.Thread):
         self._cluster.resume(self._cluster.node_ids)
         self._cluster.start(self._cluster.node_ids)
         self.active_fault = ""
-        self.note("heal: every node runs and reaches every other")
+        self.note("heal: all nodes are running and connected")
         self._recording.nemesis("heal", {"fault": "heal", "nodes": self._cluster.node_ids, "phase": "end"})
 
     def _one(self, planned: PlannedFault) -> None:
@@ -112,9 +112,9 @@ class Nemesis(threading.Thread):
         """Reports and restarts nodes that exited unexpectedly. Between faults, every node should be running."""
         for node_id in self._cluster.dead():
             self.crashes.append(
-                f"Node {node_id} ended by itself before {self._recording.elapsed_s():.0f} s; node{node_id}.log may say why."
+                f"Node {node_id} exited unexpectedly before {self._recording.elapsed_s():.0f} s; node{node_id}.log may say why."
             )
-            self.note(f"node {node_id} has ended by itself; it is started again")
+            self.note(f"node {node_id} exited unexpectedly; restarting it")
             self._cluster.start([node_id])
 
     def _end(self, planned: PlannedFault, begun: ActiveFault) -> None:

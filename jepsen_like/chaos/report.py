@@ -76,25 +76,25 @@ def report_text(report: Report, history: History, verdict: Verdict, *, files: Se
     lines = [f"{report.version}: {outcome.value}. {reason}", ""]
     lines += [f"  {name:<14}{value}" for name, value in report.options.items()]
     if verdict.availability:
-        lines += ["", "  under                 times   seconds     acked    per s   served   longest gap"]
+        lines += ["", "  fault                 times   seconds     acked    per s   availability   longest gap"]
     for row in verdict.availability:
         lines.append(
-            f"  {row.fault:<20}{row.times:>7}{row.seconds:>10.1f}{row.acknowledged:>10}{rate(row):>9.0f}{row.share:>9.1%}"
+            f"  {row.fault:<20}{row.times:>7}{row.seconds:>10.1f}{row.acknowledged:>10}{rate(row):>9.0f}{row.share:>15.1%}"
             f"{row.longest_gap_s:>12.1f} s"
         )
     if report.samples:
-        lines += ["", "  under                 times   some without leader   some without replicas"]
+        lines += ["", "  fault                 times       longest offline   longest under-replicated"]
     for impact in fault_impacts(report.samples, fault_spans(history)) if report.samples else ():
-        lines.append(f"  {impact.fault:<20}{impact.times:>7}{impact.offline_s:>20.1f} s{impact.under_replicated_s:>22.1f} s")
+        lines.append(f"  {impact.fault:<20}{impact.times:>7}{impact.offline_s:>20.1f} s{impact.under_replicated_s:>25.1f} s")
     lines += ["", *(f"  {note}" for note in (*report.crashes, *report.notes))]
     operations = {op.index: op for op in history.operations}
     for group in grouped(verdict.anomalies, history):
         example = group.anomalies[0]
-        lines += ["", f"  {len(group.anomalies)} x {group.kind}, under: {group.fault}", f"    {example.text}"]
+        lines += ["", f"  {len(group.anomalies)} x {group.kind}, fault: {group.fault}", f"    {example.text}"]
         lines += [f"      {_short(_line(operations[index]), MAX_LINE)}" for index in example.operations if index in operations]
     if report.command:
         lines += ["", f"  Repeat it with: {report.command}"]
-    lines += ["", f"  Beside this: {', '.join(files)}"] if files else []
+    lines += ["", f"  Other files: {', '.join(files)}"] if files else []
     return "\n".join(lines).rstrip() + "\n"
 
 
@@ -105,8 +105,8 @@ def overall_outcome(report: Report, verdict: Verdict) -> tuple[Outcome, str]:
     if report.has_own_clients:
         return verdict.outcome, verdict.reason
     if report.is_healthy and not report.crashes:
-        return Outcome.VALID, "Every partition came to have its leader and all its replicas again. What your clients saw, they must say."
-    return Outcome.INVALID, "The cluster did not come to itself." if not report.is_healthy else "A node ended by itself."
+        return Outcome.VALID, "Every partition recovered its leader and all its replicas. Your own clients were not checked."
+    return Outcome.INVALID, "The cluster did not recover." if not report.is_healthy else "A node exited unexpectedly."
 
 
 def report_page(report: Report, history: History, verdict: Verdict, *, files: Iterable[str] = ()) -> str:
@@ -114,7 +114,7 @@ def report_page(report: Report, history: History, verdict: Verdict, *, files: It
     made = time.strftime("%Y-%m-%d %H:%M:%S")
     outcome, reason = overall_outcome(report, verdict)
     plots = [
-        "<h2>Acknowledged sends a second, with the faults in force</h2>" + acknowledged_chart(history),
+        "<h2>Acknowledged sends per second, with the active faults</h2>" + acknowledged_chart(history),
         *(f"<h2>{_text(title)}</h2>{svg}" for title, svg in all_plots(history, verdict)),
     ]
     parts = [
@@ -128,10 +128,10 @@ def report_page(report: Report, history: History, verdict: Verdict, *, files: It
         "<h2>Anomalies</h2>" + _anomalies(verdict.anomalies, history, none="None.") if report.has_own_clients else "",
         *(plots if report.has_own_clients else ()),
         _allowed(verdict, history),
-        "<h2>What was done to the cluster</h2><pre>" + _text("\n".join(report.fault_log) or "Nothing.") + "</pre>",
+        "<h2>Injected faults</h2><pre>" + _text("\n".join(report.fault_log) or "Nothing.") + "</pre>",
         "<h2>Operations</h2>" + _operations_table(history) if report.has_own_clients else "",
         "<h2>The run</h2>" + _table(report.options),
-        "<h2>Settings of the nodes, beside their defaults</h2>" + _table(report.settings) if report.settings else "",
+        "<h2>Non-default node configs</h2>" + _table(report.settings) if report.settings else "",
     ]
     title = f"Chaos: {report.version} {outcome.value}"
     head = f"<meta charset=utf-8><title>{_text(title)}</title><style>{_STYLE}</style>"
@@ -144,15 +144,15 @@ def rate(row: Availability) -> float:
 
 
 def _availability(rows: Iterable[Availability]) -> str:
-    columns = ("times", "seconds", "acknowledged", "per second", "served", "longest gap")
-    head = "<tr><th>under" + "".join(f"<th class=n>{column}" for column in columns)
+    columns = ("times", "seconds", "acknowledged", "per second", "availability", "longest gap")
+    head = "<tr><th>fault" + "".join(f"<th class=n>{column}" for column in columns)
     body = "".join(
         f"<tr><td>{_text(row.fault)}<td class=n>{row.times}<td class=n>{row.seconds:.1f}<td class=n>{row.acknowledged}"
         f"<td class=n>{rate(row):.0f}<td class=n>{row.share:.1%}<td class=n>{row.longest_gap_s:.1f} s"
         for row in rows
     )
     note = (
-        "<p class=quiet>Served: the share of the time that is not part of a second or more without an acknowledgement. Longest "
+        "<p class=quiet>Availability: the share of the time outside gaps of a second or more without an acknowledgement. Longest "
         "gap: the longest time without one.</p>"
     )
     return f"<table><thead>{head}</thead><tbody>{body}</tbody></table>{note}"
@@ -160,12 +160,12 @@ def _availability(rows: Iterable[Availability]) -> str:
 
 def _fault_impacts(report: Report, history: History) -> str:
     """Returns the table of offline and under-replicated periods of the user's partitions."""
-    head = "<tr><th>under<th class=n>times<th class=n>some had no leader<th class=n>some lacked replicas"
+    head = "<tr><th>fault<th class=n>times<th class=n>offline<th class=n>under-replicated"
     body = "".join(
         f"<tr><td>{_text(row.fault)}<td class=n>{row.times}<td class=n>{row.offline_s:.1f} s<td class=n>{row.under_replicated_s:.1f} s"
         for row in fault_impacts(report.samples, fault_spans(history))
     )
-    return f"<table><thead>{head}</thead><tbody>{body}</tbody></table><p class=quiet>The longest times, until the next fault came.</p>"
+    return f"<table><thead>{head}</thead><tbody>{body}</tbody></table><p class=quiet>The longest periods before the next fault.</p>"
 
 
 def _anomalies(anomalies: Sequence[Anomaly], history: History, *, none: str) -> str:
@@ -175,7 +175,7 @@ def _anomalies(anomalies: Sequence[Anomaly], history: History, *, none: str) -> 
     by_index = {op.index: op for op in history.operations}
     groups = grouped(anomalies, history)
     rows = "".join(f"<tr><td class=kind>{_text(each.kind)}<td>{_text(each.fault)}<td class=n>{len(each.anomalies)}" for each in groups)
-    table = f"<table><thead><tr><th>kind<th>under<th class=n>times</thead><tbody>{rows}</tbody></table>"
+    table = f"<table><thead><tr><th>kind<th>fault<th class=n>times</thead><tbody>{rows}</tbody></table>"
     return table + "".join(_example(group, by_index) for group in groups)
 
 
@@ -183,7 +183,7 @@ def _example(group: Group, by_index: Mapping[int, Op]) -> str:
     example = group.anomalies[0]
     lines = "\n".join(_operation(by_index[index]) for index in example.operations if index in by_index)
     return (
-        f"<details open><summary><span class=kind>{_text(group.kind)}</span>, under {_text(group.fault)}: {_text(example.text)}</summary>"
+        f"<details open><summary><span class=kind>{_text(group.kind)}</span>, fault {_text(group.fault)}: {_text(example.text)}</summary>"
         f"<pre>{_text(lines)}</pre></details>"
     )
 
@@ -191,7 +191,7 @@ def _example(group: Group, by_index: Mapping[int, Op]) -> str:
 def _allowed(verdict: Verdict, history: History) -> str:
     if not verdict.allowed:
         return ""
-    return "<h2>What this workload allows</h2>" + _anomalies(verdict.allowed, history, none="")
+    return "<h2>Anomalies that this workload allows</h2>" + _anomalies(verdict.allowed, history, none="")
 
 
 def _operation(op: Op) -> str:

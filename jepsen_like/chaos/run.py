@@ -105,53 +105,53 @@ class RunResult:
         return EXIT_CODES[self.outcome] if self.report.has_own_clients else 0
 
 
-def run_chaos(wishes: Options) -> RunResult:
+def run_chaos(options: Options) -> RunResult:
     """Executes a run. Raises `ChaosError` if the options are invalid or the cluster does not start."""
     raise_open_file_limit()  # the clients and proxies need more than the 256 descriptors that macOS allows by default
-    running = _running(wishes)
-    nemesis = _nemesis(wishes, running.node_ids if running is not None else range(1, wishes.node_count + 1))
-    directory = _report_directory(wishes)
+    running = _running(options)
+    nemesis = _nemesis(options, running.node_ids if running is not None else range(1, options.node_count + 1))
+    directory = _report_directory(options)
     scratch = Path(tempfile.mkdtemp(prefix="raftkafka-chaos-"))
     with ProgressLine() as line:
         try:
             line.say(f"Report: {directory}")
-            cluster = running or _make(wishes, scratch)
+            cluster = running or _make(options, scratch)
             log_starts = {node_id: path.stat().st_size for node_id, path in cluster.log_paths().items() if path.exists()}
             report = Report(
-                wishes=_options_as_text(wishes, len(cluster.node_ids)),
+                options=_options_as_text(options, len(cluster.node_ids)),
                 version=cluster.version,
                 settings=dict(cluster.settings),
                 notes=[],
                 fault_log=[],
                 crashes=[],
-                seed=wishes.seed,
-                command=wishes.command,
-                has_own_clients=wishes.workload.has_clients,
+                seed=options.seed,
+                command=options.command,
+                has_own_clients=options.workload.has_clients,
             )
             try:
                 with _interrupts():
-                    _run_workload(wishes, nemesis, cluster, directory, report, line)
+                    _run_workload(options, nemesis, cluster, directory, report, line)
             finally:
-                line.say("Leaving the cluster as it was." if cluster.is_adopted else "Ending the nodes.")
+                line.say("Leaving the cluster running." if cluster.is_adopted else "Stopping the nodes.")
                 _keep_logs(cluster, directory, log_starts)
                 cluster.close()
                 _keep_logs(cluster, directory, log_starts)
         finally:
             shutil.rmtree(scratch, ignore_errors=True)
         line.say("Checking the history.")
-    return _check_and_report(wishes, directory, report)
+    return _check_and_report(options, directory, report)
 
 
-def _running(wishes: Options) -> Cluster | None:
+def _running(options: Options) -> Cluster | None:
     """Returns the existing cluster that the options name, if any."""
-    if not wishes.cluster:
+    if not options.cluster:
         return None
-    if wishes.system != "raftkafka" or wishes.broken_rules:
-        raise InvalidOptions("a cluster that runs is one of ours, with the rules that it has.")
+    if options.system != "raftkafka" or options.broken_rules:
+        raise InvalidOptions("--name uses a running raftkafka cluster, so it cannot be combined with --system or --break.")
     from jepsen_like.chaos.adopted import adopted
 
     try:
-        return adopted(wishes.cluster)
+        return adopted(options.cluster)
     except ClusterError as error:
         raise InvalidOptions(str(error)) from None
 
@@ -159,107 +159,107 @@ def _running(wishes: Options) -> Cluster | None:
 MakeNemesis = Callable[[Cluster, Recording, threading.Event], Nemesis | ScriptedNemesis]
 
 
-def _nemesis(wishes: Options, node_ids: Sequence[int]) -> MakeNemesis:
+def _nemesis(options: Options, node_ids: Sequence[int]) -> MakeNemesis:
     """Returns a factory for the fault injector, which follows the script or else a random plan from the seed."""
-    if not wishes.script:
-        plan = _plan(wishes)
+    if not options.script:
+        plan = _plan(options)
         return lambda cluster, recording, stop: Nemesis(cluster=cluster, plan=plan, recording=recording, stop=stop)
     try:
-        steps = steps_of(wishes.script, node_ids=node_ids)
+        steps = steps_of(options.script, node_ids=node_ids)
     except UnsupportedFault as error:
         raise InvalidOptions(str(error)) from None
     return lambda cluster, recording, stop: ScriptedNemesis(cluster=cluster, steps=steps, recording=recording, stop=stop)
 
 
-def _plan(wishes: Options) -> tuple[PlannedFault, ...]:
-    if wishes.system not in SYSTEMS:
-        raise InvalidOptions(f"there is no system {wishes.system!r}. Those there are: {', '.join(SYSTEMS)}.")
-    if wishes.broken_rules and wishes.system != "raftkafka":
-        raise InvalidOptions("rules can be broken in raftkafka only.")
-    if wishes.node_count < 1 or wishes.time_s <= 0:
-        raise InvalidOptions("a run needs at least one node and some time.")
-    return plan_faults(seed=wishes.seed, faults=faults_named(wishes.faults), time_s=wishes.time_s, interval_s=wishes.fault_interval_s)
+def _plan(options: Options) -> tuple[PlannedFault, ...]:
+    if options.system not in SYSTEMS:
+        raise InvalidOptions(f"there is no system {options.system!r}. The systems are: {', '.join(SYSTEMS)}.")
+    if options.broken_rules and options.system != "raftkafka":
+        raise InvalidOptions("safety rules can be disabled only in raftkafka.")
+    if options.node_count < 1 or options.time_s <= 0:
+        raise InvalidOptions("a run needs at least one node and a positive duration.")
+    return plan_faults(seed=options.seed, faults=faults_named(options.faults), time_s=options.time_s, interval_s=options.fault_interval_s)
 
 
-def _report_directory(wishes: Options) -> Path:
-    stem = f"{time.strftime('%Y%m%d-%H%M%S')}-{wishes.system}"
+def _report_directory(options: Options) -> Path:
+    stem = f"{time.strftime('%Y%m%d-%H%M%S')}-{options.system}"
     for suffix in ("", *(f"-{number}" for number in range(2, 100))):
-        directory = wishes.directory / (stem + suffix)
+        directory = options.directory / (stem + suffix)
         with contextlib.suppress(FileExistsError):
             directory.mkdir(parents=True)
             return directory
-    raise ChaosError(f"no room for one more report in {wishes.directory}.")
+    raise ChaosError(f"too many reports with the same timestamp in {options.directory}. Try again.")
 
 
-def _make(wishes: Options, scratch: Path) -> Cluster:
+def _make(options: Options, scratch: Path) -> Cluster:
     try:
         return make_cluster(
-            wishes.system, scratch, wishes.node_count, broken_rules=wishes.broken_rules, default_settings=wishes.workload.is_steady
+            options.system, scratch, options.node_count, broken_rules=options.broken_rules, default_settings=options.workload.is_steady
         )
     except KafkaUnavailable as error:
         raise InvalidOptions(str(error)) from None
 
 
 def _run_workload(
-    wishes: Options, make_nemesis: MakeNemesis, cluster: Cluster, directory: Path, report: Report, line: ProgressLine
+    options: Options, make_nemesis: MakeNemesis, cluster: Cluster, directory: Path, report: Report, line: ProgressLine
 ) -> None:
     """Runs the workload and the faults, heals, and reads everything back. Ctrl-C skips ahead, so that the report is still written."""
     if cluster.is_adopted:
-        line.say(f"Breaking the cluster {wishes.cluster} of {cluster.version}: {cluster.bootstrap}")
+        line.say(f"Injecting faults into cluster {options.cluster} of {cluster.version}: {cluster.bootstrap}")
     else:
-        line.say(f"Starting {wishes.node_count} nodes of {cluster.version}.")
+        line.say(f"Starting {options.node_count} nodes of {cluster.version}.")
         cluster.start(cluster.node_ids)
     if not wait_until(cluster.is_healthy, timeout_s=READY_TIMEOUT_S):
-        raise ChaosError(f"the cluster was not well within {READY_TIMEOUT_S:.0f} s; the logs are in {directory}.")
+        raise ChaosError(f"the cluster was not healthy within {READY_TIMEOUT_S:.0f} s; the logs are in {directory}.")
     _require_network_control(cluster)
     topic = f"chaos-{directory.name}" if cluster.is_adopted else TOPIC
     if report.has_own_clients:
-        _create_topic(cluster, wishes, topic)
-    shares = wishes.workload.consumers is Consumers.SHARE
-    options = {
+        _create_topic(cluster, options, topic)
+    shares = options.workload.consumers is Consumers.SHARE
+    checker_options = {
         "acks": "all",
-        "subscribe": wishes.workload.consumers.subscribe,
-        **({"shared": wishes.workload.keys, "held_ms": RECORD_LOCK_MS} if shares else {}),
-        **(history_options(wishes.workload) if wishes.workload.is_steady else {}),
+        "subscribe": options.workload.consumers.subscribe,
+        **({"shared": options.workload.keys, "held_ms": RECORD_LOCK_MS} if shares else {}),
+        **(history_options(options.workload) if options.workload.is_steady else {}),
         "transactions": False,
         "system": cluster.version,
         "nodes": len(cluster.node_ids),
-        "faults": wishes.faults,
-        "broken_rules": wishes.broken_rules,
-        "seed": wishes.seed,
+        "faults": options.faults,
+        "broken_rules": options.broken_rules,
+        "seed": options.seed,
     }
-    recording = Recording(directory / "history.jsonl", options)
+    recording = Recording(directory / "history.jsonl", checker_options)
     stop = threading.Event()
     known = SharedState()
     nemesis = make_nemesis(cluster, recording, stop)
     monitor = AvailabilityMonitor(cluster=cluster, recording=recording, stop=stop)
     place = WorkerContext(
-        seed=wishes.seed,
+        seed=options.seed,
         client=cluster.client,
         topic=topic,
-        settings=wishes.workload,
+        settings=options.workload,
         known=known,
         recording=recording,
         stop=stop,
     )
     kinds = {
-        PlainWorker: wishes.workload.workers,
-        TransactionalWorker: wishes.workload.transactional_workers,
+        PlainWorker: options.workload.workers,
+        TransactionalWorker: options.workload.transactional_workers,
         ShareWorker: MEMBERS if shares else 0,
     }
-    steady = SteadyLoad(place) if wishes.workload.is_steady else None
+    steady = SteadyLoad(place) if options.workload.is_steady else None
     workers = steady.workers if steady else [kind(number, place) for kind, count in kinds.items() for number in range(1, count + 1)]
     try:
         # The loops end with the load, so that a slow recovery or a slow final read is not mistaken for a loss.
-        with busy_loops(wishes.busy_loops) as loops:
+        with busy_loops(options.busy_loops) as loops:
             for thread in (*workers, nemesis, *([monitor] if cluster.is_adopted else [])):
                 thread.start()
             try:
-                _watch(wishes, nemesis, workers, recording, line)
+                _watch(options, nemesis, workers, recording, line)
             except KeyboardInterrupt:
                 report.notes.append(f"Interrupted after {recording.elapsed_s():.0f} s.")
             stop.set()
-        if wishes.busy_loops:
+        if options.busy_loops:
             report.notes.append(f"The busy loops used {loops.cpu_s / recording.elapsed_s():.2f} cores.")
         recording.nemesis("heal", {"fault": "heal", "nodes": [], "phase": "begin"})
         _heal(cluster, nemesis, report, line)
@@ -269,7 +269,7 @@ def _run_workload(
         elif workers:
             for worker in workers:
                 worker.join(WORKERS_END_S)
-            _read_back(wishes, cluster, topic, known, recording, report, line)
+            _read_back(options, cluster, topic, known, recording, report, line)
         if workers and cluster.is_adopted:
             _delete_topics(cluster, topic)
     except KeyboardInterrupt:
@@ -278,8 +278,8 @@ def _run_workload(
         stop.set()
         if steady is not None:
             steady.stop()
-        if wishes.system == "raftkafka":
-            _note_events(wishes, cluster, directory, recording, report)
+        if options.system == "raftkafka":
+            _note_events(options, cluster, directory, recording, report)
         report.fault_log.extend(nemesis.log)
         report.crashes.extend(nemesis.crashes)
         report.samples.extend(monitor.samples)
@@ -296,7 +296,7 @@ def _require_network_control(cluster: Cluster) -> None:
 
 
 def _watch(
-    wishes: Options,
+    options: Options,
     nemesis: Nemesis | ScriptedNemesis,
     workers: Sequence[Worker],
     recording: Recording,
@@ -306,8 +306,8 @@ def _watch(
     progress = recording.progress
     before, before_s = 0, 0.0
     noted = 0
-    while (now_s := recording.elapsed_s()) < wishes.time_s:
-        time.sleep(min(1.0, max(0.05, wishes.time_s - now_s)))
+    while (now_s := recording.elapsed_s()) < options.time_s:
+        time.sleep(min(1.0, max(0.05, options.time_s - now_s)))
         now_s = recording.elapsed_s()
         acked = progress.acknowledged
         rate = (acked - before) / max(0.001, now_s - before_s)
@@ -317,22 +317,22 @@ def _watch(
             f"  acked {acked} ({rate:.0f}/s)  read {progress.read}  failed {progress.failed}  unknown {progress.unknown}"
             f"  longest gap {progress.gap_s(now_s):.1f} s"
         )
-        line.show(now_s, f"{now_s:4.0f} of {wishes.time_s:.0f} s{clients if workers else ''}  | {active_fault}")
+        line.show(now_s, f"{now_s:4.0f} of {options.time_s:.0f} s{clients if workers else ''}  | {active_fault}")
         for text in nemesis.log[noted:]:
             line.say(text)
         noted = len(nemesis.log)
         for name, error in ((nemesis.name, nemesis.error), *((worker.name, worker.error) for worker in workers)):
             if error is not None:
-                raise ChaosError(f"{name} ended with {error!r}") from error
+                raise ChaosError(f"{name} failed with {error!r}") from error
 
 
-def _note_events(wishes: Options, cluster: Cluster, directory: Path, recording: Recording, report: Report) -> None:
+def _note_events(options: Options, cluster: Cluster, directory: Path, recording: Recording, report: Report) -> None:
     """Collects the events before the nodes are stopped, because a graceful shutdown fences them too."""
     logs = [path.read_text(errors="replace") for path in cluster.log_paths().values() if path.exists()]
     events = node_events((line for log in logs for line in log.splitlines()), start_epoch_s=recording.start_epoch_s)
     write_whole(directory / "events.txt", "".join(f"{event}\n" for event in events))
     report.notes.append(event_counts(events))
-    if not wishes.script and not faults_named(wishes.faults):
+    if not options.script and not faults_named(options.faults):
         report.unprovoked_fencings.extend(late_fencings(events))
 
 
@@ -340,31 +340,31 @@ def _heal(cluster: Cluster, nemesis: Nemesis | ScriptedNemesis, report: Report, 
     """Ends every fault, and waits until the cluster is healthy."""
     nemesis.join()
     nemesis.heal()
-    line.say("Healed. Waiting until every partition has all its replicas.")
+    line.say("All faults have ended. Waiting until every replica is in sync.")
     begin = time.monotonic()
     report.is_healthy = wait_until(cluster.is_healthy, timeout_s=HEALTHY_TIMEOUT_S)
     if report.is_healthy:
-        report.notes.append(f"Well {time.monotonic() - begin:.1f} s after the healing.")
+        report.notes.append(f"Recovered {time.monotonic() - begin:.1f} s after the last fault ended.")
     else:
-        report.notes.append(f"Not well within {HEALTHY_TIMEOUT_S:.0f} s after the healing: {cluster.view()}")
+        report.notes.append(f"Not recovered {HEALTHY_TIMEOUT_S:.0f} s after the last fault ended: {cluster.view()}")
 
 
 def _read_back(
-    wishes: Options, cluster: Cluster, topic: str, known: SharedState, recording: Recording, report: Report, line: ProgressLine
+    options: Options, cluster: Cluster, topic: str, known: SharedState, recording: Recording, report: Report, line: ProgressLine
 ) -> None:
-    transactional = wishes.workload.transactional_workers
+    transactional = options.workload.transactional_workers
     for left in end_transactions(count=transactional, known=known, client=cluster.client, topic=topic, recording=recording):
         report.notes.append(f"The last transaction of {left} could not be ended.")
-    if wishes.workload.consumers is Consumers.SHARE:
-        line.say("Letting the share group take the rest.")
+    if options.workload.consumers is Consumers.SHARE:
+        line.say("Letting the share group consume the remaining records.")
         if not drain_share_group(known=known, client=cluster.client, topic=topic, recording=recording):
-            report.notes.append("The share group did not come to the end of what was written.")
+            report.notes.append("The share group did not consume all records in time.")
     line.say("Reading everything back.")
     whole = final_reads(
         known=known,
         client=cluster.client,
         topic=topic,
-        keys=[*wishes.workload.keys, *(COPY_KEYS if transactional else ())],
+        keys=[*options.workload.keys, *(COPY_KEYS if transactional else ())],
         recording=recording,
         stop=threading.Event(),
     )
@@ -372,15 +372,15 @@ def _read_back(
         report.notes.append("The final reads did not get past every known offset.")
 
 
-def _create_topic(cluster: Cluster, wishes: Options, name: str) -> None:
+def _create_topic(cluster: Cluster, options: Options, name: str) -> None:
     admin = AdminClient({**cluster.client, "log_level": 0})
     replicas = min(3, len(cluster.node_ids))
     config = {"min.insync.replicas": str(replicas // 2 + 1)}
-    counts = {name: wishes.workload.partitions} | ({copies_of(name): len(COPY_KEYS)} if wishes.workload.transactional_workers else {})
+    counts = {name: options.workload.partitions} | ({copies_of(name): len(COPY_KEYS)} if options.workload.transactional_workers else {})
     try:
         for made in admin.create_topics([NewTopic(each, count, replicas, config=config) for each, count in counts.items()]).values():
             made.result(30)
-        if wishes.workload.consumers is Consumers.SHARE or wishes.workload.is_steady:
+        if options.workload.consumers is Consumers.SHARE or options.workload.is_steady:
             reset_share_group_to_earliest(cluster.client, name)
     except KafkaException as error:
         raise ChaosError(f"the topics could not be prepared: {error}") from None
@@ -405,34 +405,34 @@ def _keep_logs(cluster: Cluster, directory: Path, log_starts: Mapping[int, int])
                 shutil.copyfileobj(log, kept)
 
 
-def _options_as_text(wishes: Options, node_count: int) -> dict[str, str]:
+def _options_as_text(options: Options, node_count: int) -> dict[str, str]:
     clients = {
-        "partitions": str(wishes.workload.partitions),
-        "consumers": wishes.workload.consumers.sentence,
+        "partitions": str(options.workload.partitions),
+        "consumers": options.workload.consumers.sentence,
     }
-    if wishes.workload.is_steady:
+    if options.workload.is_steady:
         clients["consumers"] = "a classic group, a consumer group and a share group"
-        clients["steady rate"] = f"{wishes.workload.steady_records_per_s:g} records/s"
+        clients["steady rate"] = f"{options.workload.steady_records_per_s:g} records/s"
     return {
-        "system": f"the cluster {wishes.cluster}" if wishes.cluster else SYSTEMS[wishes.system],
-        "time": f"{wishes.time_s:.0f} s",
-        "faults": "by a script" if wishes.script else wishes.faults,
-        "broken rules": wishes.broken_rules or "none",
-        **({"fault every": f"{wishes.fault_interval_s:g} s"} if wishes.fault_interval_s else {}),
-        **({"busy loops": str(wishes.busy_loops)} if wishes.busy_loops else {}),
-        "seed": str(wishes.seed),
+        "system": f"the cluster {options.cluster}" if options.cluster else SYSTEMS[options.system],
+        "time": f"{options.time_s:.0f} s",
+        "faults": "from a script" if options.script else options.faults,
+        "broken rules": options.broken_rules or "none",
+        **({"fault every": f"{options.fault_interval_s:g} s"} if options.fault_interval_s else {}),
+        **({"busy loops": str(options.busy_loops)} if options.busy_loops else {}),
+        "seed": str(options.seed),
         "nodes": str(node_count),
-        "workers": str(wishes.workload.workers),
-        "transactional": str(wishes.workload.transactional_workers),
-        **(clients if wishes.workload.has_clients else {}),
+        "workers": str(options.workload.workers),
+        "transactional": str(options.workload.transactional_workers),
+        **(clients if options.workload.has_clients else {}),
     }
 
 
-def _check_and_report(wishes: Options, directory: Path, report: Report) -> RunResult:
+def _check_and_report(options: Options, directory: Path, report: Report) -> RunResult:
     write_whole(directory / "faults.txt", "".join(f"{line}\n" for line in report.fault_log))
     history = read_history(directory / "history.jsonl")
     verdict = check(history)
-    if wishes.workload.is_steady:
+    if options.workload.is_steady:
         report.notes.extend(record_counts(history))
     write_report(directory, report, history, verdict)
     return RunResult(outcome=verdict.outcome, directory=directory, report=report)

@@ -145,7 +145,8 @@ def steps_of(script: Sequence[Step], *, node_ids: Sequence[int]) -> tuple[Step, 
             steps.append(step)
         else:
             raise UnsupportedFault(
-                f"{step.text!r}: {step.fault} cannot be done to processes, only simulated. There are {', '.join(SCRIPTED_FAULTS)} and rolling-restart."
+                f"{step.text!r}: {step.fault} works only in the simulator. "
+                f"Real processes support {', '.join(SCRIPTED_FAULTS)} and rolling-restart."
             )
     return tuple(sorted(steps, key=lambda step: step.at_s))
 

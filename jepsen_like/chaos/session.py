@@ -119,7 +119,7 @@ class Session:
                 self._producer.poll(0.2)
         for place in left:
             codes[place] = -192
-            texts.append("no answer from the client library")
+            texts.append("no delivery report from the client library")
         kind = class_of_all(codes)
         self.broken |= kind is not OpType.OK
         done = [["send", key, [offset, value]] for (key, value), offset in zip(sends, offsets, strict=True)]
@@ -146,7 +146,7 @@ class Session:
         except KafkaException as failed:
             error = failed.args[0].name()
         except ValueError as failed:
-            error = f"a value that nobody has sent: {failed}"
+            error = f"a value that was never sent: {failed}"
         kind = OpType.OK if read or error is None else OpType.FAIL
         rebalanced = [["rebalance", sorted(self._rebalanced)]] if self._rebalanced else []
         self._rebalanced.clear()

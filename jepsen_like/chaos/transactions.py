@@ -159,7 +159,7 @@ class TransactionalSession:
     def _end(self, *, aborts: bool) -> tuple[OpType, str | None]:
         if aborts:
             self.broken |= not self._abort()
-            return OpType.FAIL, "aborted on purpose"
+            return OpType.FAIL, "deliberately aborted"
         deadline = time.monotonic() + self._tuning.call_timeout_s
         while True:
             try:

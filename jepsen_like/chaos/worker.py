@@ -40,10 +40,10 @@ class Consumers(enum.Enum):
 
 
 _SENTENCES = {
-    Consumers.ASSIGN: "assign their keys",
+    Consumers.ASSIGN: "manual assignment",
     Consumers.CLASSIC: "members of a classic group",
-    Consumers.CONSUMER: "members of a group of the new protocol",
-    Consumers.SHARE: "assign their keys, beside the members of a share group",
+    Consumers.CONSUMER: "members of a group with the consumer protocol",
+    Consumers.SHARE: "manual assignment, plus a share group",
 }
 
 

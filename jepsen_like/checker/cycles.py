@@ -231,7 +231,7 @@ def _shortest(graph: Graph, kinds: Sequence[str], inside: set[int], start: int) 
     return []
 
 
-_WORDS = {"ww": "wrote just before", "wr": "wrote what was read by", "process": "came in its process before", "realtime": "ended before"}
+_WORDS = {"ww": "wrote just before", "wr": "wrote a value read by", "process": "preceded in the same process", "realtime": "ended before"}
 
 
 def _anomaly(graph: Graph, name: str, kinds: Sequence[str], way: list[int]) -> Anomaly:
@@ -239,5 +239,5 @@ def _anomaly(graph: Graph, name: str, kinds: Sequence[str], way: list[int]) -> A
     for node, target in zip(way, [*way[1:], way[0]], strict=True):
         kind = next((kind for kind in kinds if target in graph.edges[kind][node]), kinds[-1])
         steps.append(f"{graph.nodes[node].index} {_WORDS[kind]} {graph.nodes[target].index}")
-    text = "operations depend on each other in a circle: " + ", ".join(steps)
+    text = "operations form a dependency cycle: " + ", ".join(steps)
     return Anomaly(kind=name, key=None, text=text, operations=tuple(graph.nodes[node].index for node in way))

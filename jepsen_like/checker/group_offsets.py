@@ -55,13 +55,13 @@ def _check_register(key: str, register: _Register) -> Iterator[Anomaly]:
     for offset, read in register.reads:
         last_end = -1 if offset is None else _last_end(spans.get(offset), read.index)
         if last_end is None:
-            text = f"the coordinator said that offset {offset} of {key} was committed, which nobody had done"
+            text = f"the coordinator returned offset {offset} for {key}, which was never committed"
             yield Anomaly(kind="group-offset-invented", key=key, text=text, operations=read.operations)
             continue
         before = bisect.bisect_left(ends, read.invoke_index)
         for begun, other, witness in latest[before - 1] if before else ():
             if other != offset and begun > last_end:
-                text = f"offset {other} of {key} was committed for the group, and later the coordinator said {offset}"
+                text = f"offset {other} of {key} was committed for the group, but the coordinator later returned {offset}"
                 yield Anomaly(kind="group-offset-lost", key=key, text=text, operations=(witness.index, *read.operations))
                 break
 

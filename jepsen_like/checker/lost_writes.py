@@ -55,6 +55,6 @@ def _anomaly(indexed: HistoryIndex, order: VersionOrder, value: int, bound_value
     return Anomaly(
         kind="lost-write",
         key=order.key,
-        text=f"value {value} of {order.key} was acknowledged{where}, and nobody ever read it, although reads went on to offset {last}",
+        text=f"value {value} of {order.key} was acknowledged{where} but never read, although consumers read up to offset {last}",
         operations=(*writer.operations, reader),
     )

@@ -69,7 +69,7 @@ def completions_of(history: History) -> list[Completion]:
         if op.type is OpType.INVOKE:
             if op.process in begun:
                 raise HistoryError(
-                    f"operation {op.index}: process {op.process} begins one while its operation {begun[op.process].index} lasts"
+                    f"operation {op.index}: process {op.process} begins an operation while its operation {begun[op.process].index} is open"
                 )
             begun[op.process] = op
             continue

@@ -86,7 +86,7 @@ def _take(inputs: dict[tuple[str, str], _Input], each: Completion, *, committed:
 def _twice(group: str, key: str, found: _Input) -> Iterator[Anomaly]:
     for offset, consumers in sorted(found.sure.items()):
         if len(consumers) > 1:
-            text = f"what is at offset {offset} of {key} was processed by {len(consumers)} committed transactions of group {group}"
+            text = f"the record at offset {offset} of {key} was processed by {len(consumers)} committed transactions of group {group}"
             operations = tuple(index for each in consumers for index in each.operations)
             yield Anomaly(kind="processed-twice", key=key, text=text, operations=operations)
 

@@ -19,7 +19,7 @@ def aborted_reads(indexed: HistoryIndex) -> Iterator[Anomaly]:
         for value, reader in seen.items():
             writer = writers.get(value)
             if writer is not None and writer.type is OpType.FAIL:
-                text = f"value {value} of {key} was read, although its sending failed for certain"
+                text = f"value {value} of {key} was read, although its send definitely failed"
                 yield Anomaly(kind="G1a", key=key, text=text, operations=(*writer.operations, reader.index))
 
 
@@ -30,10 +30,10 @@ def invented_reads(indexed: HistoryIndex) -> Iterator[Anomaly]:
         for value, reader in seen.items():
             writer = writers.get(value)
             if writer is None:
-                text = f"value {value} of {key} was read, and nobody ever sent it"
+                text = f"value {value} of {key} was read but never sent"
                 yield Anomaly(kind="invented-read", key=key, text=text, operations=(reader.index,))
             elif reader.index < writer.invoke_index:
-                text = f"value {value} of {key} was read before its sending began"
+                text = f"value {value} of {key} was read before its send began"
                 yield Anomaly(kind="invented-read", key=key, text=text, operations=(reader.index, writer.invoke_index))
 
 

@@ -36,7 +36,7 @@ def nonmonotonic_realtime(indexed: HistoryIndex) -> Iterator[Anomaly]:
                 continue
             earlier = at_begin.get(key)
             if earlier is not None and offset <= earlier[0]:
-                text = f"value {value} was sent to {key} after offset {earlier[0]} was acknowledged, and yet it was given {offset}"
+                text = f"value {value} was sent to {key} after offset {earlier[0]} was acknowledged, but got offset {offset}"
                 yield Anomaly(kind="nonmonotonic-realtime", key=key, text=text, operations=(earlier[1].index, *each.operations))
             if key not in newest or offset > newest[key][0]:
                 newest[key] = (offset, each)

@@ -45,7 +45,7 @@ def _again(
     for offset, value in records:
         before = accepted.get((key, offset))
         if before is not None and take.invoke_ns - before.end_ns > held_ns:
-            text = f"value {value} at offset {offset} of {key} was accepted, and given to a member of the group again"
+            text = f"value {value} at offset {offset} of {key} was accepted, and later delivered to the group again"
             yield Anomaly(kind="taken-again", key=key, text=text, operations=(*before.operations, *take.operations))
 
 
@@ -54,5 +54,5 @@ def _never(indexed: HistoryIndex, key: str, taken: set[int]) -> Iterator[Anomaly
     if left:
         shown = ", ".join(map(str, left[:SHOWN])) + (f" and {len(left) - SHOWN} more" if len(left) > SHOWN else "")
         writers = dict.fromkeys(indexed.writer_of[key][value].index for value in left[:SHOWN])
-        text = f"no member of the share group was given these acknowledged values of {key}: {shown}"
+        text = f"no member of the share group received these acknowledged values of {key}: {shown}"
         yield Anomaly(kind="not-taken", key=key, text=text, operations=tuple(writers))

@@ -36,9 +36,9 @@ def _anomaly(indexed: HistoryIndex, writer: Completion, lost: list[Anomaly]) -> 
     missing = [(key, value) for key, _, value in writer.sends if (key, value) not in read]
     operations = tuple(dict.fromkeys(index for each in lost for index in each.operations))
     if read:
-        text = f"of one transaction {_values(read)} was read, and {_values(missing)} never, although reads went on behind it"
+        text = f"a transaction is partly missing: {_values(read)} was read, but not {_values(missing)}, although consumers read past it"
         return Anomaly(kind="torn-transaction", key=lost[0].key, text=text, operations=operations)
-    text = f"a transaction was committed, and nobody ever read any of it ({_values(missing)}), although reads went on behind it"
+    text = f"a transaction was committed but never read ({_values(missing)}), although consumers read past it"
     return Anomaly(kind="lost-transaction", key=lost[0].key, text=text, operations=operations)
 
 

@@ -128,10 +128,10 @@ def _outcome(counts: dict[str, int], anomalies: tuple[Anomaly, ...]) -> tuple[Ou
         kinds = len({each.kind for each in anomalies})
         return Outcome.INVALID, f"{len(anomalies)} {_s(len(anomalies), 'anomaly', 'anomalies')} of {kinds} {_s(kinds, 'kind', 'kinds')}."
     if not counts["sent ok"]:
-        return Outcome.UNKNOWN, "No send was acknowledged, so nothing can be said about what was kept."
+        return Outcome.UNKNOWN, "No send was acknowledged, so the history proves nothing."
     if not counts["polls ok"]:
-        return Outcome.UNKNOWN, "No poll succeeded, so nothing can be said about what was kept."
-    return Outcome.VALID, "Nothing was lost, doubled, invented or out of order."
+        return Outcome.UNKNOWN, "No poll succeeded, so the history proves nothing."
+    return Outcome.VALID, "Nothing was lost, duplicated, invented or out of order."
 
 
 def _s(count: int, one: str, many: str) -> str:

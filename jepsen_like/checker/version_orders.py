@@ -105,7 +105,7 @@ def duplicates(indexed: HistoryIndex, orders: dict[str, VersionOrder]) -> Iterat
             operations = [indexed.writer_of[key][value].invoke_index] if value in indexed.writer_of.get(key, ()) else []
             operations += [witnesses[offset, value] for offset in offsets]
             times = 1 + resent[key, value]
-            sent = "once" if times == 1 else f"{times} times for want of an answer"
+            sent = "once" if times == 1 else f"{times} times because no response arrived"
             text = f"value {value} of {key} was sent {sent} and is in the log {len(offsets)} times: at offsets {_list(offsets)}"
             kind = "duplicate" if len(offsets) > times else "resent-duplicate"
             yield Anomaly(kind=kind, key=key, text=text, operations=tuple(dict.fromkeys(operations)), offsets=tuple(offsets))

@@ -18,7 +18,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any, TypeVar
 
 from raftkafka.base.errors import ErrorCode
-from raftkafka.cluster import network_faults as cuts
+from raftkafka.cluster import network_faults
 from raftkafka.cluster.fork_server import preload_client
 from raftkafka.cluster.layout import ClusterError, NodeLayout
 from raftkafka.cluster.processes import ProcessState, process_state, startup_failure
@@ -134,16 +134,16 @@ class ManagedCluster:
         """Delays the traffic between two sets of nodes, or drops it if `delay_ms` is 0."""
         self._needs_restore = True
         with self._lock:
-            cuts.shape(self._open_nodes.layout, from_ids=node_ids, to_ids=to, one_way=one_way, delay_ms=delay_ms)
+            network_faults.shape(self._open_nodes.layout, from_ids=node_ids, to_ids=to, one_way=one_way, delay_ms=delay_ms)
             self._open_nodes.reread_faults()
         if self._recording is not None:
-            what = f"{delay_ms} ms late" if delay_ms else "cut"
+            what = f"{delay_ms} ms delay" if delay_ms else "network partition"
             text = f"{what}: {_listed(node_ids)} {'->' if one_way else '<->'} {_listed(to) if to else 'all others'}"
             self._recording.shaped(node_ids, text)
 
     def heal(self) -> None:
         with self._lock:
-            cuts.heal(self._open_nodes.layout)
+            network_faults.heal(self._open_nodes.layout)
             self._open_nodes.reread_faults()
         if self._recording is not None:
             self._recording.healed()
@@ -274,7 +274,7 @@ def _error_code(name: str | int) -> int:
     try:
         return int(ErrorCode[name] if isinstance(name, str) else ErrorCode(name))
     except (KeyError, ValueError):
-        raise ClusterError(f"there is no error {name!r}. Write one of Kafka's protocol, such as NOT_LEADER_OR_FOLLOWER.") from None
+        raise ClusterError(f"there is no error {name!r}. Pass the name of a Kafka error code, such as NOT_LEADER_OR_FOLLOWER.") from None
 
 
 def _listed(node_ids: Sequence[int]) -> str:

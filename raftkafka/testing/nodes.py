@@ -97,7 +97,9 @@ class Nodes:
         with contextlib.suppress(ClusterError):
             send_signal(node, signal.SIGCONT)  # a paused process must be resumed to handle SIGTERM
         if not wait_until_stopped(node):
-            raise ClusterError(f"node {node_id} does not stop. The end of its log:\n{node.log_path.read_text(errors='replace')[-2000:]}")
+            raise ClusterError(
+                f"node {node_id} did not shut down. The end of its log:\n{node.log_path.read_text(errors='replace')[-2000:]}"
+            )
         self._close_control_socket(node_id)
 
     def formed(self) -> None:
@@ -128,10 +130,10 @@ class Nodes:
         for number in list(self._fault_rules):
             self.withdraw(number)
 
-    def _send_command(self, node_id: int, said: dict[str, Any]) -> None:
+    def _send_command(self, node_id: int, command: dict[str, Any]) -> None:
         control_socket = self._control_sockets[node_id]
         try:
-            control_socket.sendall(json.dumps(said).encode() + b"\n")
+            control_socket.sendall(json.dumps(command).encode() + b"\n")
             response = b""
             while not response.endswith(b"\n"):
                 piece = control_socket.recv(4096)
@@ -139,7 +141,7 @@ class Nodes:
                     return  # the node has exited in the meantime
                 response += piece
         except TimeoutError:
-            raise ClusterError(f"node {node_id} does not hear what it is told.") from None
+            raise ClusterError(f"node {node_id} does not respond on its control socket.") from None
         except OSError:
             return
         rejected = json.loads(response).get("refused")

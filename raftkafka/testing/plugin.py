@@ -93,7 +93,7 @@ def pytest_addoption(parser: pytest.Parser) -> None:
     parser.getgroup("raftkafka").addoption(
         "--kafka-reports",
         metavar="DIR",
-        help="Where the brokers' logs and the recorded run of a failed test go (pytest's temporary folder).",
+        help="The directory for the broker logs and the trace of a failed test (default: pytest's temporary directory).",
     )
 
 

@@ -72,7 +72,7 @@ class ClusterHooks:
                 lines = _without_repeats(log.decode(errors="replace").splitlines())
                 shown += [f"node {node_id}: {'the last lines of its log' if lines else 'nothing in its log'}", *lines[-LINES_SHOWN:]]
             trace = self._cluster.write_trace(folder / "film.html", title=item.nodeid, since_s=self._began_s)
-            shown += ["", f"The recorded run: {trace.as_uri()}", f"The whole logs:   {folder}"]
+            shown += ["", f"Trace:     {trace.as_uri()}", f"Full logs: {folder}"]
         except Exception as error:  # An error here must not hide the test's own failure.
             shown.append(f"The brokers' logs could not be saved: {error!r}")
         return "\n".join(shown)

@@ -68,7 +68,7 @@ def test_unknown_fault_suggests_the_closest_name() -> None:
 
 
 @pytest.mark.parametrize(
-    "wishes",
+    "options",
     [Options(system="redpanda"), Options(system="kafka", broken_rules="truncate-by-epoch"), Options(time_s=0), Options(node_count=0)],
 )
 def test_invalid_options_are_rejected_before_anything_starts(options: Options, tmp_path: Path) -> None:

@@ -55,7 +55,7 @@ def test_node_that_exits_unexpectedly_is_reported_and_restarted(cluster: Cluster
     nemesis, recording = nemesis_of(cluster, tmp_path)
     nemesis.heal()
     recording.close()
-    assert [crash.partition(" by ")[0] for crash in nemesis.crashes] == ["Node 2 ended"]
+    assert [crash.partition(" before ")[0] for crash in nemesis.crashes] == ["Node 2 exited unexpectedly"]
     assert set(cluster.pids()) == {1, 2, 3}
 
 

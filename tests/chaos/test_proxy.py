@@ -148,7 +148,7 @@ def test_run_fails_when_the_proxies_cannot_identify_a_node(monkeypatch: pytest.M
     proxies = Proxies(pids=lambda: {1: os.getpid(), 2: os.getppid()})
     cluster = Cluster("Apache Kafka", "", System("Apache Kafka", [], lambda _: []), proxies, {})
     monkeypatch.setattr(run, "make_cluster", lambda *_, **__: cluster)
-    monkeypatch.setattr(Cluster, "is_well", lambda _: True)
+    monkeypatch.setattr(Cluster, "is_healthy", lambda _: True)
     with socket.create_server(("127.0.0.1", 0)) as listener:
         port = proxies.add(node_id=2, target_port=listener.getsockname()[1])
         with (

@@ -86,8 +86,9 @@ def test_every_fault_is_one_that_the_simulator_knows() -> None:
 
 
 @pytest.mark.parametrize(
-    ("wished", "reason"), [(step(0, 1, "power-off", 1), "power-off cannot be done to processes"), (step(0, 1, "kill", 4), "has no node 4")]
+    ("invalid_step", "reason"),
+    [(step(0, 1, "power-off", 1), "power-off works only in the simulator"), (step(0, 1, "kill", 4), "has no node 4")],
 )
-def test_unsupported_step_is_rejected_before_the_run(wished: Step, reason: str) -> None:
+def test_unsupported_step_is_rejected_before_the_run(invalid_step: Step, reason: str) -> None:
     with pytest.raises(UnsupportedFault, match=reason):
-        steps_of([wished], node_ids=NODES)
+        steps_of([invalid_step], node_ids=NODES)

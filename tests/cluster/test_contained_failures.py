@@ -52,7 +52,7 @@ def test_a_broker_with_faults_serves_on(own_cluster: Callable[..., RealCluster],
             assert (await connection.request(MetadataRequest(topics=None))).topics
         return failures_report(cluster.layout, {1: await view_of(node, with_partitions=True)})
 
-    assert "node 1: 2 x failed" in trio.run(ask)
+    assert "node 1: 2 x unexpected error" in trio.run(ask)
     assert pid_of(node) == pid
     log = node.log_path.read_text()
     assert log.count("unforeseen-failure") == log.count("Traceback") == 2

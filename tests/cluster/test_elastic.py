@@ -84,7 +84,7 @@ def test_a_node_loses_its_disk_and_all_are_restarted_under_load(
     load.writer.wait_for_acks()
 
     cluster.create_topic("single", partitions=3, replicas=1)
-    with pytest.raises(ClusterError, match=r"only node 2 has all records of 1 partitions, such as single-\d: they would be lost"):
+    with pytest.raises(ClusterError, match=r"node 2 is the only live in-sync replica of 1 partitions, such as single-\d"):
         cluster.wipe(2)
     assert run_tool("topics", ["--bootstrap-server", cluster.bootstrap, "--delete", "--topic", "single"]) == 0
     eventually(lambda: (view := cluster.view()) and all(each.topic != "single" for each in view.partitions), what="single is gone")
@@ -109,7 +109,7 @@ def test_a_node_loses_its_disk_and_all_are_restarted_under_load(
     # On a machine with nothing else to do it is some 150 ms (docs/benchmarks.md); processes that start take the cores from others here.
     assert load.writer.longest_gap_of_a_partition_s(began) < MOVED_WITHIN_S
     text = capsys.readouterr().out
-    assert f"going on: node {first} was restarted before" in text
+    assert f"continuing: node {first} was already restarted" in text
     order = [int(line.split()[-1]) for line in text.splitlines() if "restarting node" in line]
     assert order[-1:] == [leader]
     changed = [node.node_id for node in cluster.layout.nodes if node.pid_path.read_text() != pids[node.node_id]]
@@ -134,7 +134,7 @@ def test_an_interrupted_command_goes_on_and_a_dead_node_can_be_removed(own_clust
     process = subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True, env=environment)
     assert process.stdout is not None
     lines = []
-    while not lines or "sharing with node 4" not in lines[-1]:
+    while not lines or "moving replicas to node 4" not in lines[-1]:
         lines.append(process.stdout.readline())
         assert lines[-1], f"it ended too early: {lines} {process.stderr and process.stderr.read()}"
     process.send_signal(signal.SIGINT)

@@ -57,7 +57,7 @@ def test_every_node_is_scraped_and_every_alert_is_quiet(tmp_path: Path, monkeypa
                     work(servers)
                     return [title for title, query, *_ in monitoring.PANELS if not ask(port, query)]
 
-                eventually(lambda: empty_panels() in ([], ["Errors in answers"]), what="every panel has something to show", timeout_s=60)
+                eventually(lambda: empty_panels() in ([], ["Error responses"]), what="every panel has something to show", timeout_s=60)
             finally:
                 process.terminate()
     finally:

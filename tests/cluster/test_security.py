@@ -367,7 +367,7 @@ def test_an_open_cluster_is_closed_while_it_works(own_cluster: Callable[..., Rea
     assert producer.flush(20) == 0
     assert not refused
     assert sent > 50
-    closed = re.search(r"closed +(\S+)", said)
+    closed = re.search(r"secured +(\S+)", said)
     assert closed is not None, said
     settings = _rdkafka(cluster, "PLAIN", group_id="g", auto_offset_reset="earliest") | {"bootstrap.servers": closed[1]}
 

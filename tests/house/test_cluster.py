@@ -248,7 +248,7 @@ def test_new_cluster_goes_elsewhere_when_nobody_can_say_who_has_the_port(
     monkeypatch.setattr(commands, "start_together", lambda nodes: pytest.fail(f"{nodes[0].port}"))
     with pytest.raises(pytest.fail.Exception, match=r"^1\d\d92$"):
         commands.up(name="dev", node_count=None, first_port=None)
-    assert "port 9093 is taken, and the system does not say by whom" in capsys.readouterr().out
+    assert "port 9093 is in use by an unknown process" in capsys.readouterr().out
 
 
 @pytest.mark.parametrize(("nodes", "port"), [(0, 9092), (99, 9092), (3, 65_534), (3, 80)])
@@ -306,14 +306,14 @@ def test_clean_deletes_what_the_cluster_made_and_names_what_stays(layout: Cluste
     commands.clean(name="dev")
     assert all(note.exists() for note in notes)
     assert sorted(path for path in layout.directory.rglob("*") if path.is_file()) == sorted(notes)
-    assert f"{layout.directory} stays: no part of the cluster is node2, note" in capsys.readouterr().out
+    assert f"kept {layout.directory}: it contains other files: node2, note" in capsys.readouterr().out
 
 
 def test_clean_of_a_damaged_layout_finds_the_nodes(layout: ClusterLayout) -> None:
     for node in layout.nodes:
         write_node_files(layout, node)
     (layout.directory / "cluster.json").write_text("{")
-    with pytest.raises(ClusterError, match=r"cluster\.json is damaged: .* line 1 column 2 .*`make cluster-clean`"):
+    with pytest.raises(ClusterError, match=r"cluster\.json is corrupt: .* line 1 column 2 .*`make cluster-clean`"):
         commands.down(name="dev")
     commands.clean(name="dev")
     assert not layout.directory.exists()
@@ -324,7 +324,7 @@ def test_data_behind_a_link_is_not_deleted(layout: ClusterLayout, tmp_path: Path
     (note,) = notes_in(tmp_path / "photos")
     node.directory.mkdir(parents=True)
     node.data_dir.symlink_to(tmp_path / "photos")
-    with pytest.raises(ClusterError, match=r"node 1 keeps data in .*photos, which is no part of the cluster's folder"):
+    with pytest.raises(ClusterError, match=r"node 1 keeps data in .*photos, which is outside the cluster's directory"):
         elastic.wipe(name="dev", node_id=1, force=True)
     commands.clean(name="dev")
     assert note.exists()
@@ -455,7 +455,7 @@ def test_taken_port_is_named_with_a_way_out(layout: ClusterLayout) -> None:
         holder.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)  # its last user may have been a test
         holder.bind(("127.0.0.1", layout.nodes[1].port))
         holder.listen()
-        with pytest.raises(ClusterError, match=rf"port {layout.nodes[1].port} is taken by .*\(pid {os.getpid()}\).*make cluster PORT=\d+"):
+        with pytest.raises(ClusterError, match=rf"port {layout.nodes[1].port} is in use by .*\(pid {os.getpid()}\).*make cluster PORT=\d+"):
             require_free(layout.nodes, node_count=3)
 
 
@@ -467,7 +467,7 @@ def test_existing_cluster_keeps_its_size(layout: ClusterLayout) -> None:
 def test_node_that_ends_while_starting_shows_the_end_of_its_log(layout: ClusterLayout, monkeypatch: pytest.MonkeyPatch) -> None:
     failing = [sys.executable, "-c", "raise SystemExit('the disk is on fire')"]
     monkeypatch.setattr(processes, "broker_command", lambda node: [*failing, str(node.properties_path)])
-    with pytest.raises(ClusterError, match=r"(?s)ended while starting.*the disk is on fire"):
+    with pytest.raises(ClusterError, match=r"(?s)exited during startup.*the disk is on fire"):
         commands.up(name="dev", node_count=None, first_port=None)
 
 
@@ -529,7 +529,7 @@ def test_node_that_opens_its_logs_is_waited_for_as_long_as_it_goes_on(running: C
 def test_stop_that_makes_progress_is_waited_for_and_one_that_is_stuck_is_not(
     running: ClusterLayout, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(processes, "STOP_SILENCE_S", 0.2)
+    monkeypatch.setattr(processes, "SHUTDOWN_STALL_S", 0.2)
     node = running.nodes[0]
     lines = iter(["closing-logs left=2\n", "closing-logs left=1\n"])
     waited: list[float] = []
@@ -540,7 +540,7 @@ def test_stop_that_makes_progress_is_waited_for_and_one_that_is_stuck_is_not(
             log.write(next(lines, ""))
         return False
 
-    monkeypatch.setattr(processes, "wait_until_gone", passes)
+    monkeypatch.setattr(processes, "wait_until_exited", passes)
     assert not processes.wait_until_stopped(node)
     assert waited == [0.2, 0.2, 0.2]
 

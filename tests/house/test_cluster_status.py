@@ -34,7 +34,7 @@ def layout(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> ClusterLayout:
 
 def test_report_names_replicas_that_are_behind() -> None:
     report = partitions_report([partition("t", 0, (1, 2, 3)), partition("t", 1, (2, 3))])
-    assert "1 behind" in report
+    assert "(broker 1 out of sync)" in report
     assert "1 topic, 2 partitions: node 1 leads 1, node 2 leads 1" in report
 
 
@@ -64,14 +64,14 @@ def test_partition_without_a_leader_names_the_node_it_waits_for_and_the_way_on_w
     assert "orders-0 has no leader and waits for node 3" in said
     assert "make start NODE=3 NAME=other" in said
     assert "--bootstrap-server 127.0.0.1:20092,127.0.0.1:20093 --election-type unclean" in said
-    assert "lose the records" in said
+    assert "may lose records" in said
 
 
 def test_node_that_runs_is_not_to_be_started(layout: ClusterLayout) -> None:
     eligible = attrs.evolve(partition("orders", 0, ()), elr=(1, 3))
     said = waiting_report(layout, [eligible], fenced={1: True, 3: True}, running=[3])
     assert "node 1 or node 3" in said
-    assert "node 3 runs, and is not ready yet" in said
+    assert "node 3 is running but not ready yet" in said
     assert "unclean" not in said, "nobody else could lead"
 
 
@@ -103,7 +103,7 @@ def watched(*options: str, until: str, times: int) -> tuple[str, int]:
 @pytest.mark.usefixtures("interruptible")
 def test_status_is_shown_in_place_again_and_again_until_control_c(layout: ClusterLayout) -> None:
     save_layout(layout)
-    text, code = watched(until="No node answers. Start the cluster with", times=3)
+    text, code = watched(until="No node responds. Start the cluster with", times=3)
     assert code == 0
     assert text.count("\x1b[?1049h") == text.count("\x1b[?1049l") == 1, "the terminal is as it was before"
     assert "Traceback" not in text

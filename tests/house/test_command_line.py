@@ -112,7 +112,7 @@ def test_where_nothing_can_be_written_is_said_before_anything_runs(command: str,
     (tmp_path / "file").write_text("")
     result = CliRunner().invoke(commands, [*command.split(), str(tmp_path / "file" / "page")])
     assert result.exit_code == 2
-    assert "nothing can be written into" in result.output
+    assert "cannot write to" in result.output
 
 
 def test_a_benchmark_that_is_told_to_end_cleans_up_first(monkeypatch: pytest.MonkeyPatch) -> None:

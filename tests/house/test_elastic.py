@@ -78,7 +78,9 @@ def test_a_copy_under_way_arrives_at_its_new_broker_still() -> None:
 def test_a_voter_whose_absence_leaves_no_majority_stays() -> None:
     require_quorum_without(view(), ONE, alive=(1, 2, 3))
     require_quorum_without(view(voters=(2, 3)), ONE, alive=())
-    with pytest.raises(ClusterError, match="without node 1 only 1 of 2 controllers would be up, which is no majority: start node 3 first"):
+    with pytest.raises(
+        ClusterError, match="without node 1 only 1 of 2 controllers would be up, too few for a majority: start node 3 first"
+    ):
         require_quorum_without(view(), ONE, alive=(1, 2))
     with pytest.raises(ClusterError, match=r"node 1 is the only controller.* ROLES=broker,controller NAME=other"):
         require_quorum_without(view(voters=(1,)), ONE, alive=(1, 2, 3))
@@ -144,7 +146,7 @@ def test_what_a_newer_version_has_written_down_is_refused_by_name(layout: Cluste
 
 def test_damaged_list_of_throttles_says_what_is_to_be_looked_for(layout: ClusterLayout) -> None:
     (layout.directory / "throttles.json").write_text('{"brokers": [')
-    with pytest.raises(ClusterError, match=r"throttles\.json is damaged: .* `raftkafka configs --describe`"):
+    with pytest.raises(ClusterError, match=r"throttles\.json is corrupt: .* `raftkafka configs --describe`"):
         Throttle(layout, NOBODY)
 
 

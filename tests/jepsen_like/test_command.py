@@ -64,7 +64,7 @@ def test_the_offending_operations_are_shown(tmp_path: Path) -> None:
         ),
         (lambda lines: lines[:-1], "line 9: the history is truncated: after 8 operations"),
         (lambda lines: [*lines[:-1], '{"end": 7}'], "line 10: the end says 7 operations, but there are 8"),
-        (lambda lines: [*lines, lines[1]], "line 11: there is something after the end"),
+        (lambda lines: [*lines, lines[1]], "line 11: there is data after the end line"),
         (lambda lines: [*lines[:2], lines[2][:30]], "line 3: not JSON"),
         (lambda lines: [*lines[:2], *lines[3:]], "line 3: index 2 does not follow 0"),
         (lambda lines: [lines[0], lines[1].replace('"invoke"', '"begin"')], "line 2: 'begin' is missing, or not a type"),

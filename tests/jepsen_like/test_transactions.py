@@ -47,7 +47,7 @@ def test_partly_read_transaction_with_unknown_outcome_is_torn() -> None:
     script = txn(Script(), 1, ("x", 0, 10), ("y", 0, 20), type=INFO).send(2, (1, 11), key="x").send(2, (1, 21), key="y")
     (torn,) = script.poll(3, (0, 10), (1, 11), key="x").poll(3, (1, 21), key="y").verdict().anomalies
     assert torn.kind == "torn-transaction"
-    assert torn.text.startswith("of one transaction 10 of x was read, and 20 of y never")
+    assert torn.text.startswith("a transaction is partly missing: 10 of x was read, but not 20 of y")
 
 
 def test_an_unknown_transaction_of_which_nothing_was_read_was_aborted() -> None:

@@ -35,10 +35,10 @@ def test_failure_report_includes_the_logs_and_the_trace(tmp_path: Path) -> None:
     ended = subprocess.run(command, cwd=tmp_path, capture_output=True, text=True, timeout=60)
     assert "1 failed, 2 passed" in ended.stdout, ended.stdout + ended.stderr
     assert re.search(r"(?m)^node 2: the last lines of its log$", ended.stdout)
-    trace = re.search(r"The recorded run: file://(\S+)", ended.stdout)
+    trace = re.search(r"Trace: +file://(\S+)", ended.stdout)
     assert trace is not None, ended.stdout
     page = Path(trace[1]).read_text(encoding="utf-8")
     assert Path(trace[1]).is_relative_to(tmp_path / "left")
-    assert "orders-1-0" in page, "the partition of the test is not in the film"
-    assert '"down"' in page, "the film does not show that a node was killed"
+    assert "orders-1-0" in page, "the partition of the test is not in the trace"
+    assert '"down"' in page, "the trace does not show that a node was killed"
     assert sorted(path.name for path in Path(trace[1]).parent.iterdir()) == ["film.html", "node1.log", "node2.log"]

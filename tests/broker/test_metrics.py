@@ -48,9 +48,9 @@ def test_chunk_size_does_not_change_the_page(monkeypatch: pytest.MonkeyPatch) ->
     node = OneNode()
     node.create_topic("orders", partitions=9)
     at_once = scrape(node)
-    monkeypatch.setattr(text, "LINES_PER_BIT", 2)
-    monkeypatch.setattr(replica_page, "PARTITIONS_PER_BIT", 2)
-    monkeypatch.setattr(quorum_page, "REGISTRATIONS_PER_BIT", 2)
+    monkeypatch.setattr(text, "LINES_PER_CHUNK", 2)
+    monkeypatch.setattr(replica_page, "PARTITIONS_PER_CHUNK", 2)
+    monkeypatch.setattr(quorum_page, "REGISTRATIONS_PER_CHUNK", 2)
     assert str(scrape(node)) == str(at_once)  # compared as text, because NaN is not equal to itself
     assert at_once["kafka_controller_kafkacontroller_globalpartitioncount"] == 9
 

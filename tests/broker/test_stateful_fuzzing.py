@@ -1,7 +1,7 @@
 """Fuzzes requests from clients that are inside a group, a transaction or a share session.
 
-Each request must get a response without an unexpected error, and the resulting state must load after a crash. `test_request_fuzzing.py` fuzzes
-clients without such state.
+Each request must get a response without an unexpected error, and the resulting state must load after a crash.
+`test_request_fuzzing.py` fuzzes clients without such state.
 """
 
 from __future__ import annotations

@@ -108,7 +108,7 @@ def require(resource_type: AclResource, operation: Operation, field: str) -> Acl
     return check
 
 
-def each(resource_type: AclResource, operation: Operation, field: str) -> AclCheck:
+def require_each(resource_type: AclResource, operation: Operation, field: str) -> AclCheck:
     """Returns a check that removes the unauthorized items from the list in `field`. An unknown topic id is left for the
     handler to reject.
     """

@@ -26,7 +26,7 @@ from raftkafka.security.tls import TlsError
 CORDONED_LOG_DIRS = "cordoned.log.dirs"
 LISTENER_KEYS = ("listeners", "listener.security.protocol.map")
 AnyResource = TypeVar("AnyResource", bound="Resource")
-AnyResult = TypeVar("AnyAnswer")
+AnyResult = TypeVar("AnyResult")
 _TYPES = frozenset(int(each) for each in ResourceType if each is not ResourceType.UNKNOWN)
 
 

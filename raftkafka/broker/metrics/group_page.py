@@ -73,9 +73,9 @@ def group_page(components: Components, now_ms: int) -> Chunks:
         "consumer_group_rebalance": "New assignments of consumer groups",
         "share_group_rebalance": "New assignments of share groups",
     }
-    recently = components.counts.recently.growth("groups", counts, started_ms=components.counts.started_ms, now_ms=now_ms)
+    history = components.counts.history.growth("groups", counts, started_ms=components.counts.started_ms, now_ms=now_ms)
     for name, count in counts.items():
-        yield from gauge(f"server_group_coordinator_metrics_{name}_rate", f"{texts[name]}, a second, lately.", recently.per_second(name))
+        yield from gauge(f"server_group_coordinator_metrics_{name}_rate", f"{texts[name]}, a second, lately.", history.per_second(name))
         yield from gauge(f"server_group_coordinator_metrics_{name}_count", f"{texts[name]} since the start.", count)
 
 

@@ -14,7 +14,7 @@ from raftkafka.broker.metrics.events import NodeEvents
 
 @attrs.define(eq=False, kw_only=True)
 class NodeCounts:
-    """The counters of one node, and their earlier values (`recently`). `clock` returns the node's time in ms."""
+    """The counters of one node, and their earlier values (`history`). `clock` returns the node's time in ms."""
 
     clock: Callable[[], int]
     started_ms: int = 0
@@ -30,7 +30,7 @@ class NodeCounts:
     open_connections: Counter[str] = attrs.field(factory=Counter)
     """The number of open connections on each listener."""
     opened_connections: Counter[str] = attrs.field(factory=Counter)
-    recently: CounterHistory = attrs.field(factory=CounterHistory)
+    history: CounterHistory = attrs.field(factory=CounterHistory)
     events: NodeEvents = attrs.field(init=False)
 
     def __attrs_post_init__(self) -> None:

@@ -77,7 +77,7 @@ def _raft(components: Components, now_ms: int, prefix: str) -> Chunks:
 
 
 def _growth(components: Components, name: str, counts: Mapping[Key, int], now_ms: int) -> Growth[Key]:
-    return components.counts.recently.growth(name, counts, started_ms=components.counts.started_ms, now_ms=now_ms)
+    return components.counts.history.growth(name, counts, started_ms=components.counts.started_ms, now_ms=now_ms)
 
 
 def _id(node_id: int | None) -> int:
@@ -139,5 +139,5 @@ def controller_page(components: Components, now_ms: int) -> Chunks:
         ("eventqueuetimems", "Time in ms from reading a request to beginning with it, lately.", components.counts.waits_for_controller),
         ("eventqueueprocessingtimems", "Time in ms that the controller took to decide a request, lately.", components.counts.decisions),
     ):
-        recent = components.counts.recently.growth(name, times, started_ms=components.counts.started_ms, now_ms=now_ms).counts
+        recent = components.counts.history.growth(name, times, started_ms=components.counts.started_ms, now_ms=now_ms).counts
         yield from histogram(f"controller_controllereventmanager_{name}", text, {"": recent}, {"": times.total()})

@@ -138,10 +138,10 @@ def _fetchers(components: Components, rows: list[ReplicaRow], now_ms: int) -> Ch
     fetchers, prefix, label = components.replicas.fetchers(), "server_replicafetchermanager", '{clientId="Replica"}'
     followed = [row for row in rows if not row.leads and row.leader_id >= 0]
     sent = {str(fetcher.leader_id): fetcher.request_count for fetcher in fetchers}
-    recently = components.counts.recently.growth("fetchers", sent, started_ms=components.counts.started_ms, now_ms=now_ms)
+    history = components.counts.history.growth("fetchers", sent, started_ms=components.counts.started_ms, now_ms=now_ms)
     lag = max((row.lag for row in followed), default=0)
     yield from gauge(f"{prefix}_maxlag", "How far the replica is behind that is furthest behind, in records.", lag, label)
-    rate = min(map(recently.per_second, sent), default=0.0)
+    rate = min(map(history.per_second, sent), default=0.0)
     yield from gauge(f"{prefix}_minfetchrate", "Fetches a second from the leader that is asked least.", rate, label)
     stuck = sum(fetcher.stuck_count for fetcher in fetchers)
     yield from gauge(f"{prefix}_failedpartitionscount", "Replicas that cannot follow until something changes.", stuck, label)

@@ -82,10 +82,10 @@ def request_times_page(components: Components, now_ms: int, wanted: Collection[s
         yield from counter(f"{PREFIX}_requests", "Requests, by API and version.", _received(components))
     if is_wanted("errors"):
         yield from counter(f"{PREFIX}_errors", "Error codes in answers; NONE: answers without one.", _errors(components))
-    requests, recently, started_ms = components.services.requests, components.counts.recently, components.counts.started_ms
+    requests, history, started_ms = components.services.requests, components.counts.history, components.counts.started_ms
 
     def recent_growth(name: str, counts: Mapping[Counted, int]) -> Mapping[Counted, int]:
-        return recently.growth(name, counts, started_ms=started_ms, now_ms=now_ms).counts
+        return history.growth(name, counts, started_ms=started_ms, now_ms=now_ms).counts
 
     answered, totals = recent_growth("answered", requests.answered), _totals(requests.answered)
     yield ""

@@ -80,12 +80,12 @@ def _labels(led: Iterable[LedPartition], components: Components) -> Iterator[str
 def _coordinator(components: Components, times_ms: Mapping[int, int], now_ms: int) -> Chunks:
     """Yields the rate and the latency of the share coordinator's writes."""
     prefix = "server_share_coordinator_metrics"
-    recently = components.counts.recently.growth("share states", times_ms, started_ms=components.counts.started_ms, now_ms=now_ms)
-    count = sum(recently.counts.values())
-    rate = 1000 * count / recently.span_ms if recently.span_ms else 0.0
+    history = components.counts.history.growth("share states", times_ms, started_ms=components.counts.started_ms, now_ms=now_ms)
+    count = sum(history.counts.values())
+    rate = 1000 * count / history.span_ms if history.span_ms else 0.0
     yield from gauge(f"{prefix}_write_rate", "States of share-partitions written, a second, lately.", rate)
     yield from counter(f"{prefix}_write", "States of share-partitions written.", [("", sum(times_ms.values()))])
-    average = sum(ms * times for ms, times in recently.counts.items()) / count if count else float("nan")
+    average = sum(ms * times for ms, times in history.counts.items()) / count if count else float("nan")
     yield from gauge(f"{prefix}_write_latency_avg", "Time in ms until such a write was committed, lately: on average.", average)
-    longest = max(recently.counts, default=float("nan"))
+    longest = max(history.counts, default=float("nan"))
     yield from gauge(f"{prefix}_write_latency_max", "Time in ms until such a write was committed, lately: the longest.", longest)

@@ -74,8 +74,8 @@ class ControllerHost:
         """
         is_controller = self.controller.active and isinstance(self._raft.state.role, Leader)
         if not is_controller or (isinstance(request, Forward) and self._raft.is_transferring_leadership):
-            refusal = ApiError(ErrorCode.NOT_CONTROLLER, "this node is not the active controller")
-            reply(ForwardReply(error=refusal.code) if isinstance(request, Forward) else error_reply(request, refusal))
+            rejection = ApiError(ErrorCode.NOT_CONTROLLER, "this node is not the active controller")
+            reply(ForwardReply(error=rejection.code) if isinstance(request, Forward) else error_reply(request, rejection))
         elif isinstance(request, Forward):
             try:
                 self._forwarded(request, reply, now_ms, wall_offset_ms)
@@ -103,8 +103,8 @@ class ControllerHost:
             client = Client(self._authorizer, forward.principal, forward.client_host)
             try:
                 check_forwarded(client, forward.api_key, request, version, self.controller.pending)
-            except ApiError as refusal:
-                reply(ForwardReply(error=refusal.code))
+            except ApiError as rejection:
+                reply(ForwardReply(error=rejection.code))
                 return
         if isinstance(request, AddRaftVoterRequest | RemoveRaftVoterRequest | UpdateRaftVoterRequest):
             self._change_voters(request, version, reply, now_ms)

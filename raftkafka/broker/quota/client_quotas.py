@@ -11,8 +11,8 @@ quotas independently.
 
 Invariants
 - If no quota of a kind is set, its `limits_...` flag is false and that kind of usage is not measured.
-- At most `MAX_TRACKED_CLIENTS` clients are tracked. The least recently seen client is evicted first, and a client that is idle for an hour is
-  evicted too.
+- At most `MAX_TRACKED_CLIENTS` clients are tracked. The least recently seen client is evicted first, and a client that is idle for an
+  hour is evicted too.
 
 Sources: KIP-13, KIP-124, KIP-219; Apache Kafka's ClientQuotaManager.
 """

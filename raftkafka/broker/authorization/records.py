@@ -87,7 +87,7 @@ def share_read_check(services: Services, context: RequestContext) -> Callable[[T
         if client is not None:
             topic = services.image.topics.by_id.get(topic_id)
             if topic is None:
-                raise ApiError(ErrorCode.UNKNOWN_TOPIC_ID, "this broker knows no such topic")
+                raise ApiError(ErrorCode.UNKNOWN_TOPIC_ID, "the topic does not exist on this broker")
             if not client.may(Operation.READ, AclResource.TOPIC, topic.name):
                 raise authorization_error(AclResource.TOPIC)
 
@@ -98,5 +98,5 @@ def disconnect_if_acls_stale(services: Services, context: RequestContext) -> boo
     """Disconnects a consumer if this broker's ACLs may be stale. Returns whether it closed the connection."""
     if services.authorizer is None or services.has_current_acls(context.now_ms):
         return False
-    services.close_connection(context.connection, "this broker may not know yet which rights were taken away: others do")
+    services.close_connection(context.connection, "this broker's ACLs may be stale; try another broker")
     return True

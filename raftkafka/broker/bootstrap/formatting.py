@@ -77,7 +77,7 @@ def format_directories(
         if each.meta is None:
             continue
         if not ignore_formatted:
-            raise FormatError(f"{each.path} is already formatted. --ignore-formatted leaves it as it is and formats the others.")
+            raise FormatError(f"{each.path} is already formatted. Use --ignore-formatted to skip it and format the other directories.")
         check_identity(each.path, each.meta, node_id=config.node_id, cluster_id=cluster_id)
     fresh = tuple(each.path for each in found if each.meta is None)
     for path in fresh:
@@ -133,7 +133,7 @@ def required_identity(config: BrokerConfig) -> tuple[MetaProperties, Mapping[str
             unformatted = path if meta is None else config.metadata_log_dir
             raise FormatError(
                 f"{unformatted} is not formatted. Run: raftkafka storage format --config <this file> --cluster-id <id> "
-                "(the same id on every node; `raftkafka storage random-uuid` makes one)."
+                "(the same id on every node; `raftkafka storage random-uuid` generates one)."
             )
         check_identity(path, meta, node_id=config.node_id, cluster_id=own.cluster_id)
     assert own is not None, "every directory was checked"
@@ -147,7 +147,7 @@ def _read(directory: Path) -> MetaProperties | None:
     except FileNotFoundError:
         return None
     except CorruptRecord as error:
-        raise FormatError(f"{path}: {error}. Restore the file from a copy, or empty the directory and format it anew.") from None
+        raise FormatError(f"{path}: {error}. Restore the file from a backup, or empty the directory and format it again.") from None
     except NewerFormat as error:
         raise FormatError(f"{directory}: {error}.") from None
     except OSError as error:

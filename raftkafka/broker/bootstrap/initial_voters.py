@@ -30,7 +30,7 @@ class InitialVoters:
 def standalone(config: BrokerConfig, directory_id: DirectoryId) -> InitialVoters:
     """Returns a voter set that contains only this controller."""
     endpoint = config.controller_endpoint
-    assert endpoint is not None, "only a controller stands alone"
+    assert endpoint is not None, "--standalone requires the controller role"
     voter = Voter(directory_id=directory_id, endpoints=((endpoint.name, endpoint.host, endpoint.port),))
     return InitialVoters(voters={config.node_id: voter}, directory_id=directory_id)
 

@@ -125,7 +125,7 @@ def _check_listeners(after: Mapping[str, str], layers: BrokerLayers) -> None:
     """Rejects listener changes. Sockets are opened only at startup, so the change would have no effect."""
     for name in LISTENER_KEYS:
         if name in after and after[name] != layers.static.get(name):
-            reason = f"{name} cannot be changed while this broker runs. Change its file, and start it again."
+            reason = f"{name} cannot be changed while this broker runs. Change it in server.properties and restart."
             raise ApiError(ErrorCode.INVALID_REQUEST, reason)
 
 

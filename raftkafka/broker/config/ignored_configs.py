@@ -10,20 +10,20 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterable
 
-_NO_THREADS = "one event loop does all work"
-_OPENSSL = "Python's OpenSSL does TLS here"
+_NO_THREADS = "the node runs on a single event loop"
+_OPENSSL = "TLS uses Python's OpenSSL"
 _NO_JAVA = "it names a Java class"
 _NO_TIERS = "there is no tiered storage"
 _NO_TWO_PHASES = "there is no two-phase commit"
-_WAITS = "a request waits for the transaction before, and is not sent again"
-_NO_STREAMS_GROUPS = "streams groups are not served"
+_WAITS = "a request waits for the previous transaction instead of being retried"
+_NO_STREAMS_GROUPS = "streams groups are not supported"
 _SEES_TOPICS = "regular expressions are resolved again whenever a topic is created or deleted"
-_ONE_SHARE_ASSIGNOR = "share groups have one assignor, which is simple"
-_WHOLE_SHARE_STATES = "the share coordinator writes whole states as they come, into a compacted topic"
+_ONE_SHARE_ASSIGNOR = "share groups always use the simple assignor"
+_WHOLE_SHARE_STATES = "the share coordinator writes each state in full, without batching, to a compacted topic"
 _NO_METRICS = "there are no metric reporters"
-_NO_PURGATORY = "what has been answered leaves nothing to purge"
-_PUSHES = "the leader of the metadata quorum pushes entries, nobody polls for them"
-_TRUNCATED_AT_SNAPSHOTS = "the metadata log is cut at every snapshot"
+_NO_PURGATORY = "completed requests are removed at once and need no purging"
+_PUSHES = "the metadata quorum leader pushes entries, and followers do not fetch them"
+_TRUNCATED_AT_SNAPSHOTS = "the metadata log is trimmed at every snapshot"
 
 _REASONS: tuple[tuple[str, tuple[str, ...]], ...] = (
     (
@@ -52,7 +52,7 @@ _REASONS: tuple[tuple[str, tuple[str, ...]], ...] = (
             "security.providers",
         ),
     ),
-    ("a renewed certificate may always have other names", ("ssl.allow.*",)),
+    ("a renewed certificate may always change its DN and SANs", ("ssl.allow.*",)),
     (
         "Kerberos is not supported",
         ("sasl.kerberos.*",),
@@ -81,7 +81,7 @@ _REASONS: tuple[tuple[str, tuple[str, ...]], ...] = (
     (_NO_STREAMS_GROUPS, ("group.streams.*",)),
     (_SEES_TOPICS, ("group.consumer.regex.refresh.interval.ms",)),
     (_ONE_SHARE_ASSIGNOR, ("group.share.assignors",)),
-    ("partitions that have no state yet are tried again with the next heartbeat", ("group.share.initialize.retry.interval.ms",)),
+    ("uninitialized share-partitions are retried at the next heartbeat", ("group.share.initialize.retry.interval.ms",)),
     (
         _WHOLE_SHARE_STATES,
         (
@@ -95,7 +95,7 @@ _REASONS: tuple[tuple[str, tuple[str, ...]], ...] = (
             "share.coordinator.threads",
         ),
     ),
-    ("only finished versions of APIs are served", ("unstable.api.versions.enable",)),
+    ("only stable API versions are supported", ("unstable.api.versions.enable",)),
     (_NO_METRICS, ("metric.reporters", "metrics.*", "kafka.metrics.*", "telemetry.*")),
     (_NO_PURGATORY, ("*.purgatory.purge.interval.requests",)),
     (
@@ -107,7 +107,7 @@ _REASONS: tuple[tuple[str, tuple[str, ...]], ...] = (
             "metadata.max.idle.interval.ms",
         ),
     ),
-    ("entries that are proposed while the disk is busy are written together", ("controller.quorum.append.linger.ms",)),
+    ("metadata entries are batched only while the disk is busy", ("controller.quorum.append.linger.ms",)),
     (
         _TRUNCATED_AT_SNAPSHOTS,
         (
@@ -119,23 +119,23 @@ _REASONS: tuple[tuple[str, tuple[str, ...]], ...] = (
         ),
     ),
     (
-        "connections between nodes have limits of their own",
+        "connections between nodes use built-in limits",
         ("controller.socket.timeout.ms", "replica.socket.receive.buffer.bytes", "socket.connection.setup.timeout.*"),
     ),
     (
-        "throttles of replication keep their rates over windows of a fixed length",
+        "replication throttles use windows of a fixed length",
         ("replication.quota.window.*", "alter.log.dirs.replication.quota.window.*"),
     ),
-    ("files grow as they are written", ("log.preallocate",)),
-    ("the cleaner works in slices of a fixed size", ("log.cleaner.io.buffer.*",)),
-    ("an unclean election that is allowed happens at once", ("unclean.leader.election.interval.ms",)),
-    ("features have the levels of this release", ("unstable.feature.versions.enable",)),
-    ("the coordinator writes and loads its partition as it comes", ("group.coordinator.append.linger.ms", "offsets.load.buffer.size")),
-    ("the coordinator writes and loads its partition as it comes", ("group.coordinator.cached.buffer.max.bytes",)),
-    ("the coordinator writes and loads its partition as it comes", ("transaction.state.log.load.buffer.size",)),
+    ("log files are never preallocated", ("log.preallocate",)),
+    ("the log cleaner works in steps of a fixed size", ("log.cleaner.io.buffer.*",)),
+    ("an allowed unclean leader election happens immediately", ("unclean.leader.election.interval.ms",)),
+    ("only the feature levels of this release are supported", ("unstable.feature.versions.enable",)),
+    ("the coordinator's write and load buffering is not configurable", ("group.coordinator.append.linger.ms", "offsets.load.buffer.size")),
+    ("the coordinator's write and load buffering is not configurable", ("group.coordinator.cached.buffer.max.bytes",)),
+    ("the coordinator's write and load buffering is not configurable", ("transaction.state.log.load.buffer.size",)),
     ("offsets are written uncompressed", ("offsets.topic.compression.codec",)),
     ("it is internal to Apache Kafka", ("controller.performance.*", "log.initial.task.delay.ms", "server.max.startup.time.ms")),
-    ("producers are forgotten when retention is looked at", ("producer.id.expiration.check.interval.ms",)),
+    ("producer ids expire during the retention check", ("producer.id.expiration.check.interval.ms",)),
 )
 
 
@@ -152,8 +152,8 @@ def no_effect_notices(keys: Iterable[str], *, effective: Collection[str]) -> lis
     grouped: dict[str, list[str]] = {}
     for key in sorted(keys):
         if key not in effective:
-            grouped.setdefault(ignored_reason(key) or "nothing here reads it", []).append(key)
-    return [f"accepted, but without effect here, since {reason}: {', '.join(names)}" for reason, names in grouped.items()]
+            grouped.setdefault(ignored_reason(key) or "this broker does not use it", []).append(key)
+    return [f"accepted but ignored, because {reason}: {', '.join(names)}" for reason, names in grouped.items()]
 
 
 def _matches(pattern: str, key: str) -> bool:

@@ -59,7 +59,7 @@ def parse_listeners(text: str, *, protocols: Mapping[str, str]) -> tuple[Listene
         endpoint = _parse_listener(item, protocols)
         for other in endpoints:
             if other.name == endpoint.name:
-                raise ListenerError(f"the listener name {endpoint.name} is used twice. Each listener needs a name of its own.")
+                raise ListenerError(f"the listener name {endpoint.name} is used twice. Each listener needs a unique name.")
             if other.port == endpoint.port != 0 and other.host == endpoint.host:
                 raise ListenerError(f"port {endpoint.port} is used by both {other.name} and {endpoint.name}. Give each its own port.")
         endpoints.append(endpoint)
@@ -88,7 +88,7 @@ def check_advertised(advertised: Sequence[ListenerEndpoint]) -> None:
             shown = endpoint.host or "an empty host"
             raise ListenerError(
                 f"{endpoint.name} would advertise {shown}, which no client can connect to. "
-                f"Set advertised.listeners={endpoint.name}://<name or address of this machine>:{endpoint.port}."
+                f"Set advertised.listeners={endpoint.name}://<name or address of this host>:{endpoint.port}."
             )
 
 
@@ -101,7 +101,7 @@ def parse_voters(text: str) -> dict[NodeId, HostPort]:
             raise ListenerError(f"{item!r} is not <node id>@<host>:<port>, for example 1@127.0.0.1:9093.")
         node_id = NodeId(int(match["id"]))
         if node_id in voters:
-            raise ListenerError(f"node {node_id} is named twice.")
+            raise ListenerError(f"node {node_id} is listed twice.")
         voters[node_id] = HostPort(_host(match["host"], item), _port(match["port"], item))
     return dict(sorted(voters.items()))
 
@@ -135,7 +135,7 @@ def _host(text: str, item: str) -> str:
     """Returns the host without brackets. Raises `ListenerError` if it is not a valid name or address."""
     host = text.strip("[]")
     if not _is_host(host):
-        raise ListenerError(f"{item!r}: {host!r} can be no host. Write one name or address, such as 127.0.0.1.")
+        raise ListenerError(f"{item!r}: {host!r} is not a valid host. Write one name or address, such as 127.0.0.1.")
     return host
 
 

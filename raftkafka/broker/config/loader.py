@@ -109,7 +109,7 @@ def config_from_entries(entries: Sequence[PropertyEntry], *, notices: Sequence[s
     for entry in entries:
         earlier = winning.get(entry.key)
         if earlier is not None and earlier.value != entry.value:
-            notices.append(f"{entry.key} is set at {earlier.origin} and again at {entry.origin}: the latter counts.")
+            notices.append(f"{entry.key} is set at {earlier.origin} and again at {entry.origin}. The second value is used.")
         winning[entry.key] = entry
     problems = [problem for entry in winning.values() if (problem := key_error(entry))]
     if problems:
@@ -168,7 +168,7 @@ class _Reader:
         notices += no_effect_notices((key for key in self._entries if key in BROKER_DEFS), effective=EFFECTIVE_KEYS)
         notices += unused_notices(security)
         if broken:
-            notices.append(f"RULES ARE BROKEN ON PURPOSE, records may be lost: {names_of(broken)}")
+            notices.append(f"SAFETY RULES ARE DISABLED, records may be lost: {names_of(broken)}")
         notices += [
             f"{each.name} listens on {each.host or 'every interface'}:{each.port} without authentication."
             for each in listeners
@@ -182,9 +182,9 @@ class _Reader:
             and prefix_of(each.name) + CLIENT_AUTH not in security_keys
         ]
         if values["controller_listener_tls_optional"]:
-            notices.append("other nodes may come without TLS. Remove controller.listener.tls.optional when all of them have it.")
+            notices.append("other nodes may connect without TLS. Remove controller.listener.tls.optional when all of them use TLS.")
         if http_listener is not None and is_exposed(http_listener.host):
-            notices.append(f"HTTP shows this node on {http_listener} to everybody who can reach it.")
+            notices.append(f"the HTTP listener on {http_listener} exposes this node's state to other hosts.")
         return BrokerConfig(
             node_id=node_id,
             process_roles=roles,
@@ -263,7 +263,7 @@ class _Reader:
         if not text and alias != "-1":
             text = alias
         if not text:
-            self._problem("node.id", "it must be set. Write node.id=1 (every node of a cluster has its own).")
+            self._problem("node.id", "it must be set. Write node.id=1 (it must be unique in the cluster).")
             return NodeId(-1)
         if not text.isdigit() or int(text) >= 2**31:
             self._problem("node.id", f"{text!r} is not a number from 0 to 2147483647.")
@@ -311,7 +311,7 @@ class _Reader:
             return self._parsed(voters_key, lambda: parse_voters(self._text(voters_key)), no_voters), ()
         servers = [item for item in self._text(servers_key).split(",") if item.strip()]
         if not servers:
-            self._problem(voters_key, f"it must be set. For one node alone write {voters_key}={max(node_id, 0)}@127.0.0.1:9093.")
+            self._problem(voters_key, f"it must be set. For a single node, write {voters_key}={max(node_id, 0)}@127.0.0.1:9093.")
             return no_voters, ()
         no_addresses: list[HostPort] = []
         addresses = self._parsed(servers_key, lambda: [parse_host_port(item) for item in servers], no_addresses)
@@ -347,7 +347,7 @@ class _Reader:
                 "controller.quorum.auto.join.enable", "only a controller can join the quorum. Remove it, or add the role controller."
             )
         if "controller" in roles and node_id not in voters and not contacts:
-            self._problem("controller.quorum.voters", f"it does not name this node. Add {node_id}@<host>:<controller port>.")
+            self._problem("controller.quorum.voters", f"it does not include this node. Add {node_id}@<host>:<controller port>.")
         if "controller" not in roles and node_id in voters:
             self._problem("process.roles", f"node {node_id} is a voter of the quorum, so it needs the role controller.")
 
@@ -356,7 +356,7 @@ class _Reader:
         named, names = self._text(name_key).upper(), [each.name for each in brokers]
         if protocol_key in self._entries:
             if named:
-                self._problem(protocol_key, f"{name_key} is set too. Only one of them can count.")
+                self._problem(protocol_key, f"{name_key} is set too. Set only one of them.")
             protocol = self._text(protocol_key).upper()
             named = next((each.name for each in brokers if each.security_protocol == protocol), protocol)
         if named and named not in names:
@@ -410,19 +410,19 @@ class _Reader:
             except (TlsError, SaslError) as error:
                 self._listener_problem(each.name, error)
         if security_keys.get(AUTHORIZER_KEY) and self._text("http.listener") and not self._text("http.listener.password"):
-            self._problem("http.listener", "it would show the names of topics to everybody. Set http.listener.password too.")
+            self._problem("http.listener", "it would expose topic names to unauthenticated clients. Set http.listener.password too.")
         controller = self._names("controller.listener.names")[0]
         for name, key in ((controller, "sasl.mechanism.controller.protocol"), (inter_broker, "sasl.mechanism.inter.broker.protocol")):
             if not self._protocols.get(name, "").startswith("SASL"):
                 continue
             mechanism = self._text(key).strip().upper()
             if name == controller and mechanism.startswith("SCRAM"):
-                self._problem(key, "controllers need a quorum to know SCRAM's users, and a login to have a quorum. Write PLAIN.")
+                self._problem(key, "SCRAM credentials are stored in the quorum, so controllers cannot use them to form it. Write PLAIN.")
                 continue
             try:
                 sasl_settings(keys_of_listener(name, security_keys), serves=False).client(mechanism, nonce=b"checked")
             except SaslError as error:
-                self.problems.append(f"{key}: at the listener {name} this node has to log in. {error}")
+                self.problems.append(f"{key}: this node must authenticate on the listener {name}. {error}")
 
     @staticmethod
     def _authenticates(listener: ListenerEndpoint, security_keys: Mapping[str, str]) -> bool:
@@ -439,7 +439,7 @@ class _Reader:
         address = self._parsed(key, lambda: parse_host_port(text), nowhere)
         for other in listeners:
             if address.port == other.port != 0:
-                self._problem(key, f"port {address.port} is that of the listener {other.name}. Give each its own port.")
+                self._problem(key, f"port {address.port} is already used by the listener {other.name}. Give each its own port.")
         return address
 
     def _broken_rules(self) -> Rules:

@@ -21,8 +21,8 @@ _REMOVED_KEYS: Mapping[str, str] = {
     "delegation.token.master.key": "Use delegation.token.secret.key.",
     "group.coordinator.new.enable": "Remove it.",
     "host.name": "Use listeners=PLAINTEXT://<host>:<port>.",
-    "inter.broker.protocol.version": "Remove it: the cluster's feature level takes its place.",
-    "log.message.downconversion.enable": "Remove it: records are never converted down.",
+    "inter.broker.protocol.version": "Remove it: the metadata.version feature replaces it.",
+    "log.message.downconversion.enable": "Remove it: records are never down-converted.",
     "log.message.format.version": "Remove it: records are always in format 2.",
     "log.message.timestamp.difference.max.ms": "Use log.message.timestamp.before.max.ms and log.message.timestamp.after.max.ms.",
     "offsets.commit.required.acks": "Remove it: offset commits are always acks=all.",
@@ -30,7 +30,7 @@ _REMOVED_KEYS: Mapping[str, str] = {
     "reserved.broker.max.id": "Set node.id.",
 }
 _REMOVED_PREFIXES: Mapping[str, str] = {
-    "zookeeper.": "The Raft quorum in the nodes takes ZooKeeper's place. Set process.roles and controller.quorum.voters instead.",
+    "zookeeper.": "The built-in Raft quorum replaces ZooKeeper. Set process.roles and controller.quorum.voters instead.",
     "password.encoder.": "It belonged to ZooKeeper. Remove it.",
 }
 _PROTECTING_KEYS: Mapping[str, str] = {
@@ -47,23 +47,23 @@ def key_error(entry: PropertyEntry) -> str | None:
     """Returns the error message for a key, or None if the key is allowed."""
     key, where = entry.key, f"{entry.origin}: {entry.key}"
     if key in _PROTECTING_KEYS and entry.value:
-        return f"{where}: {_PROTECTING_KEYS[key]}, so it would protect nothing here. Remove it to go on without."
+        return f"{where}: {_PROTECTING_KEYS[key]}, so this key cannot be enforced. Remove it to start without that protection."
     if is_security_setting(key):
         problem = setting_error(key, entry.value)
         return problem and f"{where}: {problem}"
     if key in BROKER_DEFS or key == BROKEN_RULES_KEY:
         return None
     if key in _REMOVED_KEYS:
-        return f"{where}: this key is gone since Kafka 4.0. {_REMOVED_KEYS[key]}"
+        return f"{where}: this key was removed in Kafka 4.0. {_REMOVED_KEYS[key]}"
     for prefix, hint in _REMOVED_PREFIXES.items():
         if key.startswith(prefix):
-            return f"{where}: this key is gone since Kafka 4.0. {hint}"
+            return f"{where}: this key was removed in Kafka 4.0. {hint}"
     if key.startswith(_PLUGIN_PREFIXES):
         return None
     if key in TOPIC_DEFS:
         synonyms = TOPIC_DEFS[key].broker_synonyms
-        hint = f" As the default of all topics it is called {synonyms[0]} here." if synonyms else ""
-        return f"{where}: this is a key of topics.{hint}"
+        hint = f" To set the default for all topics, use {synonyms[0]}." if synonyms else ""
+        return f"{where}: this is a topic config, not a broker config.{hint}"
     near = nearest_names(key, [*BROKER_DEFS, *AUTHORIZER_KEYS])
     hint = f"Did you mean {near[0]}?" if near else "`raftkafka config keys` lists the known ones."
     return f"{where}: unknown key. {hint}"

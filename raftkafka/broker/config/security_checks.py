@@ -138,7 +138,7 @@ def unused_notices(node: NodeSecurity) -> list[str]:
     for key in sorted(node.keys):
         if reason := _unused_reason(key, node):
             grouped.setdefault(reason, []).append(key)
-    return [f"accepted, but without effect here, since {reason}: {', '.join(keys)}" for reason, keys in grouped.items()]
+    return [f"accepted but ignored, because {reason}: {', '.join(keys)}" for reason, keys in grouped.items()]
 
 
 def dynamic_change_error(key: str, value: str, node: NodeSecurity) -> str | None:

@@ -86,9 +86,9 @@ def group_config_errors(values: Mapping[str, Any]) -> Iterator[tuple[str, str]]:
             yield key, f"it is {values[key]}, which must be from {values[least]} ({least}) to {values[most]} ({most})."
     for name in values["group.consumer.assignors"]:
         if name not in CONSUMER_ASSIGNORS:
-            yield "group.consumer.assignors", f"there is no assignor {name}. There are {' and '.join(CONSUMER_ASSIGNORS)}."
+            yield "group.consumer.assignors", f"there is no assignor {name}. The assignors are {' and '.join(CONSUMER_ASSIGNORS)}."
     if "classic" not in values["group.coordinator.rebalance.protocols"]:
-        yield "group.coordinator.rebalance.protocols", "it must have classic, which every broker serves."
+        yield "group.coordinator.rebalance.protocols", "it must include classic."
 
 
 class GroupOverridable(Protocol):

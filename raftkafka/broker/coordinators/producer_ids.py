@@ -56,7 +56,7 @@ class ProducerIds:
             if self._waiting:  # more producers are waiting than one block can serve
                 self._request_block()
             return
-        failure = ApiError(ErrorCode.COORDINATOR_LOAD_IN_PROGRESS, "the controller gave no producer ids yet")
+        failure = ApiError(ErrorCode.COORDINATOR_LOAD_IN_PROGRESS, "the controller has not allocated producer ids yet")
         waiting, self._waiting = self._waiting, deque()
         for done in waiting:
             done(failure)

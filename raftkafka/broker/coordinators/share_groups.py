@@ -232,7 +232,7 @@ class ShareGroups:
             from raftkafka.broker.coordinators.share_state_messages import answers_in, request_of
 
             def answered(response: object | None) -> None:
-                lost = dict.fromkeys(questions, _not_available("the share coordinator did not answer"))
+                lost = dict.fromkeys(questions, _not_available("the share coordinator did not respond"))
                 self._local.append(partial(done, lost if response is None else {**lost, **answers_in(response)}))
 
             self._peers.ask(leader, api, request_of(api, group_id, questions), answered, deadline_ms=instant.now_ms + TIMEOUT_MS)

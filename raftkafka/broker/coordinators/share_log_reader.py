@@ -25,7 +25,7 @@ class ReplicasAsSharedLog:
         """Returns a partition that this broker leads. Raises `ApiError` if another broker may have taken over."""
         partition = self._replicas.led_partition(key)
         if self._replicas.may_be_replaced(key):
-            raise ApiError(ErrorCode.NOT_LEADER_OR_FOLLOWER, "this broker is cut off from the controller, and another one may lead")
+            raise ApiError(ErrorCode.NOT_LEADER_OR_FOLLOWER, "this broker is isolated from the controller and may no longer be the leader")
         return partition
 
     def readable(self, key: PartitionKey, *, reads_committed: bool) -> ReadableRange:
@@ -51,7 +51,7 @@ class ReplicasAsSharedLog:
             found = self._replicas.list_offsets(key, wanted, isolation_level=0, current_leader_epoch=-1, replica_id=-1)
             if found.offset >= 0:
                 return found.offset
-        raise ApiError(ErrorCode.OFFSET_NOT_AVAILABLE, "nobody knows yet where the log ends")
+        raise ApiError(ErrorCode.OFFSET_NOT_AVAILABLE, "the log end offset is not known yet")
 
     def watch(self, key: PartitionKey) -> None:
         if not self._is_internal_partition(key):

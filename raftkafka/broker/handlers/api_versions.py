@@ -94,4 +94,4 @@ def _check_target(services: Services, request: ApiVersionsRequest) -> None:
     wrong_cluster = request.cluster_id is not None and request.cluster_id != services.cluster_id
     wrong_node = request.node_id not in (-1, services.node_id)
     if wrong_cluster or wrong_node:
-        raise ApiError(ErrorCode.REBOOTSTRAP_REQUIRED, "this is another cluster or another node")
+        raise ApiError(ErrorCode.REBOOTSTRAP_REQUIRED, "the request was meant for another cluster or node")

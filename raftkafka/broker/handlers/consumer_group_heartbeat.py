@@ -35,4 +35,4 @@ def error_response(request: ConsumerGroupHeartbeatRequest, error: ApiError, vers
 def require_consumer_groups(services: Services) -> None:
     """Raises UNSUPPORTED_VERSION if the consumer rebalance protocol is disabled on this cluster or this broker."""
     if services.image.features.get(GROUP_VERSION, 0) < 1 or PROTOCOL not in services.config.group_coordinator_rebalance_protocols:
-        raise ApiError(ErrorCode.UNSUPPORTED_VERSION, "the consumer rebalance protocol is off on this cluster")
+        raise ApiError(ErrorCode.UNSUPPORTED_VERSION, "the consumer rebalance protocol is disabled on this cluster")

@@ -34,7 +34,7 @@ def handle(services: Services, request: DescribeTopicPartitionsRequest, context:
     names = sorted({topic.name for topic in request.topics} or _describable_topics(services, context))
     if cursor is not None:
         if cursor.partition_index < 0 or (request.topics and cursor.topic_name not in names):
-            raise ApiError(ErrorCode.INVALID_REQUEST, f"there is no page that begins with {cursor.topic_name}-{cursor.partition_index}")
+            raise ApiError(ErrorCode.INVALID_REQUEST, f"invalid cursor {cursor.topic_name}-{cursor.partition_index}")
         names = [name for name in names if name >= cursor.topic_name]
     left = max(1, min(request.response_partition_limit, services.config.max_request_partition_size_limit))
     alive: set[int] = {broker.node_id for broker in services.alive_brokers()}

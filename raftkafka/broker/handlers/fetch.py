@@ -54,7 +54,7 @@ def handle_frame(services: Services, context: RequestContext, frame: memoryview,
         size_bytes = len(frame)
         services.requests.received_from_followers[API_KEY, version, size_bytes & ROUNDED[size_bytes.bit_length()]] += 1
     elif len(frame) > MAX_FETCH_BYTES:
-        raise DecodeError(f"a fetch of {len(frame)} bytes is more than a client may ask for at a time")
+        raise DecodeError(f"a Fetch request of {len(frame)} bytes is too large; request fewer partitions")
     elif quotas.limits_fetch or quotas.limits_requests:
         request.max_bytes = min(request.max_bytes, quotas.fetch_bytes(context.client_id))
         waits_ms = services.apply_request_quota(connection, context.client_id, context.now_ms)

@@ -28,9 +28,7 @@ def handle(services: Services, request: FindCoordinatorRequest, context: Request
     """Responds at once, or after the internal topic has been created."""
     topic = TOPIC_OF_KEY_TYPE.get(request.key_type)
     if topic is None:
-        raise ApiError(
-            ErrorCode.INVALID_REQUEST, "there are coordinators of groups (key type 0), transactions (1) and share-partitions (2)"
-        )
+        raise ApiError(ErrorCode.INVALID_REQUEST, "the key type must be 0 (group), 1 (transaction) or 2 (share-partition)")
 
     def send_response(creation_error: ApiError | None) -> None:
         coordinators = [_coordinator(services, topic, key, context.listener, creation_error) for key in _keys(request, context.api_version)]
@@ -68,7 +66,7 @@ def _locate(services: Services, topic_name: str, key: str, listener: str) -> Coo
         raise ApiError(ErrorCode.COORDINATOR_NOT_AVAILABLE, f"{topic_name} is being created")
     leader = topic.partitions[partition_for(key, len(topic.partitions))].leader
     if leader == services.node_id and services.channel.is_cut_off:
-        raise ApiError(ErrorCode.COORDINATOR_NOT_AVAILABLE, "no controller hears this broker, and another one may have taken over")
+        raise ApiError(ErrorCode.COORDINATOR_NOT_AVAILABLE, "this broker is isolated from the controller and may be replaced")
     address = services.endpoint(leader, listener) if leader != NO_NODE else None
     if address is None:
         raise ApiError(ErrorCode.COORDINATOR_NOT_AVAILABLE, f"the partition of {topic_name} has no leader now")

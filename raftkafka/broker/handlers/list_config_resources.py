@@ -26,7 +26,7 @@ def handle(services: Services, request: ListConfigResourcesRequest, context: Req
         wanted = request.resource_types or [int(each) for each in LISTED_TYPES]
     for resource_type in wanted:
         if resource_type not in LISTED_TYPES:
-            raise ApiError(ErrorCode.UNSUPPORTED_VERSION, f"resources of type {resource_type} are not listed")
+            raise ApiError(ErrorCode.UNSUPPORTED_VERSION, f"resource type {resource_type} cannot be listed")
     resources = [
         ConfigResource(resource_type=resource_type, resource_name=name)
         for resource_type in LISTED_TYPES

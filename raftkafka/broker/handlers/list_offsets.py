@@ -45,7 +45,7 @@ def handle(services: Services, request: ListOffsetsRequest, context: RequestCont
         for partition in topic.partitions:
             try:
                 if seen[partition.partition_index] > 1:
-                    raise ApiError(ErrorCode.INVALID_REQUEST, "the request names this partition twice")
+                    raise ApiError(ErrorCode.INVALID_REQUEST, "the request lists this partition twice")
                 results.append(_lookup(services, topic.name, partition, request, context.api_version))
             except ApiError as error:
                 code = _code_in(context.api_version, error.code)
@@ -83,7 +83,7 @@ def _lookup(
     if topic is None or partition.partition_index not in topic.partitions:
         raise ApiError(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, f"there is no partition {name}-{partition.partition_index}")
     if version < _FIRST_VERSION_OF.get(partition.timestamp, 1):
-        raise ApiError(ErrorCode.UNSUPPORTED_VERSION, f"timestamp {partition.timestamp} is not of version {version}")
+        raise ApiError(ErrorCode.UNSUPPORTED_VERSION, f"timestamp {partition.timestamp} is not supported in version {version}")
     found = services.replicas.list_offsets(
         PartitionKey(topic.topic_id, partition.partition_index),
         partition.timestamp,

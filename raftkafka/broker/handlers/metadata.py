@@ -46,7 +46,7 @@ def handle(services: Services, request: MetadataRequest, context: RequestContext
     request = normalize_topics(request, context.api_version)
     has_ids = any(requested.name is None or requested.topic_id != NO_TOPIC_ID for requested in request.topics or [])
     if has_ids and context.api_version < FIRST_VERSION_WITH_TOPIC_IDS:
-        raise ApiError(ErrorCode.INVALID_REQUEST, "topics can be asked for by id only from version 12")
+        raise ApiError(ErrorCode.INVALID_REQUEST, "requesting topics by id requires version 12 or later")
     missing = _topics_to_create(services, request, context)
 
     def send_response() -> None:

@@ -82,7 +82,7 @@ def handle_frame(services: Services, context: RequestContext, frame: memoryview,
             failed = [result for result in (*rejected, *results) if result.error_code]
             if failed:
                 services.count_partition_errors(API_KEY, failed)
-                services.close_connection(connection, "a produce request with acks=0 was refused")
+                services.close_connection(connection, "a produce request with acks=0 was rejected")
 
         _produce(services, request, entries, context, done_silently)
         return
@@ -177,7 +177,7 @@ def _resolve(topics: TopicsImage, request: ProduceRequestData, version: int) -> 
         topic = by_name.get(name) if name is not None else by_id.get(TopicId(partition.topic_id or b""))
         if topic is None:
             code = ErrorCode.UNKNOWN_TOPIC_OR_PARTITION if name is not None else ErrorCode.UNKNOWN_TOPIC_ID
-            rejected.append(_error_result(partition, ApiError(code, "this broker knows no such topic")))
+            rejected.append(_error_result(partition, ApiError(code, "the topic does not exist on this broker")))
         elif is_internal(topic.name):
             # only the coordinator may write the log from which it replays its state
             reason = f"Cannot append to internal topic {topic.name}"

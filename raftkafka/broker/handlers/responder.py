@@ -107,7 +107,7 @@ class Respond:
             if _contains_error(response, refusal.code, header.api_version):
                 self._send(response)
                 return
-        self._close(connection, f"a request of API {header.api_key} failed, and its answer cannot say so")
+        self._close(connection, f"a request of API {header.api_key} failed, and its response cannot carry the error")
 
     def later(self, callback: Callable[P, None]) -> Callable[P, None]:
         """Wraps a handler's continuation. An `ApiError` from it becomes an error response, and any other exception fails

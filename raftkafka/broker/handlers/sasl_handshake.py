@@ -12,7 +12,7 @@ from raftkafka.broker.services import Services
 from raftkafka.protocol.messages.sasl_handshake import SaslHandshakeRequest, SaslHandshakeResponse
 
 API_KEY = 17
-NOT_A_SASL_LISTENER = "This listener has no SASL: a client needs security.protocol=PLAINTEXT or SSL here."
+NOT_A_SASL_LISTENER = "This listener does not use SASL. Set security.protocol=PLAINTEXT or SSL on the client."
 
 
 def handle(services: Services, request: SaslHandshakeRequest, context: RequestContext, respond: Respond) -> None:

@@ -30,4 +30,4 @@ def error_response(request: ShareGroupHeartbeatRequest, error: ApiError, version
 def require_share_groups(services: Services) -> None:
     """Raises UNSUPPORTED_VERSION if share groups are disabled on this cluster."""
     if services.image.features.get(SHARE_VERSION, 0) < 1:
-        raise ApiError(ErrorCode.UNSUPPORTED_VERSION, "share groups are off on this cluster")
+        raise ApiError(ErrorCode.UNSUPPORTED_VERSION, "share groups are disabled on this cluster")

@@ -22,9 +22,7 @@ def handle(services: Services, request: UpdateFeaturesRequest, context: RequestC
     level = int(services.raft.state.history.is_dynamic)
     for update in request.feature_updates:
         if update.feature == KRAFT_VERSION and update.max_version_level != level:
-            raise ApiError(
-                ErrorCode.INVALID_UPDATE_VERSION, f"{KRAFT_VERSION} is {level} here: it follows from how the cluster was formatted"
-            )
+            raise ApiError(ErrorCode.INVALID_UPDATE_VERSION, f"{KRAFT_VERSION} is {level} and is fixed when the cluster is formatted")
     forward(services, request, UpdateFeaturesResponse, error_response, context, respond)
 
 

@@ -95,7 +95,7 @@ class DirectoryReports:
         """Makes the broker exit if it could not report a failed directory in time."""
         if now_ms >= self._give_up_ms:
             self._give_up_ms = FAR_FUTURE_MS
-            self._logs.failure = f"the controller could not be told of a failed log directory within {self._failure_timeout_ms} ms"
+            self._logs.failure = f"a failed log directory could not be reported to the controller within {self._failure_timeout_ms} ms"
 
     def next_deadline_ms(self) -> int:
         waits = self._sent is None and self._retry_ms > self._now_ms and (bool(self._to_compare) or self._must_report_cordoned())

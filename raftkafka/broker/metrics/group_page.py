@@ -46,13 +46,13 @@ def group_page(components: Components, now_ms: int) -> Chunks:
     prefix = "coordinator_group_groupmetadatamanager"
     yield from gauge(f"{prefix}_numgroups", "Consumer groups that this broker coordinates.", total)
     for name, state in GROUP_STATES:
-        yield from gauge(f"{prefix}_{name}", f"Those of them that are {state.value}.", states[state.value])
-    yield from gauge(f"{prefix}_numoffsets", "Offsets that they have committed.", offsets)
+        yield from gauge(f"{prefix}_{name}", f"Groups in the state {state.value}.", states[state.value])
+    yield from gauge(f"{prefix}_numoffsets", "Committed offsets that this broker stores as a coordinator.", offsets)
     prefix = "server_group_coordinator_metrics"
     by_protocol = {"classic": total - consumers.total(), "consumer": consumers.total(), "share": shares.total()}
     yield from gauges(f"{prefix}_group_count", "Groups by protocol.", _by("protocol", by_protocol))
     in_states = {state: consumers[state] for state in CONSUMER_GROUP_STATES}
-    yield from gauges(f"{prefix}_consumer_group_count", "Consumer groups of the new protocol by state.", _by("state", in_states))
+    yield from gauges(f"{prefix}_consumer_group_count", "KIP-848 consumer groups by state.", _by("state", in_states))
     yield from gauges(
         f"{prefix}_share_group_count", "Share groups by state.", _by("state", {state: shares[state] for state in SHARE_GROUP_STATES})
     )
@@ -69,14 +69,14 @@ def group_page(components: Components, now_ms: int) -> Chunks:
     texts = {
         "offset_commit": "Offsets committed",
         "offset_expiration": "Offsets expired",
-        "group_completed_rebalance": "Rebalances of classic groups completed",
+        "group_completed_rebalance": "Completed classic group rebalances",
         "consumer_group_rebalance": "New assignments of consumer groups",
         "share_group_rebalance": "New assignments of share groups",
     }
     history = components.counts.history.growth("groups", counts, started_ms=components.counts.started_ms, now_ms=now_ms)
     for name, count in counts.items():
-        yield from gauge(f"server_group_coordinator_metrics_{name}_rate", f"{texts[name]}, a second, lately.", history.per_second(name))
-        yield from gauge(f"server_group_coordinator_metrics_{name}_count", f"{texts[name]} since the start.", count)
+        yield from gauge(f"server_group_coordinator_metrics_{name}_rate", f"{texts[name]} per second, recently.", history.per_second(name))
+        yield from gauge(f"server_group_coordinator_metrics_{name}_count", f"{texts[name]} since startup.", count)
 
 
 def _by(label: str, counts: Mapping[str, int]) -> Iterator[Sample]:
@@ -87,5 +87,5 @@ def load_times(prefix: str, times_ms: Mapping[int, int]) -> Chunks:
     """Yields a coordinator's partition load times. Loads are rare, so they cover the time since startup. They are NaN before the first."""
     average = sum(ms * count for ms, count in times_ms.items()) / sum(times_ms.values()) if times_ms else float("nan")
     text = "Time in ms to load a partition of the coordinator's topic"
-    yield from gauge(f"{prefix}_partition_load_time_avg", f"{text}: on average.", average)
-    yield from gauge(f"{prefix}_partition_load_time_max", f"{text}: the longest.", max(times_ms, default=float("nan")))
+    yield from gauge(f"{prefix}_partition_load_time_avg", f"{text}: average.", average)
+    yield from gauge(f"{prefix}_partition_load_time_max", f"{text}: maximum.", max(times_ms, default=float("nan")))

@@ -11,7 +11,7 @@ def log_page(components: Components, now_ms: int) -> Chunks:
     yield from gauge("log_logmanager_offlinelogdirectorycount", "Log directories that have failed.", failed)
     counts = components.counts
     recent = counts.history.growth("flushes", counts.flushes, started_ms=counts.started_ms, now_ms=now_ms).counts
-    text = "Time in ms until the disk had what it was asked to keep, lately."
+    text = "Recent log fsync time in ms."
     yield from histogram("log_logflushstats_logflushrateandtimems", text, {"": recent} if recent else {}, {"": counts.flushes.total()})
     yield from _cleaner(components)
 
@@ -22,9 +22,9 @@ def _cleaner(components: Components) -> Chunks:
     done = last.fields if last is not None else {"bytes_before": 1, "bytes_after": 0, "took_ms": 0, "memory_percent": 0}
     prefix = "log_logcleaner"
     percent = 100 * done["bytes_after"] / max(1, done["bytes_before"])
-    yield from gauge(f"{prefix}_cleaner_recopy_percent", "How much of the last cleaned log was left.", round(percent, 1))
-    yield from gauge(f"{prefix}_max_clean_time_secs", "How long the last cleaning took.", done["took_ms"] / 1000)
-    text = "How much of log.cleaner.dedupe.buffer.size it used."
+    yield from gauge(f"{prefix}_cleaner_recopy_percent", "Percentage of bytes that the last log cleaning kept.", round(percent, 1))
+    yield from gauge(f"{prefix}_max_clean_time_secs", "Duration of the last log cleaning in seconds.", done["took_ms"] / 1000)
+    text = "Percentage of log.cleaner.dedupe.buffer.size that the last log cleaning used."
     yield from gauge(f"{prefix}_max_buffer_utilization_percent", text, done["memory_percent"])
-    text = "Logs that could not be cleaned, and wait to be tried again."
+    text = "Logs whose cleaning failed and will be retried."
     yield from gauge("log_logcleanermanager_uncleanable_partitions_count", text, components.logs.cleaner.failing_count)

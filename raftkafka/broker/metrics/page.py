@@ -61,17 +61,23 @@ def metrics_page(components: Components, wanted: Collection[str] = ()) -> Chunks
 
 def _always_zero() -> Chunks:
     """Yields metrics that are always 0 here. Dashboards add them to others, and in Prometheus a sum with a missing series is empty."""
-    yield from gauge("network_requestchannel_responsequeuesize", "Always 0: answers pass no queue.", 0)
+    yield from gauge("network_requestchannel_responsequeuesize", "Always 0: responses are not queued.", 0)
     yield from gauge("server_group_coordinator_metrics_event_queue_size", "Always 0: the coordinator has no queue of its own.", 0)
     for api in ("produce", "fetch"):
-        yield from counter(f"server_brokertopicmetrics_{api}messageconversions", "Always 0: records have one format.", [("", 0)])
+        yield from counter(f"server_brokertopicmetrics_{api}messageconversions", "Always 0: records are never converted.", [("", 0)])
 
 
 def _broker(components: Components, now_ms: int) -> Chunks:
     assert components.lifecycle is not None
-    yield from gauge("server_kafkaserver_brokerstate", "3 is running.", BROKER_STATES[components.lifecycle.state])
+    yield from gauge(
+        "server_kafkaserver_brokerstate",
+        "The broker state: 1 starting, 2 recovery, 3 running, 6 in controlled shutdown, 7 stopped.",
+        BROKER_STATES[components.lifecycle.state],
+    )
     prefix, age_ms = "server_broker_metadata_metrics_last_applied_record", age_of_metadata_ms(components, now_ms)
-    yield from gauge(f"{prefix}_offset", "The last metadata that the broker acts on.", components.services.applied_offset)
-    yield from gauge(f"{prefix}_lag_ms", "How old its knowledge is.", age_ms)
+    yield from gauge(
+        f"{prefix}_offset", "Offset of the last metadata record that the broker has applied.", components.services.applied_offset
+    )
+    yield from gauge(f"{prefix}_lag_ms", "Time in ms since the broker last heard from the active controller.", age_ms)
     wall_ms = now_ms + components.group_log.wall_offset_ms
-    yield from gauge(f"{prefix}_timestamp", "Up to when it knows the metadata, in ms since 1970.", wall_ms - age_ms)
+    yield from gauge(f"{prefix}_timestamp", "Unix time in ms up to which the broker's metadata is current.", wall_ms - age_ms)

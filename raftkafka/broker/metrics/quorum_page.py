@@ -35,9 +35,9 @@ def quorum_page(components: Components, now_ms: int) -> Chunks:
     loaded = events.counts["snapshot-installed"] + components.counts.started_from_snapshot
     yield from gauge(f"{prefix}_handleloadsnapshotcount", "How often the metadata was loaded from a snapshot.", loaded)
     size_bytes = len(state.snapshot.data) if state.snapshot is not None else 0
-    yield from gauge("server_snapshotemitter_latestsnapshotgeneratedbytes", "The size of the newest snapshot of the metadata.", size_bytes)
+    yield from gauge("server_snapshotemitter_latestsnapshotgeneratedbytes", "Size of the latest metadata snapshot in bytes.", size_bytes)
     since_ms = components.counts.started_ms if events.snapshot_ms is None else events.snapshot_ms
-    text = "How long ago this node wrote a snapshot, or has started."
+    text = "Time in ms since this node wrote a metadata snapshot, or since startup if it has written none."
     yield from gauge("server_snapshotemitter_latestsnapshotgeneratedagems", text, now_ms - since_ms)
 
 
@@ -46,33 +46,35 @@ def _raft(components: Components, now_ms: int, prefix: str) -> Chunks:
     name, label = ("current_state_info", "state") if prefix == RAFT_PREFIXES[0] else ("current_state", "current_state")
     yield from family(f"kafka_{prefix}_{name}", "gauge", "The node's role in the quorum.", [(f'{{{label}="{role_name(state)}"}}', 1)])
     yield from gauge(f"{prefix}_current_leader", "The active controller; -1 when none is known.", _id(state.leader_id))
-    yield from gauge(f"{prefix}_current_vote", "Whom the node voted for in this epoch; -1 for nobody.", _id(state.voted_for))
+    yield from gauge(f"{prefix}_current_vote", "The node's vote in this epoch; -1 if it has not voted.", _id(state.voted_for))
     yield from gauge(f"{prefix}_current_epoch", "The epoch of the quorum.", state.epoch)
-    yield from gauge(f"{prefix}_high_watermark", "Up to where the metadata is committed.", state.high_watermark)
-    yield from gauge(f"{prefix}_log_end_offset", "The end of this node's metadata log.", state.log.end_offset)
-    yield from gauge(f"{prefix}_log_end_epoch", "The epoch of its last entry.", state.log.last_epoch)
-    yield from gauge(f"{prefix}_number_of_voters", "Controllers that vote.", len(state.voters))
+    yield from gauge(f"{prefix}_high_watermark", "High watermark of the metadata log.", state.high_watermark)
+    yield from gauge(f"{prefix}_log_end_offset", "End offset of this node's metadata log.", state.log.end_offset)
+    yield from gauge(f"{prefix}_log_end_epoch", "Epoch of the last entry in the metadata log.", state.log.last_epoch)
+    yield from gauge(f"{prefix}_number_of_voters", "Voters in the metadata quorum.", len(state.voters))
     observers = sum(not replica.is_voter for replica in state.role.replicas.values()) if isinstance(state.role, Leader) else 0
-    yield from gauge(f"{prefix}_number_of_observers", "Nodes that follow without a vote, on the leader.", observers)
+    yield from gauge(f"{prefix}_number_of_observers", "Observers of the quorum; reported by the leader only.", observers)
     commits = components.counts.commits
     for name, text, counts in (
-        ("commit_latency", "Time in ms from writing metadata to its commit, on the leader, lately", commits.counts),
+        ("commit_latency", "Recent time in ms from a metadata append to its commit, on the leader", commits.counts),
         (
             "election_latency",
-            "Time in ms without a leader in elections that the node took part in, lately",
+            "Time in ms without a leader during this node's recent elections",
             components.counts.events.elections,
         ),
     ):
         times = _growth(components, f"{prefix}{name}", counts, now_ms).counts
         average = sum(ms * count for ms, count in times.items()) / sum(times.values()) if times else float("nan")
-        yield from gauge(f"{prefix}_{name}_avg", f"{text}: on average.", average)
-        yield from gauge(f"{prefix}_{name}_max", f"{text}: the longest.", max(times, default=float("nan")))
+        yield from gauge(f"{prefix}_{name}_avg", f"{text}: average.", average)
+        yield from gauge(f"{prefix}_{name}_max", f"{text}: maximum.", max(times, default=float("nan")))
     entries = _growth(components, f"{prefix}entries", {"led": commits.led_count, "followed": commits.followed_count}, now_ms)
     yield from gauge(
-        f"{prefix}_append_records_rate", "Entries of metadata a second that were committed under this leader.", entries.per_second("led")
+        f"{prefix}_append_records_rate", "Metadata entries per second that this node committed as the leader.", entries.per_second("led")
     )
     yield from gauge(
-        f"{prefix}_fetch_records_rate", "Entries of metadata a second that came from the leader.", entries.per_second("followed")
+        f"{prefix}_fetch_records_rate",
+        "Metadata entries per second that were committed while this node followed.",
+        entries.per_second("followed"),
     )
 
 
@@ -112,32 +114,30 @@ def controller_page(components: Components, now_ms: int) -> Chunks:
     yield from gauge(f"{prefix}_fencedbrokercount", "Registered brokers that are fenced.", sum(each.fenced for each in brokers))
     stopping = sum(each.in_controlled_shutdown and not each.fenced for each in brokers)
     yield from gauge(f"{prefix}_controlledshutdownbrokercount", "Brokers that are shutting down.", stopping)
-    yield from gauge(f"{prefix}_globaltopiccount", "Topics of the cluster.", len(image.topics.by_id))
-    yield from gauge(f"{prefix}_globalpartitioncount", "Partitions of the cluster.", total)
+    yield from gauge(f"{prefix}_globaltopiccount", "Topics in the cluster.", len(image.topics.by_id))
+    yield from gauge(f"{prefix}_globalpartitioncount", "Partitions in the cluster.", total)
     yield from gauge(f"{prefix}_offlinepartitionscount", "Partitions without a leader.", offline)
-    yield from gauge(f"{prefix}_preferredreplicaimbalancecount", "Partitions that another than their first replica leads.", not_preferred)
-    yield from gauge(f"{prefix}_lastappliedrecordoffset", "The last metadata that this controller knows.", image.offset)
+    yield from gauge(f"{prefix}_preferredreplicaimbalancecount", "Partitions that are not led by their preferred leader.", not_preferred)
+    yield from gauge(f"{prefix}_lastappliedrecordoffset", "Offset of the last metadata record that this controller applied.", image.offset)
     committed = components.raft.state.high_watermark - 1
-    yield from gauge(f"{prefix}_lastcommittedrecordoffset", "The last metadata that is committed.", committed)
+    yield from gauge(f"{prefix}_lastcommittedrecordoffset", "Offset of the last committed metadata record.", committed)
     age_ms = age_of_metadata_ms(components, now_ms)
-    yield from gauge(f"{prefix}_lastappliedrecordlagms", "How old its knowledge is; 0 on the active controller.", age_ms)
+    yield from gauge(f"{prefix}_lastappliedrecordlagms", "Time in ms since last hearing from the active controller, or 0 on it.", age_ms)
     yield from gauge(
-        f"{prefix}_newactivecontrollerscount", "How often this node has learnt of another active controller.", events.new_controllers
+        f"{prefix}_newactivecontrollerscount", "Changes of the active controller that this node has seen.", events.new_controllers
     )
     yield from gauge(
-        f"{prefix}_timedoutbrokerheartbeatcount", "How often it has fenced a broker that was silent.", events.timed_out_brokers
+        f"{prefix}_timedoutbrokerheartbeatcount", "Brokers that this controller fenced after a session timeout.", events.timed_out_brokers
     )
-    text = "How often it has failed at a request or at balancing for a reason that nobody foresaw."
+    text = "Unexpected errors while the controller handled a request or balanced the cluster."
     yield from gauge(f"{prefix}_metadataerrorcount", text, events.controller_failures)
     elections, prefix = components.controller.elections, "controller_controllerstats"
-    yield from counter(
-        f"{prefix}_uncleanleaderelections", "Leaders that it elected out of sync: records may be lost.", [("", elections.unclean)]
-    )
-    text = "Leaders that it elected from the eligible replicas."
+    yield from counter(f"{prefix}_uncleanleaderelections", "Unclean leader elections, which may lose records.", [("", elections.unclean)])
+    text = "Leader elections from the eligible leader replicas (ELR)."
     yield from counter(f"{prefix}_electionfromeligibleleaderreplicas", text, [("", elections.from_eligible)])
     for name, text, times in (
-        ("eventqueuetimems", "Time in ms from reading a request to beginning with it, lately.", components.counts.waits_for_controller),
-        ("eventqueueprocessingtimems", "Time in ms that the controller took to decide a request, lately.", components.counts.decisions),
+        ("eventqueuetimems", "Recent time in ms that a request waited for the controller.", components.counts.waits_for_controller),
+        ("eventqueueprocessingtimems", "Recent time in ms that the controller spent on a request.", components.counts.decisions),
     ):
         recent = components.counts.history.growth(name, times, started_ms=components.counts.started_ms, now_ms=now_ms).counts
         yield from histogram(f"controller_controllereventmanager_{name}", text, {"": recent}, {"": times.total()})

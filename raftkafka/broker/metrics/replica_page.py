@@ -44,35 +44,35 @@ class ReplicaRow(NamedTuple):
 
 
 PARTITION_GAUGES: tuple[tuple[str, str, Callable[[ReplicaRow], int]], ...] = (
-    ("cluster_partition_insyncreplicascount", "In-sync replicas, on the leader.", lambda row: row.in_sync),
-    ("cluster_partition_replicascount", "Replicas, on the leader.", lambda row: row.replicas),
-    ("cluster_partition_underreplicated", "1 where a replica is not in sync.", lambda row: row.is_under_replicated),
-    ("cluster_partition_underminisr", "1 where fewer replicas are in sync than acks=all needs.", lambda row: row.is_under_min_isr),
-    ("cluster_partition_atminisr", "1 where acks=all can lose no more replica.", lambda row: row.is_at_min_isr),
-    ("cluster_partition_laststableoffsetlag", "Committed records behind an open transaction.", lambda row: row.unstable),
-    ("log_log_size", "Bytes of the log.", lambda row: row.size_bytes),
-    ("log_log_logstartoffset", "The first offset of the log.", lambda row: row.start_offset),
-    ("log_log_logendoffset", "The offset of the next record.", lambda row: row.end_offset),
-    ("log_log_numlogsegments", "Segments of the log.", lambda row: row.segments),
+    ("cluster_partition_insyncreplicascount", "ISR size; reported by the leader only.", lambda row: row.in_sync),
+    ("cluster_partition_replicascount", "Replica count; reported by the leader only.", lambda row: row.replicas),
+    ("cluster_partition_underreplicated", "1 if the partition is under-replicated.", lambda row: row.is_under_replicated),
+    ("cluster_partition_underminisr", "1 if the ISR is smaller than min.insync.replicas.", lambda row: row.is_under_min_isr),
+    ("cluster_partition_atminisr", "1 if the ISR size equals min.insync.replicas.", lambda row: row.is_at_min_isr),
+    ("cluster_partition_laststableoffsetlag", "High watermark minus last stable offset.", lambda row: row.unstable),
+    ("log_log_size", "Log size in bytes.", lambda row: row.size_bytes),
+    ("log_log_logstartoffset", "Log start offset.", lambda row: row.start_offset),
+    ("log_log_logendoffset", "Log end offset.", lambda row: row.end_offset),
+    ("log_log_numlogsegments", "Number of log segments.", lambda row: row.segments),
 )
 
 REPLICA_SUMS: tuple[tuple[str, str, Callable[[ReplicaRow], int]], ...] = (
     ("partitioncount", "Replicas on this broker.", lambda row: 1),
     ("leadercount", "Partitions that this broker leads.", lambda row: row.leads),
-    ("underreplicatedpartitions", "Led partitions of which a replica is not in sync.", lambda row: row.is_under_replicated),
-    ("underminisrpartitioncount", "Led partitions that refuse acks=all.", lambda row: row.is_under_min_isr),
-    ("atminisrpartitioncount", "Led partitions that can lose no more replica.", lambda row: row.is_at_min_isr),
-    ("reassigningpartitions", "Led partitions whose replicas move.", lambda row: row.is_reassigning),
-    ("offlinereplicacount", "Replicas whose log cannot be used.", lambda row: row.is_offline),
-    ("produceridcount", "Producers that the logs remember, by which they know what was sent twice.", lambda row: row.producers),
+    ("underreplicatedpartitions", "Under-replicated partitions that this broker leads.", lambda row: row.is_under_replicated),
+    ("underminisrpartitioncount", "Led partitions below min.insync.replicas, which reject acks=all.", lambda row: row.is_under_min_isr),
+    ("atminisrpartitioncount", "Led partitions whose ISR size equals min.insync.replicas.", lambda row: row.is_at_min_isr),
+    ("reassigningpartitions", "Led partitions that are being reassigned.", lambda row: row.is_reassigning),
+    ("offlinereplicacount", "Replicas whose log is offline.", lambda row: row.is_offline),
+    ("produceridcount", "Producer ids that the logs track to detect duplicates.", lambda row: row.producers),
     ("partitionswithlatetransactionscount", "Partitions with a transaction that should have ended.", lambda row: row.has_late_transaction),
 )
 
 INVALID_BATCH_METRICS = (
-    (Flaw.CHECKSUM, "invalidmessagecrcrecords", "Batches refused for their checksum."),
-    (Flaw.NUMBERS, "invalidoffsetorsequencerecords", "Batches refused for their offsets or sequence numbers."),
-    (Flaw.MAGIC, "invalidmagicnumberrecords", "Batches refused for a format that nobody writes any more, or yet."),
-    (Flaw.NO_KEY, "nokeycompactedtopicrecords", "Records refused because a compacted topic needs a key."),
+    (Flaw.CHECKSUM, "invalidmessagecrcrecords", "Batches rejected for an invalid checksum."),
+    (Flaw.NUMBERS, "invalidoffsetorsequencerecords", "Batches rejected for invalid offsets or sequence numbers."),
+    (Flaw.MAGIC, "invalidmagicnumberrecords", "Batches rejected for an unsupported record format version."),
+    (Flaw.NO_KEY, "nokeycompactedtopicrecords", "Records without a key that a compacted topic rejected."),
 )
 
 
@@ -88,10 +88,10 @@ def replica_page(components: Components, now_ms: int) -> Chunks:
         yield from gauge(f"server_replicamanager_{name}", text, sum(map(value, rows)))
     counts = components.replica_counts
     prefix = "server_replicamanager"
-    yield from counter(f"{prefix}_isrshrinks", "How often a led partition lost an in-sync replica.", [("", counts.isr_shrinks)])
-    yield from counter(f"{prefix}_isrexpands", "How often one came back.", [("", counts.isr_expands)])
+    yield from counter(f"{prefix}_isrshrinks", "ISR shrinks of partitions that this broker leads.", [("", counts.isr_shrinks)])
+    yield from counter(f"{prefix}_isrexpands", "ISR expansions of partitions that this broker leads.", [("", counts.isr_expands)])
     refused = components.counts.events.counts["isr-refused"]
-    yield from counter(f"{prefix}_failedisrupdates", "How often the controller refused a change of an ISR.", [("", refused)])
+    yield from counter(f"{prefix}_failedisrupdates", "ISR changes that the controller rejected.", [("", refused)])
     for name, text, value in PARTITION_GAUGES:
         yield from gauges(name, text, ((row.labels, int(value(row))) for row in rows))
     yield from _fetchers(components, rows, now_ms)
@@ -140,13 +140,13 @@ def _fetchers(components: Components, rows: list[ReplicaRow], now_ms: int) -> Ch
     sent = {str(fetcher.leader_id): fetcher.request_count for fetcher in fetchers}
     history = components.counts.history.growth("fetchers", sent, started_ms=components.counts.started_ms, now_ms=now_ms)
     lag = max((row.lag for row in followed), default=0)
-    yield from gauge(f"{prefix}_maxlag", "How far the replica is behind that is furthest behind, in records.", lag, label)
+    yield from gauge(f"{prefix}_maxlag", "Largest lag of a follower replica on this broker, in records.", lag, label)
     rate = min(map(history.per_second, sent), default=0.0)
-    yield from gauge(f"{prefix}_minfetchrate", "Fetches a second from the leader that is asked least.", rate, label)
+    yield from gauge(f"{prefix}_minfetchrate", "Lowest fetch rate to any leader, per second.", rate, label)
     stuck = sum(fetcher.stuck_count for fetcher in fetchers)
-    yield from gauge(f"{prefix}_failedpartitionscount", "Replicas that cannot follow until something changes.", stuck, label)
+    yield from gauge(f"{prefix}_failedpartitionscount", "Follower replicas that stopped fetching after an error.", stuck, label)
     yield from gauge(f"{prefix}_deadthreadcount", "Always 0: fetchers have no threads.", 0, label)
-    yield from gauges("server_fetcherlagmetrics_consumerlag", "How far each followed replica is behind, in records.", _lags(followed))
+    yield from gauges("server_fetcherlagmetrics_consumerlag", "Lag of each follower replica, in records.", _lags(followed))
 
 
 def _lags(followed: list[ReplicaRow]) -> Iterator[Sample]:
@@ -162,10 +162,10 @@ def _traffic(components: Components) -> Chunks:
         ("messagesin", "Records from producers.", "records_in"),
         ("bytesin", "Bytes from producers.", "bytes_in"),
         ("bytesout", "Bytes to consumers.", "bytes_out"),
-        ("totalproducerequests", "Requests to append to a partition.", "produce_requests"),
-        ("totalfetchrequests", "Answers to fetches with records, or an error, of a partition.", "fetch_requests"),
-        ("failedproducerequests", "Requests to append that failed, other than for a leader that has moved.", "failed_produce_requests"),
-        ("failedfetchrequests", "Fetches that failed, other than for a leader that has moved.", "failed_fetch_requests"),
+        ("totalproducerequests", "Produce requests, counted per partition.", "produce_requests"),
+        ("totalfetchrequests", "Fetches that returned records or an error, counted per partition.", "fetch_requests"),
+        ("failedproducerequests", "Failed produce requests, excluding expected errors like leader changes.", "failed_produce_requests"),
+        ("failedfetchrequests", "Failed fetches, excluding expected errors like leader changes.", "failed_fetch_requests"),
     ):
         yield from counter(f"{prefix}_{name}", text, [(labels, getattr(each, field)) for labels, each in counts])
     meter = components.replicas.traffic
@@ -173,8 +173,8 @@ def _traffic(components: Components) -> Chunks:
         ("bytesrejected", "Bytes of batches that were too large.", meter.rejected_bytes),
         ("replicationbytesin", "Bytes fetched from leaders.", meter.replicated_in_bytes),
         ("replicationbytesout", "Bytes that followers have fetched.", meter.replicated_out_bytes),
-        ("reassignmentbytesin", "The part of it for replicas that a reassignment brings here.", meter.moved_in_bytes),
-        ("reassignmentbytesout", "The part of it for replicas that a reassignment adds elsewhere.", meter.moved_out_bytes),
+        ("reassignmentbytesin", "Bytes fetched from leaders for replicas that are being reassigned here.", meter.moved_in_bytes),
+        ("reassignmentbytesout", "Bytes fetched by replicas that a reassignment is adding.", meter.moved_out_bytes),
         *((name, text, meter.rejections[flaw]) for flaw, name, text in INVALID_BATCH_METRICS),
     ):
         yield from counter(f"{prefix}_{name}", text, [("", value)])

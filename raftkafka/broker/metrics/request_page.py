@@ -81,7 +81,7 @@ def request_times_page(components: Components, now_ms: int, wanted: Collection[s
     if is_wanted("requests"):
         yield from counter(f"{PREFIX}_requests", "Requests, by API and version.", _received(components))
     if is_wanted("errors"):
-        yield from counter(f"{PREFIX}_errors", "Error codes in answers; NONE: answers without one.", _errors(components))
+        yield from counter(f"{PREFIX}_errors", "Error codes in responses; NONE counts responses without errors.", _errors(components))
     requests, history, started_ms = components.services.requests, components.counts.history, components.counts.started_ms
 
     def recent_growth(name: str, counts: Mapping[Counted, int]) -> Mapping[Counted, int]:
@@ -90,17 +90,17 @@ def request_times_page(components: Components, now_ms: int, wanted: Collection[s
     answered, totals = recent_growth("answered", requests.answered), _totals(requests.answered)
     yield ""
     for name, text, value in (
-        ("totaltimems", "Time in ms from a request to its answer, lately.", lambda waited_ms, worked_ms: waited_ms + worked_ms),
-        ("localtimems", "The part of it that was work.", lambda _, worked_ms: worked_ms),
-        ("remotetimems", "The part of it that was waiting: for data, replicas, the controller.", lambda waited_ms, _: waited_ms),
-        ("responsequeuetimems", "No part of it: an answer goes to its socket in the step that makes it.", lambda *_: 0),
-        ("responsesendtimems", "No part of it: it ends when the answer is handed to its socket.", lambda *_: 0),
+        ("totaltimems", "Recent time in ms from a request to its response.", lambda waited_ms, worked_ms: waited_ms + worked_ms),
+        ("localtimems", "Recent request processing time in ms.", lambda _, worked_ms: worked_ms),
+        ("remotetimems", "Recent time in ms spent waiting for data, replicas or the controller.", lambda waited_ms, _: waited_ms),
+        ("responsequeuetimems", "Always 0: a response is written to its socket as soon as it is built.", lambda *_: 0),
+        ("responsesendtimems", "Always 0: timing ends when the response is handed to its socket.", lambda *_: 0),
     ):
         if is_wanted(name):
             yield from _histogram(name, text, _by_api(answered, value), totals)
     for name, text, counts in (
-        ("requestqueuetimems", "Time in ms that a request waited for those before it on its connection, lately.", requests.queued),
-        ("throttletimems", "Time in ms that a client was told to wait for a quota, lately.", requests.throttled),
+        ("requestqueuetimems", "Recent time in ms that a request was queued behind earlier requests.", requests.queued),
+        ("throttletimems", "Recent quota throttle time in ms.", requests.throttled),
     ):
         if is_wanted(name):
             yield from _histogram(name, text, _with_zeros(recent_growth(name, counts), answered), totals)
@@ -108,7 +108,7 @@ def request_times_page(components: Components, now_ms: int, wanted: Collection[s
         received = _split(components)
         yield ""
         sizes = _by_api(recent_growth("received", received), lambda _, size_bytes: size_bytes)
-        yield from _histogram("requestbytes", "Size of requests in bytes, lately.", sizes, _totals(received))
+        yield from _histogram("requestbytes", "Recent request size in bytes.", sizes, _totals(received))
 
 
 def _by_api(counts: Mapping[Counted, int], value: Callable[[int, int], int]) -> Values:
@@ -154,14 +154,14 @@ def _waiting(components: Components) -> Chunks:
     labels = {name: f'{{delayedOperation="{name}"}}' for name in waiting}
     text = "Requests that wait for data or replicas."
     yield from gauges(f"{prefix}_numdelayedoperations", text, [(labels[name], count) for name, (count, _) in waiting.items()])
-    text = "Partitions that they wait for, each as often as it is waited for."
+    text = "Partitions that waiting requests watch, counted once per request."
     yield from gauges(f"{prefix}_purgatorysize", text, [(labels[name], count) for name, (_, count) in waiting.items()])
-    text = "Requests that wait until those before them on their connection are done."
+    text = "Requests that are queued behind earlier requests on their connection."
     yield from gauge("network_requestchannel_requestqueuesize", text, components.router.order.waiting_count)
     sessions, prefix = components.replicas.fetch_sessions, "server_fetchsessioncache"
     yield from gauge(f"{prefix}_numincrementalfetchsessions", "Fetch sessions.", len(sessions))
-    yield from gauge(f"{prefix}_numincrementalfetchpartitionscached", "Partitions in them.", sessions.partition_count)
-    yield from counter(f"{prefix}_incrementalfetchsessionevictions", "Sessions that gave way to others.", [("", sessions.evicted_count)])
+    yield from gauge(f"{prefix}_numincrementalfetchpartitionscached", "Partitions in fetch sessions.", sessions.partition_count)
+    yield from counter(f"{prefix}_incrementalfetchsessionevictions", "Evicted fetch sessions.", [("", sessions.evicted_count)])
 
 
 def _connections(components: Components) -> Chunks:

@@ -24,28 +24,28 @@ def share_page(components: Components, now_ms: int) -> Chunks:
     counts = ShareCounts() if leader is None else leader.counts
     topics = components.services.image.topics.by_id
     for name, text, of in (
-        ("sharefetchrequests", "Answers to share fetches with records, or an error, of a partition", counts.fetches),
-        ("shareacknowledgementrequests", "Requests that say something of records of a partition", counts.acknowledgements),
+        ("sharefetchrequests", "Share fetches that returned records or an error, counted per partition", counts.fetches),
+        ("shareacknowledgementrequests", "Share acknowledgement requests, counted per partition", counts.acknowledgements),
     ):
         failed = {key: count for key, count in of.items() if key[1] and key[1] not in EXPECTED_FETCH_ERRORS}
         yield from counter(f"server_brokertopicmetrics_total{name}", f"{text}.", _by_topic(of, topics))
-        yield from counter(f"server_brokertopicmetrics_failed{name}", f"{text}, and failed.", _by_topic(failed, topics))
+        yield from counter(f"server_brokertopicmetrics_failed{name}", f"{text}: failures only.", _by_topic(failed, topics))
     by_ack_type = ((f'{{ackType="{name}"}}', counts.records[kind]) for kind, name in ACK_TYPES)
-    yield from counter("server_sharegroupmetrics_recordacknowledgements", "Records by what members have said of them.", by_ack_type)
+    yield from counter("server_sharegroupmetrics_recordacknowledgements", "Acknowledged records, by acknowledgement type.", by_ack_type)
     loaded = counts.load_times_ms
-    text = "Time in ms until members can read from a partition that this broker begins to lead for their group."
+    text = "Time in ms to load the state of a share-partition on its leader."
     yield from histogram("server_sharegroupmetrics_partitionloadtimems", text, {"": loaded}, {"": loaded.total()})
     led = [] if leader is None else [each for each in leader.led_partitions() if each.is_ready]
     labels = list(_labels(led, components))
     for name, text, value in LED_GAUGES:
         yield from gauges(f"server_sharepartitionmetrics_{name}", text, zip(labels, map(value, led), strict=True))
     expired = zip(labels, (each.expired_records for each in led), strict=True)
-    yield from counter("server_sharepartitionmetrics_acquisitionlocktimeout", "Records whose lock has ended unanswered.", expired)
+    yield from counter("server_sharepartitionmetrics_acquisitionlocktimeout", "Records whose acquisition lock timed out.", expired)
     prefix, sessions = "server_sharesessioncache", None if leader is None else leader.sessions
-    yield from gauge(f"{prefix}_sharesessionscount", "Members that read from this broker.", 0 if sessions is None else len(sessions))
+    yield from gauge(f"{prefix}_sharesessionscount", "Open share sessions.", 0 if sessions is None else len(sessions))
     partitions = 0 if sessions is None else sessions.partition_count
-    yield from gauge(f"{prefix}_sharepartitionscount", "Partitions that they read, for each of them.", partitions)
-    yield from counter(f"{prefix}_sharesessionevictions", "Those whose connection has ended.", [("", counts.closed_sessions)])
+    yield from gauge(f"{prefix}_sharepartitionscount", "Partitions in share sessions.", partitions)
+    yield from counter(f"{prefix}_sharesessionevictions", "Share sessions closed with their connection.", [("", counts.closed_sessions)])
     yield from _coordinator(components, {} if coordinator is None else coordinator.write_times_ms, now_ms)
     yield from load_times("server_share_coordinator_metrics", {} if coordinator is None else coordinator.load_times_ms)
 
@@ -53,10 +53,10 @@ def share_page(components: Components, now_ms: int) -> Chunks:
 LED_GAUGES: tuple[tuple[str, str, Callable[[LedPartition], int]], ...] = (
     (
         "inflightmessagecount",
-        "Records from the first one that is not done with to the last one that was handed out.",
+        "In-flight records, from the share-partition's start offset to its end offset.",
         lambda led: led.records.end_offset - led.records.start_offset,
     ),
-    ("inflightbatchcount", "Runs of such records with the same fate.", lambda led: led.records.run_count),
+    ("inflightbatchcount", "Ranges of in-flight records with the same state.", lambda led: led.records.run_count),
 )
 
 
@@ -83,9 +83,9 @@ def _coordinator(components: Components, times_ms: Mapping[int, int], now_ms: in
     history = components.counts.history.growth("share states", times_ms, started_ms=components.counts.started_ms, now_ms=now_ms)
     count = sum(history.counts.values())
     rate = 1000 * count / history.span_ms if history.span_ms else 0.0
-    yield from gauge(f"{prefix}_write_rate", "States of share-partitions written, a second, lately.", rate)
-    yield from counter(f"{prefix}_write", "States of share-partitions written.", [("", sum(times_ms.values()))])
+    yield from gauge(f"{prefix}_write_rate", "Share state writes per second, recently.", rate)
+    yield from counter(f"{prefix}_write", "Share state writes.", [("", sum(times_ms.values()))])
     average = sum(ms * times for ms, times in history.counts.items()) / count if count else float("nan")
-    yield from gauge(f"{prefix}_write_latency_avg", "Time in ms until such a write was committed, lately: on average.", average)
+    yield from gauge(f"{prefix}_write_latency_avg", "Recent commit latency of share state writes in ms: average.", average)
     longest = max(history.counts, default=float("nan"))
-    yield from gauge(f"{prefix}_write_latency_max", "Time in ms until such a write was committed, lately: the longest.", longest)
+    yield from gauge(f"{prefix}_write_latency_max", "Recent commit latency of share state writes in ms: maximum.", longest)

@@ -54,7 +54,10 @@ def histogram(name: str, text: str, recent: Mapping[str, Mapping[int, int]], tot
     """
     yield from gauges(name, text, _quantiles(recent))
     yield from family(
-        f"kafka_{name}_count", "counter", f"{text} How many.", ((f"{{{label}}}" if label else "", count) for label, count in totals.items())
+        f"kafka_{name}_count",
+        "counter",
+        f"{text} Number of samples since startup.",
+        ((f"{{{label}}}" if label else "", count) for label, count in totals.items()),
     )
 
 

@@ -29,4 +29,4 @@ def thread_page(components: Components, now_ms: int) -> Chunks:
         *(CONTROLLER_IDLE_METRICS if components.controller is not None else ()),
         *(BROKER_IDLE_METRICS if components.lifecycle is not None else ()),
     ):
-        yield from gauge(name, "The share of time in which the node's thread had nothing to do, lately: 1 is idle.", round(idle, 4))
+        yield from gauge(name, "Recent fraction of time in which the node's thread was idle, from 0 to 1.", round(idle, 4))

@@ -111,10 +111,10 @@ class Logins:
             return
         key = int.from_bytes(frame[:2], "big")
         if len(frame) > self.max_bytes:
-            raise PeerError(f"{len(frame)} bytes before a login; sasl.server.max.receive.size allows {self.max_bytes}")
+            raise PeerError(f"{len(frame)} bytes before authentication; sasl.server.max.receive.size allows {self.max_bytes}")
         allowed = (HANDSHAKE, AUTHENTICATE) if login.of_nodes or login.exchange is not None else (HANDSHAKE, AUTHENTICATE, API_VERSIONS)
         if key not in allowed:
-            raise PeerError(f"it asks for API {key} before it has logged in; a client needs security.protocol=SASL_PLAINTEXT or SASL_SSL")
+            raise PeerError(f"the client sent API {key} before authenticating; set security.protocol=SASL_PLAINTEXT or SASL_SSL")
 
     def take(self, connection: Connection, login: Login, frame: memoryview, now_ms: int, wall_ms: int) -> bool:
         """Processes a frame if it is part of the SASL exchange, and returns whether it was. Raises `DecodeError` or `PeerError`."""
@@ -130,18 +130,18 @@ class Logins:
                 return False
             if key not in (HANDSHAKE, AUTHENTICATE):
                 if now_ms >= login.ends_ms:
-                    raise PeerError("its session has ended, and it has not logged in again")
+                    raise PeerError("the client's SASL session has expired without re-authentication")
                 return False
         elif key == API_VERSIONS:
             return False
         header, offset = read_request_header(frame)
         if not APIS[key].supports(header.api_version):
-            raise DecodeError(f"version {header.api_version} of {APIS[key].name} is not served here")
+            raise DecodeError(f"version {header.api_version} of {APIS[key].name} is not supported")
         request = read_request_body(header, frame, offset)
         if key == HANDSHAKE:
             self._handshake(connection, login, header, request.mechanism, now_ms)
         elif login.exchange is None:
-            rejected = SaslAuthenticateResponse(error_code=ErrorCode.ILLEGAL_SASL_STATE, error_message="SaslHandshake comes first")
+            rejected = SaslAuthenticateResponse(error_code=ErrorCode.ILLEGAL_SASL_STATE, error_message="send SaslHandshake first")
             self._respond(connection, header, rejected, now_ms)
         else:
             self._token(connection, login, header, bytes(request.auth_bytes), now_ms, wall_ms)
@@ -172,12 +172,12 @@ class Logins:
                 continue
             try:
                 if not deferral.is_ready():
-                    raise PeerError(f"its token could not be checked within {MAX_DEFERRAL_MS} ms: {deferral.reason}")
+                    raise PeerError(f"the client's token could not be checked within {MAX_DEFERRAL_MS} ms: {deferral.reason}")
                 self._token(connection, connection.login, deferral.header, deferral.token, now_ms, wall_ms)
             except PeerError as error:
                 self._close(connection, str(error))
             except Exception as error:  # as in a request handler, a bug closes only this connection
-                self._close(connection, f"its authentication failed unexpectedly: {error!r}")
+                self._close(connection, f"authentication failed unexpectedly: {error!r}")
         self._poll_ms = now_ms + DEFERRAL_POLL_MS if self._deferrals else FAR_FUTURE_MS
 
     def _handshake(self, connection: Connection, login: Login, header: RequestHeader, mechanism: str, now_ms: int) -> None:
@@ -186,7 +186,7 @@ class Logins:
             self._respond(connection, header, SaslHandshakeResponse(error_code=ErrorCode.ILLEGAL_SASL_STATE, mechanisms=enabled), now_ms)
             return
         if login.principal and mechanism != login.mechanism:
-            raise PeerError(f"it logged in with {login.mechanism}, and wants to go on with {mechanism}")
+            raise PeerError(f"the client authenticated with {login.mechanism} and cannot re-authenticate with {mechanism}")
         if mechanism not in enabled:
             rejected = SaslHandshakeResponse(error_code=ErrorCode.UNSUPPORTED_SASL_MECHANISM, mechanisms=enabled)
             self._reject(connection, header, rejected, f"the mechanism {mechanism!r} is not enabled", now_ms)
@@ -207,7 +207,7 @@ class Logins:
             payload, known = login.exchange.step(token, wall_ms)
             principal = f"User:{known.name}" if known is not None else ""
             if known is not None and login.principal not in ("", principal):
-                raise PeerError(f"it was {login.principal}, and wants to go on as {principal}")
+                raise PeerError(f"the client authenticated as {login.principal} and cannot re-authenticate as {principal}")
         except LoginDeferred as deferred:
             self._deferrals[connection] = _Deferral(
                 header=header, token=token, reason=str(deferred), is_ready=deferred.is_ready, expires_ms=now_ms + MAX_DEFERRAL_MS

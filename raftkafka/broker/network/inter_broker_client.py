@@ -184,7 +184,7 @@ class PeerLinks:
             return
         newest = self._newest.get(process)
         if newest is not None and newest[0] > int(number):
-            raise PeerError("this broker has opened another link since")
+            raise PeerError("the sending broker has opened a newer link")
         connection.is_peer = True
         if newest is None or newest[1] is not connection:
             self._newest = {name: each for name, each in self._newest.items() if not each[1].closed and each[1] is not connection}

@@ -133,11 +133,11 @@ def decode_control(frame: memoryview) -> tuple[ControlMessage, int]:
         parts = msgpack.unpackb(payload, use_list=False, strict_map_key=False)
         version, kind, correlation_id, body = parts
         if version != VERSION:
-            raise PeerError(f"control frame version {version} is not known here")
+            raise PeerError(f"control frame version {version} is not supported")
         if kind == _RAFT_KIND:
             return RaftFrame(message=decode_raft(body)), int(correlation_id)
         if kind not in _KINDS:
-            raise PeerError(f"control frame kind {kind} is not known here")
+            raise PeerError(f"control frame kind {kind} is not supported")
         return _from_list(_KINDS[kind], body), int(correlation_id)
     except PeerError:
         raise

@@ -236,7 +236,7 @@ class ControlLinks:
             return None
         hello = self._inbound.get(connection)
         if hello is None:
-            raise PeerError("a node spoke before it said who it is")
+            raise PeerError("a node sent a message before its Hello")
         return Received(source=hello.node_id, message=message, correlation_id=correlation_id)
 
     def connection_closed(self, connection: Connection) -> NodeId | None:
@@ -296,7 +296,7 @@ class ControlLinks:
     def _on_contact_hello(self, link_id: LinkId, message: ControlMessage) -> None:
         """Handles a contact's `Hello`, and replaces the contact link with a link to the node that it identifies."""
         if not isinstance(message, Hello):
-            raise PeerError("a contact spoke before it said who it is")
+            raise PeerError("a bootstrap server sent a message before its Hello")
         if message.node_id != self._hello.node_id:
             self._check(message, None)
         contact = self._contacts.pop(link_id)
@@ -310,7 +310,7 @@ class ControlLinks:
 
     def _on_hello(self, connection: Connection, hello: Hello) -> None:
         if not self._admits(connection):
-            raise PeerError(f"{connection.principal} has no right to speak for node {hello.node_id}: make it a super user")
+            raise PeerError(f"{connection.principal} is not authorized to act as node {hello.node_id}; add it to super.users")
         self._check(hello, None)
         node_id = hello.node_id
         self._inbound[connection] = hello
@@ -325,11 +325,13 @@ class ControlLinks:
 
     def _check(self, hello: Hello, expected: NodeId | None) -> None:
         if hello.cluster_id != self._hello.cluster_id:
-            raise PeerError(f"node {hello.node_id} belongs to cluster {hello.cluster_id}, this one to {self._hello.cluster_id}")
+            raise PeerError(
+                f"node {hello.node_id} belongs to cluster {hello.cluster_id}, but this node belongs to {self._hello.cluster_id}"
+            )
         if hello.node_id == self._hello.node_id:
-            raise PeerError(f"another process says that it is node {hello.node_id} too")
+            raise PeerError(f"another process also uses node id {hello.node_id}")
         if expected is not None and hello.node_id != expected:
-            raise PeerError(f"node {hello.node_id} answers at the address of node {expected}")
+            raise PeerError(f"node {hello.node_id} responded at the address of node {expected}")
 
     def _write(self, connection: Connection, message: ControlMessage, correlation_id: int) -> None:
         if not connection.closed:

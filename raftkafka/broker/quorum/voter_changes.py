@@ -67,7 +67,7 @@ class VoterChanges:
         if request.cluster_id is not None and request.cluster_id != self._cluster_id:
             raise ApiError(ErrorCode.INCONSISTENT_CLUSTER_ID, f"this is cluster {self._cluster_id}")
         if len(self._waiting) >= MAX_WAITING:
-            raise ApiError(ErrorCode.THROTTLING_QUOTA_EXCEEDED, f"{MAX_WAITING} changes of the voters are waiting")
+            raise ApiError(ErrorCode.THROTTLING_QUOTA_EXCEEDED, f"{MAX_WAITING} voter changes are already pending")
         timeout_ms = request.timeout_ms if isinstance(request, AddRaftVoterRequest) else COMMIT_TIMEOUT_MS
         self._waiting.append(_Waiting(request=request, done=done, deadline_ms=now_ms + timeout_ms))
         self.tick(now_ms)

@@ -81,7 +81,7 @@ class ConnectionLimits:
         if self._limits_addresses:
             wait_ms = self._from_address(address, now_ms)
             if wait_ms:
-                reason = "connection_creation_rate of its address exceeded"
+                reason = "the address exceeded its connection_creation_rate"
                 return Admission(reason, only_nodes=True, close_after_ms=min(wait_ms, self._window_ms))
         if self._rate_limit < NO_RATE:
             self._opened.record(1, now_ms)

@@ -87,7 +87,7 @@ class MutationQuota:
             case DeleteTopicsRequest():
                 return _split_deletion(request, lambda state: accepts(_cost_of_deletion(state, image)))
             case _:
-                raise AssertionError("no change of topics")
+                raise AssertionError("the request does not change topics")
 
     def _bucket(self, shared_by: tuple[str, str], limit: float, now_ms: int) -> TokenBucket:
         bucket = self._buckets.get(shared_by)

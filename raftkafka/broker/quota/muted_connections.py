@@ -102,7 +102,7 @@ class MutedConnections:
     def hold(self, connection: Connection, frame: memoryview) -> None:
         """Keeps a copy of a frame. Raises `PeerError`, which closes the connection, if too many bytes are waiting."""
         if self._held_bytes + len(frame) > MAX_HELD_BYTES:
-            raise PeerError("it is muted by a quota, and too much waits already")
+            raise PeerError("the connection is throttled by a quota, and too many request bytes are waiting")
         self._held.setdefault(connection, []).append(bytearray(frame))
         self._held_bytes += len(frame)
 

@@ -54,7 +54,7 @@ class FetchLinks:
         correlation_id, offset = read_response_header(frame, FETCH_KEY, FETCH_VERSION)
         outstanding = self._outstanding.get(leader_id)
         if not outstanding or outstanding.popleft() != correlation_id:
-            raise PeerError(f"broker {leader_id} answers a fetch that was not sent (correlation id {correlation_id})")
+            raise PeerError(f"broker {leader_id} responded to a fetch that was not sent (correlation id {correlation_id})")
         return decode_fetch_response(frame, offset, FETCH_VERSION)
 
 

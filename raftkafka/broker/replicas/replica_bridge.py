@@ -70,7 +70,7 @@ class ReplicaFlow:
     def _execute(self, output: values.ReplicaOutput, now_ms: int, wall_ms: int) -> None:
         match output:
             case values.SendFetch():
-                raise AssertionError("carried out by settle")
+                raise AssertionError("SendFetch is executed by process_pending")
             case values.HighWatermarkAdvanced():
                 topic = self._components.services.image.topics.by_id.get(output.key.topic_id)
                 coordinator = self._coordinator_of(topic.name) if topic is not None else None

@@ -67,7 +67,7 @@ def create_topics(services: TopicCreationServices, names: Sequence[str], done: C
 
     def on_response(reply: ControlReply | None) -> None:
         if not isinstance(reply, ForwardReply) or reply.error != ErrorCode.NONE:
-            error = ApiError(ErrorCode.LEADER_NOT_AVAILABLE, "the controller did not answer")
+            error = ApiError(ErrorCode.LEADER_NOT_AVAILABLE, "the controller did not respond")
             done(dict.fromkeys(names, error))
             return
         response, _ = read_message(CreateTopicsResponse, CREATE_TOPICS_VERSION, memoryview(reply.body))

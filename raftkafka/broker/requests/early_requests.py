@@ -25,7 +25,7 @@ class EarlyRequests:
     def hold(self, connection: Connection, frame: memoryview) -> None:
         """Keeps a copy of a frame. Raises `PeerError`, which closes the connection, if too many bytes are waiting."""
         if self._held_bytes + len(frame) > MAX_HELD_BYTES:
-            raise PeerError("the broker is still starting, and too many requests wait for it")
+            raise PeerError("the broker is still starting, and too many requests are waiting")
         self._held.append((connection, bytes(frame)))
         self._held_bytes += len(frame)
 

@@ -51,7 +51,7 @@ def forward(
             respond(completed(response))
             return
         code = reply.error if isinstance(reply, ForwardReply) else ErrorCode.REQUEST_TIMED_OUT
-        respond(completed(error_response(request, ApiError(code, "the active controller did not decide this request"), version)))
+        respond(completed(error_response(request, ApiError(code, "the active controller did not complete this request"), version)))
 
     deadline_ms = context.now_ms + services.config.request_timeout_ms
     services.channel.request(message, respond.later(on_response), deadline_ms=deadline_ms, repeatable=context.api_key not in NOT_REPEATABLE)

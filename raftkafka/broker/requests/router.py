@@ -53,7 +53,7 @@ Touch = Callable[[Connection], None]
 
 def _check_size(api_key: int, size_bytes: int) -> None:
     if size_bytes > (MAX_CHANGE_BYTES if api_key in CHANGE_KEYS else MAX_REQUEST_BYTES) and api_key not in OPAQUE_KEYS:
-        raise DecodeError(f"a request of {size_bytes} bytes is more than {APIS[api_key].name} may have; ask for less at a time")
+        raise DecodeError(f"a request of {size_bytes} bytes is too large for {APIS[api_key].name}; split it into smaller requests")
 
 
 def is_produce_or_fetch(frame: memoryview) -> bool:
@@ -174,9 +174,9 @@ class Router:
     def _respond_unsupported(self, connection: Connection, header: RequestHeader, now_ms: int) -> None:
         key = header.api_key
         if key not in SUPPORTED_APIS and key not in CUSTOM_APIS:
-            raise DecodeError(f"API key {key} is not served here")
+            raise DecodeError(f"API key {key} is not supported")
         if key != API_VERSIONS_KEY:
-            raise DecodeError(f"version {header.api_version} of {APIS[key].name} is not served here")
+            raise DecodeError(f"version {header.api_version} of {APIS[key].name} is not supported")
         slot = connection.reserve(api_key=API_VERSIONS_KEY, now_ms=now_ms, changes=False)
         in_version_zero = RequestHeader(header.api_key, 0, header.correlation_id, header.client_id)
         slot.complete([encode_response(in_version_zero, unsupported_version())])

@@ -75,7 +75,7 @@ def readable(services: Services, context: RequestContext, request: FetchRequestD
     if client.authorizer.is_super_user(client.principal):
         return None
     if request.session_epoch > 0 and Rule.AUTHORIZE_EVERY_FETCH in services.config.disabled_rules:
-        return None
+        return None  # UNSAFE: a fetch session keeps reading after its ACL is removed
     return lambda topic: client.may(Operation.READ, AclResource.TOPIC, topic)
 
 

@@ -73,11 +73,15 @@ class ControllerSession:
     @property
     def deadline_ms(self) -> int:
         """The time at which the session lapses. It never lapses before the broker has registered, or if this node is the only voter."""
-        return FAR_FUTURE_MS if self._unsafe_never_lapses or self._is_irreplaceable() else self._deadline_ms
+        if self._unsafe_never_lapses:
+            return FAR_FUTURE_MS
+        return FAR_FUTURE_MS if self._is_irreplaceable() else self._deadline_ms
 
     def is_lost(self, now_ms: int) -> bool:
         """Whether the session is lapsed or expired: a controller may have moved this broker's leaderships."""
-        return now_ms >= self._deadline_ms and not self._unsafe_never_lapses and not self._is_irreplaceable()
+        if self._unsafe_never_lapses:
+            return False
+        return now_ms >= self._deadline_ms and not self._is_irreplaceable()
 
     def is_expired(self, now_ms: int) -> bool:
         """Whether the session has lapsed for longer than requests wait for it. This implies `is_lost`."""

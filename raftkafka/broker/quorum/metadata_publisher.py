@@ -227,7 +227,9 @@ class MetadataFlow:
 
     def _may_control(self, start_offset: int) -> bool:
         services = self._components.services
-        return services.image.offset >= start_offset or Rule.CATCH_UP_BEFORE_CONTROLLING in services.config.disabled_rules
+        if Rule.CATCH_UP_BEFORE_CONTROLLING in services.config.disabled_rules:
+            return True  # UNSAFE: the controller may act on an outdated image
+        return services.image.offset >= start_offset
 
     def _holds_own_registration(self) -> bool:
         lifecycle = self._components.lifecycle

@@ -126,7 +126,7 @@ class OneNode:
                 assert end == len(frame)
                 return result
             self.run(10)
-        raise AssertionError("there was no answer within ten virtual seconds")
+        raise AssertionError("there was no response within ten virtual seconds")
 
     def create_topic(self, name: str, *, partitions: int = 1, **configs: str) -> bytes:
         """Creates a topic and returns its id."""
@@ -169,4 +169,4 @@ class OneNode:
                 case Halt():
                     raise AssertionError(effect.reason)
                 case _:
-                    raise AssertionError(f"a lone node has no use for {effect}")
+                    raise AssertionError(f"unexpected effect on a single node: {effect}")

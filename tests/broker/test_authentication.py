@@ -41,7 +41,7 @@ def test_other_requests_before_authentication_close_the_connection(is_up: bool) 
     node = secured_node(is_up=is_up)
     for key in APIS.keys() - LOGIN:
         connection = node.connect("CLOSED")
-        with pytest.raises(PeerError, match=f"API {key} before it has logged in"):
+        with pytest.raises(PeerError, match=f"API {key} before authenticating"):
             node.send(connection, encode_request(key, APIS[key].max_version, 1, "nobody", APIS[key].request())[4:])
         assert node.frames(connection) == []
 
@@ -55,7 +55,7 @@ def test_api_versions_needs_no_authentication() -> None:
 def test_large_frame_is_rejected_before_authentication() -> None:
     node = secured_node()
     connection = node.connect("CLOSED")
-    with pytest.raises(PeerError, match="bytes before a login"):
+    with pytest.raises(PeerError, match="bytes before authentication"):
         node.send(connection, encode_request(36, 2, 1, "nobody", SaslAuthenticateRequest(auth_bytes=bytes(600_000)))[4:])
 
 
@@ -79,7 +79,7 @@ def test_failed_authentication_does_not_delay_other_clients() -> None:
     node.request(SaslHandshakeRequest(mechanism="PLAIN"), SaslHandshakeResponse, version=1, connection=guesser)
     node.send(guesser, encode_request(36, 2, 1, "guesser", SaslAuthenticateRequest(auth_bytes=WRONG))[4:])
     assert authenticate(node, node.connect("CLOSED"), RIGHT).error_code == ErrorCode.NONE
-    assert node.frames(guesser) == [], "the one who has to wait was answered first"
+    assert node.frames(guesser) == [], "the failed client got its response before the delay"
 
 
 def test_disabled_mechanism_is_rejected_with_the_enabled_list() -> None:
@@ -117,11 +117,11 @@ def test_expired_session_closes_the_connection_at_the_next_request() -> None:
     assert authenticate(node, connection, RIGHT).session_lifetime_ms == 5_000
     node.request(MetadataRequest(topics=[]), MetadataResponse, version=9, connection=connection)
     node.run(2_000)
-    assert authenticate(node, connection, RIGHT).error_code == ErrorCode.NONE, "it may log in again"
+    assert authenticate(node, connection, RIGHT).error_code == ErrorCode.NONE, "the client may re-authenticate"
     node.run(4_000)
     node.request(MetadataRequest(topics=[]), MetadataResponse, version=9, connection=connection)
     node.run(1_500)
-    with pytest.raises(PeerError, match="has ended"):
+    with pytest.raises(PeerError, match="has expired"):
         node.request(MetadataRequest(topics=[]), MetadataResponse, version=9, connection=connection)
 
 

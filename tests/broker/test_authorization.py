@@ -125,12 +125,12 @@ def test_client_cannot_act_as_a_node() -> None:
     node = secured_node()
     allow(node, "bob", Operation.ALL)
     for key in NODES_ONLY:
-        with pytest.raises(DecodeError, match="is not served here"):
+        with pytest.raises(DecodeError, match="is not supported"):
             node.send(connect(node, "bob"), struct.pack(">hhihb", key, 0, 1, -1, 0) + bytes(100))
     hello = Hello(cluster_id=CLUSTER_ID, node_id=NodeId(2), incarnation_id=b"i" * 16)
     impostor = node.connect("CONTROLLER")
     impostor.principal = "User:bob"
-    with pytest.raises(PeerError, match="no right to speak for node 2"):
+    with pytest.raises(PeerError, match="not authorized to act as node 2"):
         node.send(impostor, encode_control(hello)[4:])
     marker = WritableTxnMarker(
         producer_id=1,
@@ -162,7 +162,7 @@ def test_controller_authorizes_the_principal_of_a_forwarded_request() -> None:
         (reply,) = [each for each in replies if isinstance(each, ForwardReply)]
         return reply.error
 
-    assert forwarded("", "/10.0.0.1") == DENIED, "nobody's"
+    assert forwarded("", "/10.0.0.1") == DENIED, "a request without a principal"
     assert forwarded("User:bob", "/10.0.0.2") == DENIED
     assert forwarded("User:bob", "/10.0.0.1") == 0
 
@@ -236,7 +236,7 @@ def test_metadata_does_not_reveal_unauthorized_topics() -> None:
         TOPIC: (DENIED, bytes(16)),
         "nowhere": (DENIED, bytes(16)),
     }
-    assert named.brokers, "where to connect to is for everybody"
+    assert named.brokers, "every client may list the brokers"
     everything = node.request(MetadataRequest(topics=None), MetadataResponse, version=12, connection=connect(node, "bob"))
     assert [topic.name for topic in everything.topics] == ["his"]
 

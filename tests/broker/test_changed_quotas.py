@@ -124,7 +124,7 @@ def test_a_log_directory_move_continues_when_its_throttle_is_lifted(broker: str,
         node.produce(partition, bytes(1_000))
         assert node.move(partition, "b") == ErrorCode.NONE
     node.run(2_000)
-    assert len(node.partitions_in("a")) == 1, "the first slice is copied at once, and the second waits"
+    assert len(node.partitions_in("a")) == 1, "the first chunk is copied at once, and the second waits"
     set_move_rate(node, broker, after)
     node.run(100)
     assert not node.partitions_in("a")

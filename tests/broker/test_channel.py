@@ -67,7 +67,7 @@ def test_repeatable_request_is_resent_to_the_new_controller() -> None:
     assert [to for to, _ in net.sent] == [2, 3]
     net.channel.reply(net.sent[0][1], REPLY, 0)
     net.channel.reply(net.sent[1][1], REPLY, 0)
-    assert net.responses == [REPLY], "the second answer belongs to nobody"
+    assert net.responses == [REPLY], "the second response must be ignored"
 
 
 def test_non_repeatable_request_fails_when_the_controller_changes() -> None:

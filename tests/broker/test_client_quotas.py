@@ -66,7 +66,7 @@ def test_producer_above_quota_gets_its_response_and_is_then_muted(node: OneNode)
     alter(node, "producer_byte_rate", 1_000)
     connection = node.connect()
     response, took_ms = produce(node, connection, 12_000)
-    assert took_ms == 0 and 2_000 <= response.throttle_time_ms <= 2_500, "ten seconds of quota are free, two have to be waited for"
+    assert took_ms == 0 and 2_000 <= response.throttle_time_ms <= 2_500, "the burst covers ten seconds of quota, so two remain"
     _, took_ms = produce(node, connection, 1)
     assert took_ms >= response.throttle_time_ms - 10
 
@@ -74,7 +74,7 @@ def test_producer_above_quota_gets_its_response_and_is_then_muted(node: OneNode)
 def test_quota_does_not_affect_other_client_ids(node: OneNode) -> None:
     alter(node, "producer_byte_rate", 1_000, ("client-id", "other"))
     response, _ = produce(node, node.connect(), 50_000)
-    assert response.throttle_time_ms == 0, "the client id of the tests is another"
+    assert response.throttle_time_ms == 0, "the quota is for another client id"
 
 
 def test_removed_quota_no_longer_throttles(node: OneNode) -> None:
@@ -172,7 +172,7 @@ def test_request_percentage_throttles_for_at_most_one_window(node: OneNode) -> N
     ]
     assert max(throttles) == 1_000 and throttles[0] == 0
     elapsed_ms = node.now_ms - begun_ms
-    assert 40 * 100 / elapsed_ms < 0.2, "4 s of work, of which one in twenty is allowed after ten windows' worth"
+    assert 40 * 100 / elapsed_ms < 0.2, "4 s of work must be spread out to 5 % after the initial burst"
 
 
 def test_request_percentage_is_not_measured_without_a_timer(node: OneNode) -> None:

@@ -48,7 +48,7 @@ class InjectedError(Exception):
 
 
 def fail(*args: object, **kwargs: object) -> NoReturn:
-    raise InjectedError("nobody thought of this")
+    raise InjectedError("injected by the test")
 
 
 @pytest.fixture
@@ -69,11 +69,11 @@ def expect_one_contained_failure(node: OneNode) -> Iterator[None]:
     before = len(logged_failures(node))
     yield
     failures = logged_failures(node)[before:]
-    assert [failure.fields["error"] for failure in failures] == ["Odd: nobody thought of this"]
+    assert [failure.fields["error"] for failure in failures] == ["Odd: injected by the test"]
     assert "raise Odd" in failures[0].fields["traceback"]
     assert failures[0].fields["count"] == before + 1
     counted = node.request(DescribeFailuresRequest(), DescribeFailuresResponse, version=0)
-    assert (counted.count, counted.places[0].last_error) == (before + 1, "Odd: nobody thought of this")
+    assert (counted.count, counted.places[0].last_error) == (before + 1, "Odd: injected by the test")
     assert produce_values(node, "t", b"afterwards").error_code == ErrorCode.NONE
 
 

@@ -112,7 +112,7 @@ def test_node_exits_if_it_cannot_report_a_failed_directory_in_time() -> None:
     assert node.produce(node.partitions_in("b")[0]) == ErrorCode.KAFKA_STORAGE_ERROR
     node.run(29_000)
     assert node.own.components.logs.failure is None
-    assert "could not be told of a failed log directory within 30000 ms" in run_until_it_halts(node, 2_000)
+    assert "could not be reported to the controller within 30000 ms" in run_until_it_halts(node, 2_000)
 
 
 def run_until_it_halts(node: OneNode, duration_ms: int) -> str:

@@ -66,7 +66,7 @@ def test_changed_broker_defaults_apply_to_logs_at_once(node: OneNode) -> None:
         assert alter(node, BROKER, name, (key, SET, str(value))).error_code == 0
         assert getattr(partition.log.config, attribute) == value
     assert alter(node, TOPIC, "t", ("max.message.bytes", SET, "500")).error_code == 0
-    assert partition.log.config.max_message_bytes == 500, "a topic's own setting comes first"
+    assert partition.log.config.max_message_bytes == 500, "the topic config overrides the broker default"
     alter(node, TOPIC, "t", ("max.message.bytes", DELETE, None))
     alter(node, BROKER, "1", ("message.max.bytes", DELETE, None))
     assert partition.log.config.max_message_bytes == 1_048_588
@@ -105,7 +105,7 @@ def test_values_of_unknown_configs_are_hidden(node: OneNode) -> None:
 def test_listeners_cannot_be_changed_while_the_broker_runs(node: OneNode) -> None:
     own = "PLAINTEXT://127.0.0.1:9092,CONTROLLER://127.0.0.1:9093"
     rejected = alter(node, BROKER, "1", ("listeners", SET, own + ",MORE://127.0.0.1:9094"))
-    assert rejected.error_message == "listeners cannot be changed while this broker runs. Change its file, and start it again."
+    assert rejected.error_message == "listeners cannot be changed while this broker runs. Change it in server.properties and restart."
     assert alter(node, BROKER, "1", ("listeners", SET, own)).error_code == 0
 
 

@@ -23,7 +23,7 @@ def test_invalid_held_request_closes_its_connection_when_released() -> None:
     connection = cluster.connect()
     cluster.send(connection, b"\x7f\xff\x00\x00\x00\x00\x00\x01")
     cluster.run(1_000)
-    assert [(closed, "not served" in reason) for closed, reason in cluster.closed] == [(connection, True)]
+    assert [(closed, "not supported" in reason) for closed, reason in cluster.closed] == [(connection, True)]
 
 
 def test_closed_connections_are_forgotten() -> None:

@@ -101,7 +101,7 @@ def test_lapsed_session_wakes_the_node_and_is_logged_once() -> None:
         if broker.lifecycle.outputs:
             break
     assert [output.kind for output in broker.lifecycle.outputs] == ["session-lost"]
-    assert now_ms == 2_401, "four fifths of the session after the last heartbeat that was answered, at 1 ms"
+    assert now_ms == 2_401, "four fifths of the session after the last successful heartbeat, at 1 ms"
     assert broker.lifecycle.session.is_lost(now_ms)
     broker.lifecycle.tick(2_500)
     assert len(broker.lifecycle.outputs) == 1

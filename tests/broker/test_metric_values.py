@@ -203,7 +203,9 @@ def test_committed_offsets_are_counted() -> None:
     assert samples["kafka_server_group_coordinator_metrics_offset_commit_count"] == 2
     assert samples["kafka_server_group_coordinator_metrics_offset_commit_rate"] > 0
     assert samples["kafka_server_group_coordinator_metrics_partition_load_time_max"] >= 0
-    assert str(samples["kafka_server_transaction_coordinator_metrics_partition_load_time_max"]) == "nan", "nobody has asked for it"
+    assert str(samples["kafka_server_transaction_coordinator_metrics_partition_load_time_max"]) == "nan", (
+        "the transaction coordinator has loaded no partition"
+    )
 
 
 def test_connections_are_counted_by_listener() -> None:

@@ -45,7 +45,7 @@ def codes(response: CreateTopicsResponse) -> dict[str, int]:
 def test_changes_are_accepted_until_the_bucket_is_overdrawn(node: OneNode) -> None:
     response = create(node, ("a", 20), ("b", 10), ("c", 1))
     assert codes(response) == {"a": 0, "b": 0, "c": EXCEEDED}
-    assert 3_900 <= response.throttle_time_ms <= 4_000, "22 tokens were there, 30 were taken, two come in a second"
+    assert 3_900 <= response.throttle_time_ms <= 4_000, "the bucket had 22 tokens, 30 were taken, and it refills at 2 per second"
     (rejected,) = [topic for topic in response.topics if topic.error_code]
     assert rejected.error_message == "The throttling quota has been exceeded."
     node.run(4_100)

@@ -150,7 +150,7 @@ def test_12_responses_keep_the_order_of_their_requests(cluster: OneNode) -> None
     waiting.topics = [FetchTopic(topic="orders", partitions=[FetchPartition(partition=1, fetch_offset=0, partition_max_bytes=1024)])]
     cluster.send(connection, encode_request(1, 11, 1, "test", waiting)[4:])
     cluster.send(connection, encode_request(18, 0, 2, "test", ApiVersionsRequest())[4:])
-    assert cluster.frames(connection) == [], "the second answer may not overtake the first"
+    assert cluster.frames(connection) == [], "the second response must not overtake the first"
     cluster.run(400)
     assert [struct.unpack_from(">i", frame)[0] for frame in cluster.frames(connection)] == [1, 2]
 
@@ -177,7 +177,7 @@ def test_13_a_fetch_into_the_middle_of_a_batch_returns_the_whole_batch(cluster: 
     response = cluster.request(fetch_request("middle", bytes(16), 5), FetchResponse, version=11)
     records = response.responses[0].partitions[0].records
     assert records is not None
-    assert struct.unpack_from(">q", records) == (0,), "the batch begins before the offset that was asked for"
+    assert struct.unpack_from(">q", records) == (0,), "the batch begins before the fetch offset"
 
 
 def test_13_at_least_one_batch_is_returned_regardless_of_the_limit(cluster: OneNode) -> None:

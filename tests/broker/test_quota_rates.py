@@ -82,7 +82,7 @@ def test_a_bucket_is_full_at_first_and_may_be_overdrawn_once() -> None:
     bucket.take(20, 2.0, 0)
     assert bucket.wait_ms(2.0, 0) == 0
     bucket.take(10, 2.0, 0)
-    assert bucket.wait_ms(2.0, 0) == 4_000, "22 were there, 30 were taken, and 2 come in a second"
+    assert bucket.wait_ms(2.0, 0) == 4_000, "the bucket had 22 tokens, 30 were taken, and it refills at 2 per second"
     assert bucket.wait_ms(2.0, 4_000) == 0
 
 

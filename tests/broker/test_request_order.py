@@ -36,7 +36,7 @@ def test_read_after_a_write_waits_for_the_write() -> None:
     node.send(connection, encode_request(JOIN_GROUP, 3, 1, "test", join)[4:])
     node.send(connection, encode_request(DESCRIBE_GROUPS, 5, 2, "test", DescribeGroupsRequest(groups=["g"]))[4:])
     elsewhere = node.request(DescribeGroupsRequest(groups=["g"]), DescribeGroupsResponse, version=5)
-    assert elsewhere.groups[0].group_state == "PreparingRebalance", "another connection waits for nothing"
+    assert elsewhere.groups[0].group_state == "PreparingRebalance", "a request on another connection does not wait"
     node.run(3_000)
     joined, described = node.frames(connection)
     respond: JoinGroupResponse = read(joined, JOIN_GROUP, 3)
@@ -70,23 +70,23 @@ class Client:
 
 def test_requests_wait_only_for_writes() -> None:
     client = Client()
-    client.send_request("first question", changes=False)
+    client.send_request("first read", changes=False)
     change = client.send_request("change", changes=True)
-    client.send_request("second question", changes=False)
-    client.send_request("third question", changes=False)
-    assert client.begun == ["first question", "change"]
+    client.send_request("second read", changes=False)
+    client.send_request("third read", changes=False)
+    assert client.begun == ["first read", "change"]
     client.respond(change)
-    assert client.begun == ["first question", "change", "second question", "third question"]
+    assert client.begun == ["first read", "change", "second read", "third read"]
 
 
 def test_writes_wait_for_each_other() -> None:
     client = Client()
     first, second = client.send_request("first", changes=True), client.send_request("second", changes=True)
-    client.send_request("question", changes=False)
+    client.send_request("read", changes=False)
     client.respond(first)
     assert client.begun == ["first", "second"]
     client.respond(second)
-    assert client.begun == ["first", "second", "question"]
+    assert client.begun == ["first", "second", "read"]
     assert not client.order.can_go_on([client.connection])
 
 

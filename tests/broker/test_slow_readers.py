@@ -44,9 +44,9 @@ def test_fetch_response_is_limited_to_the_room_of_its_connection(node: OneNode) 
     connection.room = lambda: 5_000
     begun_ms = node.now_ms
     assert 3_000 < fetched_bytes(node, connection, min_bytes=10_000) <= 5_000
-    assert node.now_ms == begun_ms, "who may have no more waited for more"
+    assert node.now_ms == begun_ms, "the fetch waited for more bytes than the connection has room for"
     connection.room = lambda: 1
-    assert 1_000 < fetched_bytes(node, connection) < 2_000, "a batch is given whole"
+    assert 1_000 < fetched_bytes(node, connection) < 2_000, "a batch is never split"
     connection.room = lambda: 0
     assert fetched_bytes(node, connection) == 0
 
@@ -69,7 +69,7 @@ def test_simultaneous_responses_share_one_limit(node: OneNode) -> None:
 
 def test_oversized_request_closes_its_connection(node: OneNode) -> None:
     names = [MetadataRequestTopic(name=f"{number:0100}") for number in range(MAX_REQUEST_BYTES // 100)]
-    with pytest.raises(DecodeError, match="ask for less"):
+    with pytest.raises(DecodeError, match="smaller requests"):
         node.send(node.connect(), encode_request(3, 9, 1, "x", MetadataRequest(topics=names))[4:])
     data = [TopicProduceData(name="t", partition_data=[PartitionProduceData(index=0, records=bytes(MAX_REQUEST_BYTES))])]
     node.send(node.connect(), encode_request(0, 9, 1, "x", ProduceRequest(acks=1, timeout_ms=1, topic_data=data))[4:])

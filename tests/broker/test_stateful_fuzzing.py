@@ -25,9 +25,9 @@ SUBJECTS = {
         WriteTxnMarkers DescribeProducers DescribeTransactions ListTransactions OffsetFetch DeleteRecords DeleteGroups""",
     "groups": """ConsumerGroupHeartbeat ConsumerGroupHeartbeat ConsumerGroupHeartbeat JoinGroup JoinGroup SyncGroup Heartbeat LeaveGroup
         OffsetCommit OffsetFetch OffsetDelete DescribeGroups ConsumerGroupDescribe ListGroups DeleteGroups CreatePartitions""",
-    "queues": """ShareGroupHeartbeat ShareFetch ShareFetch ShareFetch ShareAcknowledge Produce Produce ShareGroupDescribe DeleteRecords
+    "share groups": """ShareGroupHeartbeat ShareFetch ShareFetch ShareFetch ShareAcknowledge Produce Produce ShareGroupDescribe DeleteRecords
         DescribeShareGroupOffsets AlterShareGroupOffsets DeleteShareGroupOffsets DeleteGroups IncrementalAlterConfigs""",
-    "states of queues": """InitializeShareGroupState ReadShareGroupState WriteShareGroupState DeleteShareGroupState
+    "share state": """InitializeShareGroupState ReadShareGroupState WriteShareGroupState DeleteShareGroupState
         ReadShareGroupStateSummary ShareGroupHeartbeat ShareFetch ShareFetch Produce DescribeShareGroupOffsets""",
     "topics": """CreateTopics CreatePartitions DeleteTopics AlterConfigs IncrementalAlterConfigs DescribeConfigs Metadata Produce Fetch
         AlterUserScramCredentials DescribeUserScramCredentials AlterPartitionReassignments ElectLeaders FindCoordinator""",
@@ -76,7 +76,7 @@ def run_clients(api_names: list[str], rng: random.Random) -> None:
 def await_response(node: OneNode, connection: Connection, request: Any) -> bytes:
     deadline_ms = node.now_ms + RESPONSE_TIMEOUT_MS
     while not (frames := node.frames(connection)):
-        assert node.now_ms < deadline_ms and not node.closed, failures(node) or f"no answer to {request}"
+        assert node.now_ms < deadline_ms and not node.closed, failures(node) or f"no response to {request}"
         node.run(100)
     return frames[0]
 

@@ -165,7 +165,7 @@ def test_hanging_transaction_is_eventually_aborted() -> None:
     assert client.stable == (0, 1)
     client.cluster.run(60_000)
     assert client.stable == (2, 2)
-    assert client.send() == 0, "one that is known is left alone"
+    assert client.send() == 0, "other producers are not affected"
 
 
 def test_clients_cannot_add_an_internal_topic_to_a_transaction() -> None:

@@ -66,9 +66,9 @@ def test_http_door_is_shut_unless_an_address_is_given() -> None:
     assert made().http_listener is None
     assert made(**{"http.listener": "127.0.0.1:9404"}).http_listener == HostPort("127.0.0.1", 9404)
     assert made(**{"http.listener": "127.0.0.1:9404"}).notices == ()
-    assert "HTTP shows this node on 0.0.0.0:9404 to everybody" in "".join(made(**{"http.listener": "0.0.0.0:9404"}).notices)
+    assert "the HTTP listener on 0.0.0.0:9404 exposes" in "".join(made(**{"http.listener": "0.0.0.0:9404"}).notices)
     assert "http.listener: 'x' is not <host>:<port>" in problems(**{"http.listener": "x"})
-    assert "port 9092 is that of the listener PLAINTEXT" in problems(**{"http.listener": "127.0.0.1:9092"})
+    assert "port 9092 is already used by the listener PLAINTEXT" in problems(**{"http.listener": "127.0.0.1:9092"})
 
 
 def test_every_acting_key_is_a_known_one() -> None:
@@ -91,9 +91,9 @@ def test_all_problems_are_reported_at_once() -> None:
     ("changes", "says"),
     [
         ({"log_dris": "/x"}, "unknown key. Did you mean log.dirs?"),
-        ({"zookeeper_connect": "x:2181"}, "The Raft quorum in the nodes takes ZooKeeper's place"),
+        ({"zookeeper_connect": "x:2181"}, "The built-in Raft quorum replaces ZooKeeper"),
         ({"advertised_host_name": "x"}, "Use advertised.listeners="),
-        ({"retention_ms": "1"}, "it is called log.retention.ms here"),
+        ({"retention_ms": "1"}, "for all topics, use log.retention.ms"),
         ({"authorizer_class_name": "x.Y"}, "x.Y is a Java class"),
         ({"num_partitions": "many"}, "Not a number of type INT"),
         ({"auto_create_topics_enable": "yes"}, "either true or false"),
@@ -111,9 +111,9 @@ def test_all_problems_are_reported_at_once() -> None:
         ({"ssl_keystore_locatoin": "x"}, "Did you mean ssl.keystore.location?"),
         ({"listener_name_lan_ssl_keystore_locatoin": "x"}, "Did you mean listener.name.lan.ssl.keystore.location?"),
         ({"listeners": "LAN://127.0.0.1:9092,CONTROLLER://127.0.0.1:19092"}, "Add LAN:PLAINTEXT to listener.security.protocol.map"),
-        ({"controller_quorum_voters": "2@127.0.0.1:1"}, "it does not name this node. Add 1@"),
+        ({"controller_quorum_voters": "2@127.0.0.1:1"}, "it does not include this node. Add 1@"),
         ({"controller_quorum_voters": "one@host:1"}, "is not <node id>@<host>:<port>"),
-        ({"controller_quorum_voters": None}, "For one node alone write controller.quorum.voters=1@"),
+        ({"controller_quorum_voters": None}, "For a single node, write controller.quorum.voters=1@"),
         ({"inter_broker_listener_name": "LAN"}, "there is no listener LAN"),
         ({"broker_session_timeout_ms": "100"}, "must be less than broker.session.timeout.ms (100)"),
         ({"process_roles": "broker"}, "belongs to controllers"),
@@ -167,7 +167,7 @@ def test_override_beats_environment_beats_file(tmp_path: Path) -> None:
     ("variable", "says"),
     [
         ("KAFKA_LOG_RETENTION_HOUR", "$KAFKA_LOG_RETENTION_HOUR: log.retention.hour: unknown key. Did you mean log.retention.hours?"),
-        ("KAFKA_ZOOKEEPER_CONNECT", "takes ZooKeeper's place"),
+        ("KAFKA_ZOOKEEPER_CONNECT", "replaces ZooKeeper"),
     ],
 )
 def test_variable_that_is_mistyped_or_gone_is_refused(tmp_path: Path, variable: str, says: str) -> None:
@@ -225,7 +225,7 @@ def test_what_can_be_no_host_is_refused(host: str, key: str) -> None:
         "advertised_listeners": f"PLAINTEXT://{host}:9092",
         "controller_quorum_voters": f"1@127.0.0.1:19092,2@{host}:19093",
     }
-    assert "can be no host" in problems(**{key: values[key]})
+    assert "is not a valid host" in problems(**{key: values[key]})
 
 
 @pytest.mark.parametrize("host", ["kafka", "my_kafka-1.example.org.", "10.0.0.1", "[::1]", "[fe80::1]", "bücher.example", "localhost"])

@@ -50,6 +50,6 @@ def test_broker_key_changes_the_settings_of_topics(key: str) -> None:
 def test_keys_without_effect_are_named_once_with_the_reason() -> None:
     notices = no_effect_notices(["num.io.threads", "ssl.provider", "num.network.threads", "num.partitions"], effective=EFFECTIVE_KEYS)
     assert notices == [
-        "accepted, but without effect here, since one event loop does all work: num.io.threads, num.network.threads",
-        "accepted, but without effect here, since Python's OpenSSL does TLS here: ssl.provider",
+        "accepted but ignored, because the node runs on a single event loop: num.io.threads, num.network.threads",
+        "accepted but ignored, because TLS uses Python's OpenSSL: ssl.provider",
     ]

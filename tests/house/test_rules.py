@@ -52,7 +52,7 @@ def test_the_property_breaks_rules_and_says_so() -> None:
     config = SimCluster(seed=1, node_count=1, overrides={BROKEN_RULES_KEY: "truncate-by-epoch"}).configs[1]
     assert config.disabled_rules == {Rule.TRUNCATE_BY_EPOCH}
     assert any("truncate-by-epoch" in notice for notice in config.notices)
-    assert not any("without effect" in notice and BROKEN_RULES_KEY in notice for notice in config.notices)
+    assert not any("accepted but ignored" in notice and BROKEN_RULES_KEY in notice for notice in config.notices)
 
 
 def test_the_property_refuses_an_unknown_rule() -> None:

@@ -212,7 +212,7 @@ def test_restriction_that_nothing_would_enforce_is_rejected(tmp_path: Path, keys
 
 def test_settings_of_a_disabled_feature_are_named_in_a_notice() -> None:
     assert config_from_properties(node() | STORES).notices == (
-        "accepted, but without effect here, since no listener uses TLS: ssl.keystore.location, ssl.keystore.type",
+        "accepted but ignored, because no listener uses TLS: ssl.keystore.location, ssl.keystore.type",
     )
 
 

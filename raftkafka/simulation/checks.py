@@ -28,7 +28,7 @@ def violations_of(sent: Sequence[SentBatch], logs: Mapping[Slot, Log]) -> list[s
 def _unsent(slot: Slot, log: Log, batch_of: Mapping[int, SentBatch]) -> list[str]:
     """Reports records that no producer sent to this partition."""
     return [
-        f"{key_of(slot)}: offset {offset} holds {value}, which nobody sent there"
+        f"{key_of(slot)}: offset {offset} holds {value}, which no producer sent to this partition"
         for offset, value in log
         if value not in batch_of or batch_of[value].slot != slot
     ]
@@ -51,7 +51,7 @@ def _torn(slot: Slot, log: Log, batch_of: Mapping[int, SentBatch]) -> list[str]:
             found.append(f"{key_of(slot)}: offset {offset} holds {value} without the records before it in its batch")
         due = batch.values[batch.values.index(value) + 1 :]
     if due:
-        found.append(f"{key_of(slot)}: it ends within a batch, before {due[0]}")
+        found.append(f"{key_of(slot)}: the log ends in the middle of a batch, before {due[0]}")
     return found
 
 
@@ -65,6 +65,6 @@ def _out_of_order(slot: Slot, log: Log, batch_of: Mapping[int, SentBatch]) -> li
             continue
         before = last.get(batch.stream, -1)
         if value < before:
-            found.append(f"{key_of(slot)}: {value} at offset {offset} is behind {before}, which its producer sent later")
+            found.append(f"{key_of(slot)}: {value} at offset {offset} follows {before}, which its producer sent later")
         last[batch.stream] = max(before, value)
     return found

@@ -67,7 +67,7 @@ def pending_directory_moves(world: World) -> list[str]:
         for log in logs:
             partition = image.partition(log.key) if image is not None else None
             if partition is not None and partition.directory(node.config.node_id) != logs.placement.assignment(log.key):
-                found.append(f"{name} has {log.topic}-{log.partition} in {log.directory}, and the metadata has it elsewhere")
+                found.append(f"{name} has {log.topic}-{log.partition} in {log.directory}, but the metadata names another directory")
     return found
 
 

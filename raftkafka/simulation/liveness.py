@@ -65,7 +65,7 @@ class Liveness:
         if core is None:
             return
         world = self.world
-        world.trace.line("world", f"heals the core {', '.join(core)} and leaves the rest dead")
+        world.trace.line("world", f"heals the core {', '.join(core)} and leaves the other nodes down")
         rest = [name for name in self.nodes if name not in core]
         self.nemesis.end_all(except_for=rest)
         self._kill(rest)
@@ -78,7 +78,7 @@ class Liveness:
         self._require(lambda: self._unregistered(core), core)
         image = self._image_of_controller()
         if not self._suffices(core, image):
-            world.trace.line("world", "the core does not suffice: it lacks the only replica with all records of some partition")
+            world.trace.line("world", "skips the core check: a partition has too few eligible replicas in the core")
             return
         since_us = world.heap.now_us
         self._require(lambda: self._stuck(core, since_us), core)
@@ -131,8 +131,8 @@ class Liveness:
         until_us = self.world.heap.now_us + self.profile.liveness_ms * US_PER_MS
         while found := stuck():
             if self.world.heap.now_us >= until_us:
-                whole = f"the core {', '.join(core)}" if core else "all nodes"
-                text = f"{whole} had {self.profile.liveness_ms} ms without a fault, and still:"
+                whole = f"the core {', '.join(core)}" if core else "the cluster"
+                text = f"{whole} did not recover within {self.profile.liveness_ms} ms after the faults ended:"
                 raise Violation("\n  ".join([text, *found]), invariant=INVARIANT)
             self.world.run_for(POLL_INTERVAL_MS)
 
@@ -155,7 +155,7 @@ class Liveness:
             return ["there is no active controller"]
         image = self._image_of_controller()
         found = [
-            f"{machine_of(node_id)} runs and is fenced (broker epoch {broker.broker_epoch})"
+            f"{machine_of(node_id)} is running but fenced (broker epoch {broker.broker_epoch})"
             for node_id, broker in image.brokers.items()
             if machine_of(node_id) in nodes and not broker.is_active
         ]
@@ -171,10 +171,10 @@ class Liveness:
         if nodes == self.nodes:
             found += self._unmoved(image)
             found += (
-                [f"the controller does not end its move of a replica: {own.text}"] if (own := current_auto_move(image)) is not None else []
+                [f"the controller has not finished its replica move: {own.text}"] if (own := current_auto_move(image)) is not None else []
             )
-            found += [f"{name} does not join the quorum" for name in pending_voters(self.world)]
-            found += [f"{name} has a vote with a disk that is gone" for name in lost_voters(self.world)]
+            found += [f"{name} has not joined the quorum" for name in pending_voters(self.world)]
+            found += [f"{name} is still a voter with a lost disk" for name in lost_voters(self.world)]
         return [*found, *self.clients_stuck(since_us)]
 
     def _unmoved(self, image: MetadataImage) -> list[str]:

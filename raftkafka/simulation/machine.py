@@ -4,7 +4,7 @@
 
 Invariants
 - A process drops all events that arrive after it has exited.
-- Events for a process that is paused or busy (`simulation.work`) are delivered later, in the same order.
+- Events for a process that is paused or busy (`simulation.cpu_time`) are delivered later, in the same order.
 - A frame's buffer is overwritten after the call that delivers it, because the real server reuses its buffer.
 """
 
@@ -159,7 +159,7 @@ class Machine:
 
     def resume(self) -> None:
         if self.process is not None and self.process.paused:
-            self._trace("goes on")
+            self._trace("resumes")
             self.process.resume()
 
     def stall(self, duration_us: int) -> None:
@@ -181,7 +181,7 @@ class Machine:
     def stop(self) -> None:
         """Starts a graceful shutdown, like SIGTERM. The node hands over its leaderships and then exits."""
         if self.process is not None:
-            self._trace("is told to stop")
+            self._trace("receives SIGTERM")
             self.process.stopping = True
             self.process.deliver(self.process.node.begin_shutdown)
 
@@ -310,7 +310,7 @@ class SimProcess:
         self._set_timer(now_ms)
         busy_us = self._cpu_time.take(machine.slowness)
         if self._cpu_time.longest_cooperative_us > MAX_COOPERATIVE_US:
-            self._context.report_violation(f"{machine.name}: one step did {self._cpu_time.longest_cooperative_us} µs of work in slices")
+            self._context.report_violation(f"{machine.name}: one step did {self._cpu_time.longest_cooperative_us} µs of cooperative work")
         busy_us += (machine.disk.blocking_fsyncs - self._blocking_fsyncs) * machine.fsync_us
         self._blocking_fsyncs = machine.disk.blocking_fsyncs
         if busy_us:

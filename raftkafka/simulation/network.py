@@ -200,7 +200,7 @@ class Network:
             if not side._held:
                 continue
             if may_reset and self._rng.random() < self.settings.reset_after_cut_share:
-                self._trace.line(source, f"connection {side.number} to {target} is reset after the cut")
+                self._trace.line(source, f"connection {side.number} to {target} is reset after the network partition")
                 self.reset(side)
             else:
                 self._heap.after(self._delay_us(source, target), lambda side=side: self._deliver_held(side))  # type: ignore[misc]

@@ -104,7 +104,7 @@ def load_profile(name_or_path: str) -> Profile:
     except (OSError, UnreadableText, tomllib.TOMLDecodeError) as error:
         raise ProfileError(f"{path}: {error}") from None
     except RecursionError:
-        raise ProfileError(f"{path}: it has too many brackets in each other") from None
+        raise ProfileError(f"{path}: the brackets are nested too deeply") from None
     try:
         return profile_from(path.stem, values)
     except (ProfileError, UnknownFault) as error:
@@ -149,7 +149,7 @@ def profile_from(name: str, values: Mapping[str, Any]) -> Profile:
     except (NewerFormat, ValueError) as error:
         raise ProfileError(str(error)) from None
     if "name" in values:
-        raise ProfileError("a profile is named after its file")
+        raise ProfileError("remove the key 'name': a profile is named after its file")
     settings = {key: value for key, value in values.items() if key != "format"}
     profile: Profile = attrs.evolve(_read(Profile(), settings, ""), name=name)
     for path, choice in profile.choices.items():
@@ -196,7 +196,7 @@ def _typed(value: Any, of_type: Any, path: str) -> Any:
     if of_type is float and type(value) is int:
         return float(value)
     if type(value) is not of_type:
-        raise ProfileError(f"{path} is {value!r}, which is no {'text' if of_type is str else of_type.__name__}")
+        raise ProfileError(f"{path} is {value!r}, but must be of type {'string' if of_type is str else of_type.__name__}")
     return value
 
 
@@ -207,4 +207,4 @@ def _fields(part: Any) -> dict[str, Any]:
 def _nearest(name: str, names: Iterable[str]) -> str:
     known = list(names)
     nearest = difflib.get_close_matches(name, known, n=1)
-    return f"did you mean {nearest[0]!r}?" if nearest else f"there are {', '.join(known)}"
+    return f"did you mean {nearest[0]!r}?" if nearest else f"valid names are {', '.join(known)}"

@@ -204,7 +204,7 @@ class Run:
         self._finish(self.clients.create_topics(), START_TIMEOUT_MS, "the topics were not created")
         past = self.profile.past
         if not past.is_empty:
-            self._finish(self.clients.create_past(past), START_TIMEOUT_MS, "the topics of the past were not created")
+            self._finish(self.clients.create_past(past), START_TIMEOUT_MS, "the preloaded topics were not created")
             preload_logs(self.world, past)
         self.clients.start()
         if self.is_cluster and self.clients.scaler is not None:
@@ -233,7 +233,7 @@ class Run:
         else:
             nemesis.end_all()
         clients.stop_writing()
-        self._wait(clients.writing_finished, "a producer or the administrator did not finish after all had healed")
+        self._wait(clients.writing_finished, "a producer or the admin client did not finish after the faults ended")
 
     def _require_progress(self, nemesis: Nemesis) -> None:
         """Heals a core of the cluster and then all of it, and requires progress after each step."""
@@ -267,7 +267,7 @@ class Run:
         ends = {slot: log[-1][0] + 1 for slot, log in reader.logs.items() if log}
         self._wait(
             lambda: clients.group_is_stable() and clients.group_committed(ends, log_start_offsets(self.world)),
-            "the group did not commit what it should read",
+            "the group did not commit the end offsets",
         )
         if clients.shares is not None:
             shares = clients.shares
@@ -275,23 +275,23 @@ class Run:
             everything_is_read(shares.unread(reader.logs, log_start_offsets(self.world)))
         clients.stop_reading()
         # the checks below may query any broker
-        self._wait(lambda: not nodes_with_stale_metadata(self.world), "not every broker came to know the newest metadata")
+        self._wait(lambda: not nodes_with_stale_metadata(self.world), "not every broker applied the latest metadata")
         if clients.asker is not None:
-            self._finish(clients.asker.check(reader.logs), liveness_ms, "the offsets of times could not be asked for")
+            self._finish(clients.asker.check(reader.logs), liveness_ms, "the ListOffsets checks did not finish")
         if clients.admin is not None:
             self._finish(clients.admin.check_topics(), liveness_ms, "the topics' states could not be read")
         if clients.table is not None:
             self._finish(clients.table.read_back(), liveness_ms, "the table could not be read to its end")
-            self._wait(lambda: clients.table is None or clients.table.replicas_are_level, "the table's replicas did not become level")
+            self._wait(lambda: clients.table is None or clients.table.replicas_are_level, "the table's replicas did not catch up")
             clients.table.check_replicas()
         if clients.changelog is not None:
             self._finish(clients.changelog.read_back(), liveness_ms, "the changelog could not be read to its end")
         if clients.ledger is not None:
-            self._finish(clients.ledger.read_back(), liveness_ms, "what transactions have committed could not be read to its end")
+            self._finish(clients.ledger.read_back(), liveness_ms, "the transactional output could not be read to its end")
         if clients.reassigner is not None:
-            self._finish(clients.reassigner.check(), liveness_ms, "where the partitions are could not be read")
+            self._finish(clients.reassigner.check(), liveness_ms, "the replica assignments could not be read")
         if clients.mover is not None:
-            self._wait(lambda: not pending_directory_moves(self.world), "not every log is in a directory, and known to be there,")
+            self._wait(lambda: not pending_directory_moves(self.world), "the log directory moves did not finish")
         if clients.limiter is not None:
             self._finish(clients.limiter.check(), liveness_ms, "the quotas could not be read")
         return [Violation(text, invariant="batches") for text in violations_of(clients.recording.sent, reader.logs)]

@@ -116,4 +116,4 @@ def _number(text: str, line: int) -> int:
     try:
         return int(text)
     except ValueError:
-        raise ScriptError(f"line {line}: {text!r} is no whole number") from None
+        raise ScriptError(f"line {line}: {text!r} is not an integer") from None

@@ -60,7 +60,7 @@ def _number_like(before: object, value: Value, path: str) -> int | float:
         return value
     if type(before) is float and type(value) in (int, float):
         return float(value)
-    raise UnknownSetting(f"a profile has no {'number' if type(before) is float else 'whole number'} {path}")
+    raise UnknownSetting(f"the profile has no {'numeric' if type(before) is float else 'integer'} setting {path}")
 
 
 def _changed(part: Any, names: list[str], value: Value) -> Any:

@@ -181,7 +181,7 @@ class _Search:
         (failure,) = evaluate([case])
         self.tries += 1
         if failure is None:
-            raise NothingFails("this run breaks no invariant")
+            raise NothingFails("this run violates no invariant")
         self.failure = failure
 
     def run(self) -> None:

@@ -28,7 +28,7 @@ from raftkafka.simulation.world import World
 
 MACHINE_STATES = {
     "starts": "up",
-    "goes on": "up",
+    "resumes": "up",
     "is paused": "paused",
     "is killed": "down",
     "loses power": "down",

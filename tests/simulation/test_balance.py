@@ -42,7 +42,7 @@ def test_leaders_move_by_load_and_rest_in_the_end() -> None:
 def test_leaders_that_never_rest_are_noticed(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(BalanceChecker, "idle_ms", lambda self, since_us: 0)
     result = run_seed(2, profile=calm(liveness_ms=3_000))
-    assert [violation.invariant for violation in result.violations] == ["B5 balance-comes-to-rest"]
+    assert [violation.invariant for violation in result.violations] == ["B5 balance-converges"]
 
 
 def moved(name: str, why: str = "broker 1 has a load of 0.5 MB/s, 92 % above the mean") -> Observed:

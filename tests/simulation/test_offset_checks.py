@@ -47,7 +47,7 @@ def test_a_commit_that_was_overwritten_may_not_be_read() -> None:
     group.commit(1)
     group.commit(2)
     group.read(1)
-    assert group.stale() == ["records-0: offset 1 was read as committed after 2 had taken its place (operation 5)"]
+    assert group.stale() == ["records-0: stale offset 1 was read after 2 had been committed (operation 5)"]
 
 
 def test_a_commit_without_an_answer_may_be_read_or_not() -> None:

@@ -35,14 +35,14 @@ def test_asking_every_part_after_a_settle_brings_nothing_new(monkeypatch: pytest
 
 def test_answers_of_share_coordinators_come_with_the_time_of_their_arrival(monkeypatch: pytest.MonkeyPatch) -> None:
     """Time-outs and the broker's session are judged by it."""
-    call, process_pending, times, ages = ShareGroups.call, BrokerNode.process_pending, [], []
+    ask, process_pending, times, ages = ShareGroups.ask, BrokerNode.process_pending, [], []
 
     def timed_ask(share, api, group_id, questions, answered):
         def told(answers, instant):
             ages.append(times[-1] - instant.now_ms)
             answered(answers, instant)
 
-        call(share, api, group_id, questions, told)
+        ask(share, api, group_id, questions, told)
 
     monkeypatch.setattr(ShareGroups, "ask", timed_ask)
     monkeypatch.setattr(BrokerNode, "process_pending", lambda node, now_ms: times.append(now_ms) or process_pending(node, now_ms))

@@ -147,7 +147,7 @@ def lose_disk(world: World, fault: Fault) -> Undo:
     if _must_skip(world, fault):
         return lambda: None
     if world.is_changing_voters or not can_lose_disk(world, fault.node):
-        world.trace.line(fault.node, f"is spared from {fault.kind.value}: its vote is needed")
+        world.trace.line(fault.node, f"skips {fault.kind.value}: the quorum needs this voter")
         return lambda: None
     machine = world.machines[fault.node]
     machine.kill()
@@ -225,5 +225,5 @@ def _repair(world: World, name: str) -> None:
 def _must_skip(world: World, fault: Fault) -> bool:
     if can_lose_records(world, fault.node):
         return False
-    world.trace.line(fault.node, f"is spared from {fault.kind.value}: it has records that no other running replica must have")
+    world.trace.line(fault.node, f"skips {fault.kind.value}: a partition has no other running in-sync replica")
     return True

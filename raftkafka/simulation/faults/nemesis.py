@@ -93,7 +93,7 @@ class Nemesis:
         self._world.trace.line(fault.node, f"fault begins: {fault}")
         self._told(fault, "begin")
         if any(not self._world.machines[name].in_service for name in fault.machines):
-            self._world.trace.line(fault.node, f"is spared from {fault.kind.value}: it is out of service")
+            self._world.trace.line(fault.node, f"skips {fault.kind.value}: the machine is out of service")
             self._active[number] = fault, lambda: None
             return
         self._active[number] = fault, INJECTORS[fault.kind](self._world, fault)

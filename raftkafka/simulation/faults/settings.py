@@ -22,11 +22,11 @@ def setting_error(setting: str) -> str | None:
     """Returns the reason why `key=value` cannot be set, or None if it is valid."""
     key, equals, value = setting.partition("=")
     if not equals:
-        return "a setting looks like min.insync.replicas=1"
+        return "expected key=value, such as min.insync.replicas=1"
     if key == ACKS:
-        return None if value in ACKS_VALUES else f"acks is {' or '.join(ACKS_VALUES)}"
+        return None if value in ACKS_VALUES else f"acks must be {' or '.join(ACKS_VALUES)}"
     if key == REPLICATION_FACTOR:
-        return None if value.isdecimal() and int(value) > 0 else "replication.factor is a number from 1 on"
+        return None if value.isdecimal() and int(value) > 0 else "replication.factor must be a positive integer"
     if key == BROKEN_RULES_KEY:
         try:
             rules_named(value)

@@ -208,7 +208,7 @@ def kind_named(name: str) -> FaultKind:
     except ValueError:
         names = [kind.value for kind in FaultKind]
         nearest = difflib.get_close_matches(name, names, n=1)
-        hint = f"did you mean {nearest[0]!r}?" if nearest else f"there are {', '.join(names)}"
+        hint = f"did you mean {nearest[0]!r}?" if nearest else f"valid names are {', '.join(names)}"
         raise UnknownFault(f"there is no fault {name!r}; {hint}") from None
 
 
@@ -251,7 +251,7 @@ class Fault:
             case [at, "ms", duration, name, node, *rest] if duration.startswith("+"):
                 pass
             case _:
-                raise UnknownFault(f"{line.strip()!r} is no fault; one looks like '1200 ms +300 kill n2'")
+                raise UnknownFault(f"{line.strip()!r} is not a valid fault; expected a line like '1200 ms +300 kill n2'")
         kind = kind_named(name)
         traits = KIND_TRAITS[kind]
         peer = rest.pop(0) if traits.has_peer and rest else ""
@@ -260,11 +260,11 @@ class Fault:
         if rest and rest[0] == traits.unit:
             rest.pop(0)
         if rest:
-            raise UnknownFault(f"{line.strip()!r}: nobody knows what {' '.join(rest)!r} means there")
+            raise UnknownFault(f"{line.strip()!r}: unexpected text {' '.join(rest)!r}")
         if traits.has_peer and not peer:
             raise UnknownFault(f"{line.strip()!r}: {kind.value} needs a second machine")
         if traits.is_cluster_wide != (node == ALL):
-            raise UnknownFault(f"{line.strip()!r}: {kind.value} happens to {ALL if traits.is_cluster_wide else 'one machine'}")
+            raise UnknownFault(f"{line.strip()!r}: the target of {kind.value} must be {ALL if traits.is_cluster_wide else 'one machine'}")
         if traits.has_setting and (refusal := setting_error(setting)):
             raise UnknownFault(f"{line.strip()!r}: {refusal}")
         return cls(at_ms=_parse_int(at), duration_ms=_parse_int(duration), kind=kind, node=node, peer=peer, amount=amount, setting=setting)
@@ -301,4 +301,4 @@ def _parse_int(text: str) -> int:
     try:
         return int(text)
     except ValueError:
-        raise UnknownFault(f"{text!r} is no whole number") from None
+        raise UnknownFault(f"{text!r} is not an integer") from None

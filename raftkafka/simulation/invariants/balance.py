@@ -25,11 +25,11 @@ def leaders_move_inside_the_isr(name: str, before: PartitionRegistration, after:
     if not moved or not one_change or is_unclean(after) or after.leader in before.isr:
         return None
     return Breach(
-        f"{name}: leadership was taken from n{before.leader} for n{after.leader}, which was not in sync", text_of(before), text_of(after)
+        f"{name}: leadership moved from n{before.leader} to n{after.leader}, which was not in the ISR", text_of(before), text_of(after)
     )
 
 
-@invariant("B2", "no-leader-is-taken-for-nothing")
+@invariant("B2", "live-leader-is-replaced")
 def live_leader_is_replaced(
     name: str, before: PartitionRegistration, after: PartitionRegistration, brokers: Mapping[NodeId, BrokerRegistration]
 ) -> Breach | None:
@@ -43,10 +43,10 @@ def live_leader_is_replaced(
     leader = brokers.get(before.leader)
     if after.leader != NO_NODE or leader is None or not leader.is_active or before.leader not in after.isr:
         return None
-    return Breach(f"{name}: n{before.leader} is live and in sync, and leads no more; nobody does", text_of(before), text_of(after))
+    return Breach(f"{name}: live, in-sync leader n{before.leader} was removed without a replacement", text_of(before), text_of(after))
 
 
-@invariant("B3", "moved-leaders-rest")
+@invariant("B3", "move-cooldown")
 def move_cooldown(name: str, resting_ms: int, cooldown_ms: int) -> Breach | None:
     """A controller waits for leader.rebalance.load.cooldown.ms between two load-based leadership moves of the same partition.
 
@@ -55,7 +55,7 @@ def move_cooldown(name: str, resting_ms: int, cooldown_ms: int) -> Breach | None
     """
     if resting_ms >= cooldown_ms:
         return None
-    return Breach(f"{name} moved because of load, and again {resting_ms} ms later", f"cooldown {cooldown_ms} ms", f"{resting_ms} ms")
+    return Breach(f"{name} had two load-based moves within {resting_ms} ms", f"cooldown {cooldown_ms} ms", f"{resting_ms} ms")
 
 
 @invariant("B4", "rounds-are-bounded")
@@ -65,10 +65,10 @@ def rounds_are_bounded(node_id: NodeId, moves: int, most: int) -> Breach | None:
     Hazard: a briefly inaccurate load measurement disrupts all clients at once.
     Source: docs/balancing.md.
     """
-    return Breach(f"n{node_id} moves {moves} leaderships in one round", f"at most {most}", str(moves)) if moves > most else None
+    return Breach(f"n{node_id} moved {moves} leaderships in one round", f"at most {most}", str(moves)) if moves > most else None
 
 
-@invariant("B5", "balance-comes-to-rest")
+@invariant("B5", "balance-converges")
 def balance_converges(moves: int, most: int, idle_ms: int, wanted_ms: int) -> Breach | None:
     """Under a steady load and without faults, load balancing converges after a bounded number of moves.
 
@@ -76,7 +76,9 @@ def balance_converges(moves: int, most: int, idle_ms: int, wanted_ms: int) -> Br
     Source: docs/balancing.md.
     """
     if moves > most:
-        return Breach(f"balance made {moves} moves under a steady load", f"at most {most}", str(moves))
+        return Breach(f"load balancing made {moves} moves under a steady load", f"at most {most}", str(moves))
     if idle_ms < wanted_ms:
-        return Breach("balance does not come to rest under a steady load", f"{wanted_ms} ms without a move", f"{idle_ms} ms, {moves} moves")
+        return Breach(
+            "load balancing did not converge under a steady load", f"{wanted_ms} ms without a move", f"{idle_ms} ms, {moves} moves"
+        )
     return None

@@ -28,7 +28,7 @@ def offsets_keep_their_records(where: str, offset: int, before: str, found: str,
     Hazard: a consumer that resumes from an offset reads records twice or skips records.
     Source: Kafka's log compaction ("offsets never change").
     """
-    return None if is_it else Breach(f"{where}: offset {offset} holds {found}, and was {before}", before, found)
+    return None if is_it else Breach(f"{where}: offset {offset} holds {found}, but originally held {before}", before, found)
 
 
 @invariant("K3", "clean-below-high-watermark")
@@ -41,11 +41,11 @@ def clean_below_high_watermark(view: ReplicaView, clean_end_offset: int, memory:
     if clean_end_offset <= memory.true_high_watermark or memory.unclean or memory.unclean_epoch >= 0:
         return None
     committed = memory.true_high_watermark
-    text = f"{view.name}: n{view.node_id} has cleaned up to {clean_end_offset}, and only what is below {committed} is committed"
+    text = f"{view.name}: n{view.node_id} has compacted up to offset {clean_end_offset}, but the committed end offset is {committed}"
     return Breach(text, f"committed up to {committed}", str(view))
 
 
-@invariant("K4", "cleaning-keeps-places")
+@invariant("K4", "cleaning-keeps-batch-offsets")
 def cleaning_keeps_batch_offsets(view: ReplicaView, new: Sequence[Batch], memory: PartitionMemory) -> Breach | None:
     """A compacted batch keeps its original base offset, last offset and leader epoch, however many of its records were removed.
 
@@ -56,12 +56,12 @@ def cleaning_keeps_batch_offsets(view: ReplicaView, new: Sequence[Batch], memory
         known, _ = memory.batches.setdefault((batch.base_offset, batch.epoch), (batch, None))
         if known.next_offset != batch.next_offset:
             return Breach(
-                f"{view.name}: n{view.node_id} has another batch at {batch.base_offset} than was appended", str(known), str(batch)
+                f"{view.name}: n{view.node_id}'s batch at {batch.base_offset} differs from the appended one", str(known), str(batch)
             )
         committed = memory.committed.get(batch.base_offset)
         if committed is not None and committed.epoch != batch.epoch and batch.base_offset < view.high_watermark:
             return Breach(
-                f"{view.name}: n{view.node_id} has another batch at {batch.base_offset} than was committed", str(committed), str(batch)
+                f"{view.name}: n{view.node_id}'s batch at {batch.base_offset} differs from the committed one", str(committed), str(batch)
             )
     return None
 

@@ -27,8 +27,8 @@ def load_before_serving(where: str, node_id: int, read_end_offset: int, committe
     """
     if read_end_offset >= committed_end_offset:
         return None
-    text = f"n{node_id} coordinates {where}, and has read its log to {read_end_offset} of {committed_end_offset}"
-    return Breach(text, f"committed to {committed_end_offset}", f"read to {read_end_offset}")
+    text = f"n{node_id} serves as the coordinator for {where} but has loaded only up to offset {read_end_offset} of {committed_end_offset}"
+    return Breach(text, f"committed to {committed_end_offset}", f"loaded to {read_end_offset}")
 
 
 @invariant("T11e", "loaded-state-matches-log")

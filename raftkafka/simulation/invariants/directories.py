@@ -10,7 +10,7 @@ from raftkafka.simulation.invariants.mirror import Batch
 from raftkafka.simulation.invariants.registry import Breach, invariant
 
 
-@invariant("L1", "leaders-where-disks-work")
+@invariant("L1", "no-leader-in-failed-directory")
 def no_leader_in_failed_directory(
     name: str, registration: PartitionRegistration, brokers: Mapping[NodeId, BrokerRegistration]
 ) -> Breach | None:
@@ -23,14 +23,14 @@ def no_leader_in_failed_directory(
         broker = brokers.get(node_id)
         if node_id == NO_NODE or broker is None or broker.has_online(registration.directory(node_id)):
             continue
-        text = f"{name}: n{node_id} leads or is in sync, and the directory of its log has failed"
+        text = f"{name}: n{node_id} is the leader or in the ISR, but its log directory has failed"
         directories = f"n{node_id} has {[id_to_text(directory) for directory in broker.directories]}"
         state = f"leader {registration.leader}, isr {list(registration.isr)}, in {id_to_text(registration.directory(node_id))}"
         return Breach(text, directories, state)
     return None
 
 
-@invariant("L2", "moved-logs-are-whole")
+@invariant("L2", "moved-logs-are-complete")
 def moved_logs_are_complete(name: str, node_id: NodeId, before: Sequence[Batch], after: Sequence[Batch]) -> Breach | None:
     """A log that has moved to another directory contains exactly the same batches as before.
 
@@ -41,5 +41,5 @@ def moved_logs_are_complete(name: str, node_id: NodeId, before: Sequence[Batch],
         return None
     missing = next((batch for batch in before if batch not in after), None)
     added = next((batch for batch in after if batch not in before), None)
-    text = f"{name}: on n{node_id} the log has moved, and {f'lacks {missing}' if missing is not None else f'has {added}, which it had not'}"
+    text = f"{name}: on n{node_id} the moved log {f'is missing {missing}' if missing is not None else f'has an extra batch {added}'}"
     return Breach(text, f"{len(before)} batches", f"{len(after)} batches")

@@ -44,7 +44,7 @@ def one_holder(group_id: str, epoch: int, held: Mapping[str, Sequence[PartitionK
         for partition in partitions:
             other = holders.setdefault(partition, member_id)
             if other != member_id:
-                text = f"group {group_id}: at epoch {epoch} partition {partition.partition} of a topic has two holders"
+                text = f"group {group_id}: partition {partition.partition} of a topic has two owners at group epoch {epoch}"
                 return Breach(text, other, member_id)
     return None
 
@@ -60,7 +60,9 @@ def stale_commits_rejected(generation: int, newest: int, text: str) -> Breach | 
     """
     if generation >= newest:
         return None
-    return Breach(f"a commit of an earlier generation was accepted: {text}", f"generation {newest} had begun", f"generation {generation}")
+    return Breach(
+        f"an offset commit from an earlier generation was accepted: {text}", f"generation {newest} had begun", f"generation {generation}"
+    )
 
 
 @invariant("C2a", "answered-commit-is-committed")
@@ -74,7 +76,7 @@ def acknowledged_commit_is_replicated(key: str, offset: int, committed: Mapping[
         return None
     newest = next(reversed(committed), None) if committed else None
     return Breach(
-        f"{key}: the commit of offset {offset} was answered and is not committed", f"last committed {newest}", f"answered {offset}"
+        f"{key}: the commit of offset {offset} was acknowledged but is not replicated", f"last committed {newest}", f"acknowledged {offset}"
     )
 
 
@@ -88,7 +90,7 @@ def served_offset_is_committed(key: str, offset: int, committed: Mapping[int, in
     if offset in committed:
         return None
     newest = next(reversed(committed), None) if committed else None
-    return Breach(f"{key}: the group was told offset {offset}, which is not committed", f"last committed {newest}", f"told {offset}")
+    return Breach(f"{key}: OffsetFetch returned offset {offset}, which is not committed", f"last committed {newest}", f"returned {offset}")
 
 
 @invariant("T11b", "served-offset-is-current")
@@ -104,7 +106,7 @@ def served_offset_is_current(key: str, offset: int, committed: Mapping[int, int]
     if committed.get(offset, current) >= current:
         return None
     newest = next(each for each, number in committed.items() if number == current)
-    return Breach(f"{key}: the group was told offset {offset}, which had been replaced", f"committed {newest}", f"told {offset}")
+    return Breach(f"{key}: OffsetFetch returned stale offset {offset}", f"committed {newest}", f"returned {offset}")
 
 
 @invariant("C2b", "lost-partitions-are-not-committed")
@@ -118,7 +120,7 @@ def lost_partitions_are_not_committed(lost: Sequence[str], text: str) -> Breach 
     """
     if not lost:
         return None
-    return Breach(f"a commit was accepted from a member that had lost {lost[0]}: {text}", "a refusal", "accepted")
+    return Breach(f"a member committed an offset for {lost[0]}, which it no longer owned: {text}", "expected an error", "accepted")
 
 
 @invariant("C3", "generation-monotonic")
@@ -136,7 +138,7 @@ def generation_monotonic(group_id: str, before: GroupMetadata | None, after: Gro
     )
 
 
-@invariant("T11", "live-state-is-the-replay")
+@invariant("T11", "group-state-matches-log")
 def group_state_matches_log(partition: int, node_id: int, live: GroupState, replayed: GroupState) -> Breach | None:
     """Once all its writes are committed, a group coordinator's state equals the result of replaying its log.
 
@@ -145,19 +147,19 @@ def group_state_matches_log(partition: int, node_id: int, live: GroupState, repl
     """
     for group_id in dict.fromkeys((*live.consumers, *replayed.consumers)):
         if live.consumers.get(group_id) != replayed.consumers.get(group_id):
-            text = f"n{node_id} has another state of consumer group {group_id} than the log of offsets {partition} gives"
+            text = f"n{node_id}'s state of consumer group {group_id} differs from __consumer_offsets-{partition}"
             return Breach(text, f"log: {replayed.consumers.get(group_id)}"[:600], f"live: {live.consumers.get(group_id)}"[:600])
     for group_id in dict.fromkeys((*live.shares, *replayed.shares)):
         if live.shares.get(group_id) != replayed.shares.get(group_id):
-            text = f"n{node_id} has another state of share group {group_id} than the log of offsets {partition} gives"
+            text = f"n{node_id}'s state of share group {group_id} differs from __consumer_offsets-{partition}"
             return Breach(text, f"log: {replayed.shares.get(group_id)}"[:600], f"live: {live.shares.get(group_id)}"[:600])
     for group_id in dict.fromkeys((*live.groups, *replayed.groups)):
         if live.groups.get(group_id) != replayed.groups.get(group_id) or (group_id in live.groups) != (group_id in replayed.groups):
-            text = f"n{node_id} has another state of group {group_id} than the log of offsets {partition} gives"
+            text = f"n{node_id}'s state of group {group_id} differs from __consumer_offsets-{partition}"
             return Breach(text, f"log: {replayed.groups.get(group_id)}"[:400], f"live: {live.groups.get(group_id)}"[:400])
         mine, others = live.offsets(group_id), replayed.offsets(group_id)
         if mine != others:
             differing = [slot for slot in dict.fromkeys((*mine, *others)) if mine.get(slot) != others.get(slot)]
-            text = f"n{node_id} has another offset of group {group_id} in {differing[0]} than the log of offsets {partition} gives"
+            text = f"n{node_id}'s offset of group {group_id} for {differing[0]} differs from __consumer_offsets-{partition}"
             return Breach(text, f"log: {others.get(differing[0])}", f"live: {mine.get(differing[0])}")
     return None

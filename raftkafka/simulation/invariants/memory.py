@@ -91,7 +91,7 @@ class RaftView(NamedTuple):
     def __str__(self) -> str:
         vote = f", voted for {self.voted_for}" if self.voted_for is not None else ""
         log = f"log [{self.log_start_offset}, {self.log_end_offset}) to epoch {self.last_epoch}"
-        stable = f"stable to {self.durable_end_offset}, vote {self.durable_vote}"
+        stable = f"durable to {self.durable_end_offset}, vote {self.durable_vote}"
         role = type(self.role).__name__.lower()
         return f"n{self.node_id} {role} in epoch {self.epoch}{vote}: {log}, committed {self.high_watermark}, {stable}"
 

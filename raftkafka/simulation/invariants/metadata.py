@@ -36,11 +36,11 @@ def isr_and_elr_well_formed(
     isr, elr = registration.isr, registration.elr
     fenced = [member for member in isr if member not in brokers or brokers[member].fenced]
     wrong = (
-        "a member is no replica"
+        "an ISR or ELR member is not a replica"
         if not {*isr, *elr} <= {*registration.replicas}
         else "ISR and ELR overlap"
         if {*isr} & {*elr}
-        else "there is an ELR beside a whole ISR"
+        else "the ELR is not empty although the ISR is large enough"
         if elr and len(isr) >= min_isr
         else f"the fenced brokers {fenced} are in the ISR"
         if fenced
@@ -75,8 +75,8 @@ def unclean_exclusion(name: str, process: ProcessMemory, registration: Partition
     )
     if not place:
         return None
-    text = f"{name}: n{node_id} was restarted without a clean stop, has not caught up since, and is {place}"
-    return Breach(text, f"n{node_id} is process {process.incarnation_id.hex()}", text_of(registration))
+    text = f"{name}: n{node_id} has not caught up since its unclean shutdown, but is {place}"
+    return Breach(text, f"n{node_id} has incarnation id {process.incarnation_id.hex()}", text_of(registration))
 
 
 @invariant("D10", "epochs-monotonic")
@@ -88,13 +88,13 @@ def partition_epochs_monotonic(name: str, before: PartitionRegistration, after: 
     Source: KIP-101, KIP-497.
     """
     wrong = (
-        "the leader epoch went back"
+        "the leader epoch decreased"
         if after.leader_epoch < before.leader_epoch
-        else "the partition epoch went back"
+        else "the partition epoch decreased"
         if after.partition_epoch < before.partition_epoch
-        else "the leader epoch grew and the partition epoch did not"
+        else "the leader epoch increased but the partition epoch did not"
         if after.leader_epoch > before.leader_epoch and after.partition_epoch == before.partition_epoch
-        else "another leader has the same epoch"
+        else "the leader changed but the leader epoch did not"
         if after.leader != before.leader and after.leader_epoch == before.leader_epoch
         else ""
     )
@@ -125,7 +125,7 @@ def replica_epochs_monotonic(before: ReplicaView, after: ReplicaView) -> Breach 
     """
     if after.leader_epoch >= before.leader_epoch and after.partition_epoch >= before.partition_epoch:
         return None
-    return Breach(f"{after.name}: n{after.node_id} went back in time", str(before), str(after))
+    return Breach(f"{after.name}: the leader or partition epoch on n{after.node_id} decreased", str(before), str(after))
 
 
 @invariant("D14", "elr-keeps-min-isr")
@@ -144,7 +144,7 @@ def elr_keeps_min_isr(
     """
     members = {*after.isr, *after.elr}
     if not members and len(after.last_known_elr) != 1:
-        return Breach(f"{name}: nobody may be elected, and the last leader is not known", text_of(before), text_of(after))
+        return Breach(f"{name}: no replica is eligible for election, and the last leader is unknown", text_of(before), text_of(after))
     one_change = after.partition_epoch == before.partition_epoch + 1
     if not one_change or len(members) >= min(min_isr, len(after.replicas)) or is_unclean(after):
         return None
@@ -155,11 +155,11 @@ def elr_keeps_min_isr(
     ]
     if not lost:
         return None
-    text = f"{name}: {lost} may not be elected any more although they have everything, and fewer than {min_isr} are left who may"
+    text = f"{name}: {lost} lost eligibility despite having all committed records, leaving fewer than {min_isr} eligible replicas"
     return Breach(text, text_of(before), text_of(after))
 
 
-@invariant("R1", "removal-keeps-copies")
+@invariant("R1", "removal-keeps-min-isr")
 def removal_keeps_min_isr(name: str, before: PartitionRegistration, after: PartitionRegistration, min_isr: int) -> Breach | None:
     """A replica that holds all committed records is removed only if min.insync.replicas remaining replicas also hold them.
 
@@ -174,7 +174,7 @@ def removal_keeps_min_isr(name: str, before: PartitionRegistration, after: Parti
     removed = sorted(complete.difference(after.replicas))
     if not removed or len(kept) >= min(min_isr, len(after.replicas)):
         return None
-    text = f"{name}: {removed} had all that was committed and are replicas no longer, and only {sorted(kept)} are left who have it"
+    text = f"{name}: replicas {removed} were removed, leaving only {sorted(kept)} with all committed records"
     return Breach(text, text_of(before), text_of(after))
 
 
@@ -188,7 +188,7 @@ def reassignment_well_formed(name: str, registration: PartitionRegistration) -> 
     replicas, adding, removing = registration.replicas, {*registration.adding_replicas}, {*registration.removing_replicas}
     if len({*replicas}) == len(replicas) and (adding | removing) <= {*replicas} and not adding & removing and removing != {*replicas}:
         return None
-    text = f"{name}: no reassignment of these replicas"
+    text = f"{name}: the reassignment is malformed"
     return Breach(text, f"replicas {list(replicas)}", f"adding {sorted(adding)}, removing {sorted(removing)}")
 
 
@@ -207,7 +207,7 @@ def nothing_refers_to_a_removed_broker(node_id: NodeId, image: MetadataImage, vo
     ]
     found += ["it is registered"] if node_id in image.brokers else []
     found += [f"voters {list(voters)}"] if node_id in voters else []
-    return Breach(f"n{node_id} was taken away, and is still referred to", "; ".join(found), f"offset {image.offset}") if found else None
+    return Breach(f"n{node_id} was decommissioned but is still referenced", "; ".join(found), f"offset {image.offset}") if found else None
 
 
 @invariant("D15", "metadata-is-a-prefix")
@@ -224,7 +224,7 @@ def metadata_is_a_prefix(node_id: NodeId, image: MetadataImage, other: MetadataI
         for part in ("epoch", "brokers", "topics", "configs", "features", "next_producer_id")
         if getattr(image, part) != getattr(other, part)
     ]
-    text = f"n{node_id} has other metadata at offset {image.offset} than another node had: {', '.join(differing)}"
+    text = f"n{node_id}'s metadata at offset {image.offset} differs from another node's: {', '.join(differing)}"
     return Breach(text, _at(other, differing), _at(image, differing))
 
 

@@ -35,7 +35,7 @@ def sequences_follow(where: str, before: LastWrite, header: BatchHeader) -> Brea
     return Breach(text, str(before), f"epoch {header.producer_epoch}, sequence {header.base_sequence}")
 
 
-@invariant("T2", "fenced-producers-are-silent")
+@invariant("T2", "producer-epoch-monotonic")
 def producer_epoch_monotonic(where: str, before: LastWrite, header: BatchHeader) -> Breach | None:
     """After a producer's epoch is bumped, no batch or marker with an older epoch is committed.
 
@@ -44,7 +44,7 @@ def producer_epoch_monotonic(where: str, before: LastWrite, header: BatchHeader)
     """
     if header.producer_epoch >= before.epoch:
         return None
-    text = f"{where}: producer {header.producer_id} is back in epoch {header.producer_epoch} at offset {header.base_offset}"
+    text = f"{where}: producer {header.producer_id} wrote with fenced epoch {header.producer_epoch} at offset {header.base_offset}"
     return Breach(text, str(before), f"epoch {header.producer_epoch}")
 
 
@@ -60,10 +60,10 @@ def new_producers_begin_at_zero(where: str, header: BatchHeader) -> Breach | Non
     if header.base_sequence == 0:
         return None
     text = f"{where}: producer {header.producer_id} begins at offset {header.base_offset} with sequence {header.base_sequence}"
-    return Breach(text, "no batch of it", f"epoch {header.producer_epoch}, sequence {header.base_sequence}")
+    return Breach(text, "no earlier batch", f"epoch {header.producer_epoch}, sequence {header.base_sequence}")
 
 
-@invariant("T5", "deposed-coordinators-end-nothing")
+@invariant("T5", "coordinator-epoch-monotonic")
 def coordinator_epoch_monotonic(where: str, before: LastWrite, header: BatchHeader, coordinator_epoch: int) -> Breach | None:
     """The coordinator epoch in a producer's transaction markers never decreases.
 
@@ -72,5 +72,5 @@ def coordinator_epoch_monotonic(where: str, before: LastWrite, header: BatchHead
     """
     if coordinator_epoch >= before.coordinator_epoch:
         return None
-    text = f"{where}: a transaction of producer {header.producer_id} is ended at offset {header.base_offset} by a deposed coordinator"
+    text = f"{where}: a deposed coordinator wrote a marker for producer {header.producer_id} at offset {header.base_offset}"
     return Breach(text, f"coordinator epoch {before.coordinator_epoch}", f"coordinator epoch {coordinator_epoch}")

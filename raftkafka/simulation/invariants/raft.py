@@ -47,8 +47,8 @@ def log_matching(view: RaftView, entries: Sequence[Entry], previous_epoch: int, 
     for entry in entries:
         known, known_previous = memory.entries.setdefault((entry.offset, entry.epoch), (entry, previous_epoch))
         if known_previous != previous_epoch or (known is not entry and known != entry):
-            text = f"two logs of the quorum differ at offset {entry.offset} of epoch {entry.epoch}"
-            return Breach(text, f"{known} behind epoch {known_previous}", f"n{view.node_id}: {entry} behind epoch {previous_epoch}")
+            text = f"two Raft logs differ at offset {entry.offset} in epoch {entry.epoch}"
+            return Breach(text, f"{known} after epoch {known_previous}", f"n{view.node_id}: {entry} after epoch {previous_epoch}")
         previous_epoch = entry.epoch
     return None
 
@@ -64,7 +64,7 @@ def leader_completeness(view: RaftView, log: RaftLog, memory: RaftMemory) -> Bre
     if not end_offset:
         return None
     if log.end_offset < end_offset:
-        return Breach("the new leader's log is shorter than what is committed", f"committed up to {end_offset}", str(view))
+        return Breach("the new leader's log is shorter than the committed log", f"committed up to {end_offset}", str(view))
     last = memory.committed[end_offset - 1]
     if last is not None and last.offset >= log.start_offset and log.epoch_at(last.offset) != last.epoch:
         return Breach(f"the new leader lacks the committed entry at {last.offset}", f"committed {last}", str(view))
@@ -92,7 +92,7 @@ def high_watermark_monotonic(before: RaftView, view: RaftView) -> Breach | None:
     """
     if view.high_watermark >= before.high_watermark:
         return None
-    return Breach(f"the high watermark of n{view.node_id} went back", str(before), str(view))
+    return Breach(f"the high watermark of n{view.node_id} decreased", str(before), str(view))
 
 
 @invariant("Q7", "majority-holds-committed")
@@ -110,11 +110,11 @@ def majority_holds_committed(view: RaftView, memory: RaftMemory) -> Breach | Non
     if len(holding) >= memory.majority:
         return None
     ends = ", ".join(f"n{voter[0]} to {memory.stable_end(voter)}" for voter in memory.voters)
-    text = f"only {len(holding)} voters hold the {end_offset} committed entries on stable storage"
-    return Breach(text, f"stable logs: {ends}", str(view))
+    text = f"the {end_offset} committed entries are durable on only {len(holding)} voters"
+    return Breach(text, f"durable logs: {ends}", str(view))
 
 
-@invariant("Q7a", "stable-log-survives")
+@invariant("Q7a", "durable-log-survives")
 def durable_log_survives(view: RaftView, log: RaftLog, durable: tuple[int, int]) -> Breach | None:
     """A restarted node still has every entry that was durable.
 
@@ -124,7 +124,7 @@ def durable_log_survives(view: RaftView, log: RaftLog, durable: tuple[int, int])
     end_offset, epoch = durable
     if log.end_offset >= end_offset and (end_offset <= log.start_offset or log.epoch_at(end_offset - 1) == epoch):
         return None
-    return Breach(f"n{view.node_id} has lost a part of its stable log", f"stable up to {end_offset}, to epoch {epoch}", str(view))
+    return Breach(f"n{view.node_id} has lost part of its durable log", f"durable up to {end_offset}, to epoch {epoch}", str(view))
 
 
 @invariant("Q8", "committed-never-changes")
@@ -143,7 +143,7 @@ def committed_never_changes(view: RaftView, entries: Sequence[Entry], memory: Ra
         elif committed[entry.offset] is None:
             committed[entry.offset] = entry
         elif committed[entry.offset] is not entry and committed[entry.offset] != entry:
-            text = f"n{view.node_id} commits another entry at {entry.offset} than was committed before"
+            text = f"n{view.node_id} committed a conflicting entry at offset {entry.offset}"
             return Breach(text, str(committed[entry.offset]), str(entry))
     return None
 
@@ -156,9 +156,9 @@ def snapshot_at_log_start(view: RaftView, log: RaftLog, snapshot_end: int | None
     Source: KIP-630.
     """
     if log.start_offset > view.high_watermark or (snapshot_end is not None and snapshot_end > view.high_watermark):
-        return Breach(f"n{view.node_id} has a snapshot of what is not committed", f"snapshot to {snapshot_end}", str(view))
+        return Breach(f"n{view.node_id} has uncommitted entries in its snapshot", f"snapshot to {snapshot_end}", str(view))
     if log.start_offset > 0 and snapshot_end != log.start_offset:
-        return Breach(f"the log of n{view.node_id} begins behind its snapshot", f"snapshot to {snapshot_end}", str(view))
+        return Breach(f"n{view.node_id}'s log does not start at the end of its snapshot", f"snapshot to {snapshot_end}", str(view))
     return None
 
 
@@ -171,10 +171,10 @@ def leader_appends_only(before: RaftView, view: RaftView) -> Breach | None:
     """
     if before.role is not view.role or not isinstance(view.role, Leader) or view.log_end_offset >= before.log_end_offset:
         return None
-    return Breach(f"the leader n{view.node_id} has cut its log", str(before), str(view))
+    return Breach(f"the leader n{view.node_id} truncated its log", str(before), str(view))
 
 
-@invariant("Q11", "one-stable-vote")
+@invariant("Q11", "one-durable-vote")
 def one_durable_vote(candidate: RaftView, voter: Voter, memory: RaftMemory) -> Breach | None:
     """A candidate counts a vote only if it is durable and is the voter's only vote in that epoch.
 
@@ -193,8 +193,8 @@ def one_durable_vote(candidate: RaftView, voter: Voter, memory: RaftMemory) -> B
     is_stable = stable_epoch > epoch or (stable_epoch == epoch and durable_vote == candidate.node_id)
     if is_stable or (len(candidate.voters) == 1 and node_id == candidate.node_id):
         return None
-    text = f"n{candidate.node_id} counts a vote of n{node_id} in epoch {epoch} that is not on stable storage"
-    return Breach(text, f"n{node_id}: stable vote {(stable_epoch, durable_vote)}", str(candidate))
+    text = f"n{candidate.node_id} counted a vote from n{node_id} in epoch {epoch} that is not durable"
+    return Breach(text, f"n{node_id}: durable vote {(stable_epoch, durable_vote)}", str(candidate))
 
 
 @invariant("Q11a", "elected-by-stable-votes")
@@ -212,7 +212,7 @@ def elected_by_durable_votes(view: RaftView, memory: RaftMemory) -> Breach | Non
         return None
     votes = ", ".join(f"n{node_id} {vote}" for node_id, vote in votes_of.items())
     return Breach(
-        f"n{view.node_id} leads epoch {view.epoch} with the stable votes of {supporters} only", f"stable votes: {votes}", str(view)
+        f"n{view.node_id} leads epoch {view.epoch} with durable votes from only {supporters}", f"durable votes: {votes}", str(view)
     )
 
 
@@ -228,7 +228,7 @@ def commit_own_epoch(before: RaftView, view: RaftView) -> Breach | None:
         return None
     if view.high_watermark > role.start_offset:
         return None
-    text = f"n{view.node_id} commits up to {view.high_watermark} by counting, and its epoch begins at {role.start_offset}"
+    text = f"n{view.node_id} committed up to offset {view.high_watermark} by counting, but its own epoch starts at {role.start_offset}"
     return Breach(text, str(before), str(view))
 
 
@@ -246,8 +246,8 @@ def vote_for_the_up_to_date(voter: RaftView, memory: RaftMemory) -> Breach | Non
     asked = memory.candidates.get((voter.epoch, voter.voted_for))
     if asked is None or asked >= (voter.last_epoch, voter.log_end_offset):
         return None
-    text = f"n{voter.node_id} votes for n{voter.voted_for}, whose log is behind its own"
-    return Breach(text, f"n{voter.voted_for} asked with a log to epoch {asked[0]}, offset {asked[1]}", str(voter))
+    text = f"n{voter.node_id} voted for n{voter.voted_for}, whose log is less up to date than its own"
+    return Breach(text, f"n{voter.voted_for} requested votes with last epoch {asked[0]}, end offset {asked[1]}", str(voter))
 
 
 @invariant("Q13a", "no-votes-while-a-leader-lives")
@@ -265,7 +265,7 @@ def no_votes_while_a_leader_lives(before: RaftView, view: RaftView, now_ms: int,
     silent_ms = now_ms - role.contact_ms
     if role.leader_lost or silent_ms >= patience_ms or memory.transfers.get(view.epoch - 1) == view.voted_for:
         return None
-    text = f"n{view.node_id} votes for n{view.voted_for} although it heard its leader n{role.leader_id} {silent_ms} ms ago"
+    text = f"n{view.node_id} voted for n{view.voted_for} although it heard from its leader n{role.leader_id} {silent_ms} ms ago"
     return Breach(text, str(before), str(view))
 
 
@@ -282,13 +282,13 @@ def pre_vote(before: RaftView, view: RaftView, memory: RaftMemory) -> Breach | N
         and view.role is before.role
         and view.epoch != before.epoch
     ):
-        return Breach(f"n{view.node_id} asks for pre-votes and has raised its epoch", str(before), str(view))
+        return Breach(f"n{view.node_id} increased its epoch during a pre-vote", str(before), str(view))
     opened = view.epoch > before.epoch and view.voted_for == view.node_id
     if not opened or isinstance(before.role, Prospective) or len(view.voters) == 1:
         return None
     if memory.transfers.get(before.epoch) == view.node_id:
         return None
-    return Breach(f"n{view.node_id} opens epoch {view.epoch} without having asked", str(before), str(view))
+    return Breach(f"n{view.node_id} started epoch {view.epoch} without a pre-vote", str(before), str(view))
 
 
 @invariant("Q15", "check-quorum")
@@ -304,7 +304,7 @@ def check_quorum(view: RaftView, heard_ms: Sequence[int], now_ms: int, timeout_m
     if heard + view.is_voter >= view.majority:
         return None
     silent = ", ".join(f"{now_ms - contact_ms} ms" for contact_ms in heard_ms)
-    return Breach(f"n{view.node_id} leads although no majority answers it", f"the others were heard {silent} ago", str(view))
+    return Breach(f"n{view.node_id} still leads without hearing from a majority", f"last contact: {silent} ago", str(view))
 
 
 @invariant("Q17", "count-what-is-there")
@@ -321,7 +321,7 @@ def match_offsets_are_durable(view: RaftView, memory: RaftMemory) -> Breach | No
             continue
         stable = memory.stable_end((node_id, directory_of.get(node_id)))
         if match_offset > stable:
-            text = f"n{view.node_id} counts on {match_offset} entries at n{node_id}, which has {stable} of them on stable storage"
+            text = f"n{view.node_id} counted {match_offset} entries on n{node_id}, but only {stable} are durable there"
             return Breach(text, str(other), str(view))
     return None
 
@@ -347,7 +347,7 @@ def controller_has_caught_up(view: RaftView, image_offset: int) -> Breach | None
     """
     if not isinstance(view.role, Leader) or image_offset >= view.role.start_offset:
         return None
-    text = f"the controller on n{view.node_id} decides, and has applied only up to {image_offset}"
+    text = f"the controller on n{view.node_id} is active but has applied metadata only up to offset {image_offset}"
     return Breach(text, f"its epoch begins at {view.role.start_offset}", str(view))
 
 
@@ -360,7 +360,7 @@ def broker_state_is_committed(name: str, node_id: NodeId, partition_epoch: int, 
     """
     if partition_epoch <= committed_epoch:
         return None
-    text = f"{name}: n{node_id} was told of partition epoch {partition_epoch}, which is not committed"
+    text = f"{name}: n{node_id} received partition epoch {partition_epoch}, which is not committed"
     return Breach(text, f"committed: partition epoch {committed_epoch}", f"n{node_id}: {partition_epoch}")
 
 
@@ -375,12 +375,10 @@ def snapshot_install(view: RaftView, log: RaftLog, memory: RaftMemory) -> Breach
     committed = memory.committed[start_offset - 1] if 0 < start_offset <= len(memory.committed) else None
     if committed is None or committed.epoch == log.start_epoch:
         return None
-    return Breach(
-        f"the snapshot of n{view.node_id} ends in another epoch than was committed", str(committed), f"epoch {log.start_epoch}; {view}"
-    )
+    return Breach(f"n{view.node_id}'s snapshot has the wrong last epoch", str(committed), f"epoch {log.start_epoch}; {view}")
 
 
-@invariant("Q20", "decisions-are-whole")
+@invariant("Q20", "operations-are-atomic")
 def operations_are_atomic(view: RaftView, log: RaftLog) -> Breach | None:
     """The records of one controller operation are committed atomically.
 
@@ -392,7 +390,7 @@ def operations_are_atomic(view: RaftView, log: RaftLog) -> Breach | None:
     end_offset = view.high_watermark
     if end_offset <= log.start_offset or log.entries(end_offset - 1, end_offset)[0].ends_batch:
         return None
-    return Breach(f"n{view.node_id} commits a batch in part", f"high watermark {end_offset}", str(view))
+    return Breach(f"n{view.node_id} committed only part of a batch", f"high watermark {end_offset}", str(view))
 
 
 def has_requested_votes(view: RaftView) -> bool:

@@ -43,7 +43,7 @@ def leader_completeness(view: ReplicaView, memory: PartitionMemory) -> Breach | 
     is_held = mirror is None or last is None or memory.is_compacted or last.base_offset < view.log_start_offset or mirror.holds(last)
     if not is_held:
         assert last is not None and mirror is not None
-        text = f"{view.name}: the leader's log has another batch at {last.base_offset} than was committed"
+        text = f"{view.name}: the leader's batch at offset {last.base_offset} differs from the committed one"
         return Breach(text, f"committed {last}", f"{view}, holds {mirror.batch_at(last.base_offset)}")
     return None
 
@@ -57,7 +57,7 @@ def acknowledged_is_committed(end_offset: int, name: str, memory: PartitionMemor
     """
     if end_offset <= memory.true_high_watermark:
         return None
-    text = f"{name}: acks=all was answered for records up to {end_offset}, and only those below {memory.true_high_watermark} are committed"
+    text = f"{name}: acks=all succeeded up to offset {end_offset}, but the committed end offset is {memory.true_high_watermark}"
     return Breach(text, f"committed up to {memory.true_high_watermark}", f"acknowledged up to {end_offset}")
 
 
@@ -76,7 +76,9 @@ def leader_candidate_completeness(view: ReplicaView, memory: PartitionMemory) ->
     if view.node_id not in registration.isr and view.node_id not in registration.elr:
         return None
     end_offset = memory.true_high_watermark
-    text = f"{view.name}: n{view.node_id} may be elected, its log ends at {view.log_end_offset}, and {end_offset} was committed"
+    text = (
+        f"{view.name}: n{view.node_id} is eligible for election, but its log ends at {view.log_end_offset} and {end_offset} was committed"
+    )
     members = f"isr {list(registration.isr)}, elr {list(registration.elr)} in partition epoch {registration.partition_epoch}"
     return Breach(text, f"committed up to {memory.true_high_watermark}; {members}", str(view))
 
@@ -94,14 +96,14 @@ def replication_quorum_superset(view: ReplicaView, memory: PartitionMemory) -> B
     if registration is None or not _is_current_leader(view, memory):
         return None
     if not view.is_pending and view.maximal_isr != frozenset(view.isr):
-        return Breach(f"{view.name}: the leader has nothing pending and waits for others than its ISR", f"isr {list(view.isr)}", str(view))
+        return Breach(f"{view.name}: the maximal ISR differs from the ISR with no change pending", f"isr {list(view.isr)}", str(view))
     if len(view.isr) < view.min_isr:
         return None
     electable = (*registration.isr, *registration.elr)
     missing = [member for member in electable if member not in view.maximal_isr]
     if not missing:
         return None
-    text = f"{view.name}: the leader does not wait for {missing}, who may be elected"
+    text = f"{view.name}: the leader does not wait for {missing}, which may be elected"
     return Breach(text, f"isr {list(registration.isr)}, elr {list(registration.elr)} in the metadata", str(view))
 
 
@@ -129,7 +131,7 @@ def high_watermark_needs_the_isr(before: ReplicaView, view: ReplicaView, memory:
             and other.log_end_offset < view.high_watermark
             and other.leader_epoch == view.leader_epoch
         ):
-            text = f"{view.name}: the high watermark is {view.high_watermark}, and the ISR member n{member} has only {other.log_end_offset}"
+            text = f"{view.name}: the high watermark is {view.high_watermark}, but the log of ISR member n{member} ends at {other.log_end_offset}"
             return Breach(text, str(other), str(view))
     return None
 
@@ -170,10 +172,10 @@ def committed_prefix(view: ReplicaView, batches: Sequence[Batch], memory: Partit
         if known is None:
             last = memory.last_committed
             if last is not None and batch.base_offset < last.next_offset:
-                text = f"{view.name}: below its high watermark a replica has a batch at {batch.base_offset} that was never committed"
+                text = f"{view.name}: a replica has an uncommitted batch at offset {batch.base_offset}, below its high watermark"
                 return Breach(text, f"committed {last}", f"{view}: {batch}")
         elif known != batch:
-            text = f"{view.name}: below its high watermark a replica has another batch at {batch.base_offset} than was committed"
+            text = f"{view.name}: a replica has the wrong batch at offset {batch.base_offset}, below its high watermark"
             return Breach(text, f"committed {known}", f"{view}: {batch}")
     return None
 
@@ -186,12 +188,12 @@ def consistent_read(offset: int, value: int, name: str, memory: PartitionMemory)
     Source: Kafka's replication design (the definition of "committed").
     """
     if offset >= memory.true_high_watermark and not memory.unclean:
-        text = f"{name}: a consumer was given offset {offset}, and only those below {memory.true_high_watermark} are committed"
+        text = f"{name}: a consumer received offset {offset}, but the committed end offset is {memory.true_high_watermark}"
         return Breach(text, f"committed up to {memory.true_high_watermark}", f"offset {offset} holds {value}")
     known = memory.delivered.setdefault(offset, value)
     if known == value:
         return None
-    return Breach(f"{name}: consumers were given two records at offset {offset}", f"first {known}", f"then {value}")
+    return Breach(f"{name}: consumers received two different records at offset {offset}", f"first {known}", f"then {value}")
 
 
 @invariant("D6", "no-global-loss")
@@ -214,7 +216,7 @@ def no_global_loss(name: str, memory: PartitionMemory) -> Breach | None:
     if memory.is_compacted and any(mirror.end_offset >= wanted[0].next_offset for mirror in memory.mirrors.values()):
         return None
     logs = ", ".join(f"n{node_id} to {mirror.end_offset}" for node_id, mirror in memory.mirrors.items())
-    text = f"{name}: no replica holds offset {wanted[0].base_offset} any more, which was committed"
+    text = f"{name}: committed offset {wanted[0].base_offset} is lost on all replicas"
     return Breach(text, f"committed {wanted[0]}, {memory.losses} losses of unsynced bytes", f"logs: {logs}")
 
 
@@ -232,7 +234,7 @@ def high_watermark_monotonic(before: ReplicaView, view: ReplicaView, memory: Par
     """
     if view.high_watermark >= before.high_watermark or memory.unclean_epoch >= 0:
         return None
-    text = f"{view.name}: the high watermark of n{view.node_id} went back from {before.high_watermark} to {view.high_watermark}"
+    text = f"{view.name}: the high watermark of n{view.node_id} decreased from {before.high_watermark} to {view.high_watermark}"
     return Breach(text, str(before), str(view))
 
 
@@ -248,7 +250,7 @@ def latest_never_goes_back(name: str, leader_epoch: int, end_offset: int, return
     """
     for epoch, told in returned_before.items():
         if epoch <= leader_epoch and told > end_offset:
-            text = f"{name}: its end was said to be {told}, and is now said to be {end_offset}"
+            text = f"{name}: ListOffsets returned end offset {told} and later {end_offset}"
             return Breach(text, f"epoch {epoch}: end {told}", f"epoch {leader_epoch}: end {end_offset}")
     return None
 
@@ -264,7 +266,7 @@ def one_leader_per_epoch(view: ReplicaView, memory: PartitionMemory) -> Breach |
     if first == view.node_id:
         return None
     text = f"{view.name}: n{first} and n{view.node_id} both lead epoch {view.leader_epoch}"
-    return Breach(text, str(memory.views.get(first, f"n{first}, whose process has ended")), str(view))
+    return Breach(text, str(memory.views.get(first, f"n{first}, whose process has exited")), str(view))
 
 
 @invariant("D12", "sound-log")
@@ -277,7 +279,7 @@ def sound_log(
     Source: Apache Kafka's log format.
     """
     if damaged is not None:
-        text = f"{view.name}: the log of n{view.node_id} holds a batch at {damaged.base_offset} that does not fit its checksum"
+        text = f"{view.name}: the log of n{view.node_id} has a batch with an invalid checksum at offset {damaged.base_offset}"
         return Breach(text, str(previous), str(damaged))
     for batch in new:
         if previous is not None and (
@@ -305,7 +307,7 @@ def fetcher_sanity(view: ReplicaView, fetched_from: Sequence[NodeId]) -> Breach 
     wanted: tuple[int, ...] = () if view.leads or view.leader_id == NO_NODE else (view.leader_id,)
     if tuple(fetched_from) == wanted or not view.is_online:
         return None
-    text = f"{view.name}: n{view.node_id} fetches it from {list(fetched_from)} and should from {list(wanted)}"
+    text = f"{view.name}: n{view.node_id} fetches from {list(fetched_from)} instead of {list(wanted)}"
     return Breach(text, str(view), f"fetches from {list(fetched_from)}")
 
 
@@ -318,17 +320,17 @@ def producers_follow_from_the_log(view: ReplicaView, derived: Mapping[int, Produ
     """
     for producer_id, producer in derived.items():
         if known.get(producer_id) != producer:
-            text = f"{view.name}: the new leader n{view.node_id} does not know of producer {producer_id} what its log says"
+            text = f"{view.name}: the state of producer {producer_id} on the new leader n{view.node_id} does not match its log"
             return Breach(text, f"log: {producer}", f"leader: {known.get(producer_id)}")
     if view.log_start_offset == 0:
         for producer_id, producer in known.items():
             if producer_id not in derived:
-                text = f"{view.name}: the new leader n{view.node_id} knows a producer {producer_id} that is not in its log"
+                text = f"{view.name}: the new leader n{view.node_id} has state for producer {producer_id}, which is not in its log"
                 return Breach(text, "log: nothing", f"leader: {producer}")
     return None
 
 
-@invariant("D18", "deletion-needs-a-reason")
+@invariant("D18", "deletion-was-requested")
 def deletion_was_requested(view: ReplicaView, memory: PartitionMemory) -> Breach | None:
     """If retention does not apply, a log start offset advances only as far as a DeleteRecords request specified.
 
@@ -337,8 +339,8 @@ def deletion_was_requested(view: ReplicaView, memory: PartitionMemory) -> Breach
     """
     if view.log_start_offset <= memory.deletable_end or memory.unclean:
         return None
-    text = f"{view.name}: the log of n{view.node_id} starts at {view.log_start_offset}, and nobody asked for that"
-    return Breach(text, f"asked to be deleted: before {memory.deletable_end}", str(view))
+    text = f"{view.name}: the log start offset of n{view.node_id} advanced to {view.log_start_offset} without a DeleteRecords request"
+    return Breach(text, f"deletion requested up to {memory.deletable_end}", str(view))
 
 
 @invariant("D18a", "deleted-in-every-electable-log")
@@ -354,8 +356,8 @@ def deleted_in_every_electable_log(offset: int, name: str, memory: PartitionMemo
     late = [view for view in memory.views.values() if view.node_id in registration.isr and view.log_start_offset < offset]
     if not late:
         return None
-    text = f"{name}: records before {offset} were said to be deleted, and n{late[0].node_id}, who may be elected, still has them"
-    return Breach(text, f"every log in the ISR {list(registration.isr)} starts at {offset} or behind", str(late[0]))
+    text = f"{name}: DeleteRecords succeeded up to offset {offset}, but ISR member n{late[0].node_id} still has those records"
+    return Breach(text, f"every log in the ISR {list(registration.isr)} starts at {offset} or later", str(late[0]))
 
 
 @invariant("D17", "offsets-in-order")

@@ -25,9 +25,9 @@ def one_holder_of_a_record(offset: int, before: GivenRecords, given: GivenRecord
     same_leader = given.node_id == before.node_id and before.leadership == given.leadership == leadership != NO_LEADERSHIP
     if not same_leader or not before.is_surely_locked(now_us):
         return None
-    text = f"{key_of(given.slot)}: offset {offset} was given to {given.who} while {before.who} had it"
+    text = f"{key_of(given.slot)}: offset {offset} was delivered to {given.who} while {before.who} held its lock"
     left_ms = (before.locked_until_us - now_us) // US_PER_MS
-    return Breach(text, f"{before.who} has it for {left_ms} ms more", f"{given.who} got it as delivery {given.delivery_count}")
+    return Breach(text, f"{before.who} holds the lock for {left_ms} more ms", f"{given.who} got delivery {given.delivery_count}")
 
 
 @invariant("S2", "done-is-done")
@@ -39,8 +39,8 @@ def no_redelivery_after_ack(offset: int, done_us: int, given: GivenRecords) -> B
     """
     if given.asked_us <= done_us:
         return None
-    text = f"{key_of(given.slot)}: offset {offset} was given to {given.who}, after somebody was done with it"
-    return Breach(text, f"done at {done_us} us", f"asked for at {given.asked_us} us, delivery {given.delivery_count}")
+    text = f"{key_of(given.slot)}: offset {offset} was delivered to {given.who} after it had been acknowledged"
+    return Breach(text, f"acknowledged at {done_us} us", f"fetched at {given.asked_us} us, delivery {given.delivery_count}")
 
 
 @invariant("S3", "everything-is-read")
@@ -52,7 +52,7 @@ def everything_is_read(unread: Sequence[str]) -> Breach | None:
     """
     if not unread:
         return None
-    return Breach("no member of the share group is done with some records", "the partitions were read to their ends", ", ".join(unread))
+    return Breach("the share group never accepted or rejected some records", "the partitions were read to their ends", ", ".join(unread))
 
 
 @invariant("S4", "every-delivery-counts")
@@ -70,11 +70,11 @@ def every_delivery_counts(offset: int, before: GivenRecords, given: GivenRecords
     same_leader = given.node_id == before.node_id and before.leadership == given.leadership == leadership != NO_LEADERSHIP
     if not same_leader or not before.is_connected:
         return None
-    text = f"{key_of(given.slot)}: offset {offset} was given out twice as delivery {given.delivery_count}"
-    return Breach(text, f"to {before.who}, who had asked at {before.asked_us} us", f"to {given.who}, who had asked at {given.asked_us} us")
+    text = f"{key_of(given.slot)}: offset {offset} was delivered twice with delivery count {given.delivery_count}"
+    return Breach(text, f"to {before.who}, fetched at {before.asked_us} us", f"to {given.who}, fetched at {given.asked_us} us")
 
 
-@invariant("T11d", "live-share-states-are-the-replay")
+@invariant("T11d", "share-state-matches-log")
 def share_state_matches_log(
     partition: int, node_id: int, live: Mapping[ShareKey, ShareState], replayed: Mapping[ShareKey, ShareState]
 ) -> Breach | None:
@@ -85,6 +85,6 @@ def share_state_matches_log(
     """
     for key in dict.fromkeys((*live, *replayed)):
         if live.get(key) != replayed.get(key):
-            text = f"n{node_id} has another state of {key} than the log of share states {partition} gives"
+            text = f"n{node_id}'s state of {key} differs from __share_group_state-{partition}"
             return Breach(text, f"log: {replayed.get(key)}"[:400], f"live: {live.get(key)}"[:400])
     return None

@@ -37,11 +37,11 @@ def decided_before_markers(where: str, offset: int, marker: Marker, decision: Ma
     """
     if not marker.commits or marker == decision:
         return None
-    text = f"{where}: at offset {offset} a transaction ends that nobody has decided to commit"
+    text = f"{where}: the COMMIT marker at offset {offset} has no replicated commit decision"
     return Breach(text, "no decision" if decision is None else f"last decision: {decision}", str(marker))
 
 
-@invariant("T4a", "answered-commit-is-decided")
+@invariant("T4a", "acknowledged-commit-is-decided")
 def acknowledged_commit_is_decided(meant: MeantTransaction) -> Breach | None:
     """A producer's commit succeeds only after the decision to commit is replicated in the transaction log.
 
@@ -50,7 +50,7 @@ def acknowledged_commit_is_decided(meant: MeantTransaction) -> Breach | None:
     """
     if meant.is_committed:
         return None
-    return Breach(f"a {meant} was answered as committed, and is not", "no decision in the log", "answered")
+    return Breach(f"a {meant} was reported as committed but is not", "no decision in the log", "reported as committed")
 
 
 @invariant("T6", "committed-as-a-whole")
@@ -72,7 +72,7 @@ def one_outcome(where: str, offset: int, marker: Marker, decision: Marker | None
     """
     if marker.commits or decision is None or not decision.commits or decision.producer_epoch != marker.producer_epoch:
         return None
-    return Breach(f"{where}: at offset {offset} a part of a committed transaction is aborted", str(decision), str(marker))
+    return Breach(f"{where}: a committed transaction has an ABORT marker at offset {offset}", str(decision), str(marker))
 
 
 @invariant("T6b", "known-to-its-coordinator")
@@ -92,8 +92,8 @@ def known_to_its_coordinator(
         if not (is_decided and has_marker) and (epochs_later == 0 or (epochs_later == 1 and is_decided)):
             return None
     where, who = f"{place.topic}-{place.partition}", f"producer {header.producer_id}/{header.producer_epoch}"
-    known = "nothing of the producer" if transaction is None else f"{transaction.status.shown}, epoch {transaction.producer_epoch}"
-    return Breach(f"{where}: a batch at offset {header.base_offset} is in a transaction that no coordinator knows", known, who)
+    known = "unknown producer" if transaction is None else f"{transaction.status.shown}, epoch {transaction.producer_epoch}"
+    return Breach(f"{where}: the batch at offset {header.base_offset} is in a transaction unknown to the coordinator", known, who)
 
 
 @invariant("T7", "late-ends-end-nothing")
@@ -105,8 +105,8 @@ def commit_was_requested(transactional_id: str, meant: MeantTransaction) -> Brea
     """
     if meant.is_commit_asked:
         return None
-    text = f"a {meant} ({transactional_id}) is committed, and its producer is still at it"
-    return Breach(text, "nobody has asked for it", "committed")
+    text = f"a {meant} ({transactional_id}) was committed before its producer requested it"
+    return Breach(text, "no commit request", "committed")
 
 
 @invariant("T8", "committed-reads-repeat")
@@ -118,7 +118,7 @@ def reads_are_repeatable(where: str, offset: int, first: int, then: int | None) 
     """
     if first == then:
         return None
-    return Breach(f"{where}: {first} was read at offset {offset} as committed, and is not there", f"first {first}", f"then {then}")
+    return Breach(f"{where}: {first} was read as committed at offset {offset}, but later disappeared", f"first {first}", f"then {then}")
 
 
 @invariant("T8a", "held-at-open-transactions")
@@ -130,8 +130,8 @@ def held_at_open_transactions(where: str, offset: int, stable_end_offset: int) -
     """
     if offset < stable_end_offset:
         return None
-    text = f"{where}: a reader of committed records was given offset {offset}, and a transaction is open from {stable_end_offset} on"
-    return Breach(text, f"stable to {stable_end_offset}", f"given {offset}")
+    text = f"{where}: a read_committed consumer received offset {offset}, but the last stable offset is {stable_end_offset}"
+    return Breach(text, f"last stable offset {stable_end_offset}", f"received {offset}")
 
 
 @invariant("T9", "transformed-once")
@@ -145,7 +145,7 @@ def transformed_once(where: str, source: Sequence[int], target: Sequence[int]) -
         return None
     twice = sorted({value for value in target if list(target).count(value) > 1})
     lost = [value for value in source if value not in target]
-    return Breach(f"{where}: {twice[:5]} were transformed more than once, {lost[:5]} never", f"{len(source)} records", f"{len(target)}")
+    return Breach(f"{where}: {twice[:5]} were duplicated and {lost[:5]} were lost", f"{len(source)} records", f"{len(target)}")
 
 
 @invariant("T9a", "offsets-count-with-their-transaction")
@@ -157,11 +157,11 @@ def offsets_count_with_their_transaction(where: str, position: int, made_by: Seq
     """
     if any(meant.is_committed for meant in made_by):
         return None
-    text = f"{where}: the loop is told to go on at {position}, which no committed transaction has said"
-    return Breach(text, f"{len(made_by)} transactions have tried", f"told {position}")
+    text = f"{where}: OffsetFetch returned offset {position}, which no committed transaction wrote"
+    return Breach(text, f"{len(made_by)} transactions wrote this offset", f"returned {position}")
 
 
-@invariant("T11c", "live-transactions-are-the-replay")
+@invariant("T11c", "transaction-state-matches-log")
 def transaction_state_matches_log(partition: int, node_id: int, live: TransactionStates, replayed: TransactionStates) -> Breach | None:
     """Once all its writes are committed, a transaction coordinator's state equals the result of replaying its log.
 
@@ -171,6 +171,6 @@ def transaction_state_matches_log(partition: int, node_id: int, live: Transactio
     for transactional_id in dict.fromkeys((*live.transactions, *replayed.transactions)):
         mine, others = live.transactions.get(transactional_id), replayed.transactions.get(transactional_id)
         if mine != others:
-            text = f"n{node_id} has another state of {transactional_id} than the log of transactions {partition} gives"
+            text = f"n{node_id}'s state of {transactional_id} differs from __transaction_state-{partition}"
             return Breach(text, f"log: {others}", f"live: {mine}")
     return None

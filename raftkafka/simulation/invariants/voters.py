@@ -40,11 +40,11 @@ def changes_wait_for_commit(before: RaftView, view: RaftView) -> Breach | None:
         return None
     if view.high_watermark > max(before.last_change, role.start_offset):
         return None
-    text = f"n{view.node_id} changes the voters at {view.last_change} and has committed up to {view.high_watermark}"
-    return Breach(text, f"the change before at {before.last_change}, its epoch from {role.start_offset}", str(view))
+    text = f"n{view.node_id} changed the voters at offset {view.last_change} but has committed only up to {view.high_watermark}"
+    return Breach(text, f"previous change at {before.last_change}, epoch starts at {role.start_offset}", str(view))
 
 
-@invariant("Q16b", "leaders-have-a-vote")
+@invariant("Q16b", "leader-is-a-voter")
 def leader_is_a_voter(view: RaftView) -> Breach | None:
     """A node is elected only if it is a voter, or if its removal may not be committed yet.
 
@@ -53,7 +53,7 @@ def leader_is_a_voter(view: RaftView) -> Breach | None:
     """
     if view.is_voter or view.last_change >= view.high_watermark:
         return None
-    return Breach(f"n{view.node_id} is elected and has no vote", f"voters {_names(view.voters)}", str(view))
+    return Breach(f"n{view.node_id} was elected but is not a voter", f"voters {_names(view.voters)}", str(view))
 
 
 def _names(voters: Sequence[Voter]) -> str:

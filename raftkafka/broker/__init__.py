@@ -2,7 +2,7 @@
 
 Read in this order:
 1. `node_port.py` and `effects.py`: the events that go into a node, and the effects that come out.
-2. `node.py`: dispatches each event, and moves outputs between the components.
+2. `node.py`: dispatches each event, and moves outputs between the components. `component_list.py` defines how it calls them.
 3. `components.py`: builds the components from the config. `services.py` holds those that request handlers use.
 4. `requests/router.py`, then `handlers/produce.py`: the path of one client request.
 

@@ -1,23 +1,27 @@
-"""The whole node, sans I/O: bytes, timers and completed writes go in; bytes, dials and writes to be made stable come out.
+"""One Kafka node as a state machine without I/O. It takes frames, timer ticks and completed writes, and returns effects.
 
-Two shells drive it (`server`, `simulation`) in the way that `broker.node_port` describes. Inside, each part is a machine of its own:
+The runtime (`server` or `simulation`) drives it as `broker.node_port` describes. Each component is a state machine of its own:
 
-    raft ──committed entries──▶ image ──delta──▶ replicas, groups, controller
-    client frames ──▶ router ──▶ handlers ──▶ replicas | groups | channel ──▶ active controller (here or elsewhere)
+    raft ──committed entries──▶ metadata image ──delta──▶ replicas, groups, controller
+    client frames ──▶ router ──▶ handlers ──▶ replicas | groups | channel ──▶ active controller (on this node or another)
+
+`_list_components` names every component once; `broker.component_list` explains the entries.
 
 Invariants
-- Only `process_pending` moves outputs from one part to another, so no part is ever entered while it is at work.
-- The replicas see no metadata before this broker has applied its own registration: an outdated leader role is never taken up (KIP-631).
-  Clients are not answered before it is unfenced.
-- While the broker's session is lapsed, new client requests wait before they reach the router (`broker.held_requests`).
-- The image is what the metadata log says up to its high watermark; uncommitted work lives in the controller alone.
-- Produce, Fetch and the answers to fetches, nearly all that happens, concern the replicas only, and a message of Raft that brings about
-  nothing but messages concerns Raft only. Whatever else happens says `mark_dirty`; only after that are the other parts asked what they
-  have to say, and when they want to be called.
+- Only `process_pending` moves outputs from one component to another, so no component is ever re-entered.
+- The replicas see no metadata until this broker has applied its own registration, so it never assumes an outdated leader role (KIP-631).
+  The broker serves no client until it is unfenced.
+- While the broker's session is lapsed, new client requests wait before they reach the router (`broker.requests.held_requests`).
+- The metadata image reflects the metadata log up to its high watermark. Only the controller knows about uncommitted records.
+- Every event marks the node dirty, and a dirty node runs all components and recomputes its deadline. The exceptions are the fast paths,
+  which make up nearly all events. Produce requests, Fetch requests, fetch responses and replica timers run only the replicas, and a Raft
+  message that only causes other Raft messages runs only Raft. Opening a connection or queueing a frame runs nothing. The events that
+  contain a fast path call `mark_dirty` for every other case.
 """
 
 from __future__ import annotations
 
+import operator
 import random
 from collections import deque
 from collections.abc import Callable, Iterable
@@ -27,6 +31,7 @@ from raftkafka.base.errors import DecodeError, DiskError, PeerError
 from raftkafka.base.ids import NO_NODE, NodeId
 from raftkafka.base.lane import Lane
 from raftkafka.base.observed import Observed, observed
+from raftkafka.broker.component_list import Component, ComponentList, Stage, Timers, events_mark_dirty, timers_of, wall_clock_timers_of
 from raftkafka.broker.components import Components, Ports, build_components
 from raftkafka.broker.config.broker_config import BrokerConfig
 from raftkafka.broker.coordinators.transaction_bridge import TransactionFlow
@@ -38,7 +43,6 @@ from raftkafka.broker.network.authentication_state import Login
 from raftkafka.broker.network.connection import Connection
 from raftkafka.broker.quorum.control_frames import ControlMessage, ControlReply, ControlRequest, Forward, ForwardReply, RaftFrame
 from raftkafka.broker.quorum.control_links import Received
-from raftkafka.broker.quorum.controller_channel import FAR_FUTURE_MS
 from raftkafka.broker.quorum.metadata_publisher import MetadataEffect, MetadataFlow
 from raftkafka.broker.quota.muted_connections import MutedConnections
 from raftkafka.broker.replicas.fetch_links import LINK_PREFIX as FETCH_LINK_PREFIX
@@ -75,6 +79,7 @@ EARLY_WAIT_MS = 1_000
 OPENING_LOGS = "the broker is still opening its logs: others serve meanwhile"
 
 
+@events_mark_dirty(fast_paths=("connection_opened", "frame_received", "link_frame", "tick"))
 class BrokerNode:
     """One node with its roles. See `broker.node_port.NodePort` for the contract of each method."""
 
@@ -133,10 +138,59 @@ class BrokerNode:
         self._replication = ReplicaFlow(self._components, emit=self._effects.append)
         self._shutdown = Shutdown(self._components, self._effects.append)
         self._log_lane: Lane[Observed] = Lane()
-        self._others_unsettled = True
-        self._others_deadline_ms: int | None = None  # None: to be asked for
-        self._raft_unsettled = False
-        self._deadline_beside_raft_ms: int | None = None
+        self._list = ComponentList(self._list_components())
+        self._dirty = True
+        """Whether `process_pending` must run every component."""
+        self._raft_dirty = False
+        """Whether Raft has received a message since its outputs were last processed."""
+        self._round_made_progress = False
+        self._listed_deadline_ms: int | None = None
+        """The cached earliest deadline in `_list.deadlines`, or None if it must be recomputed."""
+        self._others_deadline_ms: int | None = None
+        """The same cache with Raft's deadline included."""
+
+    def _list_components(self) -> list[Component]:
+        """Returns an entry for every component, in the order in which their timers run."""
+        components = self._components
+        controller, host, lifecycle, directories = (
+            components.controller,
+            components.controller_host,
+            components.lifecycle,
+            components.directories,
+        )
+
+        def with_instant(process_pending: Callable[[Instant], bool]) -> Callable[[int], bool]:
+            return lambda now_ms: process_pending(Instant(now_ms, now_ms + self.wall_offset_ms))
+
+        return [
+            Component(process_pending=self._process_control_messages, stage=Stage.METADATA),
+            # The fast paths change the deadlines of Raft and of the replicas, so `next_deadline_ms` reads these two directly.
+            Component(Timers(components.raft.tick, next_deadline_ms=None), self._process_raft, stage=Stage.METADATA),
+            Component(process_pending=self._process_metadata, stage=Stage.METADATA),
+            Component(timers_of(components.links)),
+            Component(timers_of(components.channel)),
+            Component(timers_of(components.services.suspects)),
+            Component(timers_of(controller), drain=None if controller is None else controller.drain, stage=Stage.MEMBERSHIP),
+            Component(timers_of(None if host is None else host.voter_changes)),
+            Component(timers_of(components.own_vote)),
+            Component(timers_of(lifecycle), None if lifecycle is None else self._process_lifecycle, stage=Stage.MEMBERSHIP),
+            Component(timers_of(directories), None if directories is None else directories.process_pending),
+            # The lifecycle's deadline includes the session's.
+            Component(Timers(self._apply_session_state, next_deadline_ms=None), self._release_requests, stage=Stage.REQUESTS),
+            Component(wall_clock_timers_of(components.logs), self._process_logs, stage=Stage.STORAGE),
+            Component(Timers(components.replicas.tick, next_deadline_ms=None, uses_wall_clock=True)),
+            Component(wall_clock_timers_of(components.groups), drain=components.groups.drain),
+            Component(wall_clock_timers_of(components.transactions), drain=components.transactions.drain),
+            Component(process_pending=with_instant(self._transactions.process_pending), stage=Stage.COORDINATORS),
+            Component(wall_clock_timers_of(self._share), with_instant(self._share.process_pending), stage=Stage.COORDINATORS),
+            Component(timers_of(components.peers)),
+            Component(timers_of(self._transactions.hanging)),
+            Component(timers_of(self._muted)),
+            Component(wall_clock_timers_of(components.logins)),
+            Component(Timers(components.slices.run, components.slices.next_deadline_ms)),
+            # `process_pending` advances the shutdown, so its deadline only has to wake the node.
+            Component(Timers(tick=None, next_deadline_ms=self._shutdown.next_deadline_ms)),
+        ]
 
     @property
     def components(self) -> Components:
@@ -153,7 +207,6 @@ class BrokerNode:
     def start(self, now_ms: int, wall_ms: int) -> None:
         """Begins to take part in the quorum at once; the logs are opened in slices, and the broker is fenced until they are."""
         self._now_ms = self._started_ms = self._components.counts.started_ms = now_ms
-        self.mark_dirty()
         self.wall_offset_ms = wall_ms - now_ms
         components = self._components
         self._publish_wall_offset()
@@ -218,7 +271,6 @@ class BrokerNode:
 
     def connection_closed(self, conn: Connection, now_ms: int) -> None:
         self._now_ms = now_ms
-        self.mark_dirty()
         self._components.counts.open_connections[conn.listener] -= 1
         conn.closed = True
         self._muted.closed(conn)
@@ -231,7 +283,6 @@ class BrokerNode:
 
     def link_opened(self, link_id: LinkId, now_ms: int) -> None:
         self._now_ms = now_ms
-        self.mark_dirty()
         if self._components.links.owns(link_id):
             self._components.links.link_opened(link_id, now_ms)
             self._components.channel.connection_opened()
@@ -253,7 +304,6 @@ class BrokerNode:
 
     def link_closed(self, link_id: LinkId, *, refused: bool, now_ms: int) -> None:
         self._now_ms = now_ms
-        self.mark_dirty()
         if self._components.peers.owns(link_id):
             self._components.peers.link_closed(link_id)
             return
@@ -266,7 +316,6 @@ class BrokerNode:
 
     def persisted(self, token: int, now_ms: int) -> None:
         self._now_ms = now_ms
-        self.mark_dirty()
         owner, own_token, since_ms = self._tokens.pop(token)
         if owner == "raft":
             self._components.raft.persisted(own_token, now_ms)
@@ -277,7 +326,6 @@ class BrokerNode:
 
     def persist_failed(self, token: int, error: DiskError, now_ms: int) -> None:
         """Logs that cannot be made stable go offline; a node that cannot keep its vote, its metadata log, or any log stops (`failure`)."""
-        self.mark_dirty()
         owner, own_token, _ = self._tokens.pop(token)
         if owner == "logs":
             self._log_lane.persisted(own_token)
@@ -297,32 +345,11 @@ class BrokerNode:
             return
         self.mark_dirty()
         components.raft.set_slack(components.timeout.extra_ms(now_ms) // 2)
-        components.raft.tick(now_ms)
-        components.links.tick(now_ms)
-        components.channel.tick(now_ms)
-        components.services.suspects.tick(now_ms)
-        if components.controller is not None:
-            components.controller.tick(now_ms)
-        if components.controller_host is not None:
-            components.controller_host.voter_changes.tick(now_ms)
-        if components.own_vote is not None:
-            components.own_vote.tick(now_ms)
-        if components.lifecycle is not None:
-            components.lifecycle.tick(now_ms)
-        if components.directories is not None:
-            components.directories.tick(now_ms)
-        self._apply_session_state(now_ms)
-        components.logs.tick(now_ms, wall_ms)
-        components.replicas.tick(now_ms, wall_ms)
-        components.groups.tick(now_ms=now_ms, wall_ms=wall_ms)
-        components.transactions.tick(now_ms=now_ms, wall_ms=wall_ms)
-        self._share.tick(now_ms, wall_ms)
-        components.peers.tick(now_ms)
-        self._transactions.hanging.tick(now_ms)
-        self._muted.tick(now_ms)
-        if components.logins is not None:
-            components.logins.tick(now_ms, wall_ms)
-        components.slices.run(now_ms)
+        for tick, uses_wall_clock in self._list.ticks:
+            if uses_wall_clock:
+                tick(now_ms, wall_ms)
+            else:
+                tick(now_ms)
 
     def _stalled(self, now_ms: int) -> None:
         """The node was called late. Every part that measures the silence of other nodes leaves that time out."""
@@ -373,37 +400,14 @@ class BrokerNode:
         return deadline_ms
 
     def _next_deadline_of_others_ms(self) -> int:
+        """Returns the earliest deadline of all components but the replicas, from the cache if it is still valid."""
         if self._others_deadline_ms is None:
-            self._others_deadline_ms = min(self._components.raft.next_deadline_ms(), self._next_deadline_beside_raft_ms())
+            if self._listed_deadline_ms is None:
+                self._listed_deadline_ms = min(map(operator.call, self._list.deadlines))
+            self._others_deadline_ms = min(self._components.raft.next_deadline_ms(), self._listed_deadline_ms)
         return self._others_deadline_ms
 
-    def _next_deadline_beside_raft_ms(self) -> int:
-        if self._deadline_beside_raft_ms is None:
-            components = self._components
-            self._deadline_beside_raft_ms = min(
-                components.slices.next_deadline_ms(),
-                components.links.next_deadline_ms(),
-                components.channel.next_deadline_ms(),
-                components.services.suspects.next_deadline_ms(),
-                components.logs.next_deadline_ms(),
-                components.groups.next_deadline_ms(),
-                components.transactions.next_deadline_ms(),
-                self._share.next_deadline_ms(),
-                components.peers.next_deadline_ms(),
-                self._transactions.hanging.next_deadline_ms(),
-                self._muted.next_deadline_ms(),
-                FAR_FUTURE_MS if components.logins is None else components.logins.next_deadline_ms(),
-                FAR_FUTURE_MS if components.controller is None else components.controller.next_deadline_ms(),
-                FAR_FUTURE_MS if components.controller_host is None else components.controller_host.voter_changes.next_deadline_ms(),
-                FAR_FUTURE_MS if components.own_vote is None else components.own_vote.next_deadline_ms(),
-                FAR_FUTURE_MS if components.lifecycle is None else components.lifecycle.next_deadline_ms(),
-                FAR_FUTURE_MS if components.directories is None else components.directories.next_deadline_ms(),
-                self._shutdown.next_deadline_ms(),
-            )
-        return self._deadline_beside_raft_ms
-
     def begin_shutdown(self, now_ms: int) -> None:
-        self.mark_dirty()
         self._shutdown.begin(now_ms)
 
     def process_pending(self, now_ms: int) -> list[NodeEffect]:
@@ -412,9 +416,9 @@ class BrokerNode:
         if now_ms > self._stalls.watch_ms:
             self._stalled(now_ms)
         if self._shutdown.step is SERVING:
-            self._settle_parts(now_ms)
+            self._process_components(now_ms)
         else:
-            self._settle_and_advance_shutdown(now_ms)
+            self._process_shutdown(now_ms)
         effects = self._effects[:]
         self._effects.clear()
         if self._components.logs.failure is not None:
@@ -427,36 +431,45 @@ class BrokerNode:
             self._to_flush.clear()
         return effects
 
-    # What happens in a settle
+    # Processing pending work
 
     def mark_dirty(self) -> None:
         """Something happens that may concern other parts than the replicas."""
-        self._others_unsettled = True
-        self._others_deadline_ms = self._deadline_beside_raft_ms = None
+        self._dirty = True
+        self._others_deadline_ms = self._listed_deadline_ms = None
 
-    def _settle_and_advance_shutdown(self, now_ms: int) -> None:
+    def _process_shutdown(self, now_ms: int) -> None:
         step: Step | None = None
         while self._shutdown.step is not step:
             step = self._shutdown.step
             self.mark_dirty()
-            self._settle_parts(now_ms)
+            self._process_components(now_ms)
             self._shutdown.advance(now_ms)
 
-    def _settle_parts(self, now_ms: int) -> None:
+    def _process_components(self, now_ms: int) -> None:
         wall_ms, order = now_ms + self.wall_offset_ms, self._components.router.order
         moved = self._replication.process_pending(now_ms, wall_ms)
         if moved or self._components.logs.has_pending_work or order.can_go_on(self._to_flush) or self._transactions.has_questions:
             self.mark_dirty()
-        if self._raft_unsettled and not self._others_unsettled and self._settle_raft(now_ms):
+        if self._raft_dirty and not self._dirty and self._process_raft(now_ms):
             self.mark_dirty()
-        while self._others_unsettled:
-            moved = self._settle_others(now_ms)
+        while self._dirty:
+            moved = self._process_round(now_ms)
             moved = self._replication.process_pending(now_ms, wall_ms) or moved
-            self._others_unsettled = moved or order.can_go_on(self._to_flush) or self._transactions.has_questions
+            self._dirty = moved or order.can_go_on(self._to_flush) or self._transactions.has_questions
 
-    def _settle_others(self, now_ms: int) -> bool:
-        """One round of the other parts; whether anything moved."""
-        components = self._components
+    def _process_round(self, now_ms: int) -> bool:
+        """Runs every component but the replicas once. Returns whether another round is needed."""
+        self._round_made_progress = False
+        for process_pending, drain in self._list.round:
+            if process_pending is not None and process_pending(now_ms):
+                self._round_made_progress = True
+            if drain is not None:
+                self._effects.extend(drain())
+        return self._round_made_progress or bool(self._local)
+
+    def _process_control_messages(self, now_ms: int) -> bool:
+        """Serves one request that this node sent to its own controller, and delivers all replies of that controller."""
         moved = False
         if self._local:
             correlation_id, request = self._local.popleft()
@@ -466,46 +479,50 @@ class BrokerNode:
             to, correlation_id, reply = self._replies.popleft()
             self._deliver_reply(to, correlation_id, reply, now_ms)
             moved = True
-        if self._settle_raft(now_ms):
+        return moved
+
+    def _process_metadata(self, now_ms: int) -> bool:
+        if not self._metadata.process_pending(now_ms):
+            return False
+        self._announce_applied(now_ms)
+        return True
+
+    def _release_requests(self, now_ms: int) -> bool:
+        """Serves the client requests that no longer have to wait for the session, for an earlier request or for the broker's start."""
+        # After new metadata, the replicas must pass new leaderships on to the coordinators before any held request is served.
+        # They do that between two rounds.
+        moved = not self._round_made_progress and self._apply_session_state(now_ms)
+        order = self._components.router.order
+        if order.can_go_on(self._to_flush):
+            order.go_on(now_ms, now_ms + self.wall_offset_ms)
             moved = True
-        if self._metadata.process_pending(now_ms):
-            self._announce_applied(now_ms)
-            moved = True
-        # The replicas pass new leaderships on to the coordinators in their own settle, which must come before any held request is served.
-        if not moved and self._apply_session_state(now_ms):
-            moved = True
-        if components.router.order.can_go_on(self._to_flush):
-            components.router.order.go_on(now_ms, now_ms + self.wall_offset_ms)
-            moved = True
-        if self._early and self._metadata.serving:
+        if not self._early:
+            return moved
+        if self._metadata.serving:
             self._serve_early(now_ms)
             moved = True
-        elif self._early and self._should_disconnect_clients(now_ms):
+        elif self._should_disconnect_clients(now_ms):
             for connection, _ in self._early.take():
                 self._close(connection, OPENING_LOGS)
-        instant = Instant(now_ms, now_ms + self.wall_offset_ms)
-        if self._transactions.process_pending(instant):
-            moved = True
-        if self._share.process_pending(instant):
-            moved = True
-        for log_output in components.logs.drain():
+        return moved
+
+    def _process_logs(self, _now_ms: int) -> None:
+        for log_output in self._components.logs.drain():
             self._log_lane.push(log_output)
         for log_output in self._log_lane.take():
             self._emit_mapped("logs", log_output)
-        if components.directories is not None:
-            components.directories.process_pending(now_ms)
-        self._effects.extend(components.groups.drain())
-        self._effects.extend(components.transactions.drain())
-        if components.controller is not None:
-            self._effects.extend(components.controller.drain())
-        if components.lifecycle is not None and components.lifecycle.outputs:
-            self._effects.extend(components.lifecycle.outputs)
-            components.lifecycle.outputs.clear()
-            components.lifecycle.tick(now_ms)
-            moved = True
-        if components.lifecycle is not None and components.lifecycle.failure is not None:
-            self._effects.append(Halt(components.lifecycle.failure))
-        return moved or bool(self._local)
+
+    def _process_lifecycle(self, now_ms: int) -> bool:
+        lifecycle = self._components.lifecycle
+        assert lifecycle is not None
+        moved = bool(lifecycle.outputs)
+        if moved:
+            self._effects.extend(lifecycle.outputs)
+            lifecycle.outputs.clear()
+            lifecycle.tick(now_ms)
+        if lifecycle.failure is not None:
+            self._effects.append(Halt(lifecycle.failure))
+        return moved
 
     def _should_disconnect_clients(self, now_ms: int) -> bool:
         """Whether the logs take so long that whoever waits here had better ask another broker, if there is one: with each closed connection
@@ -526,10 +543,10 @@ class BrokerNode:
         except (DecodeError, PeerError) as error:
             self._close(connection, str(error))
 
-    def _settle_raft(self, now_ms: int) -> bool:
+    def _process_raft(self, now_ms: int) -> bool:
         """Carries out what Raft has to say; whether that is more than messages, which leave the node and concern no other part."""
         components = self._components
-        self._raft_unsettled = moved = False
+        self._raft_dirty = moved = False
         for output in components.raft.drain():
             if isinstance(output, raft_effects.SendMessage):
                 components.links.send(output.to, RaftFrame(message=output.message))
@@ -599,7 +616,7 @@ class BrokerNode:
 
     def _received(self, received: Received | None, now_ms: int) -> None:
         if received is not None and isinstance(received.message, RaftFrame):
-            self._raft_unsettled, self._others_deadline_ms = True, None
+            self._raft_dirty, self._others_deadline_ms = True, None
             self._components.raft.receive(received.source, received.message.message, now_ms)
             return
         self.mark_dirty()

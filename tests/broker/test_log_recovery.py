@@ -79,11 +79,11 @@ def test_shutdown_does_not_wait_for_log_recovery() -> None:
     assert partition is not None and partition.log.log_end_offset == BATCHES
 
 
-def test_client_waits_for_long_recovery_if_there_is_no_other_broker() -> None:
+def test_client_waits_for_long_recovery_if_there_is_no_other_broker(monkeypatch: pytest.MonkeyPatch) -> None:
     node, _ = killed_with_a_large_log()
     client = node.connect()
     node.send(client, encode_request(3, 4, 1, "test", MetadataRequest(topics=[]))[4:])
-    node.node.components.slices.run = lambda now_ms: None  # type: ignore[method-assign]  # simulates a very long recovery
+    monkeypatch.setattr("raftkafka.base.slices.BUDGET_US", 0)  # simulates a very long recovery
     for _ in range(2_000):
         node.tick()
     assert node.closed == []
@@ -92,7 +92,7 @@ def test_client_waits_for_long_recovery_if_there_is_no_other_broker() -> None:
 def test_client_is_disconnected_during_long_recovery_if_other_brokers_exist(monkeypatch: pytest.MonkeyPatch) -> None:
     """The client would otherwise wait until its request times out. A closed connection makes it try another broker."""
     node, _ = killed_with_a_large_log()
-    node.node.components.slices.run = lambda now_ms: None  # type: ignore[method-assign]  # simulates a very long recovery
+    monkeypatch.setattr("raftkafka.base.slices.BUDGET_US", 0)  # simulates a very long recovery
     monkeypatch.setattr(Services, "alive_brokers", lambda _: [SimpleNamespace(node_id=NodeId(2))])
     early, late = node.connect(), node.connect()
     request = encode_request(3, 4, 1, "test", MetadataRequest(topics=[]))[4:]

@@ -19,7 +19,7 @@ pytestmark = pytest.mark.slow
 def test_asking_every_part_after_a_settle_brings_nothing_new(monkeypatch: pytest.MonkeyPatch, profile: str, seed: int) -> None:
     process_pending = BrokerNode.process_pending
 
-    def settle_twice(node, now_ms):
+    def process_twice(node, now_ms):
         effects = process_pending(node, now_ms)
         if node.components.logs.failure is None and not node.stopped:
             deadline_ms = node.next_deadline_ms()
@@ -29,7 +29,7 @@ def test_asking_every_part_after_a_settle_brings_nothing_new(monkeypatch: pytest
                 assert max(now_ms, node.next_deadline_ms()) >= deadline_ms
         return effects
 
-    monkeypatch.setattr(BrokerNode, "process_pending", settle_twice)
+    monkeypatch.setattr(BrokerNode, "process_pending", process_twice)
     assert run_seed(seed, profile=attrs.evolve(load_profile(profile), duration_ms=5_000)).violations == ()
 
 

@@ -1,0 +1,124 @@
+"""The protocol between a node and its components. `BrokerNode._list_components` has one `Component` entry for each of them.
+
+The node derives three things from that list: the calls of `tick`, its next deadline, and one round of `process_pending`. To add a
+component, add one entry. To add an event, add it to `NodePort`; `events_mark_dirty` then makes the node run every component after it.
+
+Invariant: the order of the list and of the stages determines the order of a node's effects, and therefore every simulator run.
+"""
+
+from __future__ import annotations
+
+import enum
+import functools
+from collections.abc import Callable, Collection, Iterable
+from typing import Any, NamedTuple, Protocol, TypeVar
+
+import attrs
+
+from raftkafka.broker.effects import NodeEffect
+from raftkafka.broker.node_port import NodePort
+
+_NOT_EVENTS = ("process_pending", "next_deadline_ms")
+EVENTS = tuple(name for name, member in vars(NodePort).items() if callable(member) and name[0] != "_" and name not in _NOT_EVENTS)
+"""The names of the methods through which the runtime reports that something happened."""
+
+
+class Stage(enum.IntEnum):
+    """The position of a component in one round of `process_pending`. Components of the same stage run in list order."""
+
+    METADATA = enum.auto()
+    """Serves control messages and applies committed metadata, so that the later stages see the newest metadata image."""
+    REQUESTS = enum.auto()
+    """Releases client requests that were waiting."""
+    COORDINATORS = enum.auto()
+    """Sends the requests of the coordinators, and delivers the local ones."""
+    STORAGE = enum.auto()
+    """Collects the writes that the earlier stages caused."""
+    REPORTS = enum.auto()
+    """Reports log directory changes to the controller, and collects the events of the coordinators."""
+    MEMBERSHIP = enum.auto()
+    """Collects the events of the controller and the broker lifecycle. The lifecycle may halt the node, so it runs last."""
+
+
+class Timers(NamedTuple):
+    """The timer hooks of a component. Both hooks must be given, so that an omission is a visible `None`."""
+
+    tick: Callable[..., object] | None
+    """Runs the timers that are due. It takes `now_ms`, and also `wall_ms` if `uses_wall_clock` is set."""
+    next_deadline_ms: Callable[[], int] | None
+    uses_wall_clock: bool = False
+
+
+class _HasTimers(Protocol):
+    def tick(self, now_ms: int, /) -> None: ...
+
+    def next_deadline_ms(self) -> int: ...
+
+
+class _HasWallClockTimers(Protocol):
+    def tick(self, now_ms: int, wall_ms: int, /) -> None: ...
+
+    def next_deadline_ms(self) -> int: ...
+
+
+NO_TIMERS = Timers(tick=None, next_deadline_ms=None)
+
+
+def timers_of(component: _HasTimers | None) -> Timers:
+    """Returns the timer hooks of a component. `None` stands for a component that the roles of this node do not include."""
+    return NO_TIMERS if component is None else Timers(component.tick, component.next_deadline_ms)
+
+
+def wall_clock_timers_of(component: _HasWallClockTimers | None) -> Timers:
+    """Like `timers_of`, for a component whose `tick` also takes the wall-clock time."""
+    return NO_TIMERS if component is None else Timers(component.tick, component.next_deadline_ms, uses_wall_clock=True)
+
+
+@attrs.frozen
+class Component:
+    """The hooks through which the node drives one component. They are bound methods, so that the list adds no calls of its own."""
+
+    timers: Timers = NO_TIMERS
+    process_pending: Callable[[int], bool | None] | None = None
+    """Passes the component's outputs on. It takes `now_ms`, and returns true if the node must run another round."""
+    drain: Callable[[], Iterable[NodeEffect]] | None = None
+    """Returns outputs that go straight to the runtime."""
+    stage: Stage = Stage.REPORTS
+
+
+class ComponentList:
+    """The hooks of all components, each kind in the order in which the node calls it."""
+
+    def __init__(self, components: Collection[Component]) -> None:
+        timers = [component.timers for component in components]
+        self.ticks = tuple((each.tick, each.uses_wall_clock) for each in timers if each.tick is not None)
+        self.deadlines = tuple(each.next_deadline_ms for each in timers if each.next_deadline_ms is not None)
+        by_stage = sorted(components, key=lambda component: component.stage)
+        self.round = tuple((each.process_pending, each.drain) for each in by_stage if each.process_pending or each.drain)
+
+
+class _MarksDirty(NodePort, Protocol):
+    def mark_dirty(self) -> None: ...
+
+
+Node = TypeVar("Node", bound=_MarksDirty)
+
+
+def events_mark_dirty(*, fast_paths: Collection[str]) -> Callable[[type[Node]], type[Node]]:
+    """Returns a class decorator that makes every event call `mark_dirty` first, except the events named in `fast_paths`."""
+
+    def marking(event: Callable[..., None]) -> Callable[..., None]:
+        @functools.wraps(event)
+        def marked(node: Node, *args: Any, **kwargs: Any) -> None:
+            node.mark_dirty()
+            event(node, *args, **kwargs)
+
+        return marked
+
+    def decorate(node_class: type[Node]) -> type[Node]:
+        for name in EVENTS:
+            if name not in fast_paths:
+                setattr(node_class, name, marking(getattr(node_class, name)))
+        return node_class
+
+    return decorate

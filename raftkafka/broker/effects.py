@@ -1,4 +1,4 @@
-"""What the node asks of its shell. The shell carries the effects out in the order given."""
+"""The effects that a node returns to its runtime (the server or the simulator). The runtime executes them in order."""
 
 from __future__ import annotations
 
@@ -12,10 +12,10 @@ from raftkafka.base.observed import Observed
 from raftkafka.broker.network.connection import Connection
 
 LinkId = NewType("LinkId", str)
-"""An outbound connection, named by what it is for: `control/2` (to the controller listener of node 2) or `fetch/2`."""
+"""The id of an outbound connection, which names its purpose: `control/2` (to the controller listener of node 2) or `fetch/2`."""
 
 
-@attrs.define  # one for each answer: a frozen one costs twice as much to make
+@attrs.define  # not frozen: one is created per response, and a frozen class is twice as slow to construct
 class Flush:
     """Send `connection.out` and clear it."""
 
@@ -30,7 +30,7 @@ class CloseConnection:
 
 @attrs.frozen
 class OpenLink:
-    """Connect; answered by `link_opened` or `link_closed`. A link that is open or being opened is never opened again."""
+    """Connect, then call `link_opened` or `link_closed`. The node never opens a link that is already open or connecting."""
 
     link_id: LinkId
     host: str
@@ -39,7 +39,7 @@ class OpenLink:
 
 @attrs.define
 class SendOnLink:
-    """Send a whole frame (with its length) on an open link; dropped when it has closed meanwhile."""
+    """Send a frame, including its length prefix, on an open link. The frame is dropped if the link has closed."""
 
     link_id: LinkId
     buffers: Sequence[Buffer]
@@ -52,7 +52,7 @@ class CloseLink:
 
 @attrs.frozen
 class Halt:
-    """The node can no longer go on safely (its metadata log failed, a broken invariant): stop the process with this reason."""
+    """Stop the process, because the node cannot continue safely. For example, its metadata log has failed."""
 
     reason: str
 

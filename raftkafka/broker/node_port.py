@@ -1,15 +1,17 @@
-"""What a shell asks of the node that it runs: events in, effects out. `broker.node.BrokerNode` is one; tests use smaller ones.
+"""The interface between a node and its runtime (the server or the simulator). The runtime passes in events and executes the effects.
 
-The contract of both shells
-- Every call is made from one thread, none from within another; after a group of events the shell calls `process_pending` once and carries out
-  what it returns, in order, before the next event.
-- `connection_closed` comes exactly once for each `connection_opened`, whoever closed it, and no frame of that connection comes after it.
-- An `OpenLink` is answered by `link_opened` or `link_closed`; `link_closed` comes at most once for it, and never after the node has asked
-  for `CloseLink`.
-- Each `Persist` is answered by exactly one `persisted` or `persist_failed`, in any order between different tokens.
-- After `Halt` nothing of the node leaves the machine any more.
-- `frame_received` and `link_frame` raise `DecodeError` or `PeerError` when the peer's bytes are nonsense: the shell closes that connection.
-  Any other exception is a bug in what every part rests on (`base.failures`), and the process stops.
+`broker.node.BrokerNode` implements it. Tests use smaller implementations.
+
+The contract of both runtimes
+- All calls come from one thread and are never nested. After a group of events, the runtime calls `process_pending` once and executes the
+  returned effects in order, before the next event.
+- `connection_closed` is called exactly once for each `connection_opened`, regardless of which side closed the connection. No frame of that
+  connection follows it.
+- An `OpenLink` leads to `link_opened` or `link_closed`. `link_closed` is called at most once per link, and never after `CloseLink`.
+- Each `Persist` leads to exactly one `persisted` or `persist_failed`. Different tokens may complete in any order.
+- After `Halt`, the runtime sends nothing more from the node.
+- `frame_received` and `link_frame` raise `DecodeError` or `PeerError` for invalid input, and the runtime then closes that connection.
+  Any other exception is a bug that could not be contained (`base.failures`), and the process stops.
 """
 
 from __future__ import annotations
@@ -23,20 +25,20 @@ from raftkafka.broker.network.connection import Connection
 
 
 class NodePort(Protocol):
-    """The node as a shell sees it. `now_ms` never goes back and starts near the wall clock, which is `now_ms + wall_offset_ms`."""
+    """The methods that a runtime calls. `now_ms` is monotonic and starts near the wall-clock time, which is `now_ms + wall_offset_ms`."""
 
     wall_offset_ms: int
 
     @property
     def stopped(self) -> bool:
-        """After `begin_shutdown`: all is handed over and the process may end."""
+        """Whether the graceful shutdown is complete and the process may exit."""
 
     def start(self, now_ms: int, wall_ms: int) -> None: ...
 
     def connection_opened(self, conn: Connection) -> None: ...
 
     def frame_received(self, conn: Connection, frame: memoryview, now_ms: int) -> None:
-        """One whole frame without its length; writable, and reused by the shell after the call."""
+        """Delivers a frame without its length prefix. The buffer is writable, and the runtime reuses it after the call."""
 
     def connection_closed(self, conn: Connection, now_ms: int) -> None: ...
 
@@ -45,7 +47,7 @@ class NodePort(Protocol):
     def link_frame(self, link_id: LinkId, frame: memoryview, now_ms: int) -> None: ...
 
     def link_closed(self, link_id: LinkId, *, refused: bool, now_ms: int) -> None:
-        """`refused`: the connection was refused, which is a hint that the process has crashed."""
+        """Reports a closed link. `refused` means "connection refused", which is a hint that the peer has crashed."""
 
     def persisted(self, token: int, now_ms: int) -> None: ...
 

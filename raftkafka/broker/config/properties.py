@@ -67,7 +67,7 @@ def environment_entries(environ: Mapping[str, str]) -> list[PropertyEntry]:
 def split_paths(text: str) -> tuple[str, ...]:
     """Splits `log.dirs` into paths.
 
-    Unlike Apache Kafka, this allows a comma in a path if a backslash precedes it. A backslash at the end of a path must be doubled. Any
+    Unlike Apache Kafka, this allows a comma in a path if a backslash precedes it. A backslash at the end of a path must be escaped. Any
     other backslash is literal.
     """
     paths = [""]

@@ -3,7 +3,7 @@
 A node names itself in `Hello` on the controller listener, in the replica id of a Fetch, or in the client id of a request between
 coordinators and leaders. The source address says nothing, because nodes and clients may share a host.
 
-Anybody can send such a request, so the claim counts only if the connection has authenticated (where the listener requires that) and its
+Any client can send such a request, so the claim counts only if the connection has authenticated (where the listener requires that) and its
 principal has the ClusterAction permission. Without an authorizer, every client that gets this far has all permissions anyway.
 """
 

@@ -60,7 +60,7 @@ class Throttle:
             pass
         except (ValueError, KeyError):
             raise ClusterError(
-                f"{self._path} is corrupt. It lists the throttles to remove. Delete it, and then delete the configs "
+                f"{self._path} is corrupt: the throttles to remove are unknown. Delete it, and then delete the configs "
                 "*.replication.throttled.* of topics and brokers that `raftkafka configs --describe` shows."
             ) from None
 

@@ -220,7 +220,7 @@ class Cluster:
 
     def elect_leader(self, node_id: int, topic: str, partition: int = 0) -> None:
         """Makes a node the leader of a partition by a preferred leader election. The node must be in the ISR."""
-        self._call("lead", node_id=node_id, topic=topic, partition=partition)
+        self._call("elect_leader", node_id=node_id, topic=topic, partition=partition)
 
     def restore(self) -> None:
         """Removes all faults and waits until the cluster is healthy. Returns at once if no fault was injected."""
@@ -305,7 +305,7 @@ class Cluster:
 
         def remove() -> None:
             if self._supervisor is supervisor:
-                supervisor.call("withdraw", number=injected["number"])
+                supervisor.call("remove_fault", number=injected["number"])
 
         return InjectedFault(counter_file=Path(injected["tally"]), skip=skip, times=times, remove=remove)
 

@@ -61,7 +61,7 @@ class ManagedCluster:
         if is_secured(nodes.layout.directory):
             _run(allow_user, nodes.layout)
         with self._lock:
-            nodes.formed()
+            nodes.mark_formed()
         if record:
             from raftkafka.testing.recording import Recording
 
@@ -139,7 +139,7 @@ class ManagedCluster:
         if self._recording is not None:
             what = f"{delay_ms} ms delay" if delay_ms else "network partition"
             text = f"{what}: {_listed(node_ids)} {'->' if one_way else '<->'} {_listed(to) if to else 'all others'}"
-            self._recording.shaped(node_ids, text)
+            self._recording.network_fault(node_ids, text)
 
     def heal(self) -> None:
         with self._lock:
@@ -148,7 +148,7 @@ class ManagedCluster:
         if self._recording is not None:
             self._recording.healed()
 
-    def lead(self, *, node_id: int, topic: str, partition: int) -> None:
+    def elect_leader(self, *, node_id: int, topic: str, partition: int) -> None:
         from raftkafka.testing import topics
 
         _run(topics.lead, self._open_nodes.layout, node_id, topic, partition)
@@ -174,12 +174,12 @@ class ManagedCluster:
         tally = str(self._open_nodes.layout.directory / f"order-{number}")
         rule |= {"api_key": _api_key(api), "error": None if error is None else _error_code(error), "tally": tally}
         with self._lock:
-            self._open_nodes.order(number, rule)
+            self._open_nodes.install_rule(number, rule)
         return {"number": number, "tally": tally}
 
-    def withdraw(self, *, number: int) -> None:
+    def remove_fault(self, *, number: int) -> None:
         with self._lock:
-            self._open_nodes.withdraw(number)
+            self._open_nodes.remove_rule(number)
 
     # --- recording
 
@@ -237,7 +237,7 @@ class ManagedCluster:
 
     def _record_state(self, state: str, node_ids: Sequence[int]) -> None:
         if self._recording is not None:
-            self._recording.machines(node_ids, state)
+            self._recording.node_states(node_ids, state)
 
 
 def _run(work: Callable[..., Awaitable[T]], *arguments: object) -> T:

@@ -75,8 +75,8 @@ class Nodes:
                 ours.settimeout(RESPONSE_TIMEOUT_S)
                 self._close_control_socket(node.node_id)
                 self._control_sockets[node.node_id] = ours
-                for number, order in self._fault_rules.items():
-                    self._send_command(node.node_id, {"order": number, **order})
+                for number, rule in self._fault_rules.items():
+                    self._send_command(node.node_id, {"order": number, **rule})
 
     def signal(self, node_id: int, number: signal.Signals) -> None:
         send_signal(self.layout.node(node_id), number)
@@ -102,7 +102,7 @@ class Nodes:
             )
         self._close_control_socket(node_id)
 
-    def formed(self) -> None:
+    def mark_formed(self) -> None:
         """Records that the cluster has started once. After that, only the quorum changes the voter set."""
         self.layout = attrs.evolve(self.layout, formed=True)
         save_layout(self.layout)
@@ -114,13 +114,13 @@ class Nodes:
         for node in self.running():
             self._send_command(node.node_id, {"reload": True})
 
-    def order(self, number: int, order: dict[str, Any]) -> None:
+    def install_rule(self, number: int, rule: dict[str, Any]) -> None:
         """Installs a fault rule on every node, including nodes that start later."""
-        self._fault_rules[number] = order
+        self._fault_rules[number] = rule
         for node in self.running():
-            self._send_command(node.node_id, {"order": number, **order})
+            self._send_command(node.node_id, {"order": number, **rule})
 
-    def withdraw(self, number: int) -> None:
+    def remove_rule(self, number: int) -> None:
         """Removes a fault rule from every node."""
         if self._fault_rules.pop(number, None) is not None:
             for node in self.running():
@@ -128,7 +128,7 @@ class Nodes:
 
     def remove_all_rules(self) -> None:
         for number in list(self._fault_rules):
-            self.withdraw(number)
+            self.remove_rule(number)
 
     def _send_command(self, node_id: int, command: dict[str, Any]) -> None:
         control_socket = self._control_sockets[node_id]

@@ -47,11 +47,11 @@ class Recording:
                 if address := http_address(node):
                     nursery.start_soon(self._follow, address, settings_of(node).get("http.listener.password"))
 
-    def machines(self, node_ids: Sequence[int], state: str) -> None:
+    def node_states(self, node_ids: Sequence[int], state: str) -> None:
         """Records that these nodes are now `up`, `paused` or `down`."""
         self._machines += [(_now_us(), _name(node_id), state) for node_id in node_ids]
 
-    def shaped(self, node_ids: Sequence[int], text: str) -> None:
+    def network_fault(self, node_ids: Sequence[int], text: str) -> None:
         """Records a network partition or delay of these nodes, which lasts until `healed` is called."""
         self._faults.append(Fault(from_us=_now_us(), to_us=None, machines=[_name(node_id) for node_id in node_ids], text=text))
 

@@ -39,6 +39,17 @@ OF_THE_MAKEFILE_ALONE = {
     "WSL_DISTRO_NAME",
     "WSL_INTEROP",
 }
+ALIASES = {
+    "Purpose": "InjectedFault",
+    "answer_late": "delay_responses",
+    "cut": "isolate",
+    "lead": "elect_leader",
+    "lose_answer": "drop_response",
+    "refuse": "inject_error",
+    "wait_until_well": "wait_until_healthy",
+    "write_film": "write_trace",
+}
+"""The names of `raftkafka.testing` in release 0.2.0, and their current names. tests/testing/test_aliases.py tests them."""
 FIXTURES = sorted(name for name in vars(plugin) if name.startswith(("kafka", "secure_kafka")))
 JSON_OF = {
     "cluster status --json": (("cluster", "well", "view"), ClusterView, QuorumView, PartitionView),
@@ -84,8 +95,13 @@ def promised() -> str:
         "",
         f"`python -m jepsen_like`; `jepsen_like.history.read_history`; `jepsen_like.checker` with {_listed(jepsen_like.checker.__all__)}.",
         "",
-        f"`raftkafka.testing` with {_listed(raftkafka.testing.__all__)}, and of `Cluster` {_listed(_verbs(Cluster))}; the fixtures "
+        f"`raftkafka.testing` with {_listed(_current(raftkafka.testing.__all__))}, "
+        f"and of `Cluster` {_listed(_current(_verbs(Cluster)))}; the fixtures "
         f"{_listed(FIXTURES)} of its plugin for pytest.",
+        "",
+        "These names from 0.2.0 still work as aliases, with their original keyword arguments: "
+        + ", ".join(f"`{name}` (now `{ALIASES[name]}`)" for name in (*raftkafka.testing.__all__, *_verbs(Cluster)) if name in ALIASES)
+        + ".",
     ]
     return "\n".join(lines)
 
@@ -98,6 +114,10 @@ def _commands(command: click.Command, path: str) -> Iterator[tuple[str, list[str
         shown = [param for param in command.params if not getattr(param, "hidden", False)]
         names = [param.opts[-1] if isinstance(param, click.Option) else (param.name or "").upper() for param in shown]
         yield path, sorted(names)
+
+
+def _current(names: list[str]) -> list[str]:
+    return [name for name in names if name not in ALIASES]
 
 
 def _verbs(cls: type) -> list[str]:

@@ -344,7 +344,7 @@ def test_log_directory_that_a_person_added_is_not_deleted(
     assert node.data_dir.exists()
     commands.clean(name="dev")
     assert note.exists()
-    assert f"{note.parent} stays" in capsys.readouterr().out
+    assert f"kept {note.parent}" in capsys.readouterr().out
 
 
 def test_messages_name_the_cluster_that_they_are_about(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -52,7 +52,10 @@ def test_report_of_many_partitions_has_a_line_for_each_topic_and_each_trouble() 
         ["b", "0-499"],
     ]
     lines = partitions_report([*many, partition("b", 500, ()), *OFFSETS[:-1], partition("__consumer_offsets", 49, (2, 3))]).splitlines()
-    assert [line.split()[0:2] for line in lines if line.endswith(("offline", "behind"))] == [["b", "500"], ["__consumer_offsets", "49"]]
+    assert [line.split()[0:2] for line in lines if line.endswith(("  offline", "out of sync)"))] == [
+        ["b", "500"],
+        ["__consumer_offsets", "49"],
+    ]
     topics = [partition(f"t{number:04}", 0, (1, 2, 3)) for number in range(1000)]
     assert len(partitions_report(topics).splitlines()) < MAX_LINES + 10
 

@@ -130,7 +130,7 @@ class Shard(Protocol):
     def end(self, instant: Instant) -> None:
         """Responds to parked requests with NOT_COORDINATOR because the term has ended. It must not change the replicated state."""
 
-    def forget(self) -> Work:
+    def free_memory(self) -> Work:
         """Frees the memory of the replicated state after the term has ended."""
 
 
@@ -185,9 +185,9 @@ class ShardHandle:
         """Runs a task for as long as the shard is active. With `at_once`, a short task completes before this returns."""
         self._runtime.run_task(self, work, at_once=at_once)
 
-    def tell(self, answers: Work) -> None:
+    def send_responses(self, responses: Work) -> None:
         """Runs a task that sends responses that are already final. The task continues even if the shard's term ends."""
-        self._runtime.tell(answers)
+        self._runtime.send_responses(responses)
 
     def after_commit(self, committed: Committed, instant: Instant) -> None:
         """Calls `committed` when everything appended so far is committed, or immediately if nothing is pending."""
@@ -354,15 +354,15 @@ class CoordinatorRuntime(Generic[S]):
         for work in term.tasks:
             self._slices.cancel(work)
         term.tasks.clear()
-        refusal = ApiError(ErrorCode.NOT_COORDINATOR)
+        rejection = ApiError(ErrorCode.NOT_COORDINATOR)
         while term.handle.waiting:
-            self._complete(term.handle.waiting.popleft(), refusal, instant)
+            self._complete(term.handle.waiting.popleft(), rejection, instant)
         try:
             term.shard.end(instant)
         except Exception as error:
             self._failures.refusal(error, part="coordinator", partition=term.handle.partition)
         term.handle.timers.clear()
-        self._slices.add(term.shard.forget())
+        self._slices.add(term.shard.free_memory())
 
     # --- lapses and stalls
 
@@ -465,7 +465,7 @@ class CoordinatorRuntime(Generic[S]):
     def _reload_after_failure(self, handle: ShardHandle, error: Exception, instant: Instant) -> ApiError:
         """Ends the term of a shard that may be half-updated, and reloads it if it was active. Returns the error for the client."""
         partition = handle.partition
-        refusal = self._failures.refusal(error, part="coordinator", partition=partition)
+        rejection = self._failures.refusal(error, part="coordinator", partition=partition)
         term = self._terms.get(partition)
         if term is not None and term.handle is handle:  # otherwise the term has already ended
             del self._terms[partition]
@@ -475,7 +475,7 @@ class CoordinatorRuntime(Generic[S]):
             else:
                 self._terms[partition] = term
                 self._fail(term, error)
-        return refusal
+        return rejection
 
     def active(self, partition: int, leader_epoch: int) -> S | None:
         """Returns the shard if it is active in this leader epoch."""
@@ -648,31 +648,31 @@ class CoordinatorRuntime(Generic[S]):
         if term is None or term.handle is not handle or term.phase is not _Phase.ACTIVE:
             return
         if self._lapse is not None:
-            term.tasks[self._contained(term, work)] = None
+            term.tasks[self._isolated(term, work)] = None
         elif at_once:
-            contained = self._contained(term, work)
+            contained = self._isolated(term, work)
             if self._slices.begin(contained):
-                self._keep(term, contained)
+                self._track_task(term, contained)
         else:
             self._add_task(term, work)
 
-    def tell(self, answers: Work) -> None:
-        """See `ShardHandle.tell`."""
-        self._slices.begin(answers)
+    def send_responses(self, responses: Work) -> None:
+        """See `ShardHandle.send_responses`."""
+        self._slices.begin(responses)
 
     def _add_task(self, term: _Term[S], work: Work, *, at_once: bool = False) -> None:
         """Schedules a task of the term. With `at_once`, its first step runs now, which often completes it."""
-        contained = self._contained(term, work)
+        contained = self._isolated(term, work)
         if at_once and next(contained, None) is None:
             return
-        self._keep(term, self._slices.add(contained))
+        self._track_task(term, self._slices.add(contained))
 
-    def _keep(self, term: _Term[S], work: Work) -> None:
+    def _track_task(self, term: _Term[S], work: Work) -> None:
         """Tracks a running task, so that it is cancelled when the term ends."""
         term.tasks = {each: None for each in term.tasks if each in self._slices}
         term.tasks[work] = None
 
-    def _contained(self, term: _Term[S], work: Work) -> Work:
+    def _isolated(self, term: _Term[S], work: Work) -> Work:
         """Wraps a task so that an exception in it affects only its own shard."""
         try:
             yield from work
@@ -689,7 +689,7 @@ class CoordinatorRuntime(Generic[S]):
         while self._to_load:
             term = self._to_load.popleft()
             if self._terms.get(term.handle.partition) is term:
-                for spent_us in self._contained(term, self._load(term)):
+                for spent_us in self._isolated(term, self._load(term)):
                     yield spent_us
                     if self._terms.get(term.handle.partition) is not term:
                         break

@@ -97,9 +97,9 @@ class ShareStateResult:
 
 
 ShareStateRequests = Mapping[PartitionKey, ShareStateRequest]
-Answered = Callable[[Mapping[PartitionKey, ShareStateResult], Instant], None]
+ResultsCallback = Callable[[Mapping[PartitionKey, ShareStateResult], Instant], None]
 
-SendStateRequests = Callable[[StateApi, str, ShareStateRequests, Answered], None]
+SendStateRequests = Callable[[StateApi, str, ShareStateRequests, ResultsCallback], None]
 """Sends a request about a group's partitions. The callback runs once, after this returns, with a response for each partition.
 COORDINATOR_NOT_AVAILABLE means that the request timed out and that its outcome is unknown.
 """

@@ -29,9 +29,9 @@ class VerificationRequest:
     adds: bool
 
 
-Answered = Callable[[Mapping[TopicPartition, ErrorCode], Instant], None]
+ResultsCallback = Callable[[Mapping[TopicPartition, ErrorCode], Instant], None]
 
-SendVerification = Callable[[VerificationRequest, Answered], None]
+SendVerification = Callable[[VerificationRequest, ResultsCallback], None]
 """Sends a verification request. The callback runs once, after this returns, with a code per partition. NETWORK_EXCEPTION is a timeout."""
 
 

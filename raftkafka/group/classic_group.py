@@ -38,7 +38,7 @@ NO_LEADER = ""
 
 JoinDone = Callable[[JoinGroupResponse], None]
 SyncDone = Callable[[SyncGroupResponse], None]
-Answer = Callable[[], None]
+SendResponse = Callable[[], None]
 """A callback that sends a prepared response."""
 
 
@@ -89,20 +89,20 @@ class Member:
 
     def complete_sync(self, response: SyncGroupResponse) -> None:
         """Responds to the member's pending SyncGroup request, if there is one."""
-        for answer in self.take_sync_response(response):
-            answer()
+        for send in self.take_sync_response(response):
+            send()
 
     def complete_join(self, response: JoinGroupResponse) -> None:
         """Responds to the member's pending JoinGroup request, if there is one."""
-        for answer in self.take_join_response(response):
-            answer()
+        for send in self.take_join_response(response):
+            send()
 
-    def take_sync_response(self, response: SyncGroupResponse) -> list[Answer]:
+    def take_sync_response(self, response: SyncGroupResponse) -> list[SendResponse]:
         """Detaches the pending SyncGroup request, if any, and returns the callback that responds to it. The caller must run it."""
         done, self.awaiting_sync = self.awaiting_sync, None
         return [] if done is None else [partial(done, response)]
 
-    def take_join_response(self, response: JoinGroupResponse) -> list[Answer]:
+    def take_join_response(self, response: JoinGroupResponse) -> list[SendResponse]:
         """Detaches the pending JoinGroup request, if any, and returns the callback that responds to it. The caller must run it."""
         done, self.awaiting_join = self.awaiting_join, None
         return [] if done is None else [partial(done, response)]

@@ -55,11 +55,11 @@ def resolve_commits(request: OffsetCommitRequest, api_version: int, topics: Topi
         by_id = api_version >= FIRST_VERSION_WITH_TOPIC_IDS
         topic_id = TopicId(bytes(topic.topic_id)) if by_id else topics.id_of(topic.name)
         name = topics.name_of(TopicId(bytes(topic.topic_id))) if by_id else topic.name
-        answer = OffsetCommitResponseTopic(name=topic.name, topic_id=topic.topic_id)
-        response.topics.append(answer)
+        item = OffsetCommitResponseTopic(name=topic.name, topic_id=topic.topic_id)
+        response.topics.append(item)
         for partition in topic.partitions:
             result = OffsetCommitResponsePartition(partition_index=partition.partition_index)
-            answer.partitions.append(result)
+            item.partitions.append(result)
             if name is None:
                 result.error_code = ErrorCode.UNKNOWN_TOPIC_ID
             elif topic_id is None or not 0 <= partition.partition_index < topics.partition_count(name):
@@ -179,11 +179,11 @@ def _reject_unstable(
     missing = dict.fromkeys(staged)
     for topic in response.topics:
         name = topics.name_of(TopicId(bytes(topic.topic_id))) if by_id else topic.name
-        for index, answer in enumerate(topic.partitions):
-            partition = TopicPartition(name or "", answer.partition_index)
+        for index, item in enumerate(topic.partitions):
+            partition = TopicPartition(name or "", item.partition_index)
             if partition in missing:
                 del missing[partition]
-                topic.partitions[index] = no_offset(answer.partition_index, ErrorCode.UNSTABLE_OFFSET_COMMIT)
+                topic.partitions[index] = no_offset(item.partition_index, ErrorCode.UNSTABLE_OFFSET_COMMIT)
     by_name = {topic.name: topic for topic in response.topics}
     for partition in missing if fetches_all else ():
         topic_id = topics.id_of(partition.topic) or NO_TOPIC_ID
@@ -203,15 +203,13 @@ def _fetch(table: GroupTable, request: OffsetFetchRequestGroup, api_version: int
     unknown = []
     for topic in request.topics:
         name = topics.name_of(TopicId(bytes(topic.topic_id))) if by_id else topic.name
-        answer = OffsetFetchResponseTopics(name=topic.name, topic_id=topic.topic_id)
+        item = OffsetFetchResponseTopics(name=topic.name, topic_id=topic.topic_id)
         if name is None:
-            answer.partitions = [no_offset(partition, ErrorCode.UNKNOWN_TOPIC_ID) for partition in topic.partition_indexes]
-            unknown.append(answer)
+            item.partitions = [no_offset(partition, ErrorCode.UNKNOWN_TOPIC_ID) for partition in topic.partition_indexes]
+            unknown.append(item)
         else:
-            answer.partitions = [
-                _offset_of(table, request.group_id, TopicPartition(name, each), topics) for each in topic.partition_indexes
-            ]
-            response.topics.append(answer)
+            item.partitions = [_offset_of(table, request.group_id, TopicPartition(name, each), topics) for each in topic.partition_indexes]
+            response.topics.append(item)
     response.topics += unknown  # Kafka lists the topics with errors last
     return response
 
@@ -264,8 +262,8 @@ def _all_offsets(table: GroupTable, group_id: str, topics: TopicResolver, *, by_
         topic_id = topics.id_of(partition.topic) or NO_TOPIC_ID
         if _is_of_another_topic(committed, partition.topic, topics) or (by_id and topic_id == NO_TOPIC_ID):
             continue
-        answer = answers.get(partition.topic)
-        if answer is None:
-            answer = answers[partition.topic] = OffsetFetchResponseTopics(name=partition.topic, topic_id=topic_id)
-        answer.partitions.append(_offset(partition.partition, committed))
+        item = answers.get(partition.topic)
+        if item is None:
+            item = answers[partition.topic] = OffsetFetchResponseTopics(name=partition.topic, topic_id=topic_id)
+        item.partitions.append(_offset(partition.partition, committed))
     return list(answers.values())

@@ -69,7 +69,7 @@ OFFSETS_TOPIC = "__consumer_offsets"
 
 _FIRST_VERSION_WITH_OWN_EPOCH = 5
 _TRANSACTION_COORDINATOR_ERRORS = (ErrorCode.NETWORK_EXCEPTION, ErrorCode.COORDINATOR_NOT_AVAILABLE, ErrorCode.NOT_COORDINATOR)
-_AGAIN = ErrorCode.COORDINATOR_LOAD_IN_PROGRESS
+_RETRY_ERROR = ErrorCode.COORDINATOR_LOAD_IN_PROGRESS
 """The error for a producer whose transaction coordinator is unavailable. The producer would take the original errors to be about the group
 coordinator.
 """
@@ -134,7 +134,7 @@ class GroupCoordinator:
             disabled_rules=settings.disabled_rules,
             failures=failures,
         )
-        self.ask: SendVerification | None = None
+        self.send_verification: SendVerification | None = None
         """Sends a verification request to a transaction coordinator. None if transactions are not available."""
         self.send_share_state_requests: SendStateRequests | None = None
         """Sends a request to the share coordinators. None if they are not available."""
@@ -216,30 +216,35 @@ class GroupCoordinator:
         operation: Callable[[GroupTable], None],
         instant: Instant,
         *,
-        refusal: ErrorCode = ErrorCode.GROUP_ID_NOT_FOUND,
+        share_group_error: ErrorCode = ErrorCode.GROUP_ID_NOT_FOUND,
     ) -> None:
         """Runs an operation on the table that holds a group. Raises the same errors as `table`, or the given code for a share group."""
 
         def operate(shard: GroupShard) -> None:
             if group_id in shard.table.shares:
-                raise ApiError(refusal, f"Group {group_id} is a share group.")
+                raise ApiError(share_group_error, f"Group {group_id} is a share group.")
             operation(shard.table)
 
         self._runtime.operate(self._partition_of(group_id), operate, instant)
 
     def _send_state_requests(
-        self, api: StateApi, group_id: str, questions: ShareStateRequests, go_on: StateResultsCallback, refuse: Callable[[ApiError], None]
+        self,
+        api: StateApi,
+        group_id: str,
+        state_requests: ShareStateRequests,
+        go_on: StateResultsCallback,
+        reject: Callable[[ApiError], None],
     ) -> None:
         """See `group_table.SendGroupStateRequests`."""
 
-        def answered(answers: Mapping[PartitionKey, ShareStateResult], instant: Instant) -> None:
+        def on_results(answers: Mapping[PartitionKey, ShareStateResult], instant: Instant) -> None:
             try:
                 self._runtime.operate(self._partition_of(group_id), lambda shard: go_on(shard.table, answers, instant), instant)
             except ApiError as error:
-                refuse(error)
+                reject(error)
 
         assert self.send_share_state_requests is not None, "there are no share coordinators"
-        self.send_share_state_requests(api, group_id, questions, answered)
+        self.send_share_state_requests(api, group_id, state_requests, on_results)
 
     def _fetch_end_offsets(self, keys: Sequence[PartitionKey], done: Callable[[Mapping[PartitionKey, int]], None]) -> None:
         assert self.fetch_end_offsets is not None, "there is nobody to ask"
@@ -259,8 +264,10 @@ class GroupCoordinator:
         try:
             joining.validate_join(request, self._settings)
             instant = Instant(now_ms, wall_ms)
-            refusal = ErrorCode.INCONSISTENT_GROUP_PROTOCOL
-            self._operate(request.group_id, lambda table: joining.join(table, request, context, answer, instant), instant, refusal=refusal)
+            rejection = ErrorCode.INCONSISTENT_GROUP_PROTOCOL
+            self._operate(
+                request.group_id, lambda table: joining.join(table, request, context, answer, instant), instant, share_group_error=rejection
+            )
         except ApiError as error:
             answer(joining.join_error(request.member_id, client_error(error)))
 
@@ -318,7 +325,7 @@ class GroupCoordinator:
             instant = Instant(now_ms, wall_ms)
             self._operate(request.group_id, lambda table: heartbeat.heartbeat(table, request, context, client, done, instant), instant)
         except ApiError as error:
-            done(heartbeat.refused(error))
+            done(heartbeat.rejected(error))
 
     def share_group_heartbeat(
         self,
@@ -339,7 +346,7 @@ class GroupCoordinator:
             instant = Instant(now_ms, wall_ms)
             self._runtime.operate(self._partition_of(request.group_id), beat, instant)
         except ApiError as error:
-            done(heartbeat.refused(error))
+            done(heartbeat.rejected(error))
 
     # --- offsets
 
@@ -380,7 +387,7 @@ class GroupCoordinator:
         response, wanted = transactional_commits.resolve(request, context.api_version, self._topics)
         adds = context.api_version >= _FIRST_VERSION_WITH_OWN_EPOCH
 
-        def refuse(code: ErrorCode) -> None:
+        def reject(code: ErrorCode) -> None:
             transactional_commits.fail(wanted, transactional_commits.error_for_version(code, context.api_version))
             done(response)
 
@@ -394,7 +401,7 @@ class GroupCoordinator:
                     instant,
                 )
             except ApiError as error:
-                refuse(client_error(error))
+                reject(client_error(error))
 
         if not wanted:
             done(response)
@@ -406,13 +413,13 @@ class GroupCoordinator:
             partition = self._partition_of(request.group_id)
             guard = transactional_commits.verification_guard(self._runtime.shard(partition).table, request)
         except ApiError as error:
-            refuse(client_error(error))
+            reject(client_error(error))
             return
-        if guard is None or self.ask is None or not (adds or self.verifies):
+        if guard is None or self.send_verification is None or not (adds or self.verifies):
             commit(None, instant)
             return
         place = TopicPartition(OFFSETS_TOPIC, partition)
-        question = VerificationRequest(
+        verification = VerificationRequest(
             transactional_id=request.transactional_id,
             producer_id=request.producer_id,
             producer_epoch=request.producer_epoch,
@@ -420,14 +427,14 @@ class GroupCoordinator:
             adds=adds,
         )
 
-        def answered(codes: Mapping[TopicPartition, ErrorCode], later: Instant) -> None:
+        def on_results(codes: Mapping[TopicPartition, ErrorCode], later: Instant) -> None:
             code = codes[place]
             if code is ErrorCode.NONE:
                 commit(guard, later)
             else:
-                refuse(_AGAIN if code in _TRANSACTION_COORDINATOR_ERRORS else code)
+                reject(_RETRY_ERROR if code in _TRANSACTION_COORDINATOR_ERRORS else code)
 
-        self.ask(question, answered)
+        self.send_verification(verification, on_results)
 
     def end_transaction(
         self,
@@ -483,19 +490,19 @@ class GroupCoordinator:
         version, instant = context.api_version, Instant(now_ms, wall_ms)
         self._runtime.check_session(instant)
         if version >= _FIRST_VERSION_WITH_GROUPS:
-            asked = request.groups
+            requested = request.groups
         else:
-            asked = [OffsetFetchRequestGroup(group_id=request.group_id, topics=_as_newer_topics(request))]
+            requested = [OffsetFetchRequestGroup(group_id=request.group_id, topics=_as_newer_topics(request))]
         answers: dict[int, OffsetFetchResponseGroup] = {}
 
         def answer(index: int, response: OffsetFetchResponseGroup) -> None:
             answers[index] = response
-            if len(answers) == len(asked):
-                done(_fetch_response([answers[each] for each in range(len(asked))], version))
+            if len(answers) == len(requested):
+                done(_fetch_response([answers[each] for each in range(len(requested))], version))
 
-        if not asked:
+        if not requested:
             done(OffsetFetchResponse())
-        for index, group in enumerate(asked):
+        for index, group in enumerate(requested):
             self._fetch_group(group, request.require_stable, version, partial(answer, index), instant)
 
     def _fetch_group(
@@ -584,7 +591,7 @@ class GroupCoordinator:
         self,
         request: ConsumerGroupDescribeRequest | ShareGroupDescribeRequest,
         describe: Callable[[GroupTable, str], Generator[int, None, Described]],
-        refused: Callable[..., Described],
+        response_type: Callable[..., Described],
         respond: Callable[[list[Described]], None],
     ) -> Work:
         """Describes each group or gives its error. This is a task, because there may be many groups with many members."""
@@ -595,9 +602,11 @@ class GroupCoordinator:
                 _require_group_id(group_id)
                 described = yield from describe(self.table(group_id), group_id)
             except ApiError as error:
-                described = refused(group_id=group_id, error_code=client_error(error))
+                described = response_type(group_id=group_id, error_code=client_error(error))
             except Exception as error:
-                described = refused(group_id=group_id, error_code=self._failures.refusal(error, part="coordinator", group=group_id).code)
+                described = response_type(
+                    group_id=group_id, error_code=self._failures.refusal(error, part="coordinator", group=group_id).code
+                )
             if request.include_authorized_operations:
                 described.authorized_operations = _GROUP_OPERATIONS
             found.append(described)
@@ -633,10 +642,10 @@ class GroupCoordinator:
             try:
                 offsets.describe(self.table(group.group_id), group, partial(answer, index))
             except ApiError as error:
-                refused = DescribeShareGroupOffsetsResponseGroup(
+                failed = DescribeShareGroupOffsetsResponseGroup(
                     group_id=group.group_id, error_code=client_error(error), error_message=error.message or None
                 )
-                answer(index, refused)
+                answer(index, failed)
 
     def alter_share_group_offsets(
         self,
@@ -716,16 +725,16 @@ class GroupCoordinator:
         instant = Instant(now_ms, wall_ms)
         self._runtime.check_session(instant)
         by_partition: dict[int, list[str]] = {}
-        refused: list[DeletableGroupResult] = []
+        failed: list[DeletableGroupResult] = []
         for group_id in group_ids:
             try:
                 partition = self._partition_of(group_id)
                 self._runtime.shard(partition)
                 by_partition.setdefault(partition, []).append(group_id)
             except ApiError as error:
-                refused.append(DeletableGroupResult(group_id=group_id, error_code=client_error(error)))
-        if refused:
-            collect(refused)
+                failed.append(DeletableGroupResult(group_id=group_id, error_code=client_error(error)))
+        if failed:
+            collect(failed)
         for partition, of_one in by_partition.items():
             delete = partial(_delete_groups, of_one, collect, instant)
             try:

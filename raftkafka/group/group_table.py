@@ -23,7 +23,7 @@ from raftkafka.coordinator.runtime import Committed, ShardHandle
 from raftkafka.coordinator.share_states import ShareStateRequests, ShareStateResult, StateApi
 from raftkafka.coordinator.timers import Instant
 from raftkafka.coordinator.verification import VerificationGuards
-from raftkafka.group.classic_group import Answer, ClassicGroup, ClassicGroupState
+from raftkafka.group.classic_group import ClassicGroup, ClassicGroupState, SendResponse
 from raftkafka.group.context import TopicResolver
 from raftkafka.group.heartbeat_scheduler import HeartbeatScheduler
 from raftkafka.group.records import GroupMetadata, group_record
@@ -87,7 +87,7 @@ class GroupTable:
         self.send_state_requests = share.send_state_requests
         self.fetch_end_offsets = share.fetch_end_offsets
         self.topics = topics
-        self.machines: dict[str, ClassicGroup] = {}
+        self.classic_groups: dict[str, ClassicGroup] = {}
         self.upgrades: dict[str, Upgrade] = {}
         """The conversions in progress of classic groups that a member with the consumer protocol is waiting to join."""
         self.settings = settings
@@ -96,7 +96,7 @@ class GroupTable:
         self.now = handle.now
         self.timers = handle.timers
         self.run_task = handle.run_task
-        self._tell = handle.tell
+        self._send_responses = handle.send_responses
         self.guards: VerificationGuards = {}
         """The verification guards of producers whose transactions are being verified before their first offset commit."""
         self.append = handle.append
@@ -117,17 +117,17 @@ class GroupTable:
 
     def find(self, group_id: str) -> ClassicGroup | None:
         """Returns the classic group with this id, or None. The group is kept in memory from now on."""
-        machine = self.peek(group_id)
-        if machine is not None:
-            self.machines[group_id] = machine
-        return machine
+        classic_group = self.peek(group_id)
+        if classic_group is not None:
+            self.classic_groups[group_id] = classic_group
+        return classic_group
 
     def peek(self, group_id: str) -> ClassicGroup | None:
         """Returns the classic group with this id, or None, for reading only. Unlike `find`, it does not keep the group in memory."""
-        machine = self.machines.get(group_id)
-        if machine is None and group_id in self.state.groups and group_id not in self.consumers:
-            machine = ClassicGroup(group_id, self.state.groups[group_id] or GroupMetadata())
-        return machine
+        classic_group = self.classic_groups.get(group_id)
+        if classic_group is None and group_id in self.state.groups and group_id not in self.consumers:
+            classic_group = ClassicGroup(group_id, self.state.groups[group_id] or GroupMetadata())
+        return classic_group
 
     def peek_any(self, group_id: str) -> ClassicGroup | ConsumerGroup | None:
         """Returns the classic or consumer group with this id, or None, for reading only."""
@@ -156,9 +156,9 @@ class GroupTable:
         assert group_id not in self.state.groups, "a group was created twice"
         metadata = GroupMetadata(state_timestamp_ms=instant.wall_ms)
         self.append([group_record(group_id, metadata)], _ignore_result, instant)
-        machine = self.find(group_id)
-        assert machine is not None, "a group record was replayed and there is no group"
-        return machine
+        classic_group = self.find(group_id)
+        assert classic_group is not None, "a group record was replayed and there is no group"
+        return classic_group
 
     def write(
         self, group: ClassicGroup, assignments: dict[str, bytes], committed: Committed, instant: Instant, *, outlives_session: bool = False
@@ -170,21 +170,21 @@ class GroupTable:
         """Writes tombstones for these groups, and discards the in-memory state of each group that no longer exists."""
         self.append(records, committed, instant)
         for group_id in group_ids:
-            machine = None if group_id in self.state.groups else self.discard_classic_group(group_id)
-            if machine is None:
+            classic_group = None if group_id in self.state.groups else self.discard_classic_group(group_id)
+            if classic_group is None:
                 continue
-            machine.transition_to(ClassicGroupState.DEAD, instant.wall_ms)
-            for member_id in machine.pending_members:
+            classic_group.transition_to(ClassicGroupState.DEAD, instant.wall_ms)
+            for member_id in classic_group.pending_members:
                 self.timers.cancel(heartbeat_key(group_id, member_id))
 
     def discard_classic_group(self, group_id: str) -> ClassicGroup | None:
         """Removes and returns the in-memory state of a classic group, and abandons its upgrade."""
         self.upgrades.pop(group_id, None)
-        return self.machines.pop(group_id, None)
+        return self.classic_groups.pop(group_id, None)
 
-    def respond_all(self, answers: Iterable[Answer]) -> None:
+    def respond_all(self, responses: Iterable[SendResponse]) -> None:
         """Sends responses that are already final. A large number of them is spread over several steps."""
-        self._tell(for_each(answers, lambda answer: answer(), us_each=US_PER_RESPONSE))
+        self._send_responses(for_each(responses, lambda send: send(), us_each=US_PER_RESPONSE))
 
     def report_write_failure(self, group_id: str, error: ApiError) -> None:
         """Reports a failed write of group metadata that no request is waiting for."""

@@ -31,26 +31,26 @@ class HeartbeatScheduler:
         last = (now_ms + latest_ms) // BUCKET_MS
         if soonest_ms >= latest_ms:
             earlier = range(last, last - latest_ms // MAX_ADVANCE_DIVISOR // BUCKET_MS - 1, -1)
-            span = next((span for span in earlier if self._taken.get(span, 0) < SLOTS_PER_BUCKET), last)
-            wished = last
+            bucket = next((bucket for bucket in earlier if self._taken.get(bucket, 0) < SLOTS_PER_BUCKET), last)
+            preferred = last
         else:
-            wished = (now_ms + soonest_ms) // BUCKET_MS
-            span = self._free_from(wished)
-        if span > last:
+            preferred = (now_ms + soonest_ms) // BUCKET_MS
+            bucket = self._free_from(preferred)
+        if bucket > last:
             return latest_ms
-        self._taken[span] = self._taken.get(span, 0) + 1
-        return min(soonest_ms, latest_ms) if span == wished else min(latest_ms, span * BUCKET_MS - now_ms)
+        self._taken[bucket] = self._taken.get(bucket, 0) + 1
+        return min(soonest_ms, latest_ms) if bucket == preferred else min(latest_ms, bucket * BUCKET_MS - now_ms)
 
-    def _free_from(self, span: int) -> int:
+    def _free_from(self, bucket: int) -> int:
         full = []
-        while self._taken.get(span, 0) >= SLOTS_PER_BUCKET:
-            full.append(span)
-            span = self._free_after.get(span, span + 1)
-        self._free_after.update(dict.fromkeys(full, span))
-        return span
+        while self._taken.get(bucket, 0) >= SLOTS_PER_BUCKET:
+            full.append(bucket)
+            bucket = self._free_after.get(bucket, bucket + 1)
+        self._free_after.update(dict.fromkeys(full, bucket))
+        return bucket
 
     def _forget_before(self, now: int) -> None:
         if now - self._now > len(self._taken):
-            self._taken = {span: count for span, count in self._taken.items() if span >= now}
-            self._free_after = {span: free for span, free in self._free_after.items() if span >= now}
+            self._taken = {bucket: count for bucket, count in self._taken.items() if bucket >= now}
+            self._free_after = {bucket: free for bucket, free in self._free_after.items() if bucket >= now}
             self._now = now

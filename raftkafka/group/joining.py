@@ -64,7 +64,7 @@ class _Join:
     def reason(self) -> str:
         return self.request.reason or "not provided"
 
-    def refuse(self, member_id: str, code: ErrorCode) -> None:
+    def reject(self, member_id: str, code: ErrorCode) -> None:
         self.done(join_error(member_id, code))
 
 
@@ -77,24 +77,24 @@ def join(table: GroupTable, request: JoinGroupRequest, context: RequestContext, 
         if not consumer_group.is_empty or request.member_id != UNKNOWN_MEMBER_ID:
             classic_members.join(table, consumer_group, request, context, done, instant)
             return
-        downgrade.end(table, consumer_group, instant)
+        downgrade.delete_empty_group(table, consumer_group, instant)
     protocols = {protocol.name: bytes(protocol.metadata) for protocol in request.protocols}
     joining = _Join(request=request, context=context, done=done, instant=instant, protocols=protocols)
     group = table.find(request.group_id)
     if group is None:
         if request.member_id != UNKNOWN_MEMBER_ID:
-            joining.refuse(request.member_id, ErrorCode.UNKNOWN_MEMBER_ID)
+            joining.reject(request.member_id, ErrorCode.UNKNOWN_MEMBER_ID)
             return
         if not ClassicGroup(request.group_id, GroupMetadata()).supports(request.protocol_type, protocols):
-            joining.refuse(UNKNOWN_MEMBER_ID, ErrorCode.INCONSISTENT_GROUP_PROTOCOL)
+            joining.reject(UNKNOWN_MEMBER_ID, ErrorCode.INCONSISTENT_GROUP_PROTOCOL)
             return
         group = table.create(request.group_id, instant)
     if not group.accepts(request.member_id, table.settings.max_size):
         group.remove(request.member_id)
         table.timers.cancel(heartbeat_key(group.group_id, request.member_id))
-        joining.refuse(UNKNOWN_MEMBER_ID, ErrorCode.GROUP_MAX_SIZE_REACHED)
+        joining.reject(UNKNOWN_MEMBER_ID, ErrorCode.GROUP_MAX_SIZE_REACHED)
     elif not group.supports(request.protocol_type, protocols):
-        joining.refuse(request.member_id, ErrorCode.INCONSISTENT_GROUP_PROTOCOL)
+        joining.reject(request.member_id, ErrorCode.INCONSISTENT_GROUP_PROTOCOL)
     elif request.member_id == UNKNOWN_MEMBER_ID:
         _join_unknown(table, group, joining)
     elif request.member_id in group.pending_members:
@@ -121,7 +121,7 @@ def _join_unknown(table: GroupTable, group: ClassicGroup, joining: _Join) -> Non
             joining.instant.now_ms + joining.request.session_timeout_ms,
             lambda later: expire_heartbeat(table, group, member_id, later),
         )
-        joining.refuse(member_id, ErrorCode.MEMBER_ID_REQUIRED)
+        joining.reject(member_id, ErrorCode.MEMBER_ID_REQUIRED)
     else:
         _add_member(table, group, joining, member_id)
 
@@ -132,7 +132,7 @@ def _join_known(table: GroupTable, group: ClassicGroup, joining: _Join) -> None:
     try:
         member = group.validate_member(member_id, joining.request.group_instance_id)
     except ApiError as error:
-        joining.refuse(member_id, error.code)
+        joining.reject(member_id, error.code)
         return
     changed = list(member.protocols.items()) != list(joining.protocols.items())
     match group.state:
@@ -151,7 +151,7 @@ def _join_known(table: GroupTable, group: ClassicGroup, joining: _Join) -> None:
         case ClassicGroupState.STABLE:
             joining.done(group.join_response(member_id, with_members=False))
         case _:
-            joining.refuse(member_id, ErrorCode.UNKNOWN_MEMBER_ID)
+            joining.reject(member_id, ErrorCode.UNKNOWN_MEMBER_ID)
 
 
 def _add_member(table: GroupTable, group: ClassicGroup, joining: _Join, member_id: str) -> None:

@@ -72,7 +72,7 @@ def _listed(table: GroupTable, group_id: str) -> ListedGroup:
         state = consumer_group.state.value
         return ListedGroup(group_id=group_id, protocol_type=CONSUMER_PROTOCOL_TYPE, group_state=state, group_type=CONSUMER)
     # A group without in-memory state is Empty, so it can be listed without creating that state.
-    machine, metadata = table.machines.get(group_id), table.state.groups[group_id]
-    state = (ClassicGroupState.EMPTY if machine is None else machine.state).value
-    protocol_type = (machine.protocol_type if machine is not None else metadata and metadata.protocol_type) or ""
+    classic_group, metadata = table.classic_groups.get(group_id), table.state.groups[group_id]
+    state = (ClassicGroupState.EMPTY if classic_group is None else classic_group.state).value
+    protocol_type = (classic_group.protocol_type if classic_group is not None else metadata and metadata.protocol_type) or ""
     return ListedGroup(group_id=group_id, protocol_type=protocol_type, group_state=state, group_type=CLASSIC)

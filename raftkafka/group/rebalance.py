@@ -13,7 +13,7 @@ from raftkafka.base.errors import ApiError, ErrorCode
 from raftkafka.base.rules import Rule
 from raftkafka.base.slices import Work, for_each
 from raftkafka.coordinator.timers import Instant
-from raftkafka.group.classic_group import UNKNOWN_MEMBER_ID, Answer, ClassicGroup, ClassicGroupState, Member
+from raftkafka.group.classic_group import UNKNOWN_MEMBER_ID, ClassicGroup, ClassicGroupState, Member, SendResponse
 from raftkafka.group.group_table import US_PER_TIMER, GroupTable, heartbeat_key, join_key, sync_key
 from raftkafka.protocol.messages.join_group import JoinGroupResponse
 from raftkafka.protocol.messages.sync_group import SyncGroupResponse
@@ -88,13 +88,13 @@ def _write_empty(table: GroupTable, group: ClassicGroup, instant: Instant) -> No
 
 def _send_generation(table: GroupTable, group: ClassicGroup, instant: Instant) -> None:
     table.observe("group-generation", group=group.group_id, generation=group.generation, members=len(group.members), leader=group.leader)
-    answers: list[Answer] = []
+    responses: list[SendResponse] = []
     for member in group.members.values():
-        answers += member.take_join_response(group.join_response(member.member_id, with_members=group.is_leader(member.member_id)))
+        responses += member.take_join_response(group.join_response(member.member_id, with_members=group.is_leader(member.member_id)))
         schedule_heartbeat(table, group, member, instant)
         member.is_new = False
         group.pending_sync[member.member_id] = None
-    table.respond_all(answers)
+    table.respond_all(responses)
     generation = group.generation
     table.timers.schedule(
         sync_key(group.group_id),
@@ -145,14 +145,14 @@ def _expire_pending_sync(table: GroupTable, group: ClassicGroup, generation: int
 
 def fail_syncs(table: GroupTable, group: ClassicGroup, code: ErrorCode, instant: Instant) -> None:
     """Clears the assignments of a generation that will not become Stable, and fails the pending SyncGroup requests."""
-    answers: list[Answer] = []
+    responses: list[SendResponse] = []
     for member in group.members.values():
         member.assignment = b""
-        answer = member.take_sync_response(SyncGroupResponse(error_code=code))
-        if answer:
+        send = member.take_sync_response(SyncGroupResponse(error_code=code))
+        if send:
             schedule_heartbeat(table, group, member, instant)
-        answers += answer
-    table.respond_all(answers)
+        responses += send
+    table.respond_all(responses)
 
 
 def schedule_heartbeat(table: GroupTable, group: ClassicGroup, member: Member, instant: Instant, timeout_ms: int | None = None) -> None:

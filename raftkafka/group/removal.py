@@ -97,8 +97,8 @@ def delete_offsets(
         partitions = [TopicPartition(topic.name, each.partition_index) for each in topic.partitions]
         codes = [(partition, _offset_deletion_error(group, partition, topics)) for partition in partitions]
         if codes:
-            answers = [OffsetDeleteResponsePartition(partition_index=partition.partition, error_code=code) for partition, code in codes]
-            response.topics.append(OffsetDeleteResponseTopic(name=topic.name, partitions=answers))
+            responses = [OffsetDeleteResponsePartition(partition_index=partition.partition, error_code=code) for partition, code in codes]
+            response.topics.append(OffsetDeleteResponseTopic(name=topic.name, partitions=responses))
         removed += [partition for partition, code in codes if code is ErrorCode.NONE and _is_set(table, request.group_id, partition)]
     if not removed:
         done(response)

@@ -11,7 +11,7 @@ from raftkafka.base.slices import Work
 from raftkafka.coordinator.records import KeyValue, LogEntry
 from raftkafka.coordinator.runtime import ShardHandle
 from raftkafka.coordinator.timers import Instant
-from raftkafka.group.classic_group import Answer, ClassicGroupState
+from raftkafka.group.classic_group import ClassicGroupState, SendResponse
 from raftkafka.group.context import TopicResolver
 from raftkafka.group.group_table import ConsumerSettings, GroupTable, ShareSupport
 from raftkafka.group.heartbeat_scheduler import HeartbeatScheduler
@@ -92,30 +92,30 @@ class GroupShard:
 
     def release_parked(self, instant: Instant) -> None:
         """Rejects parked JoinGroup and SyncGroup requests. Their members stay in the group, and can send them again."""
-        answers: list[Answer] = []
-        for group in self.table.machines.values():
+        responses: list[SendResponse] = []
+        for group in self.table.classic_groups.values():
             for member in group.members.values():
                 if member.awaiting_join is not None or member.awaiting_sync is not None:
-                    answers += member.take_join_response(join_error(member.member_id, ErrorCode.NOT_COORDINATOR))
-                    answers += member.take_sync_response(SyncGroupResponse(error_code=ErrorCode.NOT_COORDINATOR))
+                    responses += member.take_join_response(join_error(member.member_id, ErrorCode.NOT_COORDINATOR))
+                    responses += member.take_sync_response(SyncGroupResponse(error_code=ErrorCode.NOT_COORDINATOR))
                     # A member sends no heartbeats while it is parked, so its session timer may have run out already.
                     schedule_heartbeat(self.table, group, member, instant)
-        self.table.respond_all(answers)
+        self.table.respond_all(responses)
 
     def end(self, instant: Instant) -> None:
         """Responds to all parked requests with NOT_COORDINATOR, and discards the in-memory classic groups."""
-        for group in self.table.machines.values():
+        for group in self.table.classic_groups.values():
             group.transition_to(ClassicGroupState.DEAD, instant.wall_ms)
             for member in group.members.values():
                 member.complete_join(join_error(member.member_id, ErrorCode.NOT_COORDINATOR))
                 member.complete_sync(SyncGroupResponse(error_code=ErrorCode.NOT_COORDINATOR))
-        self.table.machines.clear()
+        self.table.classic_groups.clear()
         self.table.upgrades.clear()
         self.table.guards.clear()
 
-    def forget(self) -> Work:
-        """See `GroupState.forget`."""
-        return self.table.state.forget()
+    def free_memory(self) -> Work:
+        """See `GroupState.free_memory`."""
+        return self.table.state.free_memory()
 
     def remove_offsets_of_topics(self, topics: Mapping[str, TopicId]) -> None:
         """Starts a background task that removes the offsets of deleted topics."""

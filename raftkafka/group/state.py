@@ -232,7 +232,7 @@ class GroupState:
                 spent_us = 0
         self._known_partitions.clear()
 
-    def forget(self) -> Work:
+    def free_memory(self) -> Work:
         """Frees the state's memory over several steps."""
         self._uncommitted.clear()
         self._committed_before.clear()

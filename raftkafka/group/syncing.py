@@ -10,7 +10,7 @@ from __future__ import annotations
 from raftkafka.base.errors import ApiError, ErrorCode
 from raftkafka.coordinator.errors import client_error
 from raftkafka.coordinator.timers import Instant
-from raftkafka.group.classic_group import Answer, ClassicGroup, ClassicGroupState, SyncDone
+from raftkafka.group.classic_group import ClassicGroup, ClassicGroupState, SendResponse, SyncDone
 from raftkafka.group.group_table import GroupTable, sync_key
 from raftkafka.group.rebalance import fail_syncs, rebalance_or_complete_join, schedule_heartbeat
 from raftkafka.protocol.messages.heartbeat import HeartbeatRequest
@@ -79,16 +79,16 @@ def _write_assignments(table: GroupTable, group: ClassicGroup, request: SyncGrou
 
 
 def _become_stable(table: GroupTable, group: ClassicGroup, assignments: dict[str, bytes], instant: Instant) -> None:
-    answers: list[Answer] = []
+    responses: list[SendResponse] = []
     for member in group.members.values():
         member.assignment = assignments.get(member.member_id, b"")
-        answer = member.take_sync_response(group.sync_response(member))
-        if answer:
+        send = member.take_sync_response(group.sync_response(member))
+        if send:
             # The member's session could not expire while it was waiting, so its timer starts again now.
             schedule_heartbeat(table, group, member, instant)
-        answers += answer
+        responses += send
     group.transition_to(ClassicGroupState.STABLE, instant.wall_ms)
-    table.respond_all(answers)
+    table.respond_all(responses)
     table.observe("group-stable", group=group.group_id, generation=group.generation, members=len(group.members))
 
 

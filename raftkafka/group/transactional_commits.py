@@ -49,11 +49,11 @@ def resolve(
     commits: list[TransactionalCommit] = []
     for topic in request.topics:
         name = topics.name_of(TopicId(bytes(topic.topic_id))) if api_version >= _FIRST_VERSION_WITH_TOPIC_IDS else topic.name
-        answer = TxnOffsetCommitResponseTopic(name=topic.name, topic_id=topic.topic_id)
-        response.topics.append(answer)
+        item = TxnOffsetCommitResponseTopic(name=topic.name, topic_id=topic.topic_id)
+        response.topics.append(item)
         for partition in topic.partitions:
             result = TxnOffsetCommitResponsePartition(partition_index=partition.partition_index)
-            answer.partitions.append(result)
+            item.partitions.append(result)
             if name is None:
                 result.error_code = ErrorCode.UNKNOWN_TOPIC_ID
             elif 0 <= partition.partition_index < topics.partition_count(name):

@@ -21,7 +21,7 @@ from raftkafka.coordinator.records import KeyValue, LogEntry, LogRecord
 from raftkafka.coordinator.runtime import CoordinatorLog, CoordinatorRuntime, ShardHandle
 from raftkafka.coordinator.share_states import (
     SHARE_STATE_TOPIC,
-    Answered,
+    ResultsCallback,
     ShareKey,
     ShareStateRequest,
     ShareStateRequests,
@@ -77,20 +77,25 @@ class ShareShard:
     def end(self, instant: Instant) -> None:
         """Does nothing, because the runtime fails the waiting requests."""
 
-    def forget(self) -> Work:
+    def free_memory(self) -> Work:
         """Frees all states in one step. They are small, and there is only one per group and partition."""
         self.state.states.clear()
         yield US_PER_STATE
 
-    def ask(
-        self, api: StateApi, key: ShareKey, question: ShareStateRequest, done: Callable[[ShareStateResult, Instant], None], instant: Instant
+    def handle_request(
+        self,
+        api: StateApi,
+        key: ShareKey,
+        state_request: ShareStateRequest,
+        done: Callable[[ShareStateResult, Instant], None],
+        instant: Instant,
     ) -> None:
         """Handles one request, and calls `done` when its state is committed. Raises `ApiError`, with no effect, if the append fails."""
         known = self.state.states.get(key)
-        decision = decide(api, known, question, instant.wall_ms)
+        decision = decide(api, known, state_request, instant.wall_ms)
 
         def committed(error: ApiError | None, later: Instant) -> None:
-            done(decision.answer if error is None else _error_result(error), later)
+            done(decision.result if error is None else _error_result(error), later)
 
         if decision.state is known:
             self._handle.after_commit(committed, instant)
@@ -183,33 +188,35 @@ class ShareCoordinator:
 
     # --- the APIs
 
-    def ask(self, api: StateApi, group_id: str, questions: ShareStateRequests, answered: Answered, instant: Instant) -> None:
+    def handle_request(
+        self, api: StateApi, group_id: str, state_requests: ShareStateRequests, on_results: ResultsCallback, instant: Instant
+    ) -> None:
         """Handles any of the five APIs, in several steps if the request is large. Share-partitions of other nodes get NOT_COORDINATOR."""
-        answers: dict[PartitionKey, ShareStateResult] = {}
+        results: dict[PartitionKey, ShareStateResult] = {}
 
         def done(partition: PartitionKey, answer: ShareStateResult, later: Instant) -> None:
-            answers[partition] = answer
-            if len(answers) == len(questions):
-                answered(answers, later)
+            results[partition] = answer
+            if len(results) == len(state_requests):
+                on_results(results, later)
 
         def handle_all() -> Work:
-            for partition, question in questions.items():
+            for partition, state_request in state_requests.items():
                 now = max(instant, self._runtime.now)
                 try:
-                    self._handle_one(api, ShareKey(group_id, partition), question, done, now)
+                    self._handle_one(api, ShareKey(group_id, partition), state_request, done, now)
                 except ApiError as error:
                     done(partition, _error_result(error), now)
                 yield US_PER_RESPONSE
 
-        if not questions:
-            answered({}, instant)
-        self._runtime.tell(handle_all())
+        if not state_requests:
+            on_results({}, instant)
+        self._runtime.send_responses(handle_all())
 
     def _handle_one(
         self,
         api: StateApi,
         key: ShareKey,
-        question: ShareStateRequest,
+        state_request: ShareStateRequest,
         done: Callable[[PartitionKey, ShareStateResult, Instant], None],
         instant: Instant,
     ) -> None:
@@ -217,18 +224,20 @@ class ShareCoordinator:
         if not count:
             raise ApiError(ErrorCode.COORDINATOR_NOT_AVAILABLE)
 
-        def answer(said: ShareStateResult, later: Instant) -> None:
+        def answer(result: ShareStateResult, later: Instant) -> None:
             if api is StateApi.WRITE:
                 self.write_times_ms[later.now_ms - instant.now_ms] += 1
-            done(key.partition, said, later)
+            done(key.partition, result, later)
 
-        self._runtime.operate(partition_for(str(key), count), lambda shard: shard.ask(api, key, question, answer, instant), instant)
+        self._runtime.operate(
+            partition_for(str(key), count), lambda shard: shard.handle_request(api, key, state_request, answer, instant), instant
+        )
 
 
 def _error_result(error: ApiError) -> ShareStateResult:
     return ShareStateResult(error_code=client_error(error), error_message=error.message or None)
 
 
-def error_results(questions: ShareStateRequests, error: ApiError) -> Mapping[PartitionKey, ShareStateResult]:
+def error_results(state_requests: ShareStateRequests, error: ApiError) -> Mapping[PartitionKey, ShareStateResult]:
     """Returns the same error response for every share-partition of a request."""
-    return dict.fromkeys(questions, _error_result(error))
+    return dict.fromkeys(state_requests, _error_result(error))

@@ -30,21 +30,21 @@ from raftkafka.share.state_records import ShareState
 class Decision(NamedTuple):
     """A response and the resulting state. The state is the same object as before if nothing needs to be written."""
 
-    answer: ShareStateResult
+    result: ShareStateResult
     state: ShareState | None
 
 
-def decide(api: StateApi, known: ShareState | None, question: ShareStateRequest, wall_ms: int) -> Decision:
+def decide(api: StateApi, known: ShareState | None, state_request: ShareStateRequest, wall_ms: int) -> Decision:
     """Handles a request for a share-partition whose current state is `known`."""
-    if question.start_offset < NO_START_OFFSET:
-        return _rejection(known, ErrorCode.INVALID_REQUEST, f"{question.start_offset} is no offset")
+    if state_request.start_offset < NO_START_OFFSET:
+        return _rejection(known, ErrorCode.INVALID_REQUEST, f"{state_request.start_offset} is no offset")
     match api:
         case StateApi.INITIALIZE:
-            return _initialize(known, question, wall_ms)
+            return _initialize(known, state_request, wall_ms)
         case StateApi.READ:
-            return _read(known, question, wall_ms)
+            return _read(known, state_request, wall_ms)
         case StateApi.WRITE:
-            return _write(known, question, wall_ms)
+            return _write(known, state_request, wall_ms)
         case StateApi.DELETE:
             return Decision(ShareStateResult(), None)
         case StateApi.SUMMARIZE:
@@ -57,46 +57,46 @@ def _rejection(known: ShareState | None, code: ErrorCode, message: str) -> Decis
     return Decision(ShareStateResult(error_code=code, error_message=message), known)
 
 
-def _initialize(known: ShareState | None, question: ShareStateRequest, wall_ms: int) -> Decision:
-    if known is not None and question.state_epoch < known.state_epoch:
+def _initialize(known: ShareState | None, state_request: ShareStateRequest, wall_ms: int) -> Decision:
+    if known is not None and state_request.state_epoch < known.state_epoch:
         return _rejection(known, ErrorCode.FENCED_STATE_EPOCH, f"the state is of epoch {known.state_epoch}")
-    if known is not None and question.state_epoch == known.state_epoch:
+    if known is not None and state_request.state_epoch == known.state_epoch:
         return Decision(ShareStateResult(), known)
     leader_epoch = 0 if known is None else known.leader_epoch
     state = ShareState(
-        state_epoch=question.state_epoch,
+        state_epoch=state_request.state_epoch,
         leader_epoch=leader_epoch,
-        start_offset=question.start_offset,
+        start_offset=state_request.start_offset,
         created_ms=wall_ms,
         written_ms=wall_ms,
     )
     return Decision(ShareStateResult(), state)
 
 
-def _read(known: ShareState | None, question: ShareStateRequest, wall_ms: int) -> Decision:
+def _read(known: ShareState | None, state_request: ShareStateRequest, wall_ms: int) -> Decision:
     if known is None:
         return _rejection(None, ErrorCode.GROUP_ID_NOT_FOUND, "there is no state of this share-partition")
-    if question.leader_epoch < known.leader_epoch:
+    if state_request.leader_epoch < known.leader_epoch:
         return _rejection(known, ErrorCode.FENCED_LEADER_EPOCH, f"a leader of epoch {known.leader_epoch} has read the state")
-    answer = attrs.evolve(_summary(known), state_batches=known.state_batches)
-    if question.leader_epoch == known.leader_epoch:
-        return Decision(answer, known)
-    return Decision(answer, _changed(known, wall_ms, leader_epoch=question.leader_epoch))
+    result = attrs.evolve(_summary(known), state_batches=known.state_batches)
+    if state_request.leader_epoch == known.leader_epoch:
+        return Decision(result, known)
+    return Decision(result, _changed(known, wall_ms, leader_epoch=state_request.leader_epoch))
 
 
-def _write(known: ShareState | None, question: ShareStateRequest, wall_ms: int) -> Decision:
+def _write(known: ShareState | None, state_request: ShareStateRequest, wall_ms: int) -> Decision:
     if known is None:
         return _rejection(None, ErrorCode.INVALID_REQUEST, "there is no state of this share-partition")
-    if question.leader_epoch < known.leader_epoch:
+    if state_request.leader_epoch < known.leader_epoch:
         return _rejection(known, ErrorCode.FENCED_LEADER_EPOCH, f"a leader of epoch {known.leader_epoch} has read the state")
-    if question.state_epoch < known.state_epoch:
+    if state_request.state_epoch < known.state_epoch:
         return _rejection(known, ErrorCode.FENCED_STATE_EPOCH, f"the state is of epoch {known.state_epoch}")
-    start_offset = known.start_offset if question.start_offset == NO_START_OFFSET else question.start_offset
-    batches = _merged(start_offset, (*known.state_batches, *question.state_batches))
+    start_offset = known.start_offset if state_request.start_offset == NO_START_OFFSET else state_request.start_offset
+    batches = _merged(start_offset, (*known.state_batches, *state_request.state_batches))
     state = _changed(
         known,
         wall_ms,
-        leader_epoch=question.leader_epoch,
+        leader_epoch=state_request.leader_epoch,
         start_offset=start_offset,
         state_batches=batches,
         delivery_complete_count=complete_count(batches),

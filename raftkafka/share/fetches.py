@@ -61,7 +61,7 @@ class ShareFetch:
             self.results[key] = share_fetch.PartitionData(partition_index=key.partition, records=b"")
         return self.results[key]
 
-    def refuse(self, key: PartitionKey, error: ApiError) -> None:
+    def reject(self, key: PartitionKey, error: ApiError) -> None:
         result = self.result(key)
         result.error_code, result.error_message = error.code, error.message or None
 

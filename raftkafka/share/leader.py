@@ -52,7 +52,7 @@ class ShareLeader:
         self,
         *,
         log: SharedLog,
-        ask: SendStateRequests,
+        send_state_requests: SendStateRequests,
         settings: Callable[[str], ShareSettings],
         session_limit: Callable[[], int],
         has_topic: Callable[[TopicId], bool] = lambda topic_id: True,
@@ -63,7 +63,7 @@ class ShareLeader:
     ) -> None:
         """`settings` returns the current configs of a group."""
         self._log = log
-        self._ask = ask
+        self._send_state_requests = send_state_requests
         self._settings = settings
         self._has_topic = has_topic
         self._session_lost = session_lost
@@ -91,7 +91,7 @@ class ShareLeader:
         while self._ready:
             fetch = next(iter(self._ready))
             del self._ready[fetch]
-            self._look(fetch, instant)
+            self._try_fetch(fetch, instant)
 
     def tick(self, instant: Instant) -> None:
         """Expires locks and parked fetches. Must also be called when the broker's session is valid again or has expired."""
@@ -149,8 +149,8 @@ class ShareLeader:
         """Handles ShareFetch, versions 1 and 2. Raises `ApiError` to reject the whole request."""
         group_id, member_id = _group_and_member(request)
         epoch = request.share_session_epoch
-        told = _acknowledgements(request.topics)
-        if epoch == INITIAL_EPOCH and told:
+        acknowledgements = _acknowledgements(request.topics)
+        if epoch == INITIAL_EPOCH and acknowledgements:
             raise ApiError(ErrorCode.INVALID_REQUEST, "a new share session has nothing to acknowledge")
         if request.is_renew_ack and (request.max_records or request.min_bytes or request.max_bytes or request.max_wait_ms):
             raise ApiError(ErrorCode.INVALID_REQUEST, "a request that renews locks fetches nothing")
@@ -163,7 +163,7 @@ class ShareLeader:
         if epoch != FINAL_EPOCH:
             session.update((key for key, _ in _partitions(request.topics)), forgotten)
         fetch = ShareFetch(
-            session, request, done, room, authorize, instant.now_ms + request.max_wait_ms, pending_acknowledgements=len(told)
+            session, request, done, room, authorize, instant.now_ms + request.max_wait_ms, pending_acknowledgements=len(acknowledgements)
         )
         fetch.is_done_waiting = not fetch.wants_records or not session.partitions
 
@@ -176,12 +176,12 @@ class ShareLeader:
                 self._ready[fetch] = None
             self._respond_if_done(fetch)
 
-        self._take(session, told, request.is_renew_ack, authorize, on_acknowledged, instant)
+        self._apply_acknowledgements(session, acknowledgements, request.is_renew_ack, authorize, on_acknowledged, instant)
         if epoch == FINAL_EPOCH:
             self._end(session, instant)
         if not fetch.is_done_waiting:
-            self._look(fetch, instant)
-        elif not told:
+            self._try_fetch(fetch, instant)
+        elif not acknowledgements:
             self._respond_if_done(fetch)
 
     def acknowledge(
@@ -199,17 +199,17 @@ class ShareLeader:
         if epoch == INITIAL_EPOCH:
             raise ApiError(ErrorCode.INVALID_SHARE_SESSION_EPOCH, "a share session begins with a fetch")
         session = self._enter(group_id, member_id, epoch, connection)
-        told = _acknowledgements(request.topics)
+        acknowledgements = _acknowledgements(request.topics)
         results: dict[PartitionKey, share_acknowledge.PartitionData] = {}
 
         def on_acknowledged(key: PartitionKey, error: ApiError | None, _: Instant) -> None:
             result = results[key] = share_acknowledge.PartitionData(partition_index=key.partition)
             if error is not None:
                 result.error_code, result.error_message = error.code, error.message or None
-            if len(results) == len(told):
-                answer()
+            if len(results) == len(acknowledgements):
+                respond()
 
-        def answer() -> None:
+        def respond() -> None:
             responses = [
                 share_acknowledge.ShareAcknowledgeTopicResponse(topic_id=topic_id, partitions=partitions)
                 for topic_id, partitions in _by_topic(results).items()
@@ -217,11 +217,11 @@ class ShareLeader:
             lock_ms = self._settings(group_id).record_lock_duration_ms
             done(share_acknowledge.ShareAcknowledgeResponse(acquisition_lock_timeout_ms=lock_ms, responses=responses))
 
-        self._take(session, told, request.is_renew_ack, authorize, on_acknowledged, instant)
+        self._apply_acknowledgements(session, acknowledgements, request.is_renew_ack, authorize, on_acknowledged, instant)
         if epoch == FINAL_EPOCH:
             self._end(session, instant)
-        if not told:
-            answer()
+        if not acknowledgements:
+            respond()
 
     # --- sessions
 
@@ -248,10 +248,10 @@ class ShareLeader:
 
     # --- acknowledging
 
-    def _take(
+    def _apply_acknowledgements(
         self,
         session: ShareSession,
-        told: Mapping[PartitionKey, list[Acknowledgement]],
+        acknowledgements: Mapping[PartitionKey, list[Acknowledgement]],
         is_renewal: bool,
         authorize: AuthorizeTopic,
         on_acknowledged: Callable[[PartitionKey, ApiError | None, Instant], None],
@@ -263,7 +263,7 @@ class ShareLeader:
             self.counts.acknowledgements[self._counted_topic(key), 0 if error is None else int(error.code)] += 1
             on_acknowledged(key, error, later)
 
-        for key, batches in told.items():
+        for key, batches in acknowledgements.items():
             try:
                 authorize(key.topic_id)
                 readable = self._log.readable(key, reads_committed=False)
@@ -277,7 +277,7 @@ class ShareLeader:
                     raise ApiError(ErrorCode.INVALID_RECORD_STATE, "The group's share.renew.acknowledge.enable is false.")
                 if led.is_ready:
                     led.follow_log_start(readable.start_offset, instant)
-                led.acknowledge(session.member_id, batches, _for(key, count_and_notify), instant)
+                led.acknowledge(session.member_id, batches, _bind_key(key, count_and_notify), instant)
                 for first_offset, end_offset, types in batches:
                     self.counts.records.update(types if len(types) > 1 else {types[0]: end_offset - first_offset})
             except ApiError as error:
@@ -285,7 +285,7 @@ class ShareLeader:
 
     # --- fetching
 
-    def _look(self, fetch: ShareFetch, instant: Instant) -> None:
+    def _try_fetch(self, fetch: ShareFetch, instant: Instant) -> None:
         """Tries to acquire records for a fetch. Parks the fetch if there are too few records and no error."""
         if fetch.pending_acknowledgements:
             self._park(fetch)
@@ -318,7 +318,7 @@ class ShareLeader:
         """Parks a fetch. It is retried when one of its partitions changes, and at its deadline."""
         if fetch not in self._parked:
             self._parked.add(fetch)
-            self._timers.schedule(("fetch", id(fetch)), fetch.deadline_ms, lambda later: self._look(fetch, later))
+            self._timers.schedule(("fetch", id(fetch)), fetch.deadline_ms, lambda later: self._try_fetch(fetch, later))
 
     def _read_all(self, fetch: ShareFetch, instant: Instant) -> list[tuple[LedPartition, ReadBatches]]:
         """Reads candidate batches from the session's partitions, without acquiring any records yet."""
@@ -329,13 +329,13 @@ class ShareLeader:
                 break
             try:
                 fetch.authorize(key.topic_id)
-                led = self._lead(ShareKey(fetch.session.group_id, key), instant)
+                led = self._get_or_load(ShareKey(fetch.session.group_id, key), instant)
                 read = self._read(led, left, instant) if led.is_ready else None
             except ApiError as error:
-                fetch.refuse(key, error)
+                fetch.reject(key, error)
                 continue
             except Exception as error:
-                fetch.refuse(key, self._failures.refusal(error, part="share-fetch", partition=str(key)))
+                fetch.reject(key, self._failures.refusal(error, part="share-fetch", partition=str(key)))
                 continue
             if read is not None:
                 found.append((led, read))
@@ -361,14 +361,14 @@ class ShareLeader:
         for led, read in found:
             if left <= 0:
                 break
-            wish = FetchLimits(max_records=left, batch_size=request.batch_size, is_exact=request.share_acquire_mode == EXACT_MODE)
+            limits = FetchLimits(max_records=left, batch_size=request.batch_size, is_exact=request.share_acquire_mode == EXACT_MODE)
             version = led.records.version
             try:
                 with led.contained(instant):
-                    acquired = led.records.acquire(session.member_id, read.batches, wish, led.settings, instant.now_ms)
+                    acquired = led.records.acquire(session.member_id, read.batches, limits, led.settings, instant.now_ms)
                     led.after_change(instant)
             except ApiError as error:
-                fetch.refuse(led.key.partition, error)
+                fetch.reject(led.key.partition, error)
                 return  # the fetch may already have been completed
             if not acquired:
                 if led.records.version != version:
@@ -415,7 +415,7 @@ class ShareLeader:
 
     # --- the partitions
 
-    def _lead(self, key: ShareKey, instant: Instant) -> LedPartition:
+    def _get_or_load(self, key: ShareKey, instant: Instant) -> LedPartition:
         """Returns the share-partition, and starts loading it if necessary. Raises `ApiError` if this broker is not the leader."""
         if self._session_lost(instant.now_ms):
             raise ApiError(ErrorCode.NOT_LEADER_OR_FOLLOWER, "another broker may lead the partition by now")
@@ -431,7 +431,7 @@ class ShareLeader:
             led = LedPartition(
                 key,
                 epoch,
-                ask=self._ask,
+                send_state_requests=self._send_state_requests,
                 log=self._log,
                 timers=self._timers,
                 settings=self._settings,
@@ -460,7 +460,7 @@ class ShareLeader:
         self._forget(led)
         led.close(error, instant)
         for fetch in list(self._parked.of_partition(led.key)):
-            fetch.refuse(led.key.partition, error)
+            fetch.reject(led.key.partition, error)
             self._finish(fetch)
 
     def _forget_if_idle(self, led: LedPartition, instant: Instant) -> None:
@@ -497,11 +497,11 @@ def _partitions(topics: Iterable[Any]) -> Iterator[tuple[PartitionKey, Any]]:
 
 def _acknowledgements(topics: Iterable[Any]) -> dict[PartitionKey, list[Acknowledgement]]:
     """Returns a request's acknowledgements by partition. A partition that is listed several times still gets only one result."""
-    told: dict[PartitionKey, list[Acknowledgement]] = {}
-    for key, said in _partitions(topics):
-        for batch in said.acknowledgement_batches:
-            told.setdefault(key, []).append(Acknowledgement(batch.first_offset, batch.last_offset + 1, batch.acknowledge_types))
-    return told
+    acknowledgements: dict[PartitionKey, list[Acknowledgement]] = {}
+    for key, partition_data in _partitions(topics):
+        for batch in partition_data.acknowledgement_batches:
+            acknowledgements.setdefault(key, []).append(Acknowledgement(batch.first_offset, batch.last_offset + 1, batch.acknowledge_types))
+    return acknowledgements
 
 
 def _by_topic(results: dict[PartitionKey, Any]) -> dict[TopicId, list[Any]]:
@@ -511,7 +511,7 @@ def _by_topic(results: dict[PartitionKey, Any]) -> dict[TopicId, list[Any]]:
     return topics
 
 
-def _for(
+def _bind_key(
     key: PartitionKey, on_acknowledged: Callable[[PartitionKey, ApiError | None, Instant], None]
 ) -> Callable[[ApiError | None, Instant], None]:
     return lambda error, instant: on_acknowledged(key, error, instant)

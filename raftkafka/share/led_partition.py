@@ -56,7 +56,7 @@ class LedPartition:
         key: ShareKey,
         leader_epoch: int,
         *,
-        ask: SendStateRequests,
+        send_state_requests: SendStateRequests,
         log: SharedLog,
         timers: Timers,
         settings: Callable[[str], ShareSettings],
@@ -78,7 +78,7 @@ class LedPartition:
         self._failures = failures
         self._load_started_ms: int | None = None
         self._records: SharePartition | None = None
-        self._ask = ask
+        self._send_state_requests = send_state_requests
         self._log = log
         self._timers = timers
         self._settings = settings
@@ -118,9 +118,9 @@ class LedPartition:
         except ApiError:
             raise
         except Exception as error:
-            refusal = self._failures.refusal(error, part="share-partition", partition=str(self.key))
-            self._lost(self, refusal, instant)
-            raise refusal from error
+            rejection = self._failures.refusal(error, part="share-partition", partition=str(self.key))
+            self._lost(self, rejection, instant)
+            raise rejection from error
 
     def _run_in_background(self, action: Callable[[Instant], None], instant: Instant) -> None:
         """Runs an action outside of any request. Waiting requests learn of a failure through `lost`."""
@@ -133,11 +133,11 @@ class LedPartition:
         """Requests the durable state from the share coordinator."""
         if self._load_started_ms is None:
             self._load_started_ms = instant.now_ms
-        self._put(StateApi.READ, ShareStateRequest(leader_epoch=self.leader_epoch), self._read)
+        self._send(StateApi.READ, ShareStateRequest(leader_epoch=self.leader_epoch), self._read)
 
-    def _read(self, answer: ShareStateResult, instant: Instant) -> None:
-        if answer.error_code is not ErrorCode.NONE:
-            self._again(answer, self.load, instant)
+    def _read(self, result: ShareStateResult, instant: Instant) -> None:
+        if result.error_code is not ErrorCode.NONE:
+            self._on_error(result, self.load, instant)
             return
         if self._session_lost(instant.now_ms):
             # The state is compared with the log, which may be stale until the broker's session is valid again.
@@ -145,19 +145,19 @@ class LedPartition:
             return
         try:
             readable = self._log.readable(self.key.partition, reads_committed=False)
-            self._state_epoch = answer.state_epoch
-            if answer.start_offset == NO_START_OFFSET:
+            self._state_epoch = result.state_epoch
+            if result.start_offset == NO_START_OFFSET:
                 start_offset = self._find_start(readable.start_offset, instant)
                 self._records = SharePartition(start_offset, counts_releases=self._counts_releases)
                 if not self._unsafe_deliver_before_start_is_written:
                     self.write(instant)
                     return
             else:
-                self._records = SharePartition(answer.start_offset, answer.state_batches, counts_releases=self._counts_releases)
+                self._records = SharePartition(result.start_offset, result.state_batches, counts_releases=self._counts_releases)
             self._written_version = self._records.version
             self._records.log_ends_at(readable.log_end_offset)
         except ApiError as error:
-            self._again(ShareStateResult(error_code=error.code, error_message=error.message), self.load, instant)
+            self._on_error(ShareStateResult(error_code=error.code, error_message=error.message), self.load, instant)
             return
         self._mark_ready(instant)
 
@@ -227,7 +227,7 @@ class LedPartition:
         if self._is_writing or self.is_closed or self._written_version == records.version:
             return
         start_offset, batches = records.durable()
-        question = ShareStateRequest(
+        state_request = ShareStateRequest(
             state_epoch=self._state_epoch,
             leader_epoch=self.leader_epoch,
             start_offset=start_offset,
@@ -235,54 +235,56 @@ class LedPartition:
             state_batches=batches,
         )
         self._is_writing = True
-        self._put(StateApi.WRITE, question, partial(self._on_write_result, records.version))
+        self._send(StateApi.WRITE, state_request, partial(self._on_write_result, records.version))
 
-    def _on_write_result(self, version: int, answer: ShareStateResult, instant: Instant) -> None:
+    def _on_write_result(self, version: int, result: ShareStateResult, instant: Instant) -> None:
         self._is_writing = False
-        if answer.error_code is not ErrorCode.NONE:
-            self._on_write_failure(version, answer, instant)
+        if result.error_code is not ErrorCode.NONE:
+            self._on_write_failure(version, result, instant)
             return
         self._written_version, self._failing_since_ms = version, None
         self.records.written(version)
-        self._tell(version, None, instant)
+        self._complete_acknowledgements(version, None, instant)
         if self.is_ready:
             self.after_change(instant)
             self._changed(self, instant)
         else:
             self._mark_ready(instant)
 
-    def _on_write_failure(self, version: int, answer: ShareStateResult, instant: Instant) -> None:
+    def _on_write_failure(self, version: int, result: ShareStateResult, instant: Instant) -> None:
         if self._failing_since_ms is None:
             self._failing_since_ms = instant.now_ms
         if self._pending_acknowledgements and instant.now_ms - self._failing_since_ms >= ACKNOWLEDGEMENT_TIMEOUT_MS:
             self._failing_since_ms = None
             self.records.not_written(version, self.settings, instant.now_ms)
-            self._tell(version, ApiError(ErrorCode.COORDINATOR_NOT_AVAILABLE, "the share coordinator could not be reached"), instant)
-        self._again(answer, self.write, instant)
+            self._complete_acknowledgements(
+                version, ApiError(ErrorCode.COORDINATOR_NOT_AVAILABLE, "the share coordinator could not be reached"), instant
+            )
+        self._on_error(result, self.write, instant)
 
-    def _tell(self, version: int, error: ApiError | None, instant: Instant) -> None:
+    def _complete_acknowledgements(self, version: int, error: ApiError | None, instant: Instant) -> None:
         while self._pending_acknowledgements and self._pending_acknowledgements[0][0] <= version:
             self._pending_acknowledgements.popleft()[1](error, instant)
 
     # --- the share coordinator
 
-    def _put(self, api: StateApi, question: ShareStateRequest, done: Callable[[ShareStateResult, Instant], None]) -> None:
+    def _send(self, api: StateApi, state_request: ShareStateRequest, done: Callable[[ShareStateResult, Instant], None]) -> None:
         partition = self.key.partition
 
-        def answered(answers: Mapping[PartitionKey, ShareStateResult], instant: Instant) -> None:
+        def on_results(results: Mapping[PartitionKey, ShareStateResult], instant: Instant) -> None:
             if not self.is_closed:
-                self._run_in_background(partial(done, answers[partition]), instant)
+                self._run_in_background(partial(done, results[partition]), instant)
 
-        self._ask(api, self.key.group_id, {partition: question}, answered)
+        self._send_state_requests(api, self.key.group_id, {partition: state_request}, on_results)
 
-    def _again(self, answer: ShareStateResult, action: Callable[[Instant], None], instant: Instant) -> None:
+    def _on_error(self, result: ShareStateResult, action: Callable[[Instant], None], instant: Instant) -> None:
         """Handles an error from the share coordinator: retries the action later, or gives up the share-partition."""
-        if answer.error_code in FENCED:
+        if result.error_code in FENCED:
             self._lost(self, ApiError(ErrorCode.NOT_LEADER_OR_FOLLOWER, "another leader, or another state, is newer"), instant)
-        elif answer.error_code in GONE:
+        elif result.error_code in GONE:
             self._lost(self, ApiError(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, "the share group has no state there"), instant)
-        elif answer.error_code is ErrorCode.NOT_LEADER_OR_FOLLOWER:
-            self._lost(self, ApiError(answer.error_code, answer.error_message or ""), instant)
+        elif result.error_code is ErrorCode.NOT_LEADER_OR_FOLLOWER:
+            self._lost(self, ApiError(result.error_code, result.error_message or ""), instant)
         else:
             self._retry(action, instant)
 

@@ -153,12 +153,12 @@ class SharePartition:
         return settings.partition_max_record_locks - (self._runs.end_offset - self._runs.start_offset)
 
     def acquire(
-        self, member_id: str, batches: Iterable[LogBatch], wish: FetchLimits, settings: ShareSettings, now_ms: int
+        self, member_id: str, batches: Iterable[LogBatch], limits: FetchLimits, settings: ShareSettings, now_ms: int
     ) -> list[Acquired]:
         """Acquires available records for a member from batches that were read at `next_offset`. Gaps in the log are archived."""
         lock = Lock(member_id, now_ms + settings.record_lock_duration_ms)
         acquired: list[Acquired] = []
-        left, offset = wish.max_records, self.next_offset(settings)
+        left, offset = limits.max_records, self.next_offset(settings)
         if offset is None:
             return acquired
         for batch in batches:
@@ -174,13 +174,13 @@ class SharePartition:
             if batch.is_hidden:
                 self._skip(first_offset, offset)
                 continue
-            if wish.is_exact:
+            if limits.is_exact:
                 offset = min(offset, max(first_offset, self._runs.end_offset) + min(left, max(1, self._room(settings))))
             if offset > self._runs.end_offset:
                 self._runs.put(self._runs.end_offset, offset, NEW)
-            taken, must_stop = self._take(first_offset, offset, lock, left if wish.is_exact else NEVER_MS, bool(acquired), settings)
+            taken, must_stop = self._take(first_offset, offset, lock, left if limits.is_exact else NEVER_MS, bool(acquired), settings)
             left -= sum(end_offset - start for start, end_offset, _ in taken)
-            _append(acquired, taken, wish.batch_size)
+            _append(acquired, taken, limits.batch_size)
             if must_stop or offset < batch.end_offset:
                 break
         self._move_start()
@@ -196,11 +196,11 @@ class SharePartition:
             if run.value.state is not DeliveryState.AVAILABLE or left <= 0:
                 continue
             size = run.end_offset - run.first_offset
-            company = isolated_batch_size(count, size, settings.delivery_count_limit)
-            needs_isolation = company is not None
+            batch_limit = isolated_batch_size(count, size, settings.delivery_count_limit)
+            needs_isolation = batch_limit is not None
             if needs_isolation and (has_others or taken):
                 return taken, True
-            size = min(size, left, size if company is None else company)
+            size = min(size, left, size if batch_limit is None else batch_limit)
             self._runs.put(run.first_offset, run.first_offset + size, Delivery(DeliveryState.ACQUIRED, count + 1, lock))
             taken.append(Acquired(run.first_offset, run.first_offset + size, count + 1))
             left -= size
@@ -330,12 +330,12 @@ class SharePartition:
         for run in self._runs:
             value = run.value
             if value.next_state is not None:
-                fate = (value.next_state, value.delivery_count)
+                durable_state = (value.next_state, value.delivery_count)
             elif value.state is DeliveryState.ACQUIRED:
-                fate = (DeliveryState.AVAILABLE, value.delivery_count - 1)
+                durable_state = (DeliveryState.AVAILABLE, value.delivery_count - 1)
             else:
-                fate = (value.state, value.delivery_count)
-            runs.put(run.first_offset, run.end_offset, fate)
+                durable_state = (value.state, value.delivery_count)
+            runs.put(run.first_offset, run.end_offset, durable_state)
         while (first := next(iter(runs), None)) is not None and first.value[0].is_final:
             runs.drop_before(first.end_offset)
         return runs.start_offset, [StateBatch(run.first_offset, run.end_offset, *run.value) for run in runs]

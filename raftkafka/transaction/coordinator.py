@@ -67,7 +67,7 @@ class _Request:
     transactional_id: str
     decide: Decide
     done: Callable[[Decision], None]
-    refuse: Callable[[ApiError], None]
+    reject: Callable[[ApiError], None]
     deadline_ms: int
     waits_for_commit: bool = False
     """Whether the request waits until the id has no uncommitted record. A producer that retries InitProducerId while the log cannot commit
@@ -147,20 +147,20 @@ class TransactionCoordinator:
         result back.
         """
         # Markers of a committed decision are safe to send during a lapse, but the record that completes the transaction has to wait.
-        for ending in () if self._runtime.is_paused else self._markers.finished():
+        for completion in () if self._runtime.is_paused else self._markers.finished():
             try:
-                self._complete(ending, Instant(now_ms, wall_ms))
+                self._complete(completion, Instant(now_ms, wall_ms))
             except ApiError:
                 # the shard is still starting or is paused; a shard that has resigned leaves no pending completions
-                self._markers.finish_later(ending)
+                self._markers.finish_later(completion)
         return self._markers.take(now_ms)
 
-    def _complete(self, ending: PendingCompletion, instant: Instant) -> None:
-        self._runtime.operate(ending.state_partition, lambda shard: shard.complete(ending, instant), instant)
+    def _complete(self, completion: PendingCompletion, instant: Instant) -> None:
+        self._runtime.operate(completion.state_partition, lambda shard: shard.complete(completion, instant), instant)
 
-    def answered(self, batch: MarkerBatch, response: WriteTxnMarkersResponse | None) -> None:
+    def on_markers_response(self, batch: MarkerBatch, response: WriteTxnMarkersResponse | None) -> None:
         """Handles a broker's WriteTxnMarkers response. None means that the outcome is unknown."""
-        self._markers.answered(batch, response)
+        self._markers.on_markers_response(batch, response)
 
     def drain(self) -> list[Observed]:
         """Returns the events that were reported since the last call."""
@@ -205,13 +205,13 @@ class TransactionCoordinator:
         try:
             self._runtime.operate(self._partition_of(request.transactional_id), operation, instant)
         except ApiError as error:
-            request.refuse(error)
+            request.reject(error)
             return
         if needs_producer_id:
 
             def allocated(result: int | ApiError) -> None:
                 if isinstance(result, ApiError):
-                    request.refuse(result)
+                    request.reject(result)
                 else:
                     request.new_producer_id = result
                     self._begin(request, max(instant, self._runtime.now))
@@ -225,19 +225,19 @@ class TransactionCoordinator:
             self._begin(request, later)
 
         if request.waits_for_commit and shard.state.is_pending(transactional_id):
-            shard.after_commit(lambda error, later: request.refuse(error) if error is not None else again(later), instant)
+            shard.after_commit(lambda error, later: request.reject(error) if error is not None else again(later), instant)
             return
         try:
             decision = request.decide(shard.find(transactional_id), shard, request.new_producer_id, instant)
         except ApiError as error:
             if error.code is not ErrorCode.CONCURRENT_TRANSACTIONS or instant.now_ms >= request.deadline_ms:
                 raise
-            shard.wait(transactional_id, again, request.refuse, deadline_ms=request.deadline_ms)
+            shard.wait(transactional_id, again, request.reject, deadline_ms=request.deadline_ms)
             return
 
         def committed(error: ApiError | None, later: Instant) -> None:
             if error is not None:
-                request.refuse(error)
+                request.reject(error)
             elif decision.fences:
                 again(later)
             else:
@@ -256,10 +256,10 @@ class TransactionCoordinator:
         """Handles InitProducerId, versions 0 to 5, for a producer with a transactional id."""
         instant = Instant(now_ms, wall_ms)
 
-        def refuse(error: ApiError) -> None:
+        def reject(error: ApiError) -> None:
             done(InitProducerIdResponse(error_code=client_error(error), producer_id=NO_PRODUCER_ID, producer_epoch=NO_PRODUCER_EPOCH))
 
-        def answer(decision: Decision) -> None:
+        def respond(decision: Decision) -> None:
             done(InitProducerIdResponse(producer_id=decision.producer.producer_id, producer_epoch=decision.producer.epoch))
 
         expected = Producer(request.producer_id, request.producer_epoch) if request.producer_id != NO_PRODUCER_ID else None
@@ -278,16 +278,16 @@ class TransactionCoordinator:
 
         transactional_id = request.transactional_id or ""
         if not transactional_id:
-            refuse(ApiError(ErrorCode.INVALID_REQUEST, "a transactional id is not empty"))
+            reject(ApiError(ErrorCode.INVALID_REQUEST, "a transactional id is not empty"))
         elif not 0 < request.transaction_timeout_ms <= self._settings.max_timeout_ms:
-            refuse(ApiError(ErrorCode.INVALID_TRANSACTION_TIMEOUT))
+            reject(ApiError(ErrorCode.INVALID_TRANSACTION_TIMEOUT))
         else:
             self._begin(
                 _Request(
                     transactional_id=transactional_id,
                     decide=decide,
-                    done=answer,
-                    refuse=refuse,
+                    done=respond,
+                    reject=reject,
                     deadline_ms=self._deadline(instant),
                     waits_for_commit=True,
                 ),
@@ -316,7 +316,7 @@ class TransactionCoordinator:
                 raise ApiError(ErrorCode.COORDINATOR_NOT_AVAILABLE, "the coordinator does not know of a partition yet")
             return decide_add(current, producer, partitions, client_version=client_version, wall_ms=at.wall_ms)
 
-        self._ask(transactional_id, decide, lambda decision: done(ErrorCode.NONE), done, Instant(now_ms, wall_ms))
+        self._submit(transactional_id, decide, lambda decision: done(ErrorCode.NONE), done, Instant(now_ms, wall_ms))
 
     def verify_partitions(
         self,
@@ -335,10 +335,10 @@ class TransactionCoordinator:
             codes.update(verify(current, producer, partitions))
             return Decision()
 
-        def refused(code: ErrorCode) -> None:
+        def on_error(code: ErrorCode) -> None:
             done(dict.fromkeys(partitions, code))
 
-        self._ask(transactional_id, decide, lambda decision: done(codes), refused, Instant(now_ms, wall_ms))
+        self._submit(transactional_id, decide, lambda decision: done(codes), on_error, Instant(now_ms, wall_ms))
 
     def end(
         self,
@@ -365,7 +365,7 @@ class TransactionCoordinator:
             )
 
         nobody = Producer(NO_PRODUCER_ID, NO_PRODUCER_EPOCH)
-        self._ask(
+        self._submit(
             transactional_id,
             decide,
             lambda decision: done(ErrorCode.NONE, decision.producer),
@@ -373,22 +373,22 @@ class TransactionCoordinator:
             Instant(now_ms, wall_ms),
         )
 
-    def _ask(
+    def _submit(
         self,
         transactional_id: str,
         decide: Decide,
         done: Callable[[Decision], None],
-        refused: Callable[[ErrorCode], None],
+        on_error: Callable[[ErrorCode], None],
         instant: Instant,
     ) -> None:
         if not transactional_id:
-            refused(ErrorCode.INVALID_REQUEST)
+            on_error(ErrorCode.INVALID_REQUEST)
             return
         request = _Request(
             transactional_id=transactional_id,
             decide=decide,
             done=done,
-            refuse=lambda error: refused(client_error(error)),
+            reject=lambda error: on_error(client_error(error)),
             deadline_ms=self._deadline(instant),
         )
         self._begin(request, instant)
@@ -408,7 +408,7 @@ class TransactionCoordinator:
                 remaining = self._markers.remaining(partition, transactional_id)
                 states.append(overview.describe(transactional_id, transaction, remaining))
             except ApiError as error:
-                states.append(overview.refused(transactional_id, client_error(error)))
+                states.append(overview.error_result(transactional_id, client_error(error)))
         done(DescribeTransactionsResponse(transaction_states=states))
 
     def find_owners(
@@ -426,7 +426,7 @@ class TransactionCoordinator:
             done(ListTransactionsResponse(error_code=ErrorCode.COORDINATOR_NOT_AVAILABLE))
             return
         try:
-            wanted = overview.Wanted(request, wall_ms=wall_ms)
+            wanted = overview.ListFilters(request, wall_ms=wall_ms)
         except ApiError as error:
             done(ListTransactionsResponse(error_code=error.code))
             return

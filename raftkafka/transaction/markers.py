@@ -54,7 +54,7 @@ class MarkerBatch:
 
     def request(self) -> WriteTxnMarkersRequest:
         """Returns the WriteTxnMarkers request for this batch."""
-        return WriteTxnMarkersRequest(markers=[_marker(ending, partitions) for ending, partitions in self.markers.items()])
+        return WriteTxnMarkersRequest(markers=[_marker(completion, partitions) for completion, partitions in self.markers.items()])
 
 
 class MarkerQueue:
@@ -68,37 +68,37 @@ class MarkerQueue:
         self._retry_ms = NEVER_MS
         self._finished: list[PendingCompletion] = []
 
-    def begin(self, ending: PendingCompletion) -> None:
+    def begin(self, completion: PendingCompletion) -> None:
         """Starts to send markers to all remaining partitions of a transaction."""
-        self._completions[ending.state_partition, ending.transactional_id] = ending
-        for partition in list(ending.remaining):
-            self._route(ending, partition)
-        self._finish_if_done(ending)
+        self._completions[completion.state_partition, completion.transactional_id] = completion
+        for partition in list(completion.remaining):
+            self._route(completion, partition)
+        self._finish_if_done(completion)
 
     def remaining(self, state_partition: int, transactional_id: str) -> Mapping[TopicPartition, object] | None:
         """Returns the partitions that still lack their marker, or None if no markers are being written for this id."""
-        ending = self._completions.get((state_partition, transactional_id))
-        return None if ending is None else ending.remaining
+        completion = self._completions.get((state_partition, transactional_id))
+        return None if completion is None else completion.remaining
 
     def resigned(self, state_partition: int) -> None:
         """Drops the transactions of a `__transaction_state` partition that another coordinator now owns."""
         for key in [key for key in self._completions if key[0] == state_partition]:
             del self._completions[key]
-        self._finished = [ending for ending in self._finished if ending.state_partition != state_partition]
+        self._finished = [completion for completion in self._finished if completion.state_partition != state_partition]
 
     def epoch_changed(self, state_partition: int, coordinator_epoch: int) -> None:
         """Uses the new epoch for markers from now on. If another coordinator led in between, partitions reject the old epoch."""
-        for ending in self._completions.values():
-            if ending.state_partition == state_partition:
-                ending.coordinator_epoch = coordinator_epoch
+        for completion in self._completions.values():
+            if completion.state_partition == state_partition:
+                completion.coordinator_epoch = coordinator_epoch
 
     def leaders_changed(self) -> None:
         """Reroutes every marker that is not in flight to its partition's current leader."""
-        for ending in self._completions.values():
-            for partition, batch in list(ending.remaining.items()):
+        for completion in self._completions.values():
+            for partition, batch in list(completion.remaining.items()):
                 if batch is None or self._leader_of(partition) != batch.node_id:
-                    self._route(ending, partition)
-            self._finish_if_done(ending)
+                    self._route(completion, partition)
+            self._finish_if_done(completion)
 
     def tick(self, now_ms: int) -> None:
         """Retries the failed markers if the retry delay has passed."""
@@ -106,10 +106,10 @@ class MarkerQueue:
             return
         self._retry_ms = NEVER_MS
         later, self._later = self._later, {}
-        for ending, partition in later:
-            if self._is_current(ending) and ending.remaining.get(partition, self) is None:
-                self._route(ending, partition)
-                self._finish_if_done(ending)
+        for completion, partition in later:
+            if self._is_current(completion) and completion.remaining.get(partition, self) is None:
+                self._route(completion, partition)
+                self._finish_if_done(completion)
 
     def next_deadline_ms(self) -> int:
         return self._retry_ms
@@ -130,59 +130,59 @@ class MarkerQueue:
         finished, self._finished = self._finished, []
         return finished
 
-    def finish_later(self, ending: PendingCompletion) -> None:
+    def finish_later(self, completion: PendingCompletion) -> None:
         """Makes `finished` return the transaction again, because it could not be completed now."""
-        if self._is_current(ending):
-            self._finished.append(ending)
+        if self._is_current(completion):
+            self._finished.append(completion)
 
-    def answered(self, batch: MarkerBatch, response: WriteTxnMarkersResponse | None) -> None:
+    def on_markers_response(self, batch: MarkerBatch, response: WriteTxnMarkersResponse | None) -> None:
         """Handles the response to a batch, or None if there was no response."""
         codes = _codes(response)
-        for ending, partitions in batch.markers.items():
-            if not self._is_current(ending):
+        for completion, partitions in batch.markers.items():
+            if not self._is_current(completion):
                 continue
             for partition in partitions:
-                if ending.remaining.get(partition, self) is not batch:
+                if completion.remaining.get(partition, self) is not batch:
                     continue
-                code = codes.get((ending.transaction.producer_id, partition), ErrorCode.NETWORK_EXCEPTION)
+                code = codes.get((completion.transaction.producer_id, partition), ErrorCode.NETWORK_EXCEPTION)
                 if code in (ErrorCode.NONE, ErrorCode.INVALID_PRODUCER_EPOCH):
-                    del ending.remaining[partition]
+                    del completion.remaining[partition]
                 else:
-                    self._try_later(ending, partition)
-            self._finish_if_done(ending)
+                    self._try_later(completion, partition)
+            self._finish_if_done(completion)
 
-    def _is_current(self, ending: PendingCompletion) -> bool:
-        return self._completions.get((ending.state_partition, ending.transactional_id)) is ending
+    def _is_current(self, completion: PendingCompletion) -> bool:
+        return self._completions.get((completion.state_partition, completion.transactional_id)) is completion
 
-    def _route(self, ending: PendingCompletion, partition: TopicPartition) -> None:
+    def _route(self, completion: PendingCompletion, partition: TopicPartition) -> None:
         leader = self._leader_of(partition)
         if leader is None:
-            del ending.remaining[partition]
+            del completion.remaining[partition]
         elif leader == NO_NODE:
-            self._try_later(ending, partition)
+            self._try_later(completion, partition)
         else:
             batch = self._unsent.get(leader)
             if batch is None:
                 batch = self._unsent[leader] = MarkerBatch(leader)
-            ending.remaining[partition] = batch
-            batch.markers.setdefault(ending, []).append(partition)
+            completion.remaining[partition] = batch
+            batch.markers.setdefault(completion, []).append(partition)
 
-    def _try_later(self, ending: PendingCompletion, partition: TopicPartition) -> None:
-        ending.remaining[partition] = None
-        self._later[ending, partition] = None
+    def _try_later(self, completion: PendingCompletion, partition: TopicPartition) -> None:
+        completion.remaining[partition] = None
+        self._later[completion, partition] = None
 
-    def _finish_if_done(self, ending: PendingCompletion) -> None:
-        if not ending.remaining and ending not in self._finished:
-            self._finished.append(ending)
+    def _finish_if_done(self, completion: PendingCompletion) -> None:
+        if not completion.remaining and completion not in self._finished:
+            self._finished.append(completion)
 
-    def completed(self, ending: PendingCompletion) -> None:
+    def completed(self, completion: PendingCompletion) -> None:
         """Removes a transaction whose final state has been written."""
-        if self._is_current(ending):
-            del self._completions[ending.state_partition, ending.transactional_id]
+        if self._is_current(completion):
+            del self._completions[completion.state_partition, completion.transactional_id]
 
 
-def _marker(ending: PendingCompletion, partitions: list[TopicPartition]) -> WritableTxnMarker:
-    transaction = ending.transaction
+def _marker(completion: PendingCompletion, partitions: list[TopicPartition]) -> WritableTxnMarker:
+    transaction = completion.transaction
     topics: dict[str, list[int]] = {}
     for partition in partitions:
         topics.setdefault(partition.topic, []).append(partition.partition)
@@ -191,7 +191,7 @@ def _marker(ending: PendingCompletion, partitions: list[TopicPartition]) -> Writ
         producer_epoch=transaction.producer_epoch,
         transaction_result=transaction.status.commits,
         topics=[WritableTxnMarkerTopic(name=topic, partition_indexes=indexes) for topic, indexes in topics.items()],
-        coordinator_epoch=ending.coordinator_epoch,
+        coordinator_epoch=completion.coordinator_epoch,
         transaction_version=transaction.client_version,
     )
 

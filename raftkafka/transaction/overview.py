@@ -34,7 +34,7 @@ def describe(
     )
 
 
-def refused(transactional_id: str, code: ErrorCode) -> described.TransactionState:
+def error_result(transactional_id: str, code: ErrorCode) -> described.TransactionState:
     """Returns the error result for a transactional id."""
     return described.TransactionState(error_code=code, transactional_id=transactional_id)
 
@@ -46,7 +46,7 @@ def _topics(partitions: Iterable[TopicPartition]) -> list[described.TopicData]:
     return list(topics.values())
 
 
-class Wanted:
+class ListFilters:
     """The filters of a ListTransactions request, all of which must match. Raises INVALID_REGULAR_EXPRESSION for a bad pattern."""
 
     def __init__(self, request: ListTransactionsRequest, *, wall_ms: int) -> None:
@@ -70,7 +70,7 @@ class Wanted:
         )
 
 
-def list_transactions(state: TransactionStates, wanted: Wanted) -> Iterator[TransactionState]:
+def list_transactions(state: TransactionStates, wanted: ListFilters) -> Iterator[TransactionState]:
     """Yields the transactions that pass the filters."""
     for transactional_id, transaction in state.transactions.items():
         if wanted.has(transactional_id, transaction):

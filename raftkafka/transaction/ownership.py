@@ -64,7 +64,7 @@ class OwnerSearch:
 
         def committed(error: ApiError | None, _: Instant) -> None:
             if error is None:
-                self._runtime.tell(self._scan(partition, snapshot))
+                self._runtime.send_responses(self._scan(partition, snapshot))
             else:
                 self._fail(error)
 

@@ -38,8 +38,8 @@ class _Waiting:
     """A request that waits for the previous transaction of its id to complete."""
 
     transactional_id: str
-    go_on: Callable[[Instant], None]
-    refuse: Callable[[ApiError], None]
+    resume: Callable[[Instant], None]
+    reject: Callable[[ApiError], None]
 
 
 def _ignore_result(error: ApiError | None, instant: Instant) -> None:
@@ -109,11 +109,11 @@ class TransactionShard:
         for of_id in waiting.values():
             for each in of_id:
                 self._handle.timers.cancel(each)
-                each.refuse(ApiError(ErrorCode.NOT_COORDINATOR))
+                each.reject(ApiError(ErrorCode.NOT_COORDINATOR))
 
-    def forget(self) -> Work:
-        """See `TransactionStates.forget`."""
-        return self.state.forget()
+    def free_memory(self) -> Work:
+        """See `TransactionStates.free_memory`."""
+        return self.state.free_memory()
 
     # --- called by requests
 
@@ -145,10 +145,10 @@ class TransactionShard:
         self._handle.append([transaction_record("", None, cluster_version=self.cluster_version())], committed, instant)
 
     def wait(
-        self, transactional_id: str, go_on: Callable[[Instant], None], refuse: Callable[[ApiError], None], *, deadline_ms: int
+        self, transactional_id: str, resume: Callable[[Instant], None], reject: Callable[[ApiError], None], *, deadline_ms: int
     ) -> None:
         """Parks a request. Calls the first callback when the previous transaction completes, or the second at the deadline."""
-        waiting = _Waiting(transactional_id, go_on, refuse)
+        waiting = _Waiting(transactional_id, resume, reject)
         self._waiting.setdefault(transactional_id, {})[waiting] = None
 
         def give_up(instant: Instant) -> None:
@@ -156,7 +156,7 @@ class TransactionShard:
             of_id.pop(waiting, None)
             if not of_id:
                 self._waiting.pop(transactional_id, None)
-            refuse(ApiError(ErrorCode.CONCURRENT_TRANSACTIONS, "the transaction before is still being finished"))
+            reject(ApiError(ErrorCode.CONCURRENT_TRANSACTIONS, "the transaction before is still being finished"))
 
         self._handle.timers.schedule(waiting, deadline_ms, give_up)
 
@@ -166,32 +166,32 @@ class TransactionShard:
         transaction = self.find(transactional_id)
         if transaction is None or not transaction.status.is_prepared:
             return
-        ending = PendingCompletion(
+        completion = PendingCompletion(
             state_partition=self._handle.partition,
             coordinator_epoch=self._handle.leader_epoch,
             transactional_id=transactional_id,
             transaction=transaction,
             remaining=dict.fromkeys(transaction.partitions),
         )
-        self._markers.begin(ending)
+        self._markers.begin(completion)
 
-    def complete(self, ending: PendingCompletion, instant: Instant) -> None:
+    def complete(self, completion: PendingCompletion, instant: Instant) -> None:
         """Writes the final state of a transaction whose markers are all written, and resumes the requests that waited for it."""
-        transactional_id = ending.transactional_id
+        transactional_id = completion.transactional_id
         transaction = self.find(transactional_id)
-        if transaction is not ending.transaction:
+        if transaction is not completion.transaction:
             return
         finished = Decision(transaction=completed(transaction, wall_ms=instant.wall_ms))
         try:
             self.write(transactional_id, finished, _ignore_result, instant)
         except ApiError:
             again = instant.now_ms + RETRY_MS
-            self._handle.timers.schedule(("complete", transactional_id), again, lambda later: self.complete(ending, later))
+            self._handle.timers.schedule(("complete", transactional_id), again, lambda later: self.complete(completion, later))
             return
-        self._markers.completed(ending)
+        self._markers.completed(completion)
         for waiting in self._waiting.pop(transactional_id, {}):
             self._handle.timers.cancel(waiting)
-            waiting.go_on(instant)
+            waiting.resume(instant)
 
     # --- periodic checks
 

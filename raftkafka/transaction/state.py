@@ -91,7 +91,7 @@ class TransactionStates:
         """Returns whether this id has an uncommitted record."""
         return transactional_id in self._last_offsets
 
-    def forget(self) -> Work:
+    def free_memory(self) -> Work:
         """Frees the state's memory over several steps."""
         self._uncommitted.clear()
         self._last_offsets.clear()

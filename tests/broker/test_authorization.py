@@ -276,9 +276,9 @@ def member_with_a_record(node: OneNode) -> Member:
     member = Member(node, id_of_topic(node), "a")
     member.connection.principal = "User:bob"
     member.join(TOPIC)
-    assert member.got() == []
+    assert member.acquired() == []
     assert write(node) == 0
-    assert member.got() == [(0, 0, 1)]
+    assert member.acquired() == [(0, 0, 1)]
     return member
 
 
@@ -291,7 +291,7 @@ def test_revoked_acl_applies_to_the_next_request_of_a_share_session() -> None:
     response = node.request(naming_nothing, ShareFetchResponse, version=2, connection=member.connection)
     assert [(each.error_code, each.acquired_records) for each in response.responses[0].partitions] == [(DENIED, [])]
     member.session_epoch += 1
-    assert member.say((0, 0, ACCEPT)) == DENIED
+    assert member.acknowledge((0, 0, ACCEPT)) == DENIED
 
 
 def test_broker_with_stale_acls_disconnects_share_consumers(monkeypatch: pytest.MonkeyPatch) -> None:

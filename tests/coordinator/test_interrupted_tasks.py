@@ -35,7 +35,7 @@ from tests.coordinator.fake_log import FakeLog
 from tests.coordinator.fake_session import FakeSession
 from tests.coordinator.interruptions import Run, finish, functions_called, interrupt_at_every_step, use_smallest_steps
 from tests.group.consumer.classic_member import Classic
-from tests.group.consumer.members import Member, orders, settle
+from tests.group.consumer.members import Member, orders, reconcile_all
 from tests.group.share.test_members import Member as ShareMember
 from tests.group.share.test_members import ShareWorld
 from tests.transaction.world import ORDERS
@@ -66,9 +66,9 @@ class ShareStateWorld:
     def time(self) -> tuple[int, int]:
         return self.now_ms, self.now_ms
 
-    def initialize(self, answered: Callable[..., None] = lambda answers, instant: None) -> None:
-        questions = dict.fromkeys(PARTITIONS, ShareStateRequest(state_epoch=1, start_offset=7))
-        self.coordinator.ask(StateApi.INITIALIZE, "g", questions, answered, Instant(*self.time))
+    def initialize(self, on_results: Callable[..., None] = lambda answers, instant: None) -> None:
+        state_requests = dict.fromkeys(PARTITIONS, ShareStateRequest(state_epoch=1, start_offset=7))
+        self.coordinator.handle_request(StateApi.INITIALIZE, "g", state_requests, on_results, Instant(*self.time))
 
     def states(self) -> dict[ShareKey, int]:
         shard = self.coordinator.active_shard(0, 1)
@@ -121,7 +121,7 @@ def share_members(world: ShareWorld, count: int) -> list[ShareMember]:
     members = [ShareMember(world, f"s{number}", group="share") for number in range(count)]
     for member in members:
         member.beat("orders")
-    world.answer()
+    world.respond()
     return members
 
 
@@ -138,7 +138,7 @@ def all_kinds_of_group() -> ShareWorld:
 
 def member_count(world: ShareWorld) -> int:
     table = world.coordinator.table("g")
-    return sum(len(group.members) for groups in (table.machines, table.consumers, table.shares) for group in groups.values())
+    return sum(len(group.members) for groups in (table.classic_groups, table.consumers, table.shares) for group in groups.values())
 
 
 def members_now_and_later(world: ShareWorld) -> tuple[int, int]:
@@ -163,10 +163,10 @@ def assign_consumer_group() -> Scenario:
         world.work()
     world.topics.change("orders", 7)
     world.advance(2_000)
-    members[0].ask()
+    members[0].beat()
 
     def result() -> object:
-        settle(*members, rounds=15)
+        reconcile_all(*members, rounds=15)
         return sorted(len(member.partitions) for member in members)
 
     return Scenario(world, result, [3, 3, 3])
@@ -179,7 +179,7 @@ def assign_ranges() -> Scenario:
         member.join()
 
     def result() -> object:
-        settle(*members, rounds=15)
+        reconcile_all(*members, rounds=15)
         return [member.has for member in members]
 
     return Scenario(world, result, [orders(0, 1), orders(2, 3)])
@@ -360,7 +360,7 @@ def write_share_states() -> Scenario:
 
     def result() -> object:
         written = {key.partition for key in world.states()}
-        return [{key: (not answer.error_code) == (key in written) for key, answer in answers.items()} for answers in responses]
+        return [{key: (not respond.error_code) == (key in written) for key, respond in answers.items()} for answers in responses]
 
     return Scenario(world, result, [dict.fromkeys(PARTITIONS, True)])
 

@@ -16,7 +16,7 @@ from raftkafka.coordinator.timers import NEVER_MS, Instant
 from tests.coordinator.fake_log import FakeLog
 
 
-class Memory:
+class RecordingShard:
     """A shard whose state is the list of its records. It needs two steps to start."""
 
     def __init__(self, handle: ShardHandle) -> None:
@@ -48,17 +48,17 @@ class Memory:
     def end(self, instant: Instant) -> None:
         self.events.append("ended")
 
-    def forget(self) -> Work:
+    def free_memory(self) -> Work:
         yield 1
         self.events.append("forgotten")
 
 
-class Runtime(CoordinatorRuntime[Memory]):
+class Runtime(CoordinatorRuntime[RecordingShard]):
     """A runtime with its own scheduler."""
 
     def __init__(self, log: FakeLog, **settings: Any) -> None:
         self.slices = Slices()
-        super().__init__(topic="numbers", log=log, open_shard=Memory, slices=self.slices, **{"commit_timeout_ms": 100, **settings})
+        super().__init__(topic="numbers", log=log, open_shard=RecordingShard, slices=self.slices, **{"commit_timeout_ms": 100, **settings})
 
     def work(self) -> Runtime:
         """Runs all background tasks to completion."""
@@ -292,7 +292,7 @@ def test_append_inside_a_callback_keeps_callbacks_in_order() -> None:
     assert order == ["first", "second", "third"]
 
 
-def cut_off(log: FakeLog, *, from_ms: int, until_ms: int, expires_ms: int = NEVER_MS) -> Runtime:
+def with_lapse(log: FakeLog, *, from_ms: int, until_ms: int, expires_ms: int = NEVER_MS) -> Runtime:
     """Returns a runtime whose broker session has lapsed between the two times."""
     return started(
         log, session_lost=lambda now_ms: from_ms <= now_ms < until_ms, session_expired=lambda now_ms: expires_ms <= now_ms < until_ms
@@ -300,7 +300,7 @@ def cut_off(log: FakeLog, *, from_ms: int, until_ms: int, expires_ms: int = NEVE
 
 
 def test_no_operation_runs_during_a_lapse() -> None:
-    runtime = cut_off(FakeLog(), from_ms=10, until_ms=1_000)
+    runtime = with_lapse(FakeLog(), from_ms=10, until_ms=1_000)
     shard = runtime.shard(3)
     shard.handle.timers.schedule("late", 20, lambda instant: pytest.fail("nothing is decided meanwhile"))
     runtime.tick(at(10))
@@ -314,14 +314,14 @@ def test_no_operation_runs_during_a_lapse() -> None:
 
 def test_request_notices_a_lost_session_before_any_tick() -> None:
     """A process that was paused finds requests waiting when it resumes."""
-    runtime = cut_off(FakeLog(), from_ms=10, until_ms=1_000)
+    runtime = with_lapse(FakeLog(), from_ms=10, until_ms=1_000)
     with pytest.raises(ApiError, match="NOT_COORDINATOR"):
         runtime.operate(3, lambda shard: pytest.fail("it must not be asked"), at(500))
 
 
 def test_commit_waiters_continue_after_a_lapse() -> None:
     log = FakeLog(commits_at_once=False)
-    runtime = cut_off(log, from_ms=10, until_ms=1_000)
+    runtime = with_lapse(log, from_ms=10, until_ms=1_000)
     shard, first, second = runtime.shard(3), Outcome(), Outcome()
     shard.handle.append(records("a"), first, at(1))
     shard.handle.append(records("b"), second, at(1))
@@ -338,7 +338,7 @@ def test_commit_waiters_continue_after_a_lapse() -> None:
 
 def test_expiry_acknowledges_committed_writes_and_rejects_everything_else() -> None:
     log = FakeLog(commits_at_once=False)
-    runtime = cut_off(log, from_ms=10, expires_ms=500, until_ms=1_000)
+    runtime = with_lapse(log, from_ms=10, expires_ms=500, until_ms=1_000)
     shard, committed, read, pending = runtime.shard(3), Outcome(), Outcome(), Outcome()
     shard.handle.append(records("a"), committed, at(1))
     shard.handle.after_commit(read, at(1))
@@ -353,7 +353,7 @@ def test_expiry_acknowledges_committed_writes_and_rejects_everything_else() -> N
 
 
 def test_resigning_during_a_lapse_discards_paused_tasks() -> None:
-    runtime = cut_off(FakeLog(), from_ms=10, until_ms=1_000)
+    runtime = with_lapse(FakeLog(), from_ms=10, until_ms=1_000)
     runtime.shard(3).handle.run_task(pytest.fail("the term is over") for _ in range(1))
     runtime.tick(at(10))
     runtime.work().resigned(3, at(20))
@@ -364,7 +364,7 @@ def test_resigning_during_a_lapse_discards_paused_tasks() -> None:
 
 def test_shard_is_reloaded_if_its_log_changed_between_two_epochs() -> None:
     log = FakeLog()
-    runtime = cut_off(log, from_ms=10, until_ms=1_000)
+    runtime = with_lapse(log, from_ms=10, until_ms=1_000)
     runtime.tick(at(10))
     started(log).shard(3).handle.append(records("a"), Outcome(), at(20))
     runtime.elected(3, 3, at(1_000))

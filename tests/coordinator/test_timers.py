@@ -51,24 +51,24 @@ Step = tuple[str, str, int]
     st.lists(st.tuples(st.sampled_from(["schedule", "schedule", "cancel", "run"]), st.sampled_from("abc"), st.integers(0, 30)), max_size=40)
 )
 def test_timers_match_the_model(steps: list[Step]) -> None:
-    timers, twin = Timers(), dict[str, int]()
+    timers, model = Timers(), dict[str, int]()
     ran: list[str] = []
     now_ms = 0
     for what, key, value in steps:
         match what:
             case "schedule":
-                twin[key] = now_ms + value
+                model[key] = now_ms + value
                 timers.schedule(key, now_ms + value, lambda instant, key=key: ran.append(key))  # type: ignore[misc]
             case "cancel":
-                twin.pop(key, None)
+                model.pop(key, None)
                 timers.cancel(key)
             case _:
                 now_ms += value
-                due = {key for key, deadline_ms in twin.items() if deadline_ms <= now_ms}
+                due = {key for key, deadline_ms in model.items() if deadline_ms <= now_ms}
                 ran.clear()
                 timers.run_due(Instant(now_ms, 0))
                 assert len(ran) == len(due)
                 assert set(ran) == due
-                twin = {key: deadline_ms for key, deadline_ms in twin.items() if key not in due}
-        assert timers.next_deadline_ms() <= min(twin.values(), default=NEVER_MS)
-        assert len(timers) == len(twin)
+                model = {key: deadline_ms for key, deadline_ms in model.items() if key not in due}
+        assert timers.next_deadline_ms() <= min(model.values(), default=NEVER_MS)
+        assert len(timers) == len(model)

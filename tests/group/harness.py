@@ -80,7 +80,7 @@ class Topics:
             self._names = tuple(sorted(self.ids))
 
 
-class Answer(Generic[T]):
+class CapturedResponse(Generic[T]):
     """Captures a response after a round trip through the wire format. It is falsy until the response arrives."""
 
     def __init__(self, version: int) -> None:
@@ -187,12 +187,12 @@ class World:
         self.coordinator.topics_deleted({name: self.topics.ids[name]}, *self.time)
         self.work()
 
-    def call(self, method: Callable[..., None], request: object, version: int, client_id: str | None = "app") -> Answer[Any]:
+    def call(self, method: Callable[..., None], request: object, version: int, client_id: str | None = "app") -> CapturedResponse[Any]:
         """Calls a method of the coordinator with the request after a round trip through the wire format."""
         read, _ = read_message(type(request), version, write_message(request, version))
-        answer: Answer[Any] = Answer(version)
-        method(read, Context(api_version=version, client_id=client_id), answer.done, *self.time)
-        return answer
+        response: CapturedResponse[Any] = CapturedResponse(version)
+        method(read, Context(api_version=version, client_id=client_id), response.done, *self.time)
+        return response
 
     def join(
         self,
@@ -205,7 +205,7 @@ class World:
         protocols: dict[str, bytes] | None = None,
         session_ms: int = 10_000,
         rebalance_ms: int = 60_000,
-    ) -> Answer[JoinGroupResponse]:
+    ) -> CapturedResponse[JoinGroupResponse]:
         chosen = {"range": subscription("orders")} if protocols is None else protocols
         request = JoinGroupRequest(
             group_id=group,
@@ -233,7 +233,7 @@ class World:
         version: int = 5,
         protocol_type: str | None = "consumer",
         protocol: str | None = "range",
-    ) -> Answer[SyncGroupResponse]:
+    ) -> CapturedResponse[SyncGroupResponse]:
         request = SyncGroupRequest(
             group_id=group,
             generation_id=generation,
@@ -247,10 +247,10 @@ class World:
 
     def heartbeat(self, member_id: str, generation: int, *, group: str = "g", instance: str | None = None) -> int:
         request = HeartbeatRequest(group_id=group, generation_id=generation, member_id=member_id, group_instance_id=instance)
-        answer: Answer[HeartbeatResponse] = self.call(self.coordinator.heartbeat, request, 4)
-        return answer.value.error_code
+        response: CapturedResponse[HeartbeatResponse] = self.call(self.coordinator.heartbeat, request, 4)
+        return response.value.error_code
 
-    def leave(self, *members: MemberIdentity, group: str = "g", version: int = 5) -> Answer[LeaveGroupResponse]:
+    def leave(self, *members: MemberIdentity, group: str = "g", version: int = 5) -> CapturedResponse[LeaveGroupResponse]:
         request = LeaveGroupRequest(group_id=group, members=list(members))
         if version < 3:
             request = LeaveGroupRequest(group_id=group, member_id=members[0].member_id)
@@ -269,7 +269,7 @@ class World:
         version: int = 9,
         retention_ms: int = -1,
         instance: str | None = None,
-    ) -> Answer[OffsetCommitResponse]:
+    ) -> CapturedResponse[OffsetCommitResponse]:
         request = OffsetCommitRequest(
             group_id=group,
             generation_id_or_member_epoch=generation,
@@ -294,14 +294,14 @@ class World:
 
     def fetch_offsets(
         self, topics: dict[str, list[int]] | None, *, group: str = "g", version: int = 9, require_stable: bool = False
-    ) -> Answer[OffsetFetchResponse]:
-        asked = None
+    ) -> CapturedResponse[OffsetFetchResponse]:
+        requested = None
         if topics is not None:
-            asked = [
+            requested = [
                 OffsetFetchRequestTopics(name=name, topic_id=self.topics.id_of(name) or bytes(16), partition_indexes=partitions)
                 for name, partitions in topics.items()
             ]
-        request = OffsetFetchRequest(groups=[OffsetFetchRequestGroup(group_id=group, topics=asked)], require_stable=require_stable)
+        request = OffsetFetchRequest(groups=[OffsetFetchRequestGroup(group_id=group, topics=requested)], require_stable=require_stable)
         return self.call(self.coordinator.offset_fetch, request, version)
 
     def offset(self, topic: str = "orders", partition: int = 0, *, group: str = "g") -> int:

@@ -134,8 +134,8 @@ def test_offset_delete_rejects_subscribed_topics() -> None:
 def test_offset_delete_reports_unknown_partitions() -> None:
     world = World()
     world.commit_code(7, group="simple")
-    answer = delete_offsets(world, "orders", 4, -1, 0, 0, group="simple")
-    assert [(each.partition_index, each.error_code) for each in answer.topics[0].partitions] == [
+    response = delete_offsets(world, "orders", 4, -1, 0, 0, group="simple")
+    assert [(each.partition_index, each.error_code) for each in response.topics[0].partitions] == [
         (4, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION),
         (-1, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION),
         (0, ErrorCode.NONE),

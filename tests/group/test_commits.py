@@ -34,9 +34,9 @@ def test_commit_without_a_generation_makes_a_simple_group() -> None:
     world = World()
     assert world.commit_code(7, group="simple") == ErrorCode.NONE
     assert world.offset(group="simple") == 7
-    machine = world.coordinator.table("simple").find("simple")
-    assert machine is not None
-    assert (machine.state.value, machine.protocol_type) == ("Empty", None)
+    classic_group = world.coordinator.table("simple").find("simple")
+    assert classic_group is not None
+    assert (classic_group.state.value, classic_group.protocol_type) == ("Empty", None)
 
 
 def test_admin_commit_requires_an_empty_group() -> None:
@@ -141,9 +141,9 @@ def test_commit_fails_when_the_append_fails() -> None:
 def test_fetch_of_one_group_in_old_versions(version: int) -> None:
     world = World()
     world.commit_code(5)
-    asked = [OffsetFetchRequestTopic(name="orders", partition_indexes=[0, 1])]
-    answer = world.call(world.coordinator.offset_fetch, OffsetFetchRequest(group_id="g", topics=asked), version).value
-    assert [partition.committed_offset for partition in answer.topics[0].partitions] == [5, -1]
+    requested = [OffsetFetchRequestTopic(name="orders", partition_indexes=[0, 1])]
+    response = world.call(world.coordinator.offset_fetch, OffsetFetchRequest(group_id="g", topics=requested), version).value
+    assert [partition.committed_offset for partition in response.topics[0].partitions] == [5, -1]
 
 
 def test_fetch_of_all_topics() -> None:
@@ -185,12 +185,12 @@ def test_old_fetch_versions_report_not_coordinator(version: int) -> None:
     """Before version 2 the response has no top-level error code, so each partition carries it."""
     world = World()
     world.coordinator.resigned(0, *world.time)
-    asked = [OffsetFetchRequestTopic(name="orders", partition_indexes=[0])]
-    answer = world.call(world.coordinator.offset_fetch, OffsetFetchRequest(group_id="g", topics=asked), version).value
+    requested = [OffsetFetchRequestTopic(name="orders", partition_indexes=[0])]
+    response = world.call(world.coordinator.offset_fetch, OffsetFetchRequest(group_id="g", topics=requested), version).value
     if version >= 2:
-        assert answer.error_code == ErrorCode.NOT_COORDINATOR
+        assert response.error_code == ErrorCode.NOT_COORDINATOR
     else:
-        assert answer.topics[0].partitions[0].error_code == ErrorCode.NOT_COORDINATOR
+        assert response.topics[0].partitions[0].error_code == ErrorCode.NOT_COORDINATOR
 
 
 def test_fetch_of_several_groups_of_several_coordinators() -> None:
@@ -200,8 +200,8 @@ def test_fetch_of_several_groups_of_several_coordinators() -> None:
     for number, name in enumerate(names):
         world.commit_code(number, group=name)
     world.coordinator.resigned(1, *world.time)
-    asked = [OffsetFetchRequestTopics(name="orders", partition_indexes=[0])]
-    request = OffsetFetchRequest(groups=[OffsetFetchRequestGroup(group_id=name, topics=asked) for name in names])
+    requested = [OffsetFetchRequestTopics(name="orders", partition_indexes=[0])]
+    request = OffsetFetchRequest(groups=[OffsetFetchRequestGroup(group_id=name, topics=requested) for name in names])
     groups = world.call(world.coordinator.offset_fetch, request, 8).value.groups
     assert [group.group_id for group in groups] == names
     assert {group.error_code for group in groups} == {ErrorCode.NONE, ErrorCode.NOT_COORDINATOR}

@@ -33,7 +33,7 @@ def stall(world: World, duration_ms: int) -> None:
 
 
 def group_of(world: World) -> ClassicGroup:
-    return world.coordinator.table("g").machines["g"]
+    return world.coordinator.table("g").classic_groups["g"]
 
 
 @pytest.mark.parametrize(("serving_ms", "lapsed_ms"), [(5_000, 1_000), (100, 100), (20, 180)])

@@ -14,24 +14,24 @@ from tests.group.harness import World, subscription
 
 
 def state(world: World, group: str = "g") -> str:
-    machine = world.coordinator.table(group).find(group)
-    return "Dead" if machine is None else machine.state.value
+    classic_group = world.coordinator.table(group).find(group)
+    return "Dead" if classic_group is None else classic_group.state.value
 
 
 def test_first_join_gets_a_member_id_from_client_id_and_uuid() -> None:
     """KIP-394: from version 4 on, a member must join again with the id that it is given."""
-    answer = World().join().value
-    assert answer.error_code == ErrorCode.MEMBER_ID_REQUIRED
-    assert re.fullmatch(r"app-[0-9a-f]{8}-[0-9a-f]{4}-4[0-9a-f]{3}-[89ab][0-9a-f]{3}-[0-9a-f]{12}", answer.member_id)
+    response = World().join().value
+    assert response.error_code == ErrorCode.MEMBER_ID_REQUIRED
+    assert re.fullmatch(r"app-[0-9a-f]{8}-[0-9a-f]{4}-4[0-9a-f]{3}-[89ab][0-9a-f]{3}-[0-9a-f]{12}", response.member_id)
 
 
 def test_old_join_version_needs_no_member_id() -> None:
     world = World()
-    answer = world.join(version=3)
+    response = world.join(version=3)
     world.advance(0)
-    assert answer.value.error_code == ErrorCode.NONE
-    assert answer.value.generation_id == 1
-    assert answer.value.leader == answer.value.member_id
+    assert response.value.error_code == ErrorCode.NONE
+    assert response.value.generation_id == 1
+    assert response.value.leader == response.value.member_id
 
 
 def test_full_rebalance_gives_each_member_its_assignment() -> None:
@@ -61,11 +61,11 @@ def test_assignments_are_sent_only_after_their_commit() -> None:
     member = world.new_id()
     join = world.join(member)
     world.advance(0)
-    answer = world.sync(member, join.value.generation_id, {member: b"A"})
-    assert not answer
+    response = world.sync(member, join.value.generation_id, {member: b"A"})
+    assert not response
     assert state(world) == "CompletingRebalance"
     world.commit()
-    assert answer.value.assignment == b"A"
+    assert response.value.assignment == b"A"
     assert state(world) == "Stable"
 
 
@@ -105,7 +105,7 @@ def test_members_that_do_not_rejoin_in_time_are_removed() -> None:
     assert not joining
     world.advance(1)
     assert joining.value.generation_id == 2
-    assert len(world.coordinator.table("g").machines["g"].members) == 2
+    assert len(world.coordinator.table("g").classic_groups["g"].members) == 2
 
 
 def test_join_during_the_sync_phase_restarts_the_rebalance() -> None:
@@ -179,13 +179,13 @@ def test_group_max_size_is_enforced() -> None:
 
 def test_protocol_is_the_one_most_members_prefer_among_those_all_support() -> None:
     world = World()
-    wishes = [
+    subscribed = [
         {"a": b"1", "b": b"1", "c": b"1"},
         {"b": b"2", "a": b"2"},
         {"b": b"3", "a": b"3", "d": b"3"},
     ]
-    ids = [world.new_id(protocols=wish) for wish in wishes]
-    joins = [world.join(member_id, protocols=wish) for member_id, wish in zip(ids, wishes, strict=True)]
+    ids = [world.new_id(protocols=wish) for wish in subscribed]
+    joins = [world.join(member_id, protocols=wish) for member_id, wish in zip(ids, subscribed, strict=True)]
     world.advance(0)
     assert joins[0].value.protocol_name == "b"
     assert [member.metadata for member in joins[0].value.members] == [b"1", b"2", b"3"]
@@ -245,7 +245,7 @@ def test_members_that_never_sync_are_removed_after_the_rebalance_timeout() -> No
     waiting = world.sync(second, 1)
     world.advance(20_000)
     assert waiting.value.error_code == ErrorCode.REBALANCE_IN_PROGRESS
-    assert list(world.coordinator.table("g").machines["g"].members) == [second]
+    assert list(world.coordinator.table("g").classic_groups["g"].members) == [second]
     assert world.join(second).value.leader == second
 
 
@@ -271,8 +271,8 @@ def test_new_member_expires_while_its_join_is_pending() -> None:
 def test_leave_triggers_a_rebalance_and_the_last_leave_empties_the_group() -> None:
     world = World()
     first, second = world.stable(2)
-    answer = world.leave(MemberIdentity(member_id=first, reason="done")).value
-    assert [(member.member_id, member.error_code) for member in answer.members] == [(first, ErrorCode.NONE)]
+    response = world.leave(MemberIdentity(member_id=first, reason="done")).value
+    assert [(member.member_id, member.error_code) for member in response.members] == [(first, ErrorCode.NONE)]
     assert state(world) == "PreparingRebalance"
     world.join(second)
     assert state(world) == "CompletingRebalance"
@@ -300,8 +300,10 @@ def test_leave_returns_a_code_per_member_or_one_code_in_old_versions() -> None:
     world = World()
     (member,) = world.stable()
     pending = world.new_id()
-    answer = world.leave(MemberIdentity(member_id="nobody"), MemberIdentity(member_id=pending), MemberIdentity(group_instance_id="i")).value
-    assert [each.error_code for each in answer.members] == [
+    response = world.leave(
+        MemberIdentity(member_id="nobody"), MemberIdentity(member_id=pending), MemberIdentity(group_instance_id="i")
+    ).value
+    assert [each.error_code for each in response.members] == [
         ErrorCode.UNKNOWN_MEMBER_ID,
         ErrorCode.NONE,
         ErrorCode.UNKNOWN_MEMBER_ID,
@@ -317,10 +319,10 @@ def test_leave_responds_after_the_empty_group_is_committed() -> None:
     world = World(log=log)
     (member,) = world.stable()
     log.commits_at_once = False
-    answer = world.leave(MemberIdentity(member_id=member))
-    assert not answer
+    response = world.leave(MemberIdentity(member_id=member))
+    assert not response
     world.commit()
-    assert answer.value.error_code == ErrorCode.NONE
+    assert response.value.error_code == ErrorCode.NONE
 
 
 def test_another_member_becomes_leader_when_the_leader_leaves() -> None:
@@ -366,9 +368,9 @@ def test_commit_timeout_fails_the_sync_and_restarts_the_rebalance() -> None:
     world.join(member)
     world.advance(0)
     log.commits_at_once = False
-    answer = world.sync(member, 1, {member: b"A"})
+    response = world.sync(member, 1, {member: b"A"})
     world.advance(5_000)
-    assert answer.value.error_code == ErrorCode.COORDINATOR_NOT_AVAILABLE
+    assert response.value.error_code == ErrorCode.COORDINATOR_NOT_AVAILABLE
     assert state(world) == "PreparingRebalance"
 
 
@@ -446,10 +448,10 @@ def test_generation_whose_assignment_was_not_committed_is_unknown_to_the_next_co
     log.commits_at_once = False
     rejoin = world.join(first)
     assert rejoin.value.generation_id == 2
-    answer = world.sync(first, 2, {first: b"new"})
+    response = world.sync(first, 2, {first: b"new"})
     log.lose_uncommitted(0)
     world.fail_over()
-    assert answer.value.error_code == ErrorCode.NOT_COORDINATOR
+    assert response.value.error_code == ErrorCode.NOT_COORDINATOR
     assert world.heartbeat(first, 2) == ErrorCode.ILLEGAL_GENERATION
     assert world.heartbeat(first, 1) == ErrorCode.NONE
 

@@ -21,7 +21,7 @@ from raftkafka.protocol.messages.leave_group import MemberIdentity
 from raftkafka.protocol.messages.sync_group import SyncGroupResponse
 from raftkafka.storage.record_batch import batches
 from tests.coordinator.fake_log import FakeLog
-from tests.group.harness import Answer, World
+from tests.group.harness import CapturedResponse, World
 
 GROUPS = ("a", "b")
 
@@ -35,19 +35,19 @@ class Client:
         self.member_id = ""
         self.generation = -1
         self.leads: list[str] | None = None
-        self.joining: Answer[JoinGroupResponse] | None = None
-        self.syncing: Answer[SyncGroupResponse] | None = None
+        self.joining: CapturedResponse[JoinGroupResponse] | None = None
+        self.syncing: CapturedResponse[SyncGroupResponse] | None = None
 
-    def take_answers(self) -> None:
+    def apply_responses(self) -> None:
         if self.joining:
-            answer = self.joining.value
+            response = self.joining.value
             self.joining = None
-            if answer.error_code == ErrorCode.NONE:
-                self.generation = answer.generation_id
-                self.leads = [member.member_id for member in answer.members] if answer.members else None
-            if answer.error_code in (ErrorCode.NONE, ErrorCode.MEMBER_ID_REQUIRED):
-                self.member_id = answer.member_id
-            elif answer.error_code in (ErrorCode.UNKNOWN_MEMBER_ID, ErrorCode.FENCED_INSTANCE_ID):
+            if response.error_code == ErrorCode.NONE:
+                self.generation = response.generation_id
+                self.leads = [member.member_id for member in response.members] if response.members else None
+            if response.error_code in (ErrorCode.NONE, ErrorCode.MEMBER_ID_REQUIRED):
+                self.member_id = response.member_id
+            elif response.error_code in (ErrorCode.UNKNOWN_MEMBER_ID, ErrorCode.FENCED_INSTANCE_ID):
                 self.member_id = ""
 
 
@@ -79,12 +79,12 @@ class Run:
         members = [each for each in self.clients if each.group == client.group]
         for _ in range(2):
             for member in members:
-                member.take_answers()
+                member.apply_responses()
                 if member.joining is None:
                     self.join(member)
         self.world.advance(0)
         for member in members:
-            member.take_answers()
+            member.apply_responses()
             self.sync(member)
 
     def heartbeat(self, client: Client) -> None:
@@ -129,7 +129,7 @@ class Run:
 
     def check(self) -> None:
         for client in self.clients:
-            client.take_answers()
+            client.apply_responses()
             self._check_assignment(client)
         replayed = self._replay(self.log.end_offset(0))
         live = self.world.coordinator.table("a").state
@@ -150,27 +150,27 @@ class Run:
         """Checks C1: a member's assignment is constant within a generation, and no other member receives it."""
         if not client.syncing:
             return
-        answer, client.syncing = client.syncing.value, None
-        if answer.error_code == ErrorCode.NONE:
+        response, client.syncing = client.syncing.value, None
+        if response.error_code == ErrorCode.NONE:
             key = (client.group, client.generation, client.member_id)
-            assert self.told.setdefault(key, answer.assignment) == answer.assignment
+            assert self.told.setdefault(key, response.assignment) == response.assignment
             others = [told for (group, _, member_id), told in self.told.items() if (group, member_id) != (key[0], key[2])]
-            assert not answer.assignment or client.instance is not None or answer.assignment not in others
+            assert not response.assignment or client.instance is not None or response.assignment not in others
 
     def _check_machines(self) -> None:
         table = self.world.coordinator.table("a")
-        assert table.machines.keys() <= table.state.groups.keys()
-        for group_id, machine in table.machines.items():
-            assert (machine.leader in machine.members) == bool(machine.members)
-            assert set(machine.static_members.values()) <= machine.members.keys()
-            assert not machine.pending_members.keys() & machine.members.keys()
-            settled = self.log.high_watermark(0) == self.log.end_offset(0)
-            if machine.state is ClassicGroupState.STABLE and settled:
+        assert table.classic_groups.keys() <= table.state.groups.keys()
+        for group_id, classic_group in table.classic_groups.items():
+            assert (classic_group.leader in classic_group.members) == bool(classic_group.members)
+            assert set(classic_group.static_members.values()) <= classic_group.members.keys()
+            assert not classic_group.pending_members.keys() & classic_group.members.keys()
+            stable_group = self.log.high_watermark(0) == self.log.end_offset(0)
+            if classic_group.state is ClassicGroupState.STABLE and stable_group:
                 metadata = table.state.groups[group_id]
                 assert metadata is not None
-                assert machine.generation == metadata.generation
+                assert classic_group.generation == metadata.generation
                 assert {member.member_id: member.assignment for member in metadata.members} == {
-                    member.member_id: member.assignment for member in machine.members.values()
+                    member.member_id: member.assignment for member in classic_group.members.values()
                 }
 
     def _replay(self, end_offset: int, *, compacted: bool = False) -> GroupState:
@@ -235,4 +235,4 @@ def test_group_always_recovers(steps: list[tuple[Callable[[Run, Client], None], 
         run.check()
     run.world.advance(2_000_000)
     (member,) = run.world.stable(group="a")
-    assert run.world.coordinator.table("a").machines["a"].members.keys() == {member}
+    assert run.world.coordinator.table("a").classic_groups["a"].members.keys() == {member}

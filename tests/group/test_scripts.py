@@ -19,12 +19,12 @@ import pytest
 from raftkafka.base.errors import ErrorCode
 from raftkafka.protocol.messages.leave_group import MemberIdentity
 from tests.coordinator.fake_log import FakeLog
-from tests.group.harness import Answer, World
+from tests.group.harness import CapturedResponse, World
 
 SCRIPTS = sorted((Path(__file__).parent / "scripts").glob("*.txt"))
 
 
-class Story:
+class ScriptRunner:
     """Runs the commands of a script and collects their output."""
 
     def __init__(self) -> None:
@@ -35,7 +35,7 @@ class Story:
         self.generations: dict[str, int] = {}
         self.static: set[str] = set()
         self._shown: str | None = None
-        self.waiting: list[tuple[str, str, Answer[Any]]] = []
+        self.waiting: list[tuple[str, str, CapturedResponse[Any]]] = []
 
     def run(self, line: str) -> list[str]:
         command, *words = line.split()
@@ -43,8 +43,8 @@ class Story:
         return [*self._answers(), *(f"  * {self._named(str(event))}" for event in self.world.coordinator.drain())]
 
     def do_join(self, name: str) -> None:
-        answer = self.world.join(self.ids.get(name, ""), instance=self._instance(name))
-        self.waiting.append((name, "join", answer))
+        response = self.world.join(self.ids.get(name, ""), instance=self._instance(name))
+        self.waiting.append((name, "join", response))
 
     def do_static(self, name: str) -> None:
         self.static.add(name)
@@ -57,8 +57,8 @@ class Story:
     def do_sync(self, name: str, *assignments: str) -> None:
         pairs = (assignment.split("=") for assignment in assignments)
         given = {self.ids[member]: assignment.encode() for member, assignment in pairs}
-        answer = self.world.sync(self.ids[name], self.generations[name], given, instance=self._instance(name))
-        self.waiting.append((name, "sync", answer))
+        response = self.world.sync(self.ids[name], self.generations[name], given, instance=self._instance(name))
+        self.waiting.append((name, "sync", response))
 
     def do_heartbeat(self, name: str) -> None:
         self._code(name, "heartbeat", self.world.heartbeat(self.ids[name], self.generations[name], instance=self._instance(name)))
@@ -71,10 +71,10 @@ class Story:
         self.waiting.append((name, "leave", self.world.leave(MemberIdentity(member_id=self.ids[name]))))
 
     def do_commit(self, name: str, offset: str) -> None:
-        answer = self.world.commit_offset(
+        response = self.world.commit_offset(
             int(offset), member_id=self.ids[name], generation=self.generations[name], instance=self._instance(name)
         )
-        self.waiting.append((name, "commit", answer))
+        self.waiting.append((name, "commit", response))
 
     def do_advance(self, duration_ms: str) -> None:
         self.world.advance(int(duration_ms))
@@ -110,9 +110,9 @@ class Story:
         if self._shown is not None:
             lines.append(f"  {self._shown}")
             self._shown = None
-        for name, what, answer in self.waiting:
-            if answer:
-                lines.append(f"  {self._answer(name, what, answer.value)}")
+        for name, what, response in self.waiting:
+            if response:
+                lines.append(f"  {self._answer(name, what, response.value)}")
         self.waiting = [each for each in self.waiting if not each[2]]
         return lines
 
@@ -145,11 +145,11 @@ class Story:
 @pytest.mark.parametrize("path", SCRIPTS, ids=lambda path: path.stem)
 def test_script(path: Path) -> None:
     expected = path.read_text()
-    story = Story()
+    runner = ScriptRunner()
     lines: list[str] = []
     for line in expected.splitlines():
         if line.startswith("> "):
-            lines += [line, *story.run(line[2:])]
+            lines += [line, *runner.run(line[2:])]
         elif not line.startswith("  "):
             lines.append(line)
     happened = "\n".join(lines) + "\n"

@@ -31,12 +31,12 @@ def test_static_member_joins_without_member_id_required() -> None:
 def test_next_incarnation_takes_over_assignment_without_a_rebalance() -> None:
     world = World()
     members = stable_static(world, "one", "two")
-    answer = world.join(instance="two").value
-    assert answer.error_code == ErrorCode.NONE
-    assert answer.generation_id == 1
-    assert answer.member_id != members["two"]
-    assert answer.leader == members["one"]
-    assert world.sync(answer.member_id, 1, instance="two").value.assignment == members["two"].encode()
+    response = world.join(instance="two").value
+    assert response.error_code == ErrorCode.NONE
+    assert response.generation_id == 1
+    assert response.member_id != members["two"]
+    assert response.leader == members["one"]
+    assert world.sync(response.member_id, 1, instance="two").value.assignment == members["two"].encode()
     assert world.heartbeat(members["one"], 1) == ErrorCode.NONE
 
 
@@ -44,18 +44,18 @@ def test_new_incarnation_of_the_leader_skips_the_assignment_from_version_9_on() 
     """KIP-814: the leader gets the member list so that it can monitor their topics, but must not compute a new assignment."""
     world = World()
     members = stable_static(world, "one", "two")
-    answer = world.join(instance="one").value
-    assert answer.skip_assignment
-    assert answer.leader == answer.member_id
-    assert [member.member_id for member in answer.members] == [answer.member_id, members["two"]]
+    response = world.join(instance="one").value
+    assert response.skip_assignment
+    assert response.leader == response.member_id
+    assert [member.member_id for member in response.members] == [response.member_id, members["two"]]
 
 
 def test_new_incarnation_of_the_leader_in_an_old_version_sees_its_old_id_as_the_leader() -> None:
     world = World()
     members = stable_static(world, "one", "two")
-    answer = world.join(instance="one", version=8).value
-    assert answer.leader == members["one"]
-    assert answer.members == []
+    response = world.join(instance="one", version=8).value
+    assert response.leader == members["one"]
+    assert response.members == []
 
 
 def test_old_incarnation_is_fenced_everywhere() -> None:
@@ -96,9 +96,9 @@ def test_new_incarnation_during_the_sync_phase_triggers_a_rebalance() -> None:
 def test_new_incarnation_with_another_protocol_triggers_a_rebalance() -> None:
     world = World()
     stable_static(world, "one")
-    answer = world.join(instance="one", protocols={"sticky": subscription("orders"), "range": subscription("orders")})
-    assert answer.value.generation_id == 2
-    assert answer.value.protocol_name == "sticky"
+    response = world.join(instance="one", protocols={"sticky": subscription("orders"), "range": subscription("orders")})
+    assert response.value.generation_id == 2
+    assert response.value.protocol_name == "sticky"
 
 
 def test_replacement_waits_for_its_commit_and_is_undone_if_the_append_fails() -> None:
@@ -130,9 +130,9 @@ def test_static_member_keeps_its_place_in_a_rebalance_that_it_misses() -> None:
 def test_administrator_removes_a_static_member_by_its_instance_id() -> None:
     world = World()
     stable_static(world, "one", "two")
-    answer = world.leave(MemberIdentity(group_instance_id="two")).value
-    assert answer.members[0].error_code == ErrorCode.NONE
-    assert list(world.coordinator.table("g").machines["g"].static_members) == ["one"]
+    response = world.leave(MemberIdentity(group_instance_id="two")).value
+    assert response.members[0].error_code == ErrorCode.NONE
+    assert list(world.coordinator.table("g").classic_groups["g"].static_members) == ["one"]
 
 
 def test_static_members_survive_a_failover() -> None:
@@ -140,8 +140,8 @@ def test_static_members_survive_a_failover() -> None:
     members = stable_static(world, "one", "two")
     world.fail_over()
     assert world.heartbeat(members["two"], 1, instance="two") == ErrorCode.NONE
-    answer = world.join(instance="two").value
-    assert (answer.generation_id, answer.leader) == (1, members["one"])
+    response = world.join(instance="two").value
+    assert (response.generation_id, response.leader) == (1, members["one"])
 
 
 def test_replacement_that_is_fenced_before_its_commit_gets_one_response() -> None:

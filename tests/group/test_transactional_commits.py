@@ -13,7 +13,7 @@ from raftkafka.base.errors import ErrorCode
 from raftkafka.base.ids import TopicPartition
 from raftkafka.coordinator.records import LogEntry, LogRecord, TransactionEnd
 from raftkafka.coordinator.timers import Instant
-from raftkafka.coordinator.verification import Answered, VerificationRequest
+from raftkafka.coordinator.verification import ResultsCallback, VerificationRequest
 from raftkafka.group.records import CommittedOffset, offset_record
 from raftkafka.group.state import GroupState
 from raftkafka.protocol.messages.offset_fetch import OffsetFetchRequest, OffsetFetchRequestGroup, OffsetFetchRequestTopics
@@ -23,12 +23,12 @@ from raftkafka.protocol.messages.txn_offset_commit import (
     TxnOffsetCommitRequestTopic,
 )
 from tests.group.consumer.members import Member
-from tests.group.harness import Answer, Context, World
+from tests.group.harness import CapturedResponse, Context, World
 
 ORDERS = TopicPartition("orders", 0)
 
 
-def send_commit(world: World, offset: int, *, epoch: int = 0, version: int = 5, topic: str = "orders", **who: Any) -> Answer[Any]:
+def send_commit(world: World, offset: int, *, epoch: int = 0, version: int = 5, topic: str = "orders", **who: Any) -> CapturedResponse[Any]:
     partition = TxnOffsetCommitRequestPartition(partition_index=0, committed_offset=offset)
     request = TxnOffsetCommitRequest(
         transactional_id="t",
@@ -42,15 +42,15 @@ def send_commit(world: World, offset: int, *, epoch: int = 0, version: int = 5, 
         ],
         **who,
     )
-    answer: Answer[Any] = Answer(version)
-    world.coordinator.txn_offset_commit(request, Context(api_version=version), answer.done, *world.time)
-    return answer
+    response: CapturedResponse[Any] = CapturedResponse(version)
+    world.coordinator.txn_offset_commit(request, Context(api_version=version), response.done, *world.time)
+    return response
 
 
 def commit(world: World, offset: int, **options: Any) -> list[int]:
     """Returns the error code of the partition in a list, which is empty if there is no response yet."""
-    answer = send_commit(world, offset, **options)
-    return [answer.value.topics[0].partitions[0].error_code] if answer else []
+    response = send_commit(world, offset, **options)
+    return [response.value.topics[0].partitions[0].error_code] if response else []
 
 
 def end(world: World, *, commits: bool, epoch: int = 1) -> None:
@@ -73,9 +73,9 @@ def fetch(world: World, *, require_stable: bool = True) -> tuple[int, int]:
     """Returns the fetched offset and its error code."""
     topics = [OffsetFetchRequestTopics(name="orders", partition_indexes=[0])]
     request = OffsetFetchRequest(groups=[OffsetFetchRequestGroup(group_id="g", topics=topics)], require_stable=require_stable)
-    answer: Answer[Any] = Answer(8)
-    world.coordinator.offset_fetch(request, Context(api_version=8), answer.done, *world.time)
-    partition = answer.value.groups[0].topics[0].partitions[0]
+    response: CapturedResponse[Any] = CapturedResponse(8)
+    world.coordinator.offset_fetch(request, Context(api_version=8), response.done, *world.time)
+    partition = response.value.groups[0].topics[0].partitions[0]
     return partition.committed_offset, partition.error_code
 
 
@@ -140,29 +140,29 @@ def test_commit_with_a_member_id_requires_the_current_generation() -> None:
     assert commit(world, 10, generation_id=3, member_id="m") == [ErrorCode.ILLEGAL_GENERATION]
 
 
-class Asker:
+class FakeTransactionCoordinator:
     """A fake transaction coordinator that responds when the test tells it to."""
 
     def __init__(self) -> None:
-        self.asked: list[tuple[VerificationRequest, Answered]] = []
+        self.requests: list[tuple[VerificationRequest, ResultsCallback]] = []
 
-    def __call__(self, question: VerificationRequest, answered: Answered) -> None:
-        self.asked.append((question, answered))
+    def __call__(self, verification: VerificationRequest, on_results: ResultsCallback) -> None:
+        self.requests.append((verification, on_results))
 
     def answer(self, world: World, code: ErrorCode = ErrorCode.NONE) -> None:
-        question, answered = self.asked.pop()
-        answered(dict.fromkeys(question.partitions, code), Instant(*world.time))
+        verification, on_results = self.requests.pop()
+        on_results(dict.fromkeys(verification.partitions, code), Instant(*world.time))
 
 
 def test_kip_890_first_offsets_wait_for_verification() -> None:
     world = World()
-    world.coordinator.ask = asker = Asker()
+    world.coordinator.send_verification = transactions = FakeTransactionCoordinator()
     for version, adds in ((3, False), (5, True)):
         assert commit(world, 10, version=version) == []
-        assert asker.asked[0][0].adds == adds
-        asker.answer(world, ErrorCode.NETWORK_EXCEPTION)
+        assert transactions.requests[0][0].adds == adds
+        transactions.answer(world, ErrorCode.NETWORK_EXCEPTION)
     commit(world, 10)
-    asker.answer(world)
+    transactions.answer(world)
     assert fetch(world) == (-1, ErrorCode.UNSTABLE_OFFSET_COMMIT)
     assert commit(world, 11) == [0], "it is known now"
 
@@ -170,7 +170,7 @@ def test_kip_890_first_offsets_wait_for_verification() -> None:
 @pytest.mark.parametrize("version", range(7))
 def test_errors_of_the_transaction_coordinator_are_translated_for_the_version(version: int) -> None:
     world = World()
-    world.coordinator.ask = asker = Asker()
+    world.coordinator.send_verification = transactions = FakeTransactionCoordinator()
     expected = {
         ErrorCode.PRODUCER_FENCED: ErrorCode.INVALID_PRODUCER_EPOCH,
         ErrorCode.TRANSACTION_ABORTABLE: ErrorCode.TRANSACTION_ABORTABLE if version >= 4 else ErrorCode.INVALID_TXN_STATE,
@@ -178,17 +178,17 @@ def test_errors_of_the_transaction_coordinator_are_translated_for_the_version(ve
     }
     for code, translated in expected.items():
         response = send_commit(world, 10, version=version)
-        asker.answer(world, code)
+        transactions.answer(world, code)
         assert response.value.topics[0].partitions[0].error_code == translated
 
 
 def test_marker_invalidates_a_verification_in_flight() -> None:
     """Otherwise a late commit would stay staged forever, and block every consumer that requires stable offsets."""
     world = World()
-    world.coordinator.ask = asker = Asker()
+    world.coordinator.send_verification = transactions = FakeTransactionCoordinator()
     commit(world, 10)
     end(world, commits=False)
-    asker.answer(world)
+    transactions.answer(world)
     assert fetch(world) == (-1, 0)
 
 

@@ -9,7 +9,7 @@ import pytest
 from raftkafka.base.errors import ErrorCode
 from raftkafka.base.ids import PartitionKey
 from raftkafka.coordinator.timers import Instant
-from raftkafka.coordinator.verification import Answered, VerificationRequest
+from raftkafka.coordinator.verification import ResultsCallback, VerificationRequest
 from raftkafka.protocol.produce_codec import ProducePartitionResult
 from raftkafka.replication.markers import MarkerEntry
 from raftkafka.replication.values import ProduceEntry, ProducerTransaction
@@ -34,7 +34,7 @@ class Producer:
         self.world.create_topic(1, isr=[1], key=OTHER_KEY)
         self.world.run()
         self.node: Node = self.world[1]
-        self.asked: list[tuple[VerificationRequest, Answered]] = []
+        self.asked: list[tuple[VerificationRequest, ResultsCallback]] = []
         self.node.manager.transactional.ask = lambda question, answered: self.asked.append((question, answered))
         self.transaction = ProducerTransaction(transactional_id="t", has_own_epoch=has_own_epoch, knows_abortable=True)
 

@@ -26,24 +26,24 @@ def member_of(client: Client, group: str, **configs: str) -> Member:
 
 def test_read_committed_hides_aborted_and_open_transactions() -> None:
     client = Client(has_own_epoch=True, share_coordinator_state_topic_num_partitions="1")
-    careful = member_of(client, "careful", share_isolation_level="read_committed")
-    hasty = member_of(client, "hasty")
+    committed = member_of(client, "careful", share_isolation_level="read_committed")
+    uncommitted = member_of(client, "hasty")
     assert client.send() == 0  # offset 0, aborted at 1
-    assert hasty.got(wait_ms=1_000) == [(0, 0, 1)]
-    assert careful.got(wait_ms=1_000) == []
+    assert uncommitted.acquired(wait_ms=1_000) == [(0, 0, 1)]
+    assert committed.acquired(wait_ms=1_000) == []
     assert client.end(commits=False) == 0
     assert client.send() == 0  # offset 2, committed at 3
-    assert careful.got(wait_ms=1_000) == []
+    assert committed.acquired(wait_ms=1_000) == []
     assert client.end() == 0
-    assert careful.got(wait_ms=1_000) == [(2, 2, 1)]
-    assert hasty.got((0, 0, ACCEPT), wait_ms=1_000) == [(2, 2, 1)]
+    assert committed.acquired(wait_ms=1_000) == [(2, 2, 1)]
+    assert uncommitted.acquired((0, 0, ACCEPT), wait_ms=1_000) == [(2, 2, 1)]
 
 
 def test_deleting_a_topic_removes_its_share_counters() -> None:
     client = Client(has_own_epoch=True, share_coordinator_state_topic_num_partitions="1")
     member = member_of(client, "hasty")
     assert client.send() == 0
-    assert member.got(wait_ms=1_000) == [(0, 0, 1)]
+    assert member.acquired(wait_ms=1_000) == [(0, 0, 1)]
     client.cluster.request(DeleteTopicsRequest(topic_names=["orders"], timeout_ms=1_000), DeleteTopicsResponse, version=5)
     assert client.cluster.node.components.services.share.leader.counts.fetches == {(NO_TOPIC_ID, 0): 1}
 

@@ -12,7 +12,7 @@ import pytest
 from raftkafka.base.errors import ApiError, ErrorCode
 from raftkafka.base.ids import NO_TOPIC_ID, PartitionKey, TopicId
 from raftkafka.base.rules import NO_RULES, Rule, Rules
-from raftkafka.coordinator.share_states import NO_START_OFFSET, Answered, ShareStateRequests, ShareStateResult, StateApi
+from raftkafka.coordinator.share_states import NO_START_OFFSET, ResultsCallback, ShareStateRequests, ShareStateResult, StateApi
 from raftkafka.coordinator.timers import Instant
 from raftkafka.protocol.messages.share_fetch import AcknowledgementBatch, FetchPartition, FetchTopic, ShareFetchRequest
 from raftkafka.share.leader import ShareLeader
@@ -32,8 +32,8 @@ class World:
         self.now_ms = 0
         self.session_ends_ms = 1_000_000
         self.topics = {KEY.topic_id}
-        self.answers: list[Any] = []
-        self.questions: deque[Any] = deque()
+        self.responses: list[Any] = []
+        self.state_requests: deque[Any] = deque()
         self._start_offset = start_offset
         one, two = (bytearray(build_batch([Record(0, 0, None, b"v")])) for _ in range(2))
         two[:8] = (1).to_bytes(8, "big")
@@ -42,7 +42,7 @@ class World:
         self.log.read.side_effect = lambda key, start_offset, **_: bytes(one + two if start_offset == 0 else two)
         self.leader = ShareLeader(
             log=self.log,
-            ask=self.ask,
+            send_state_requests=self.send_state_requests,
             settings=lambda group_id: ShareSettings(),
             session_limit=lambda: 10,
             session_lost=lambda now_ms: now_ms >= self.session_ends_ms,
@@ -57,24 +57,24 @@ class World:
     def instant(self) -> Instant:
         return Instant(self.now_ms, self.now_ms)
 
-    def ask(self, api: StateApi, group_id: str, questions: ShareStateRequests, answered: Answered) -> None:
-        self.questions.append(partial(answered, {KEY: ShareStateResult(state_epoch=1, start_offset=self._start_offset)}))
+    def send_state_requests(self, api: StateApi, group_id: str, state_requests: ShareStateRequests, on_results: ResultsCallback) -> None:
+        self.state_requests.append(partial(on_results, {KEY: ShareStateResult(state_epoch=1, start_offset=self._start_offset)}))
 
     def pass_time(self, milliseconds: int) -> None:
         self.now_ms += milliseconds
         self.leader.tick(self.instant)
         self.leader.process_pending(self.instant)
 
-    def coordinator_answers(self) -> None:
-        while self.questions:
-            self.coordinator_answers_once()
+    def coordinator_responds(self) -> None:
+        while self.state_requests:
+            self.coordinator_responds_once()
 
-    def coordinator_answers_once(self) -> None:
-        self.questions.popleft()(self.instant)
+    def coordinator_responds_once(self) -> None:
+        self.state_requests.popleft()(self.instant)
         self.leader.process_pending(self.instant)
 
-    def fetch(self, *said: AcknowledgementBatch, **fields: int) -> None:
-        partition = FetchPartition(partition_index=0, acknowledgement_batches=list(said))
+    def fetch(self, *acknowledgements: AcknowledgementBatch, **fields: int) -> None:
+        partition = FetchPartition(partition_index=0, acknowledgement_batches=list(acknowledgements))
         request = ShareFetchRequest(
             group_id="workers",
             member_id="m",
@@ -90,13 +90,13 @@ class World:
             setattr(request, name, value)
         self._epoch += 1
         self.leader.fetch(
-            request, self.answers.append, self.instant, authorize=lambda topic_id: None, connection=self._connection, room=lambda: 1_000
+            request, self.responses.append, self.instant, authorize=lambda topic_id: None, connection=self._connection, room=lambda: 1_000
         )
 
     @property
-    def got(self) -> list[tuple[int, int]]:
+    def acquired(self) -> list[tuple[int, int]]:
         """The first acquired offset and the error code of each response."""
-        partitions = [answer.responses[0].partitions[0] for answer in self.answers]
+        partitions = [response.responses[0].partitions[0] for response in self.responses]
         return [(each.acquired_records[0].first_offset if each.acquired_records else -1, each.error_code) for each in partitions]
 
 
@@ -105,46 +105,46 @@ def test_leader_with_an_expired_session_delivers_no_records() -> None:
     world = World()
     world.session_ends_ms = -EXPIRY_MS
     world.fetch()
-    assert world.got == [(-1, ErrorCode.NOT_LEADER_OR_FOLLOWER)]
+    assert world.acquired == [(-1, ErrorCode.NOT_LEADER_OR_FOLLOWER)]
 
 
 def test_lock_duration_starts_with_the_response() -> None:
     """The leader acquires no new records while the request's acknowledgements wait for the share coordinator."""
     world = World()
     world.fetch()
-    world.coordinator_answers()
-    assert world.got == [(0, 0)]
+    world.coordinator_responds()
+    assert world.acquired == [(0, 0)]
     world.fetch(AcknowledgementBatch(first_offset=0, last_offset=0, acknowledge_types=[ACCEPT]))
     world.now_ms = 3_000
     world.leader.tick(world.instant)
-    assert len(world.answers) == 1
-    world.coordinator_answers()
-    assert world.got == [(0, 0), (1, 0)]
+    assert len(world.responses) == 1
+    world.coordinator_responds()
+    assert world.acquired == [(0, 0), (1, 0)]
     (led,) = world.leader.led_partitions()
     assert led.records.next_deadline_ms() == 3_000 + ShareSettings().record_lock_duration_ms
 
 
 def test_start_offset_is_written_before_any_record_is_delivered() -> None:
     """Otherwise the next leader would start at a later log end offset."""
-    world, hasty = World(NO_START_OFFSET), World(NO_START_OFFSET, frozenset({Rule.WRITE_SHARE_START}))
-    for each in (world, hasty):
+    world, uncommitted = World(NO_START_OFFSET), World(NO_START_OFFSET, frozenset({Rule.WRITE_SHARE_START}))
+    for each in (world, uncommitted):
         each.log.offset_at.return_value = 0
         each.fetch()
-        each.coordinator_answers_once()
-    assert (world.got, hasty.got) == ([], [(0, 0)])
-    world.coordinator_answers_once()
-    assert world.got == [(0, 0)]
+        each.coordinator_responds_once()
+    assert (world.acquired, uncommitted.acquired) == ([], [(0, 0)])
+    world.coordinator_responds_once()
+    assert world.acquired == [(0, 0)]
 
 
 def lapsed_with_a_waiting_fetch() -> World:
     """The member holds offset 0 and waits for more."""
     world = World()
     world.fetch()
-    world.coordinator_answers()
+    world.coordinator_responds()
     world.session_ends_ms = 0
     world.fetch()
     world.pass_time(100)
-    assert world.got == [(0, 0)]
+    assert world.acquired == [(0, 0)]
     return world
 
 
@@ -152,9 +152,9 @@ def test_a_fetch_waits_through_a_session_lapse_and_locks_are_kept() -> None:
     world = lapsed_with_a_waiting_fetch()
     world.session_ends_ms = 1_000_000
     world.pass_time(1)
-    assert world.got == [(0, 0), (1, 0)]
+    assert world.acquired == [(0, 0), (1, 0)]
     world.fetch(AcknowledgementBatch(first_offset=0, last_offset=1, acknowledge_types=[ACCEPT]))
-    world.coordinator_answers()
+    world.coordinator_responds()
     (led,) = world.leader.led_partitions()
     assert led.records.start_offset == 2
 
@@ -162,19 +162,19 @@ def test_a_fetch_waits_through_a_session_lapse_and_locks_are_kept() -> None:
 def test_a_waiting_fetch_gets_an_error_when_the_session_expires_and_locks_are_kept() -> None:
     world = lapsed_with_a_waiting_fetch()
     world.pass_time(EXPIRY_MS - 100)
-    assert world.got == [(0, 0), (-1, ErrorCode.NOT_LEADER_OR_FOLLOWER)]
+    assert world.acquired == [(0, 0), (-1, ErrorCode.NOT_LEADER_OR_FOLLOWER)]
     world.session_ends_ms = 1_000_000
     world.fetch()
-    assert world.got[-1] == (1, 0)
+    assert world.acquired[-1] == (1, 0)
 
 
 def test_a_fetch_that_began_to_wait_before_the_lapse_gets_an_error_when_the_session_expires() -> None:
     world = World(start_offset=2)
     world.fetch()
-    world.coordinator_answers()
+    world.coordinator_responds()
     world.session_ends_ms = 0
     world.pass_time(EXPIRY_MS)
-    assert world.got == [(-1, ErrorCode.NOT_LEADER_OR_FOLLOWER)]
+    assert world.acquired == [(-1, ErrorCode.NOT_LEADER_OR_FOLLOWER)]
 
 
 def test_a_fetch_whose_wait_ends_during_a_lapse_gets_an_empty_response() -> None:
@@ -182,9 +182,9 @@ def test_a_fetch_whose_wait_ends_during_a_lapse_gets_an_empty_response() -> None
     world.fetch()
     world.session_ends_ms = 400
     world.pass_time(450)
-    world.coordinator_answers()
+    world.coordinator_responds()
     world.pass_time(50)
-    assert world.got == [(-1, 0)]
+    assert world.acquired == [(-1, 0)]
 
 
 def test_a_state_that_arrives_during_a_lapse_is_loaded_afterwards() -> None:
@@ -192,17 +192,17 @@ def test_a_state_that_arrives_during_a_lapse_is_loaded_afterwards() -> None:
     world.fetch()
     world.session_ends_ms = 0
     world.log.readable.side_effect = ApiError(ErrorCode.NOT_LEADER_OR_FOLLOWER)
-    world.coordinator_answers()
+    world.coordinator_responds()
     world.session_ends_ms, world.log.readable.side_effect = 1_000_000, None
     world.pass_time(100)
-    world.coordinator_answers()
-    assert world.got == [(0, 0)]
+    world.coordinator_responds()
+    assert world.acquired == [(0, 0)]
 
 
 def test_a_deleted_topic_has_no_counters_and_the_totals_do_not_decrease() -> None:
     world = World()
     world.fetch()
-    world.coordinator_answers()
+    world.coordinator_responds()
     world.topics.clear()
     world.leader.counts.topics_deleted([KEY.topic_id])
     error = ErrorCode.UNKNOWN_TOPIC_ID
@@ -217,9 +217,9 @@ def test_an_empty_partition_is_listed_when_it_is_new_in_the_session_and_after_an
 
     def error_codes() -> list[int]:
         world.fetch()
-        world.coordinator_answers()
+        world.coordinator_responds()
         world.pass_time(500)
-        return [partition.error_code for topic in world.answers[-1].responses for partition in topic.partitions]
+        return [partition.error_code for topic in world.responses[-1].responses for partition in topic.partitions]
 
     assert [error_codes(), error_codes()] == [[0], []]
     world.log.readable.side_effect = ApiError(ErrorCode.KAFKA_STORAGE_ERROR)
@@ -232,16 +232,16 @@ def test_an_empty_partition_is_listed_when_it_is_new_in_the_session_and_after_an
 def test_a_fetch_with_min_bytes_0_waits_only_until_the_partition_is_loaded(start_offset: int, first_offset: int) -> None:
     world = World(start_offset)
     world.fetch(min_bytes=0)
-    assert not world.answers
-    world.coordinator_answers()
-    assert world.got == [(first_offset, 0)]
+    assert not world.responses
+    world.coordinator_responds()
+    assert world.acquired == [(first_offset, 0)]
 
 
 @pytest.mark.parametrize("limit", ["max_records", "max_bytes"])
 def test_a_fetch_that_allows_no_records_does_not_wait(limit: str) -> None:
     world = World()
     world.fetch(**{limit: 0})
-    assert [answer.responses for answer in world.answers] == [[]]
+    assert [response.responses for response in world.responses] == [[]]
 
 
 @pytest.mark.parametrize("fetches_first", [False, True])
@@ -249,14 +249,14 @@ def test_a_fetch_that_allows_no_records_does_not_wait(limit: str) -> None:
 def test_acknowledging_a_deleted_record_succeeds_once_the_start_offset_is_durable(log_start_offset: int, fetches_first: bool) -> None:
     world = World()
     world.fetch()
-    world.coordinator_answers()
+    world.coordinator_responds()
     world.log.readable.return_value = ReadableRange(leader_epoch=0, start_offset=log_start_offset, end_offset=2, log_end_offset=2)
     if fetches_first:
         world.fetch(min_bytes=0)
-    world.answers.clear()
+    world.responses.clear()
     world.fetch(AcknowledgementBatch(first_offset=0, last_offset=0, acknowledge_types=[ACCEPT]), max_records=0)
-    assert not world.answers
-    world.coordinator_answers()
-    assert world.answers[0].responses[0].partitions[0].acknowledge_error_code == ErrorCode.NONE
+    assert not world.responses
+    world.coordinator_responds()
+    assert world.responses[0].responses[0].partitions[0].acknowledge_error_code == ErrorCode.NONE
     (led,) = world.leader.led_partitions()
     assert led.records.start_offset == log_start_offset

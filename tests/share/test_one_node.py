@@ -72,12 +72,13 @@ class Member:
             response = self.beat()
         raise AssertionError("it got no partitions")
 
-    def fetch(self, *said: tuple[int, int, int], max_records: int = 500, wait_ms: int = 100, partition: int = 0) -> Any:
+    def fetch(self, *acknowledgements: tuple[int, int, int], max_records: int = 500, wait_ms: int = 100, partition: int = 0) -> Any:
         """Sends a ShareFetch for one partition, with acknowledgements as (first offset, last offset, type)."""
         told = [
-            share_fetch.AcknowledgementBatch(first_offset=first, last_offset=last, acknowledge_types=[kind]) for first, last, kind in said
+            share_fetch.AcknowledgementBatch(first_offset=first, last_offset=last, acknowledge_types=[kind])
+            for first, last, kind in acknowledgements
         ]
-        asked = share_fetch.FetchPartition(partition_index=partition, acknowledgement_batches=told)
+        requested = share_fetch.FetchPartition(partition_index=partition, acknowledgement_batches=told)
         request = share_fetch.ShareFetchRequest(
             group_id=self.group,
             member_id=self.name,
@@ -86,16 +87,16 @@ class Member:
             min_bytes=1,
             max_records=max_records,
             batch_size=max_records,
-            topics=[share_fetch.FetchTopic(topic_id=self.topic_id, partitions=[asked])],
+            topics=[share_fetch.FetchTopic(topic_id=self.topic_id, partitions=[requested])],
         )
         response = self.node.request(request, share_fetch.ShareFetchResponse, version=2, connection=self.connection)
         if not response.error_code:
             self.session_epoch += 1
         return response
 
-    def got(self, *said: tuple[int, int, int], **options: Any) -> list[tuple[int, int, int]]:
+    def acquired(self, *acknowledgements: tuple[int, int, int], **options: Any) -> list[tuple[int, int, int]]:
         """Fetches, and returns the acquired ranges as (first offset, last offset, delivery count)."""
-        response = self.fetch(*said, **options)
+        response = self.fetch(*acknowledgements, **options)
         assert response.error_code == ErrorCode.NONE, response.error_message
         return [
             (each.first_offset, each.last_offset, each.delivery_count)
@@ -104,21 +105,24 @@ class Member:
             for each in partition.acquired_records
         ]
 
-    def say(self, *said: tuple[int, int, int], epoch: int | None = None, renews: bool = False) -> int:
+    def acknowledge(self, *acknowledgements: tuple[int, int, int], epoch: int | None = None, renews: bool = False) -> int:
         """Sends a ShareAcknowledge, and returns the error code of the partition."""
-        told = [share_acknowledge.AcknowledgementBatch(first_offset=a, last_offset=b, acknowledge_types=[kind]) for a, b, kind in said]
+        told = [
+            share_acknowledge.AcknowledgementBatch(first_offset=a, last_offset=b, acknowledge_types=[kind])
+            for a, b, kind in acknowledgements
+        ]
         partition = share_acknowledge.AcknowledgePartition(partition_index=0, acknowledgement_batches=told)
         request = share_acknowledge.ShareAcknowledgeRequest(
             group_id=self.group,
             member_id=self.name,
             share_session_epoch=self.session_epoch if epoch is None else epoch,
             is_renew_ack=renews,
-            topics=[share_acknowledge.AcknowledgeTopic(topic_id=self.topic_id, partitions=[partition])] if said else [],
+            topics=[share_acknowledge.AcknowledgeTopic(topic_id=self.topic_id, partitions=[partition])] if acknowledgements else [],
         )
         response = self.node.request(request, share_acknowledge.ShareAcknowledgeResponse, version=2, connection=self.connection)
         assert response.error_code == ErrorCode.NONE, response.error_message
         self.session_epoch += 1
-        return response.responses[0].partitions[0].error_code if said else 0
+        return response.responses[0].partitions[0].error_code if acknowledgements else 0
 
 
 def configure(node: OneNode, group: str, **configs: str) -> None:
@@ -151,19 +155,19 @@ def test_each_record_goes_to_one_member_and_never_again_once_accepted(node: OneN
     a, b = Member(node, topic_id, "a"), Member(node, topic_id, "b")
     assert a.join("jobs") == [0] and b.join("jobs") == [0]
     write(node, "jobs", [b"1", b"2"], [b"3"])
-    assert a.got(max_records=2) == [(0, 1, 1)]
-    assert b.got() == [(2, 2, 1)]
-    assert a.got((0, 1, ACCEPT)) == []
-    assert b.say((2, 2, RELEASE)) == ErrorCode.NONE
-    assert a.got() == [(2, 2, 2)]
+    assert a.acquired(max_records=2) == [(0, 1, 1)]
+    assert b.acquired() == [(2, 2, 1)]
+    assert a.acquired((0, 1, ACCEPT)) == []
+    assert b.acknowledge((2, 2, RELEASE)) == ErrorCode.NONE
+    assert a.acquired() == [(2, 2, 2)]
     response = a.fetch((2, 2, ACCEPT))
     assert response.responses[0].partitions[0].acknowledge_error_code == ErrorCode.NONE
     node.restart()
     node.run(2_000)
     again = Member(node, topic_id, "a")
-    assert again.got(wait_ms=1_000) == []
+    assert again.acquired(wait_ms=1_000) == []
     write(node, "jobs", [b"4"])
-    assert again.got(wait_ms=1_000) == [(3, 3, 1)]
+    assert again.acquired(wait_ms=1_000) == [(3, 3, 1)]
 
 
 def test_fetch_returns_the_batches_of_the_log(node: OneNode, topic_id: bytes) -> None:
@@ -181,25 +185,25 @@ def test_records_are_released_when_the_connection_closes(node: OneNode, topic_id
     a.join("jobs")
     b.join("jobs")
     write(node, "jobs", [b"1", b"2"], [b"3"])
-    assert a.got() == [(0, 2, 1)]
+    assert a.acquired() == [(0, 2, 1)]
     node.node.connection_closed(a.connection, node.now_ms)
-    assert b.got(wait_ms=100) == [(0, 2, 2)]
-    assert b.say((0, 2, ACCEPT)) == ErrorCode.NONE
+    assert b.acquired(wait_ms=100) == [(0, 2, 2)]
+    assert b.acknowledge((0, 2, ACCEPT)) == ErrorCode.NONE
 
 
 def test_later_member_gets_the_records_of_a_disconnected_one(node: OneNode, topic_id: bytes) -> None:
     a = Member(node, topic_id, "a")
     a.join("jobs")
     write(node, "jobs", [b"1", b"2"], [b"3"])
-    assert a.got() == [(0, 2, 1)]
+    assert a.acquired() == [(0, 2, 1)]
     node.node.connection_closed(a.connection, node.now_ms)
     node.run(1_000)
-    assert Member(node, topic_id, "b").got(wait_ms=100) == [(0, 2, 2)]
+    assert Member(node, topic_id, "b").acquired(wait_ms=100) == [(0, 2, 2)]
 
 
 def offsets_of(node: OneNode, group: str) -> Any:
-    asked = DescribeShareGroupOffsetsRequestGroup(group_id=group, topics=None)
-    request = DescribeShareGroupOffsetsRequest(groups=[asked])
+    requested = DescribeShareGroupOffsetsRequestGroup(group_id=group, topics=None)
+    request = DescribeShareGroupOffsetsRequest(groups=[requested])
     return node.request(request, DescribeShareGroupOffsetsResponse, version=1).groups[0]
 
 
@@ -207,21 +211,21 @@ def test_offsets_are_described_altered_and_deleted(node: OneNode, topic_id: byte
     member = Member(node, topic_id, "a")
     member.join("jobs")
     write(node, "jobs", [b"1", b"2", b"3", b"4"])
-    assert member.got() == [(0, 3, 1)]
-    assert member.say((1, 1, ACCEPT)) == ErrorCode.NONE
+    assert member.acquired() == [(0, 3, 1)]
+    assert member.acknowledge((1, 1, ACCEPT)) == ErrorCode.NONE
     (partition,) = offsets_of(node, "workers").topics[0].partitions
     assert (partition.start_offset, partition.lag) == (0, 3)
     topics = [AlterTopic(topic_name="jobs", partitions=[AlterPartition(partition_index=0, start_offset=3)]), AlterTopic(topic_name="none")]
     alter = AlterShareGroupOffsetsRequest(group_id="workers", topics=topics)
     assert node.request(alter, AlterShareGroupOffsetsResponse, version=0).error_code == ErrorCode.NON_EMPTY_GROUP
-    assert member.say((0, 0, ACCEPT), epoch=-1) == ErrorCode.NONE
+    assert member.acknowledge((0, 0, ACCEPT), epoch=-1) == ErrorCode.NONE
     member.epoch = -1
     member.beat()
     assert node.request(alter, AlterShareGroupOffsetsResponse, version=0).error_code == ErrorCode.NONE
     other = Member(node, topic_id, "b")
     other.join("jobs")
-    assert other.got() == [(3, 3, 1)]
-    other.say(epoch=-1)
+    assert other.acquired() == [(3, 3, 1)]
+    other.acknowledge(epoch=-1)
     other.epoch = -1
     other.beat()
     delete = DeleteShareGroupOffsetsRequest(group_id="workers", topics=[DeleteTopic(topic_name="jobs"), DeleteTopic(topic_name="none")])
@@ -240,9 +244,9 @@ def test_share_metrics(node: OneNode, topic_id: bytes) -> None:
     member = Member(node, topic_id, "a", group='work"ers')
     member.join("jobs")
     write(node, "jobs", [b"1", b"2", b"3"], [b"4", b"5"])
-    assert member.got() == [(0, 4, 1)]
-    assert member.say((0, 1, ACCEPT), (2, 2, REJECT)) == ErrorCode.NONE
-    assert member.say((0, 0, ACCEPT)) == ErrorCode.INVALID_RECORD_STATE
+    assert member.acquired() == [(0, 4, 1)]
+    assert member.acknowledge((0, 1, ACCEPT), (2, 2, REJECT)) == ErrorCode.NONE
+    assert member.acknowledge((0, 0, ACCEPT)) == ErrorCode.INVALID_RECORD_STATE
     labels = '{group="work\\"ers",topic="jobs",partition="0"}'
     page = "".join(metrics_page(node.node.components))
     assert f"kafka_server_sharepartitionmetrics_inflightmessagecount{labels} 2\n" in page
@@ -255,10 +259,10 @@ def test_share_metrics(node: OneNode, topic_id: bytes) -> None:
     assert samples[f'{traffic}_totalsharefetchrequests_total{{topic="jobs"}}'] == 1
     assert samples[f"{traffic}_totalshareacknowledgementrequests_total"] == 2
     assert samples[f"{traffic}_failedshareacknowledgementrequests_total"] == 1
-    said = {
+    acknowledgements = {
         kind: samples[f'kafka_server_sharegroupmetrics_recordacknowledgements_total{{ackType="{kind}"}}'] for kind in ("Accept", "Reject")
     }
-    assert said == {"Accept": 2, "Reject": 1}
+    assert acknowledgements == {"Accept": 2, "Reject": 1}
     assert samples["kafka_server_sharegroupmetrics_partitionloadtimems_count"] == 1
     assert samples["kafka_server_sharesessioncache_sharesessionevictions_total"] == 1
     assert samples["kafka_server_share_coordinator_metrics_write_total"] >= 2
@@ -270,13 +274,15 @@ def test_partition_listed_twice_in_an_acknowledgement_gets_one_result(node: OneN
     member = Member(node, topic_id, "a")
     member.join("jobs")
     write(node, "jobs", [b"1", b"2"])
-    assert member.got() == [(0, 1, 1)]
-    said = [share_acknowledge.AcknowledgementBatch(first_offset=each, last_offset=each, acknowledge_types=[ACCEPT]) for each in (0, 1)]
-    twice = [share_acknowledge.AcknowledgePartition(acknowledgement_batches=[each]) for each in said]
+    assert member.acquired() == [(0, 1, 1)]
+    acknowledgements = [
+        share_acknowledge.AcknowledgementBatch(first_offset=each, last_offset=each, acknowledge_types=[ACCEPT]) for each in (0, 1)
+    ]
+    twice = [share_acknowledge.AcknowledgePartition(acknowledgement_batches=[each]) for each in acknowledgements]
     topics = [share_acknowledge.AcknowledgeTopic(topic_id=topic_id, partitions=twice)]
     request = share_acknowledge.ShareAcknowledgeRequest(group_id="workers", member_id="a", share_session_epoch=1, topics=topics)
-    (answer,) = node.request(request, share_acknowledge.ShareAcknowledgeResponse, version=2).responses[0].partitions
-    assert answer.error_code == ErrorCode.NONE
+    (response,) = node.request(request, share_acknowledge.ShareAcknowledgeResponse, version=2).responses[0].partitions
+    assert response.error_code == ErrorCode.NONE
     assert offsets_of(node, "workers").topics[0].partitions[0].start_offset == 2
 
 
@@ -295,7 +301,7 @@ def test_unexpected_exception_loses_only_unwritten_state(
     write(node, "jobs", [b"1"], [b"2"])
     monkeypatch.setattr(SharePartition, method, lambda *_: 1 / 0)
     member.fetch()
-    member.say((0, 0, ACCEPT))
+    member.acknowledge((0, 0, ACCEPT))
     node.run(31_000)
     node.node.connection_closed(member.connection, node.now_ms)
     successor = Member(node, topic_id, "b")
@@ -303,7 +309,7 @@ def test_unexpected_exception_loses_only_unwritten_state(
         successor.fetch()
     assert node.node.components.services.failures.count
     monkeypatch.undo()
-    assert successor.got()[-1][1] == 1, "what nobody has accepted comes again"
+    assert successor.acquired()[-1][1] == 1, "what nobody has accepted comes again"
 
 
 def test_group_can_be_recreated_after_a_retried_deletion(node: OneNode, topic_id: bytes, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -317,7 +323,7 @@ def test_group_can_be_recreated_after_a_retried_deletion(node: OneNode, topic_id
     def unreachable(api: Any, group_id: str, questions: Any, told: Any, instant: Any) -> None:
         told(dict.fromkeys(questions, ShareStateResult(error_code=ErrorCode.COORDINATOR_NOT_AVAILABLE)), instant)
 
-    monkeypatch.setattr(node.node.components.services.share.coordinator, "ask", unreachable)
+    monkeypatch.setattr(node.node.components.services.share.coordinator, "handle_request", unreachable)
     assert delete() == ErrorCode.COORDINATOR_NOT_AVAILABLE
     monkeypatch.undo()
     assert delete() == ErrorCode.NONE

@@ -20,11 +20,11 @@ ACKNOWLEDGED, ARCHIVED, AVAILABLE = DeliveryState.ACKNOWLEDGED, DeliveryState.AR
 def take(
     partition: SharePartition, member: str, *batches: LogBatch, records: int = 500, exact: bool = False, now_ms: int = 0, size: int = 1
 ) -> list[tuple[int, int, int]]:
-    wish = FetchLimits(max_records=records, is_exact=exact, batch_size=size)
-    return [tuple(each) for each in partition.acquire(member, batches, wish, SETTINGS, now_ms)]
+    limits = FetchLimits(max_records=records, is_exact=exact, batch_size=size)
+    return [tuple(each) for each in partition.acquire(member, batches, limits, SETTINGS, now_ms)]
 
 
-def say(partition: SharePartition, member: str, first: int, end: int, *types: int, now_ms: int = 0, writes: bool = True) -> None:
+def acknowledge(partition: SharePartition, member: str, first: int, end: int, *types: int, now_ms: int = 0, writes: bool = True) -> None:
     version = partition.acknowledge(member, [Acknowledgement(first, end, types)], SETTINGS, now_ms)
     if writes and version is not None:
         partition.written(version)
@@ -46,8 +46,8 @@ def test_max_records_is_rounded_up_to_batches_unless_exact() -> None:
 def test_out_of_order_acknowledgements_advance_the_start_offset() -> None:
     partition = SharePartition(0)
     take(partition, "a", LogBatch(0, 10))
-    say(partition, "a", 5, 10, ACCEPT)
-    say(partition, "a", 2, 4, REJECT, ACCEPT)
+    acknowledge(partition, "a", 5, 10, ACCEPT)
+    acknowledge(partition, "a", 2, 4, REJECT, ACCEPT)
     assert partition.start_offset == 0
     assert partition.durable() == (
         0,
@@ -56,9 +56,9 @@ def test_out_of_order_acknowledgements_advance_the_start_offset() -> None:
             *(StateBatch(4, 5, AVAILABLE, 0), StateBatch(5, 10, ACKNOWLEDGED, 1)),
         ],
     )
-    say(partition, "a", 0, 2, ACCEPT)
+    acknowledge(partition, "a", 0, 2, ACCEPT)
     assert partition.start_offset == 4
-    say(partition, "a", 4, 5, ACCEPT)
+    acknowledge(partition, "a", 4, 5, ACCEPT)
     assert (partition.start_offset, partition.durable()) == (10, (10, []))
 
 
@@ -67,7 +67,7 @@ def test_releases_and_lock_timeouts_count_toward_the_delivery_limit() -> None:
     for delivery in range(1, 6):
         assert take(partition, "a", LogBatch(0, 1), now_ms=now_ms) == [(0, 1, delivery)]
         if delivery % 2:
-            say(partition, "a", 0, 1, RELEASE, now_ms=now_ms)
+            acknowledge(partition, "a", 0, 1, RELEASE, now_ms=now_ms)
         else:
             now_ms += LOCK_MS
             partition.expire(SETTINGS, now_ms)
@@ -79,7 +79,7 @@ def test_record_is_redelivered_forever_if_releases_are_not_counted() -> None:
     partition = SharePartition(0, counts_releases=False)
     for _ in range(2 * SETTINGS.delivery_count_limit):
         assert take(partition, "a", LogBatch(0, 1)) == [(0, 1, 1)]
-        say(partition, "a", 0, 1, RELEASE)
+        acknowledge(partition, "a", 0, 1, RELEASE)
 
 
 def test_acknowledgement_without_the_lock_is_rejected() -> None:
@@ -90,20 +90,20 @@ def test_acknowledgement_without_the_lock_is_rejected() -> None:
     partition.expire(SETTINGS, LOCK_MS)
     assert take(partition, "b", LogBatch(0, 2), now_ms=LOCK_MS) == [(0, 2, 2)]
     assert code_of(partition, "a", 0, 1, ACCEPT, now_ms=LOCK_MS) == ErrorCode.INVALID_RECORD_STATE
-    say(partition, "b", 0, 2, ACCEPT, now_ms=LOCK_MS)
+    acknowledge(partition, "b", 0, 2, ACCEPT, now_ms=LOCK_MS)
     assert code_of(partition, "b", 0, 2, ACCEPT, now_ms=LOCK_MS) == ErrorCode.INVALID_RECORD_STATE
 
 
 def test_one_invalid_range_rejects_all_acknowledgements() -> None:
     partition = SharePartition(0)
     take(partition, "a", LogBatch(0, 2))
-    said = [Acknowledgement(0, 1, [ACCEPT]), Acknowledgement(1, 3, [ACCEPT])]
+    acknowledgements = [Acknowledgement(0, 1, [ACCEPT]), Acknowledgement(1, 3, [ACCEPT])]
     with pytest.raises(ApiError) as caught:
-        partition.acknowledge("a", said, SETTINGS, 0)
+        partition.acknowledge("a", acknowledgements, SETTINGS, 0)
     assert caught.value.code == ErrorCode.INVALID_REQUEST
     assert code_of(partition, "a", 0, 2, ACCEPT, ACCEPT, ACCEPT) == ErrorCode.INVALID_REQUEST
     assert code_of(partition, "a", 0, 1, 9) == ErrorCode.INVALID_REQUEST
-    say(partition, "a", 0, 2, ACCEPT)
+    acknowledge(partition, "a", 0, 2, ACCEPT)
     assert partition.start_offset == 2
 
 
@@ -111,7 +111,7 @@ def test_renewal_restarts_the_lock_and_writes_nothing() -> None:
     partition = SharePartition(0)
     take(partition, "a", LogBatch(0, 2))
     version = partition.version
-    say(partition, "a", 0, 1, RENEW, now_ms=LOCK_MS - 1)
+    acknowledge(partition, "a", 0, 1, RENEW, now_ms=LOCK_MS - 1)
     assert partition.version == version
     partition.expire(SETTINGS, LOCK_MS)
     assert take(partition, "b", LogBatch(0, 2), now_ms=LOCK_MS) == [(1, 2, 2)]
@@ -123,7 +123,7 @@ def test_record_is_not_released_while_its_acknowledgement_is_being_written() -> 
     """KAFKA-18084: the lock expires while the write is in flight."""
     partition = SharePartition(0)
     take(partition, "a", LogBatch(0, 1))
-    say(partition, "a", 0, 1, ACCEPT, writes=False)
+    acknowledge(partition, "a", 0, 1, ACCEPT, writes=False)
     partition.expire(SETTINGS, 2 * LOCK_MS)
     partition.release("a", SETTINGS)
     assert take(partition, "b", LogBatch(0, 1), now_ms=2 * LOCK_MS) == []
@@ -136,18 +136,18 @@ def test_failed_write_restores_the_lock_or_releases_the_record(now_ms: int, agai
     """KAFKA-19476: a record must not stay acquired forever."""
     partition = SharePartition(0)
     take(partition, "a", LogBatch(0, 1))
-    say(partition, "a", 0, 1, ACCEPT, writes=False)
+    acknowledge(partition, "a", 0, 1, ACCEPT, writes=False)
     partition.not_written(partition.version, SETTINGS, now_ms)
     assert take(partition, "b", LogBatch(0, 1), now_ms=now_ms) == again
     if not again:
-        say(partition, "a", 0, 1, ACCEPT, now_ms=now_ms)
+        acknowledge(partition, "a", 0, 1, ACCEPT, now_ms=now_ms)
         assert partition.start_offset == 1
 
 
 def test_gaps_and_hidden_batches_are_archived() -> None:
     partition = SharePartition(0)
     assert take(partition, "a", LogBatch(2, 4), LogBatch(4, 5, is_hidden=True), LogBatch(7, 8)) == [(2, 4, 1), (7, 8, 1)]
-    say(partition, "a", 2, 4, ACCEPT)
+    acknowledge(partition, "a", 2, 4, ACCEPT)
     assert partition.start_offset == 7
 
 
@@ -156,10 +156,10 @@ def test_full_lock_window_delivers_only_released_records() -> None:
     partition = SharePartition(0)
     take(partition, "a", *(LogBatch(first, first + 100) for first in range(0, 2_000, 100)), records=2_000)
     assert partition.next_offset(SETTINGS) is None
-    say(partition, "a", 1_234, 1_235, RELEASE)
+    acknowledge(partition, "a", 1_234, 1_235, RELEASE)
     assert partition.next_offset(SETTINGS) == 1_234
     assert take(partition, "b", LogBatch(1_200, 1_300), LogBatch(2_000, 2_100)) == [(1_234, 1_235, 2)]
-    say(partition, "a", 0, 100, ACCEPT)
+    acknowledge(partition, "a", 0, 100, ACCEPT)
     assert partition.next_offset(SETTINGS) == 2_000
 
 
@@ -168,15 +168,15 @@ def test_poison_record_is_isolated_from_its_neighbors() -> None:
     partition, accepted = SharePartition(0), set[int]()
     for turn in range(10_000):
         name = f"m{turn}"
-        got = take(partition, name, LogBatch(0, 500))
-        if not got:
+        acquired = take(partition, name, LogBatch(0, 500))
+        if not acquired:
             break
-        if any(first <= 137 < end for first, end, _ in got):
+        if any(first <= 137 < end for first, end, _ in acquired):
             partition.release(name, SETTINGS)
             continue
-        for first, end, _ in got:
+        for first, end, _ in acquired:
             accepted |= set(range(first, end))
-            say(partition, name, first, end, ACCEPT)
+            acknowledge(partition, name, first, end, ACCEPT)
     assert accepted == set(range(500)) - {137}
     assert partition.start_offset == 500
 
@@ -185,8 +185,8 @@ def test_new_leader_resumes_from_the_durable_state() -> None:
     """KAFKA-19954: the start offset is in the middle of a log batch."""
     partition = SharePartition(0)
     take(partition, "a", LogBatch(0, 10))
-    say(partition, "a", 0, 3, ACCEPT)
-    say(partition, "a", 5, 6, ACCEPT)
+    acknowledge(partition, "a", 0, 3, ACCEPT)
+    acknowledge(partition, "a", 5, 6, ACCEPT)
     start_offset, batches = partition.durable()
     successor = SharePartition(start_offset, batches)
     assert successor.next_offset(SETTINGS) == 3
@@ -198,10 +198,10 @@ def test_records_below_the_log_start_offset_are_dropped() -> None:
     take(partition, "a", LogBatch(0, 10))
     partition.log_begins_at(6)
     assert partition.start_offset == 6
-    say(partition, "a", 0, 4, RELEASE)
+    acknowledge(partition, "a", 0, 4, RELEASE)
     assert partition.next_offset(SETTINGS) == 10
     assert code_of(partition, "a", 0, 4, 9) == ErrorCode.INVALID_REQUEST
-    say(partition, "a", 4, 10, ACCEPT)
+    acknowledge(partition, "a", 4, 10, ACCEPT)
     assert partition.start_offset == 10
     assert code_of(partition, "a", 6, 10, ACCEPT) == ErrorCode.INVALID_RECORD_STATE
 
@@ -240,7 +240,7 @@ def test_random_walk(seed: int) -> None:
         for offset in [offset for offset, (owner, _) in holder.items() if owner == name and rng.random() < 0.5]:
             kind = rng.choice((ACCEPT, ACCEPT, ACCEPT, RELEASE))
             fails = rng.random() < 0.1
-            say(partition, name, offset, offset + 1, kind, now_ms=now_ms, writes=not fails)
+            acknowledge(partition, name, offset, offset + 1, kind, now_ms=now_ms, writes=not fails)
             if fails:
                 partition.not_written(partition.version, SETTINGS, now_ms)
                 continue
@@ -259,7 +259,7 @@ def with_full_window() -> SharePartition:
     partition = SharePartition(0)
     assert take(partition, "slow", LARGE, exact=True) == [(0, 500, 1)]
     assert take(partition, "quick", LARGE, records=2 * WINDOW, exact=True) == [(500, WINDOW, 1)]
-    say(partition, "quick", 500, WINDOW, ACCEPT)
+    acknowledge(partition, "quick", 500, WINDOW, ACCEPT)
     assert partition.next_offset(SETTINGS) is None
     return partition
 
@@ -269,7 +269,7 @@ def with_full_window() -> SharePartition:
 def test_returned_records_are_redelivered_when_their_batch_reaches_past_a_full_lock_window(cause: str, exact: bool) -> None:
     partition = with_full_window()
     if cause == "release":
-        say(partition, "slow", 0, 500, RELEASE)
+        acknowledge(partition, "slow", 0, 500, RELEASE)
     elif cause == "lock timeout":
         partition.expire(SETTINGS, LOCK_MS)
     elif cause == "member leaves":
@@ -278,13 +278,13 @@ def test_returned_records_are_redelivered_when_their_batch_reaches_past_a_full_l
         partition = SharePartition(*partition.durable())
     assert take(partition, "quick", LARGE, records=WINDOW, exact=exact) == [(0, 500, 1 if cause == "new leader" else 2)]
     assert partition.end_offset == WINDOW, "a full window must not grow"
-    say(partition, "quick", 0, 500, ACCEPT)
+    acknowledge(partition, "quick", 0, 500, ACCEPT)
     assert take(partition, "quick", LARGE, records=WINDOW, exact=exact) == [(WINDOW, 2 * WINDOW, 1)]
 
 
 @pytest.mark.parametrize("batch", [LogBatch(WINDOW + 5, WINDOW + 6), LARGE._replace(is_hidden=True)], ids=["compacted", "hidden"])
 def test_a_full_lock_window_moves_past_released_records_that_can_no_longer_be_delivered(batch: LogBatch) -> None:
     partition = with_full_window()
-    say(partition, "slow", 0, 500, RELEASE)
+    acknowledge(partition, "slow", 0, 500, RELEASE)
     assert take(partition, "quick", batch) == []
     assert partition.start_offset == WINDOW

@@ -18,10 +18,10 @@ def test_markers_are_sent_only_after_the_decision_is_committed() -> None:
     producer = world.init()
     world.add(producer, ORDERS, CLICKS)
     world.log.commits_at_once = False
-    answers = world.end(producer)
-    assert (answers, world.process_pending()) == ([], [])
+    responses = world.end(producer)
+    assert (responses, world.process_pending()) == ([], [])
     world.commit()
-    assert answers == [(ErrorCode.NONE, Producer(producer.producer_id, 1))]
+    assert responses == [(ErrorCode.NONE, Producer(producer.producer_id, 1))]
     assert {batch.node_id for batch in world.process_pending()} == {1, 2}
     world.write_markers()
     assert world.transaction.status is TransactionStatus.COMPLETE_COMMIT
@@ -49,7 +49,7 @@ def test_transaction_completes_if_its_markers_are_written_while_the_shard_starts
     producer = world.init()
     world.add(producer, ORDERS)
     world.end(producer)
-    world.fail_over(answers_at_once=True)
+    world.fail_over(writes_markers_while_starting=True)
     world.process_pending()
     assert world.transaction.status is TransactionStatus.COMPLETE_COMMIT
 
@@ -79,11 +79,11 @@ def test_init_producer_id_waits_for_the_abort_of_the_open_transaction() -> None:
     world = World()
     old = world.init()
     world.add(old, ORDERS)
-    answers: list[object] = []
-    world.init(done=answers.append)
-    assert answers == []
+    responses: list[object] = []
+    world.init(done=responses.append)
+    assert responses == []
     world.write_markers()
-    assert [(each.producer_id, each.producer_epoch) for each in answers] == [(old.producer_id, 2)]  # type: ignore[attr-defined]
+    assert [(each.producer_id, each.producer_epoch) for each in responses] == [(old.producer_id, 2)]  # type: ignore[attr-defined]
     assert world.add(old, ORDERS) == [ErrorCode.PRODUCER_FENCED]
 
 
@@ -166,9 +166,9 @@ def test_describe_shows_the_partitions_that_still_lack_their_marker() -> None:
     batch = next(each for each in world.process_pending() if each.node_id == 1)
     world.sent = [batch]
     world.write_markers()
-    answers: list[DescribeTransactionsResponse] = []
-    world.coordinator.describe(DescribeTransactionsRequest(transactional_ids=["t", "other", ""]), answers.append, *world.time)
-    described, other, nameless = answers[0].transaction_states
+    responses: list[DescribeTransactionsResponse] = []
+    world.coordinator.describe(DescribeTransactionsRequest(transactional_ids=["t", "other", ""]), responses.append, *world.time)
+    described, other, nameless = responses[0].transaction_states
     assert (described.transaction_state, [topic.topic for topic in described.topics]) == ("PrepareCommit", ["clicks"])
     assert (other.error_code, nameless.error_code) == (ErrorCode.TRANSACTIONAL_ID_NOT_FOUND, ErrorCode.INVALID_REQUEST)
 
@@ -188,14 +188,14 @@ def test_describe_shows_the_partitions_that_still_lack_their_marker() -> None:
 def test_list_applies_all_filters(request_: ListTransactionsRequest, found: list[str]) -> None:
     world = World()
     world.init()
-    answers: list[ListTransactionsResponse] = []
-    world.coordinator.list_transactions(request_, answers.append, *world.time)
-    assert [state.transactional_id for state in answers[0].transaction_states] == found
-    assert answers[0].unknown_state_filters == (["Running"] if "Running" in request_.state_filters else [])
+    responses: list[ListTransactionsResponse] = []
+    world.coordinator.list_transactions(request_, responses.append, *world.time)
+    assert [state.transactional_id for state in responses[0].transaction_states] == found
+    assert responses[0].unknown_state_filters == (["Running"] if "Running" in request_.state_filters else [])
 
 
 def test_invalid_pattern_is_rejected() -> None:
-    answers: list[ListTransactionsResponse] = []
+    responses: list[ListTransactionsResponse] = []
     world = World()
-    world.coordinator.list_transactions(ListTransactionsRequest(transactional_id_pattern="("), answers.append, *world.time)
-    assert answers[0].error_code == ErrorCode.INVALID_REGULAR_EXPRESSION
+    world.coordinator.list_transactions(ListTransactionsRequest(transactional_id_pattern="("), responses.append, *world.time)
+    assert responses[0].error_code == ErrorCode.INVALID_REGULAR_EXPRESSION

@@ -42,7 +42,7 @@ class World:
         self._producer_ids = count(7)
         self._begin()
 
-    def _begin(self, *, answers_at_once: bool = False) -> None:
+    def _begin(self, *, writes_markers_while_starting: bool = False) -> None:
         self.coordinator = TransactionCoordinator(
             log=self.log,
             topics=self,
@@ -55,7 +55,7 @@ class World:
         self.coordinator.elected(0, self.epoch, *self.time)
         while self.slices:
             self.slices.run(self.now_ms)
-            if answers_at_once:
+            if writes_markers_while_starting:
                 self.write_markers()
 
     def partition_count(self, name: str) -> int:
@@ -68,13 +68,13 @@ class World:
     def time(self) -> tuple[int, int]:
         return self.now_ms, self.now_ms + WALL_OFFSET_MS
 
-    def fail_over(self, *, answers_at_once: bool = False) -> None:
+    def fail_over(self, *, writes_markers_while_starting: bool = False) -> None:
         """Replaces the coordinator with a new one that loads the log. Optionally, brokers write markers while it is still starting."""
         self.coordinator.resigned(0, *self.time)
         self.log.lose_uncommitted(0)
         self.sent.clear()
         self.epoch += 1
-        self._begin(answers_at_once=answers_at_once)
+        self._begin(writes_markers_while_starting=writes_markers_while_starting)
 
     def commit(self) -> None:
         """Commits all appended records."""
@@ -116,7 +116,7 @@ class World:
                 )
                 for marker in request.markers
             ]
-            self.coordinator.answered(batch, WriteTxnMarkersResponse(markers=markers))
+            self.coordinator.on_markers_response(batch, WriteTxnMarkersResponse(markers=markers))
         self.sent = []
         self.process_pending()
 
@@ -132,14 +132,14 @@ class World:
 
     def init(self, timeout_ms: int = 60_000, done: Callable[[InitProducerIdResponse], None] | None = None) -> Producer:
         """Sends InitProducerId and returns the producer id and epoch, or (0, 0) if there is no response yet."""
-        answers: list[InitProducerIdResponse] = []
+        responses: list[InitProducerIdResponse] = []
         request = InitProducerIdRequest(transactional_id="t", transaction_timeout_ms=timeout_ms)
-        self.coordinator.init_producer_id(request, done or answers.append, *self.time)
-        if not answers:
+        self.coordinator.init_producer_id(request, done or responses.append, *self.time)
+        if not responses:
             return Producer(0, 0)
-        if answers[0].error_code:
-            raise ApiError(ErrorCode(answers[0].error_code))
-        return Producer(answers[0].producer_id, answers[0].producer_epoch)
+        if responses[0].error_code:
+            raise ApiError(ErrorCode(responses[0].error_code))
+        return Producer(responses[0].producer_id, responses[0].producer_epoch)
 
     def add(self, producer: Producer, *partitions: TopicPartition, client_version: int = 2) -> list[ErrorCode]:
         """Adds partitions, and returns a list that receives the error code."""
@@ -151,17 +151,17 @@ class World:
 
     def end(self, producer: Producer, *, commits: bool = True, client_version: int = 2) -> list[tuple[ErrorCode, Producer]]:
         """Ends the transaction, and returns a list that receives the response."""
-        answers: list[tuple[ErrorCode, Producer]] = []
+        responses: list[tuple[ErrorCode, Producer]] = []
         self.coordinator.end(
             "t",
             producer,
             commits=commits,
             client_version=client_version,
-            done=lambda code, then: answers.append((code, then)),
+            done=lambda code, then: responses.append((code, then)),
             now_ms=self.time[0],
             wall_ms=self.time[1],
         )
-        return answers
+        return responses
 
 
 __all__ = ["CLICKS", "NO_NODE", "ORDERS", "World"]

@@ -26,7 +26,7 @@ from raftkafka.broker.network.inter_broker_client import PeerRequests
 from raftkafka.broker.quorum.controller_channel import FAR_FUTURE_MS
 from raftkafka.broker.requests.auto_topic_creation import TopicCreationServices, create_topics
 from raftkafka.coordinator.partitions import partition_for
-from raftkafka.coordinator.share_states import SHARE_STATE_TOPIC, Answered, ShareKey, ShareStateRequests, ShareStateResult, StateApi
+from raftkafka.coordinator.share_states import SHARE_STATE_TOPIC, ResultsCallback, ShareKey, ShareStateRequests, ShareStateResult, StateApi
 from raftkafka.coordinator.timers import Instant
 
 if TYPE_CHECKING:
@@ -79,7 +79,7 @@ class ShareGroups:
             services = self._services
             self._leader = ShareLeader(
                 log=ReplicasAsSharedLog(services.replicas),
-                ask=self.ask,
+                send_state_requests=self.ask,
                 settings=EffectiveGroupSettings(share_settings, lambda: services.config, lambda: services.image),
                 session_limit=lambda: services.config.group_share_max_share_sessions,
                 has_topic=lambda topic_id: topic_id in services.image.topics.by_id,
@@ -175,11 +175,11 @@ class ShareGroups:
 
     # --- share state requests
 
-    def ask(self, api: StateApi, group_id: str, questions: ShareStateRequests, answered: Answered) -> None:
+    def ask(self, api: StateApi, group_id: str, questions: ShareStateRequests, answered: ResultsCallback) -> None:
         """Sends a share state request to the coordinators of the given partitions. See `coordinator.share_states`."""
         self._local.append(lambda instant: self._ask_now(api, group_id, questions, answered, instant))
 
-    def _ask_now(self, api: StateApi, group_id: str, questions: ShareStateRequests, answered: Answered, instant: Instant) -> None:
+    def _ask_now(self, api: StateApi, group_id: str, questions: ShareStateRequests, answered: ResultsCallback, instant: Instant) -> None:
         if not self._partition_count():
             self._create_topic(api, group_id, questions, answered, instant)
             return
@@ -198,7 +198,9 @@ class ShareGroups:
         for leader, keys in by_leader.items():
             self._ask_node(leader, api, group_id, {key: questions[key] for key in keys}, collect, instant)
 
-    def _create_topic(self, api: StateApi, group_id: str, questions: ShareStateRequests, answered: Answered, instant: Instant) -> None:
+    def _create_topic(
+        self, api: StateApi, group_id: str, questions: ShareStateRequests, answered: ResultsCallback, instant: Instant
+    ) -> None:
         """Creates `__share_group_state` when the first share group of the cluster needs it, then retries the request."""
 
         def created(errors: dict[str, ApiError]) -> None:
@@ -217,7 +219,7 @@ class ShareGroups:
         api: StateApi,
         group_id: str,
         questions: ShareStateRequests,
-        done: Answered,
+        done: ResultsCallback,
         instant: Instant,
     ) -> None:
         if leader == NO_NODE:
@@ -227,7 +229,7 @@ class ShareGroups:
             def told(answers: Mapping[PartitionKey, ShareStateResult], _: Instant) -> None:
                 self._local.append(partial(done, answers))
 
-            self.coordinator.ask(api, group_id, questions, told, instant)
+            self.coordinator.handle_request(api, group_id, questions, told, instant)
         else:
             from raftkafka.broker.coordinators.share_state_messages import answers_in, request_of
 

@@ -19,7 +19,7 @@ from raftkafka.broker.coordinators.hanging_transactions import HangingTransactio
 from raftkafka.broker.coordinators.marker_writes import write_markers
 from raftkafka.coordinator.partitions import partition_for
 from raftkafka.coordinator.timers import Instant
-from raftkafka.coordinator.verification import Answered, VerificationRequest
+from raftkafka.coordinator.verification import ResultsCallback, VerificationRequest
 from raftkafka.metadata.image import MetadataDelta
 from raftkafka.protocol.messages.add_partitions_to_txn import (
     AddPartitionsToTxnRequest,
@@ -44,7 +44,7 @@ class TransactionFlow:
         self._components = components
         self._local: deque[Callable[[Instant], None]] = deque()
         self._instant = Instant(0, 0)
-        components.replicas.transactional.ask = components.groups.ask = self._ask
+        components.replicas.transactional.ask = components.groups.send_verification = self._ask
         self.hanging = HangingTransactions(components, self._local.append)
 
     @property
@@ -78,7 +78,7 @@ class TransactionFlow:
     # Markers
 
     def _send(self, batch: MarkerBatch, instant: Instant) -> None:
-        answered = partial(self._components.transactions.answered, batch)
+        answered = partial(self._components.transactions.on_markers_response, batch)
         request = batch.request()
         if batch.node_id == self._components.services.node_id:
 
@@ -92,11 +92,11 @@ class TransactionFlow:
 
     # Verification requests
 
-    def _ask(self, question: VerificationRequest, answered: Answered) -> None:
+    def _ask(self, question: VerificationRequest, answered: ResultsCallback) -> None:
         """Sends a request to the coordinator of a transaction. See `coordinator.verification`."""
         self._local.append(lambda instant: self._ask_now(question, answered, instant))
 
-    def _ask_now(self, question: VerificationRequest, answered: Answered, instant: Instant) -> None:
+    def _ask_now(self, question: VerificationRequest, answered: ResultsCallback, instant: Instant) -> None:
         services = self._components.services
         topic = services.image.topics.by_name.get(TRANSACTIONS_TOPIC)
         leader = NO_NODE
@@ -114,7 +114,7 @@ class TransactionFlow:
 
             self._components.peers.ask(leader, ADD_PARTITIONS_KEY, request, done, deadline_ms=instant.now_ms + TIMEOUT_MS)
 
-    def _ask_here(self, question: VerificationRequest, answered: Answered, instant: Instant) -> None:
+    def _ask_here(self, question: VerificationRequest, answered: ResultsCallback, instant: Instant) -> None:
         """Passes a request to the transaction coordinator on this node."""
         transactions = self._components.transactions
         producer = Producer(question.producer_id, question.producer_epoch)

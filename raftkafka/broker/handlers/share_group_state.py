@@ -36,7 +36,7 @@ def handle(services: Services, request: Any, context: RequestContext, respond: R
     def on_response(answers: Mapping[PartitionKey, ShareStateResult], _: Instant) -> None:
         respond(response_of(api, answers))
 
-    services.share.coordinator.ask(api, request.group_id, questions, respond.later(on_response), context.instant)
+    services.share.coordinator.handle_request(api, request.group_id, questions, respond.later(on_response), context.instant)
 
 
 def error_response(request: Any, error: ApiError, version: int) -> Any:

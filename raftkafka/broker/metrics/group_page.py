@@ -35,7 +35,7 @@ def group_page(components: Components, now_ms: int) -> Chunks:
         if table is not None:
             total += len(table.state.groups)
             offsets += table.state.offset_count
-            states.update(machine.state.value for machine in table.machines.values())
+            states.update(machine.state.value for machine in table.classic_groups.values())
             consumers.update(group.state.value for group in table.consumers.values())
             shares.update(group.state.value for group in table.shares.values())
             yield ""

@@ -39,7 +39,7 @@ class MemberSubscription:
     member_id: str
     instance_id: str | None
     topics: frozenset[TopicId]
-    had: Partitions
+    previous: Partitions
 
 
 Counts = Mapping[TopicId, int]
@@ -66,8 +66,8 @@ def _uniform_homogeneous(members: Sequence[MemberSubscription], counts: Counts) 
     quota, extra = divmod(sum(counts[topic] for topic in topics), len(members))
     had_by_all: set[PartitionKey] = set()
     for member in members:
-        had_by_all |= member.had
-        yield _us(len(member.had) // 10)
+        had_by_all |= member.previous
+        yield _us(len(member.previous) // 10)
     free: list[PartitionKey] = []
     for some in _all_partitions(topics, counts):
         free += [partition for partition in some if partition not in had_by_all]
@@ -75,7 +75,7 @@ def _uniform_homogeneous(members: Sequence[MemberSubscription], counts: Counts) 
     kept: dict[str, list[PartitionKey]] = {}
     room: dict[str, int] = {}
     for index, member in enumerate(members):
-        has = sorted(partition for partition in member.had if partition.topic_id in topics)
+        has = sorted(partition for partition in member.previous if partition.topic_id in topics)
         gets_extra = extra > 0 and (len(has) > quota or len(members) - index <= extra)
         extra -= gets_extra
         size = quota + gets_extra
@@ -124,10 +124,10 @@ class _UniformHeterogeneous:
         """Lets the member keep its previous partitions of the topics that it still subscribes to, and returns their number."""
         for topic in member.topics:
             self._subscribers.setdefault(topic, []).append(index)
-        had = [partition for partition in member.had if partition.topic_id in member.topics]
-        self._owner.update(dict.fromkeys(had, index))
-        self._sizes[index] = len(had)
-        return len(had)
+        previous = [partition for partition in member.previous if partition.topic_id in member.topics]
+        self._owner.update(dict.fromkeys(previous, index))
+        self._sizes[index] = len(previous)
+        return len(previous)
 
     def _topic_sort_key(self, topic: TopicId) -> tuple[float, int, TopicId]:
         """Returns a sort key that puts the topics with the most partitions per subscriber first."""

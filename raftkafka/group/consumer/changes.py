@@ -38,7 +38,7 @@ class CurrentAssignmentChange:
     """Sets a member's current assignment."""
 
     member_id: str
-    holding: CurrentAssignment | None
+    current_assignment: CurrentAssignment | None
 
 
 @attrs.frozen
@@ -71,9 +71,9 @@ def encode(group_id: str, change: Change) -> CoordinatorRecord:
         case TargetChange(member_id, partitions):
             key_type, key = 7, schemas.ConsumerGroupTargetAssignmentMemberKey(group_id=group_id, member_id=member_id)
             value = None if partitions is None else _target_value(partitions)
-        case CurrentAssignmentChange(member_id, holding):
+        case CurrentAssignmentChange(member_id, current_assignment):
             key_type, key = 8, schemas.ConsumerGroupCurrentMemberAssignmentKey(group_id=group_id, member_id=member_id)
-            value = None if holding is None else _current_assignment_value(holding)
+            value = None if current_assignment is None else _current_assignment_value(current_assignment)
         case RegexChange(regex, resolved):
             key_type, key = 16, schemas.ConsumerGroupRegularExpressionKey(group_id=group_id, regular_expression=regex)
             value = None
@@ -117,13 +117,13 @@ def _target_value(partitions: Partitions) -> schemas.ConsumerGroupTargetAssignme
     )
 
 
-def _current_assignment_value(holding: CurrentAssignment) -> schemas.ConsumerGroupCurrentMemberAssignmentValue:
+def _current_assignment_value(current_assignment: CurrentAssignment) -> schemas.ConsumerGroupCurrentMemberAssignmentValue:
     return schemas.ConsumerGroupCurrentMemberAssignmentValue(
-        member_epoch=holding.epoch,
-        previous_member_epoch=holding.previous_epoch,
-        state=int(holding.state),
-        assigned_partitions=_with_epochs(holding.assigned),
-        partitions_pending_revocation=_with_epochs(holding.revoked),
+        member_epoch=current_assignment.epoch,
+        previous_member_epoch=current_assignment.previous_epoch,
+        state=int(current_assignment.state),
+        assigned_partitions=_with_epochs(current_assignment.assigned),
+        partitions_pending_revocation=_with_epochs(current_assignment.revoked),
     )
 
 
@@ -169,14 +169,14 @@ def _read_current_assignment(key: Any, value: Any) -> Change:
         state = MemberState(value.state)
     except ValueError:
         raise DecodeError(f"unknown state {value.state} of a member") from None
-    holding = CurrentAssignment(
+    current_assignment = CurrentAssignment(
         epoch=value.member_epoch,
         previous_epoch=value.previous_member_epoch,
         state=state,
         assigned=_held(value.assigned_partitions, value.member_epoch),
         revoked=_held(value.partitions_pending_revocation, value.member_epoch),
     )
-    return CurrentAssignmentChange(key.member_id, holding)
+    return CurrentAssignmentChange(key.member_id, current_assignment)
 
 
 def _held(topics: Iterable[Any], member_epoch: int) -> dict[PartitionKey, int]:

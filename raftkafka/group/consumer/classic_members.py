@@ -77,9 +77,9 @@ def join(
         assignor=None,
         classic=ClassicProtocols(session_timeout_ms=request.session_timeout_ms, protocols=protocols),
     )
-    holding = update_member(table, draft, member_id, member, owned, instant)
+    current_assignment = update_member(table, draft, member_id, member, owned, instant)
     response = JoinGroupResponse(
-        generation_id=holding.epoch,
+        generation_id=current_assignment.epoch,
         protocol_type=CONSUMER_PROTOCOL_TYPE,
         protocol_name=protocols[0][0],
         member_id=member_id,
@@ -99,22 +99,22 @@ def _accepted(
     table: GroupTable, group: ConsumerGroup, member_id: str, request: JoinGroupRequest, protocols: tuple[tuple[str, bytes], ...]
 ) -> ConsumerProtocolSubscription:
     """Returns the member's subscription. Raises INCONSISTENT_GROUP_PROTOCOL if the member is not compatible with the group."""
-    refusal = ""
+    rejection = ""
     offered = {name for name, _ in protocols}
     others = [member.classic for other, member in group.members.items() if member.classic is not None and other != member_id]
     policy = table.consumer_settings(group.group_id).migration_policy
     if policy is MigrationPolicy.DISABLED and member_id not in group.members:
-        refusal = "group.consumer.migration.policy does not allow members of the classic protocol"
+        rejection = "group.consumer.migration.policy does not allow members of the classic protocol"
     elif request.protocol_type != CONSUMER_PROTOCOL_TYPE or not protocols:
-        refusal = "only consumers can be in it"
+        rejection = "only consumers can be in it"
     elif not offered.intersection(*({name for name, _ in other.protocols} for other in others)):
-        refusal = "it has no assignor that all members of the classic protocol have"
+        rejection = "it has no assignor that all members of the classic protocol have"
     else:
         try:
             return read_subscription(protocols[0][1])
         except DecodeError as error:
-            refusal = f"its metadata cannot be read: {error}"
-    raise ApiError(ErrorCode.INCONSISTENT_GROUP_PROTOCOL, f"Member {member_id} cannot join {group.group_id}: {refusal}.")
+            rejection = f"its metadata cannot be read: {error}"
+    raise ApiError(ErrorCode.INCONSISTENT_GROUP_PROTOCOL, f"Member {member_id} cannot join {group.group_id}: {rejection}.")
 
 
 def _check_instance(group: ConsumerGroup, member_id: str, instance_id: str | None) -> None:
@@ -145,14 +145,14 @@ def sync(
     classic = _classic_member(group, member_id, request.group_instance_id, request.generation_id)
     if request.protocol_type not in (None, CONSUMER_PROTOCOL_TYPE) or request.protocol_name not in (None, classic.protocols[0][0]):
         raise ApiError(ErrorCode.INCONSISTENT_GROUP_PROTOCOL)
-    holding = group.holding(member_id)
-    if group.epoch > holding.epoch and holding.state is not MemberState.UNREVOKED_PARTITIONS:
+    current_assignment = group.current_assignment(member_id)
+    if group.epoch > current_assignment.epoch and current_assignment.state is not MemberState.UNREVOKED_PARTITIONS:
         start_rejoin_timer(table, group, member_id, instant)
         raise ApiError(ErrorCode.REBALANCE_IN_PROGRESS)
     response = SyncGroupResponse(
         protocol_type=request.protocol_type,
         protocol_name=request.protocol_name,
-        assignment=write_assignment(holding.assigned, table.topics, classic.protocols[0][1]),
+        assignment=write_assignment(current_assignment.assigned, table.topics, classic.protocols[0][1]),
     )
 
     def committed(error: ApiError | None, _: Instant) -> None:
@@ -169,15 +169,15 @@ def heartbeat(table: GroupTable, group: ConsumerGroup, request: HeartbeatRequest
     _classic_member(group, member_id, request.group_instance_id, request.generation_id)
     start_session_timer(table, group, member_id, instant)
     if can_downgrade(table, group):
-        why = "no member of the new protocol is left"
+        reason = "no member of the new protocol is left"
         if not is_large_downgrade(group):
-            convert_to_classic(table, group, group.copy(), why, lambda error, _: None, instant)
+            convert_to_classic(table, group, group.copy(), reason, lambda error, _: None, instant)
             raise ApiError(ErrorCode.REBALANCE_IN_PROGRESS)
-        start_downgrade_task(table, group, why)
-    holding = group.holding(member_id)
-    waits = holding.state is MemberState.UNRELEASED_PARTITIONS
-    gets_some = waits and not group.owners.keys() >= group.target(member_id).difference(holding.assigned)
-    if holding.epoch < group.epoch or holding.state is MemberState.UNREVOKED_PARTITIONS or gets_some:
+        start_downgrade_task(table, group, reason)
+    current_assignment = group.current_assignment(member_id)
+    waits = current_assignment.state is MemberState.UNRELEASED_PARTITIONS
+    gets_some = waits and not group.owners.keys() >= group.target(member_id).difference(current_assignment.assigned)
+    if current_assignment.epoch < group.epoch or current_assignment.state is MemberState.UNREVOKED_PARTITIONS or gets_some:
         start_rejoin_timer(table, group, member_id, instant)
         raise ApiError(ErrorCode.REBALANCE_IN_PROGRESS)
 
@@ -187,7 +187,7 @@ def _classic_member(group: ConsumerGroup, member_id: str, instance_id: str | Non
     member = group.members.get(member_id)
     if member is None or member.classic is None:
         raise ApiError(ErrorCode.UNKNOWN_MEMBER_ID)
-    if generation != group.holding(member_id).epoch:
+    if generation != group.current_assignment(member_id).epoch:
         raise ApiError(ErrorCode.ILLEGAL_GENERATION)
     return member.classic
 

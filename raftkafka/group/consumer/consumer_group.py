@@ -53,7 +53,7 @@ class ConsumerGroup:
     assigned_ms: int = 0
     members: dict[str, Member] = attrs.field(factory=dict)
     targets: dict[str, Partitions] = attrs.field(factory=dict)
-    holdings: dict[str, CurrentAssignment] = attrs.field(factory=dict)
+    current_assignments: dict[str, CurrentAssignment] = attrs.field(factory=dict)
     regexes: dict[str, ResolvedRegex] = attrs.field(factory=dict)
     pace: Pace = attrs.field(factory=Pace, eq=False, repr=False)
     _owners: dict[PartitionKey, str] | None = attrs.field(default=None, init=False, eq=False, repr=False)
@@ -72,7 +72,7 @@ class ConsumerGroup:
             assigned_ms=self.assigned_ms,
             members=dict(self.members),
             targets=dict(self.targets),
-            holdings=dict(self.holdings),
+            current_assignments=dict(self.current_assignments),
             regexes=dict(self.regexes),
             pace=self.pace,
         )
@@ -96,8 +96,13 @@ class ConsumerGroup:
                 if self._owners is not None:
                     self._owners = self._owners.copy() if self._shares_owners else self._owners
                     self._shares_owners = False
-                    _update_owners(self._owners, change.member_id, self.holding(change.member_id), change.holding or NO_ASSIGNMENT)
-                put_or_remove(self.holdings, change.member_id, change.holding)
+                    _update_owners(
+                        self._owners,
+                        change.member_id,
+                        self.current_assignment(change.member_id),
+                        change.current_assignment or NO_ASSIGNMENT,
+                    )
+                put_or_remove(self.current_assignments, change.member_id, change.current_assignment)
             case EpochChange(epoch, metadata_hash):
                 self.epoch, self.metadata_hash = epoch or 0, metadata_hash
                 return epoch is not None
@@ -112,9 +117,9 @@ class ConsumerGroup:
 
     # --- members
 
-    def holding(self, member_id: str) -> CurrentAssignment:
+    def current_assignment(self, member_id: str) -> CurrentAssignment:
         """Returns a member's current assignment."""
-        return self.holdings.get(member_id, NO_ASSIGNMENT)
+        return self.current_assignments.get(member_id, NO_ASSIGNMENT)
 
     def target(self, member_id: str) -> Partitions:
         """Returns a member's target assignment."""
@@ -135,8 +140,8 @@ class ConsumerGroup:
         """The owner of each partition. A member owns a revoked partition until it confirms the revocation."""
         if self._owners is None:
             self._owners = {}
-            for member_id, holding in self.holdings.items():
-                self._owners.update(dict.fromkeys((*holding.assigned, *holding.revoked), member_id))
+            for member_id, current_assignment in self.current_assignments.items():
+                self._owners.update(dict.fromkeys((*current_assignment.assigned, *current_assignment.revoked), member_id))
         return self._owners
 
     @property
@@ -146,7 +151,7 @@ class ConsumerGroup:
             return ConsumerGroupState.EMPTY
         if self.epoch > self.target_epoch:
             return ConsumerGroupState.ASSIGNING
-        if all(self.holding(member_id).is_at(self.target_epoch) for member_id in self.members):
+        if all(self.current_assignment(member_id).is_at(self.target_epoch) for member_id in self.members):
             return ConsumerGroupState.STABLE
         return ConsumerGroupState.RECONCILING
 

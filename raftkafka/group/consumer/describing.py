@@ -29,17 +29,17 @@ def describe(table: GroupTable, group_id: str) -> Generator[int, None, Described
 
 
 def _member(group: ConsumerGroup, member_id: str, topics: TopicResolver) -> Member:
-    member, holding = group.members[member_id], group.holding(member_id)
+    member, current_assignment = group.members[member_id], group.current_assignment(member_id)
     return Member(
         member_id=member_id,
         instance_id=member.instance_id,
         rack_id=member.rack_id,
-        member_epoch=holding.epoch,
+        member_epoch=current_assignment.epoch,
         client_id=member.client_id,
         client_host=member.client_host,
         subscribed_topic_names=list(member.topics),
         subscribed_topic_regex=member.regex or None,
-        assignment=_assignment((*holding.assigned, *holding.revoked), topics),
+        assignment=_assignment((*current_assignment.assigned, *current_assignment.revoked), topics),
         target_assignment=_assignment(group.target(member_id), topics),
         member_type=_CONSUMER_MEMBER if member.classic is None else _CLASSIC_MEMBER,
     )

@@ -39,7 +39,7 @@ US_PER_WRITTEN = 8
 """The estimated CPU time per member, in microseconds, to build the classic group and to write it."""
 
 
-def end(table: GroupTable, group: ConsumerGroup, instant: Instant) -> None:
+def delete_empty_group(table: GroupTable, group: ConsumerGroup, instant: Instant) -> None:
     """Deletes an empty consumer group so that a classic group can take its id. Its offsets are kept. Raises `ApiError`."""
     assert group.is_empty, "a group was taken away with members in it"
     table.append([encode(group.group_id, change) for change in group.removal()], lambda error, _: None, instant)
@@ -52,7 +52,7 @@ def can_downgrade(table: GroupTable, group: ConsumerGroup) -> bool:
         and table.consumer_settings(group.group_id).migration_policy.allows_downgrade
         and len(group.members) <= table.settings.max_size
         and group.epoch == group.target_epoch
-        and all(group.holding(member_id).is_at(group.epoch) for member_id in group.members)
+        and all(group.current_assignment(member_id).is_at(group.epoch) for member_id in group.members)
         and bool(_common_protocols(group))
     )
 
@@ -66,21 +66,21 @@ def is_large_downgrade(group: ConsumerGroup) -> bool:
     return (US_PER_MEMBER + 3 * US_PER_REMOVAL) * len(group.members) > AT_ONCE_US
 
 
-def start_downgrade_task(table: GroupTable, group: ConsumerGroup, why: str) -> None:
+def start_downgrade_task(table: GroupTable, group: ConsumerGroup, reason: str) -> None:
     """Starts the background task that downgrades a large group, unless it is already running."""
     if not group.pace.is_converting:
         group.pace.is_converting = True
-        table.run_task(_downgrade_in_steps(table, group, why))
+        table.run_task(_downgrade_in_steps(table, group, reason))
 
 
-def _downgrade_in_steps(table: GroupTable, group: ConsumerGroup, why: str) -> Work:
+def _downgrade_in_steps(table: GroupTable, group: ConsumerGroup, reason: str) -> Work:
     try:
         while table.consumers.get(group.group_id) is group and can_downgrade(table, group):
             seen = group.copy()
             successor = yield from _prepare_downgrade(seen, seen, table.topics, table.now())
             yield ALONE
             if group == seen:
-                _write_downgrade(table, group, successor, why, table.reporting(group.group_id), table.now())
+                _write_downgrade(table, group, successor, reason, table.reporting(group.group_id), table.now())
                 yield US_PER_WRITTEN * len(seen.members)
                 return
     except ApiError as error:
@@ -90,17 +90,17 @@ def _downgrade_in_steps(table: GroupTable, group: ConsumerGroup, why: str) -> Wo
 
 
 def convert_to_classic(
-    table: GroupTable, group: ConsumerGroup, after: ConsumerGroup, why: str, committed: Committed, instant: Instant
+    table: GroupTable, group: ConsumerGroup, after: ConsumerGroup, reason: str, committed: Committed, instant: Instant
 ) -> None:
     """Converts the remaining members (`after`) to a classic group, which then rebalances. Raises `ApiError` if the append fails."""
-    _write_downgrade(table, group, run_through(_prepare_downgrade(group, after, table.topics, instant)), why, committed, instant)
+    _write_downgrade(table, group, run_through(_prepare_downgrade(group, after, table.topics, instant)), reason, committed, instant)
 
 
 @attrs.frozen
 class _Downgrade:
     """The new classic group, and the records that replace the consumer group with it."""
 
-    machine: ClassicGroup
+    classic_group: ClassicGroup
     records: EncodedRecords
 
 
@@ -123,25 +123,25 @@ def _prepare_downgrade(
     draft.state_timestamp_ms = instant.wall_ms
     metadata = draft.metadata({member.member_id: member.assignment for member in draft.members.values()})
     records.add(group_record(group.group_id, metadata))
-    machine = ClassicGroup(group.group_id, metadata)
-    for member_id, member in machine.members.items():
+    classic_group = ClassicGroup(group.group_id, metadata)
+    for member_id, member in classic_group.members.items():
         member.protocols = draft.members[member_id].protocols
     yield US_PER_WRITTEN * len(after.members)
-    return _Downgrade(machine, records)
+    return _Downgrade(classic_group, records)
 
 
 def _write_downgrade(
-    table: GroupTable, group: ConsumerGroup, successor: _Downgrade, why: str, committed: Committed, instant: Instant
+    table: GroupTable, group: ConsumerGroup, successor: _Downgrade, reason: str, committed: Committed, instant: Instant
 ) -> None:
-    machine = successor.machine
+    classic_group = successor.classic_group
     member_ids = list(group.members)
     table.append(successor.records, committed, instant)
-    table.machines[group.group_id] = machine
+    table.classic_groups[group.group_id] = classic_group
     for member_id in member_ids:
         cancel_timers(table, group.group_id, member_id)
-    table.observe("group-is-classic", group=group.group_id, generation=machine.generation, members=len(machine.members))
-    prepare_rebalance(table, machine, f"the group has become a classic one: {why}", instant)
-    table.run_task(start_session_timers(table, machine))
+    table.observe("group-is-classic", group=group.group_id, generation=classic_group.generation, members=len(classic_group.members))
+    prepare_rebalance(table, classic_group, f"the group has become a classic one: {reason}", instant)
+    table.run_task(start_session_timers(table, classic_group))
 
 
 def _as_classic_member(group: ConsumerGroup, member_id: str, topics: TopicResolver) -> ClassicMember:
@@ -155,7 +155,7 @@ def _as_classic_member(group: ConsumerGroup, member_id: str, topics: TopicResolv
         rebalance_timeout_ms=member.rebalance_timeout_ms,
         session_timeout_ms=classic.session_timeout_ms,
         protocols=dict(classic.protocols),
-        assignment=write_assignment(group.holding(member_id).assigned, topics, classic.protocols[0][1]),
+        assignment=write_assignment(group.current_assignment(member_id).assigned, topics, classic.protocols[0][1]),
     )
 
 

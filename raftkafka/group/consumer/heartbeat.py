@@ -41,7 +41,7 @@ HeartbeatDone = Callable[[ConsumerGroupHeartbeatResponse], None]
 _FIRST_VERSION_WITH_CLIENT_MEMBER_ID = 1
 
 
-def refused(error: ApiError) -> ConsumerGroupHeartbeatResponse:
+def rejected(error: ApiError) -> ConsumerGroupHeartbeatResponse:
     """Returns the response for a rejected request."""
     return error_response(ConsumerGroupHeartbeatResponse, error)
 
@@ -95,14 +95,14 @@ def heartbeat(
         if not table.settings.applies(Rule.UNKNOWN_MEMBERS_REJOIN):
             _unsafe_admit_unknown_member(draft, member_id, request, owned)
         _check_member(draft.group, member_id, request, owned)
-    before = draft.group.holding(member_id)
-    member = _described(draft.group.members.get(member_id, Member()), request, context)
-    holding = update_member(table, draft, member_id, member, owned, instant, client=client)
+    before = draft.group.current_assignment(member_id)
+    member = _updated_member(draft.group.members.get(member_id, Member()), request, context)
+    current_assignment = update_member(table, draft, member_id, member, owned, instant, client=client)
     has_subscription = request.subscribed_topic_names is not None or request.subscribed_topic_regex is not None
     is_full = request.rebalance_timeout_ms != -1 and has_subscription and owned is not None
-    response = ConsumerGroupHeartbeatResponse(member_id=member_id, member_epoch=holding.epoch)
-    if joins or is_full or (holding is not before and holding.assigned.keys() != before.assigned.keys()):
-        response.assignment = _assignment(holding)
+    response = ConsumerGroupHeartbeatResponse(member_id=member_id, member_epoch=current_assignment.epoch)
+    if joins or is_full or (current_assignment is not before and current_assignment.assigned.keys() != before.assigned.keys()):
+        response.assignment = _assignment(current_assignment)
     response.heartbeat_interval_ms = next_interval_ms(table, draft.group, settings, instant)
     write(table, draft, member_id, respond_on_commit(response, done), instant)
 
@@ -136,15 +136,15 @@ def _check_member(group: ConsumerGroup, member_id: str, request: ConsumerGroupHe
             ErrorCode.FENCED_INSTANCE_ID, f"Static member {member_id} with instance id {instance_id} was fenced by member {owner}."
         )
     require_member(group, member_id)
-    holding = group.holding(member_id)
-    if request.member_epoch == holding.epoch:
+    current_assignment = group.current_assignment(member_id)
+    if request.member_epoch == current_assignment.epoch:
         return
-    has_missed_response = request.member_epoch == holding.previous_epoch < holding.epoch
-    if not has_missed_response or owned is None or not owned <= holding.assigned.keys():
+    has_missed_response = request.member_epoch == current_assignment.previous_epoch < current_assignment.epoch
+    if not has_missed_response or owned is None or not owned <= current_assignment.assigned.keys():
         raise ApiError(
             ErrorCode.FENCED_MEMBER_EPOCH,
             f"The consumer group member has another member epoch ({request.member_epoch}) than the one known by the group coordinator"
-            f" ({holding.epoch}). The member must abandon all its partitions and rejoin.",
+            f" ({current_assignment.epoch}). The member must abandon all its partitions and rejoin.",
         )
 
 
@@ -154,11 +154,11 @@ def _unsafe_admit_unknown_member(
     """Admits an unknown member with the partitions that it claims to own. This breaks the safety rule `UNKNOWN_MEMBERS_REJOIN`."""
     if member_id not in draft.group.members and owned is not None:
         epoch = min(request.member_epoch, draft.group.epoch)
-        holding = CurrentAssignment(epoch=epoch, previous_epoch=epoch, assigned=dict.fromkeys(sorted(owned), epoch))
-        draft.put(MemberChange(member_id, Member(instance_id=request.instance_id)), CurrentAssignmentChange(member_id, holding))
+        current_assignment = CurrentAssignment(epoch=epoch, previous_epoch=epoch, assigned=dict.fromkeys(sorted(owned), epoch))
+        draft.put(MemberChange(member_id, Member(instance_id=request.instance_id)), CurrentAssignmentChange(member_id, current_assignment))
 
 
-def _described(member: Member, request: ConsumerGroupHeartbeatRequest, context: RequestContext) -> Member:
+def _updated_member(member: Member, request: ConsumerGroupHeartbeatRequest, context: RequestContext) -> Member:
     """Returns the member updated with the fields of the request. Fields that the request omits keep their values."""
     names, regex = request.subscribed_topic_names, request.subscribed_topic_regex
     return attrs.evolve(
@@ -175,6 +175,6 @@ def _described(member: Member, request: ConsumerGroupHeartbeatRequest, context: 
     )
 
 
-def _assignment(holding: CurrentAssignment) -> Assignment:
-    topics = by_topic(holding.assigned).items()
+def _assignment(current_assignment: CurrentAssignment) -> Assignment:
+    topics = by_topic(current_assignment.assigned).items()
     return Assignment(topic_partitions=[TopicPartitions(topic_id=topic_id, partitions=partitions) for topic_id, partitions in topics])

@@ -47,8 +47,8 @@ def admit_member(draft: ConsumerDraft, member_id: str, instance_id: str | None, 
         if member_id not in group.members and len(group.members) >= max_size:
             raise ApiError(ErrorCode.GROUP_MAX_SIZE_REACHED, f"The consumer group has reached its maximum capacity of {max_size} members.")
         return
-    before, holding, target = group.members[owner], group.holding(owner), group.target(owner)
-    if not is_classic and before.classic is None and holding.epoch != STATIC_LEAVE_EPOCH:
+    before, current_assignment, target = group.members[owner], group.current_assignment(owner), group.target(owner)
+    if not is_classic and before.classic is None and current_assignment.epoch != STATIC_LEAVE_EPOCH:
         raise ApiError(
             ErrorCode.UNRELEASED_INSTANCE_ID,
             f"Static member {member_id} with instance id {instance_id} cannot join the group because the instance id is owned by {owner}.",
@@ -57,7 +57,7 @@ def admit_member(draft: ConsumerDraft, member_id: str, instance_id: str | None, 
         *removal_of_member(owner),
         MemberChange(member_id, before),
         TargetChange(member_id, target),
-        CurrentAssignmentChange(member_id, attrs.evolve(holding, epoch=JOIN_EPOCH, previous_epoch=JOIN_EPOCH)),
+        CurrentAssignmentChange(member_id, attrs.evolve(current_assignment, epoch=JOIN_EPOCH, previous_epoch=JOIN_EPOCH)),
     )
 
 
@@ -91,8 +91,8 @@ def update_member(
             group.pace.assigned_ms = instant.now_ms
         elif group.target_epoch <= INITIAL_GROUP_EPOCH and not any(group.targets.values()):
             assign_nothing(draft, instant)
-    holding = group.holding(member_id)
-    aim = TargetAssignment(
+    current_assignment = group.current_assignment(member_id)
+    target_assignment = TargetAssignment(
         target=group.target(member_id),
         epoch=group.target_epoch,
         owned=owned,
@@ -101,8 +101,8 @@ def update_member(
         owners=group.owners if table.settings.applies(Rule.WAIT_FOR_REVOCATION) else {},
         subscription_changed=resubscribes,
     )
-    after = reconcile(holding, aim)
-    if (after is not holding and after != holding) or member_id not in group.holdings:
+    after = reconcile(current_assignment, target_assignment)
+    if (after is not current_assignment and after != current_assignment) or member_id not in group.current_assignments:
         draft.put(CurrentAssignmentChange(member_id, after))
         group.pace.changed_ms = instant.now_ms
     return after

@@ -37,7 +37,7 @@ def leave(
             raise ApiError(ErrorCode.FENCED_INSTANCE_ID, f"Static member {member_id} was fenced by member {owner}.")
     require_member(group, member_id)
     if epoch == STATIC_LEAVE_EPOCH:
-        away = attrs.evolve(group.holding(member_id), epoch=STATIC_LEAVE_EPOCH, state=MemberState.STABLE, revoked={})
+        away = attrs.evolve(group.current_assignment(member_id), epoch=STATIC_LEAVE_EPOCH, state=MemberState.STABLE, revoked={})
         draft = ConsumerDraft(group)
         draft.put(CurrentAssignmentChange(member_id, away))
         table.append(draft.records(), committed, instant)
@@ -47,30 +47,30 @@ def leave(
         remove(table, group, [member_id], "left", committed, instant)
 
 
-def remove(table: GroupTable, group: ConsumerGroup, member_ids: Sequence[str], why: str, committed: Committed, instant: Instant) -> None:
+def remove(table: GroupTable, group: ConsumerGroup, member_ids: Sequence[str], reason: str, committed: Committed, instant: Instant) -> None:
     """Removes members from the group. Raises `ApiError` if the append fails, and the members then remain."""
     draft = ConsumerDraft(group)
     for member_id in member_ids:
         draft.put(*removal_of_member(member_id))
     is_to_be_classic = can_downgrade(table, draft.group)
     if is_to_be_classic and not is_large_downgrade(draft.group):
-        convert_to_classic(table, group, draft.group, why, committed, instant)
+        convert_to_classic(table, group, draft.group, reason, committed, instant)
     else:
         if not is_to_be_classic:  # otherwise the rebalance after the downgrade reassigns their partitions
             refresh_group_epoch(draft, table.topics, changed=True)
         table.append(draft.records(), committed, instant)
         if is_to_be_classic:
-            start_downgrade_task(table, group, why)
-        table.observe("group-members-gone", group=group.group_id, members=", ".join(member_ids), epoch=draft.group.epoch, reason=why)
+            start_downgrade_task(table, group, reason)
+        table.observe("group-members-gone", group=group.group_id, members=", ".join(member_ids), epoch=draft.group.epoch, reason=reason)
         group.pace.changed_ms = instant.now_ms
     for member_id in member_ids:
         cancel_timers(table, group.group_id, member_id)
 
 
-def remove_expired_member(table: GroupTable, group_id: str, member_id: str, why: str, instant: Instant) -> None:
+def remove_expired_member(table: GroupTable, group_id: str, member_id: str, reason: str, instant: Instant) -> None:
     """Removes a member whose timer has expired."""
 
     def remove_member(group: ConsumerGroup, committed: Committed, now: Instant) -> None:
-        remove(table, group, [member_id], why, committed, now)
+        remove(table, group, [member_id], reason, committed, now)
 
     expire_member(table, table.consumers, group_id, member_id, remove_member, instant)

@@ -35,7 +35,7 @@ def update_revocation_timer(table: GroupTable, group: ConsumerGroup, member_id: 
     """Starts the revocation timer if the member has partitions to revoke, and cancels it otherwise. Classic members do not use it."""
     key = revocation_key(group.group_id, member_id)
     member = group.members[member_id]
-    if member.classic is None and group.holding(member_id).state is MemberState.UNREVOKED_PARTITIONS:
+    if member.classic is None and group.current_assignment(member_id).state is MemberState.UNREVOKED_PARTITIONS:
         _schedule(table, key, member.rebalance_timeout_ms, "it did not give back partitions in time", instant)
     else:
         table.timers.cancel(key)
@@ -55,9 +55,9 @@ def start_sync_timer(table: GroupTable, group: ConsumerGroup, member_id: str, in
     _schedule(table, key, group.members[member_id].rebalance_timeout_ms, "it did not sync in time", instant)
 
 
-def _schedule(table: GroupTable, key: TimerKey, timeout_ms: int, why: str, instant: Instant) -> None:
+def _schedule(table: GroupTable, key: TimerKey, timeout_ms: int, reason: str, instant: Instant) -> None:
     _, group_id, member_id = key
-    table.timers.schedule(key, instant.now_ms + timeout_ms, partial(remove_expired_member, table, group_id, member_id, why))
+    table.timers.schedule(key, instant.now_ms + timeout_ms, partial(remove_expired_member, table, group_id, member_id, reason))
 
 
 def start_timers_after_upgrade(table: GroupTable, group: ConsumerGroup) -> Work:

@@ -38,14 +38,14 @@ def validate_commit(
         raise ApiError(
             ErrorCode.UNSUPPORTED_VERSION, "OffsetCommit version 9 or above must be used by members using the consumer group protocol"
         )
-    holding = group.holding(member_id)
-    if epoch == holding.epoch:
+    current_assignment = group.current_assignment(member_id)
+    if epoch == current_assignment.epoch:
         return
-    held = {**holding.assigned, **holding.revoked}
-    if 0 <= epoch < holding.epoch and all(held.get(partition, epoch + 1) <= epoch for partition in partitions):
+    held = {**current_assignment.assigned, **current_assignment.revoked}
+    if 0 <= epoch < current_assignment.epoch and all(held.get(partition, epoch + 1) <= epoch for partition in partitions):
         return
     code = ErrorCode.STALE_MEMBER_EPOCH if member.classic is None else ErrorCode.ILLEGAL_GENERATION
-    raise ApiError(code, f"The received epoch {epoch} does not match the expected member epoch {holding.epoch}.")
+    raise ApiError(code, f"The received epoch {epoch} does not match the expected member epoch {current_assignment.epoch}.")
 
 
 def validate_fetch(group: ConsumerGroup, member_id: str | None, *, epoch: int) -> None:
@@ -55,6 +55,6 @@ def validate_fetch(group: ConsumerGroup, member_id: str | None, *, epoch: int) -
     member = group.members.get(member_id or "")
     if member is None:
         raise ApiError(ErrorCode.UNKNOWN_MEMBER_ID, f"Member {member_id} is not a member of group {group.group_id}.")
-    if epoch != group.holding(member_id or "").epoch:
+    if epoch != group.current_assignment(member_id or "").epoch:
         code = ErrorCode.STALE_MEMBER_EPOCH if member.classic is None else ErrorCode.ILLEGAL_GENERATION
         raise ApiError(code)

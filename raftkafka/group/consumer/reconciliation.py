@@ -38,35 +38,49 @@ class TargetAssignment:
     """Whether the member changed its subscription in this request."""
 
 
-def reconcile(holding: CurrentAssignment, aim: TargetAssignment) -> CurrentAssignment:
+def reconcile(current_assignment: CurrentAssignment, target_assignment: TargetAssignment) -> CurrentAssignment:
     """Returns the member's next current assignment. It is unchanged if the member has reached its target or cannot make progress."""
-    is_revoking = holding.state is MemberState.UNREVOKED_PARTITIONS
-    if holding.is_at(aim.epoch) or (is_revoking and _may_still_own(aim, holding.revoked)):
-        return _revoke_unsubscribed(holding, aim) if aim.subscription_changed else holding
+    is_revoking = current_assignment.state is MemberState.UNREVOKED_PARTITIONS
+    if current_assignment.is_at(target_assignment.epoch) or (is_revoking and _may_still_own(target_assignment, current_assignment.revoked)):
+        return _revoke_unsubscribed(current_assignment, target_assignment) if target_assignment.subscription_changed else current_assignment
     # The member has completed the revocation of its epoch. If it must revoke more partitions, it does so at the next epoch.
-    return _move_toward_target(holding, aim, min(holding.epoch + 1, aim.epoch) if is_revoking else holding.epoch)
+    return _move_toward_target(
+        current_assignment,
+        target_assignment,
+        min(current_assignment.epoch + 1, target_assignment.epoch) if is_revoking else current_assignment.epoch,
+    )
 
 
-def _move_toward_target(holding: CurrentAssignment, aim: TargetAssignment, epoch: int) -> CurrentAssignment:
-    target = _wanted(aim.target, aim.topics)
-    kept, revoked = _split(holding.assigned, target)
-    if _may_still_own(aim, revoked):
-        return _moved(holding, epoch=epoch, state=MemberState.UNREVOKED_PARTITIONS, assigned=kept, revoked=revoked)
+def _move_toward_target(current_assignment: CurrentAssignment, target_assignment: TargetAssignment, epoch: int) -> CurrentAssignment:
+    target = _wanted(target_assignment.target, target_assignment.topics)
+    kept, revoked = _split(current_assignment.assigned, target)
+    if _may_still_own(target_assignment, revoked):
+        return _moved(current_assignment, epoch=epoch, state=MemberState.UNREVOKED_PARTITIONS, assigned=kept, revoked=revoked)
     missing = sorted(target - kept.keys())
-    free = [partition for partition in missing if aim.owners.get(partition, aim.member_id) == aim.member_id]
+    free = [
+        partition
+        for partition in missing
+        if target_assignment.owners.get(partition, target_assignment.member_id) == target_assignment.member_id
+    ]
     state = MemberState.STABLE if len(free) == len(missing) else MemberState.UNRELEASED_PARTITIONS
-    return _moved(holding, epoch=aim.epoch, state=state, assigned={**kept, **dict.fromkeys(free, aim.epoch)}, revoked={})
+    return _moved(
+        current_assignment,
+        epoch=target_assignment.epoch,
+        state=state,
+        assigned={**kept, **dict.fromkeys(free, target_assignment.epoch)},
+        revoked={},
+    )
 
 
-def _revoke_unsubscribed(holding: CurrentAssignment, aim: TargetAssignment) -> CurrentAssignment:
+def _revoke_unsubscribed(current_assignment: CurrentAssignment, target_assignment: TargetAssignment) -> CurrentAssignment:
     """Revokes the partitions of topics that the member has just unsubscribed from, without waiting for a new target assignment."""
-    kept, unwanted = _split(holding.assigned, _wanted(holding.assigned.keys(), aim.topics))
+    kept, unwanted = _split(current_assignment.assigned, _wanted(current_assignment.assigned.keys(), target_assignment.topics))
     if not unwanted:
-        return holding
-    revoked = {**holding.revoked, **unwanted}
-    if _may_still_own(aim, revoked):
-        return attrs.evolve(holding, state=MemberState.UNREVOKED_PARTITIONS, assigned=kept, revoked=revoked)
-    return attrs.evolve(holding, assigned=kept)
+        return current_assignment
+    revoked = {**current_assignment.revoked, **unwanted}
+    if _may_still_own(target_assignment, revoked):
+        return attrs.evolve(current_assignment, state=MemberState.UNREVOKED_PARTITIONS, assigned=kept, revoked=revoked)
+    return attrs.evolve(current_assignment, assigned=kept)
 
 
 def _wanted(partitions: Set[PartitionKey], topics: Set[TopicId | None]) -> Set[PartitionKey]:
@@ -84,13 +98,18 @@ def _split(assigned: Mapping[PartitionKey, int], kept: Set[PartitionKey]) -> tup
     return {partition: since for partition, since in assigned.items() if partition not in others}, others
 
 
-def _may_still_own(aim: TargetAssignment, revoked: Collection[PartitionKey]) -> bool:
+def _may_still_own(target_assignment: TargetAssignment, revoked: Collection[PartitionKey]) -> bool:
     """Returns whether the member may still own any of the revoked partitions."""
-    return bool(revoked) and (aim.owned is None or any(partition in aim.owned for partition in revoked))
+    return bool(revoked) and (target_assignment.owned is None or any(partition in target_assignment.owned for partition in revoked))
 
 
 def _moved(
-    holding: CurrentAssignment, *, epoch: int, state: MemberState, assigned: dict[PartitionKey, int], revoked: dict[PartitionKey, int]
+    current_assignment: CurrentAssignment,
+    *,
+    epoch: int,
+    state: MemberState,
+    assigned: dict[PartitionKey, int],
+    revoked: dict[PartitionKey, int],
 ) -> CurrentAssignment:
-    previous = holding.previous_epoch if epoch == holding.epoch else holding.epoch
+    previous = current_assignment.previous_epoch if epoch == current_assignment.epoch else current_assignment.epoch
     return CurrentAssignment(epoch=epoch, previous_epoch=previous, state=state, assigned=assigned, revoked=revoked)

@@ -86,10 +86,10 @@ def _targets(group: ConsumerGroup, settings: ConsumerGroupSettings, topics: Topi
     taken: set[PartitionKey] = set()
     for member_id, member in sorted(group.members.items()):
         wanted = frozenset(ids[name] for name in group.subscribed_topics_of(member) if name in ids)
-        had = group.target(member_id) - taken
-        taken |= had
-        subscriptions.append(MemberSubscription(member_id=member_id, instance_id=member.instance_id, topics=wanted, had=had))
-        yield US_PER_SUBSCRIPTION + (len(wanted) + len(had)) // 10
+        previous = group.target(member_id) - taken
+        taken |= previous
+        subscriptions.append(MemberSubscription(member_id=member_id, instance_id=member.instance_id, topics=wanted, previous=previous))
+        yield US_PER_SUBSCRIPTION + (len(wanted) + len(previous)) // 10
     counts = {topic_id: topics.partition_count(name) for name, topic_id in ids.items()}
     return (yield from ASSIGNORS[preferred_assignor(group, settings)](subscriptions, counts))
 

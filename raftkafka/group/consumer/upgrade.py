@@ -13,7 +13,7 @@ from __future__ import annotations
 
 from raftkafka.base.errors import ApiError, ErrorCode
 from raftkafka.coordinator.records import EncodedRecords
-from raftkafka.group.classic_group import Answer, ClassicGroup, ClassicGroupState
+from raftkafka.group.classic_group import ClassicGroup, ClassicGroupState, SendResponse
 from raftkafka.group.consumer.consumer_group import ConsumerDraft, ConsumerGroup
 from raftkafka.group.consumer.upgrade_plan import Upgrade, not_a_consumer_group
 from raftkafka.group.consumer_protocol import CONSUMER_PROTOCOL_TYPE
@@ -33,56 +33,56 @@ def open_for_join(table: GroupTable, group_id: str) -> ConsumerDraft:
     group = table.consumers.get(group_id)
     if group is not None:
         return ConsumerDraft(group)
-    machine = table.find(group_id)
-    if machine is not None and machine.state is not ClassicGroupState.EMPTY:
-        return _upgraded(table, machine)
+    classic_group = table.find(group_id)
+    if classic_group is not None and classic_group.state is not ClassicGroupState.EMPTY:
+        return _upgraded(table, classic_group)
     is_written = table.state.groups.get(group_id) is not None
     return ConsumerDraft(ConsumerGroup(group_id), first=EncodedRecords([group_record(group_id, None)]) if is_written else None)
 
 
-def _upgraded(table: GroupTable, machine: ClassicGroup) -> ConsumerDraft:
-    refusal = _rejection(table, machine)
-    if refusal:
-        raise not_a_consumer_group(machine, refusal)
-    upgrade = table.upgrades.get(machine.group_id)
-    if upgrade is None or not upgrade.is_of(machine):
-        upgrade = table.upgrades[machine.group_id] = Upgrade(machine, table.topics)
+def _upgraded(table: GroupTable, classic_group: ClassicGroup) -> ConsumerDraft:
+    rejection = _rejection(table, classic_group)
+    if rejection:
+        raise not_a_consumer_group(classic_group, rejection)
+    upgrade = table.upgrades.get(classic_group.group_id)
+    if upgrade is None or not upgrade.is_current_for(classic_group):
+        upgrade = table.upgrades[classic_group.group_id] = Upgrade(classic_group, table.topics)
     if not upgrade.is_running:
-        table.run_task(upgrade.go_on(), at_once=True)
-    if upgrade.refusal is not None:
-        del table.upgrades[machine.group_id]  # the group may have changed by the next attempt
-        raise upgrade.refusal
+        table.run_task(upgrade.convert_members(), at_once=True)
+    if upgrade.rejection is not None:
+        del table.upgrades[classic_group.group_id]  # the group may have changed by the next attempt
+        raise upgrade.rejection
     if upgrade.changed_members():
-        raise ApiError(ErrorCode.COORDINATOR_LOAD_IN_PROGRESS, f"Group {machine.group_id} is about to become a consumer group.")
+        raise ApiError(ErrorCode.COORDINATOR_LOAD_IN_PROGRESS, f"Group {classic_group.group_id} is about to become a consumer group.")
     upgrade.remove_duplicate_owners()
     draft = ConsumerDraft(upgrade.group, first=upgrade.records)
-    draft.put(EpochChange(machine.generation), TargetEpochChange(machine.generation))
+    draft.put(EpochChange(classic_group.generation), TargetEpochChange(classic_group.generation))
     return draft
 
 
-def _rejection(table: GroupTable, machine: ClassicGroup) -> str:
-    settings = table.consumer_settings(machine.group_id)
+def _rejection(table: GroupTable, classic_group: ClassicGroup) -> str:
+    settings = table.consumer_settings(classic_group.group_id)
     if not settings.migration_policy.allows_upgrade:
         return "group.consumer.migration.policy does not allow that it becomes one"
-    if machine.protocol_type != CONSUMER_PROTOCOL_TYPE:
-        return f"its members are no consumers, but {machine.protocol_type}"
-    if len(machine.members) > settings.max_size:
+    if classic_group.protocol_type != CONSUMER_PROTOCOL_TYPE:
+        return f"its members are no consumers, but {classic_group.protocol_type}"
+    if len(classic_group.members) > settings.max_size:
         return "it has more members than group.consumer.max.size"
     return ""
 
 
 def retire_classic_group(table: GroupTable, group_id: str) -> None:
     """Discards the in-memory state of an upgraded classic group, and tells members with pending requests to rejoin."""
-    machine = table.discard_classic_group(group_id)
-    if machine is None:
+    classic_group = table.discard_classic_group(group_id)
+    if classic_group is None:
         return
     for key in (join_key(group_id), sync_key(group_id)):
         table.timers.cancel(key)
-    for member_id in (*machine.members, *machine.pending_members):
+    for member_id in (*classic_group.members, *classic_group.pending_members):
         table.timers.cancel(heartbeat_key(group_id, member_id))
-    answers: list[Answer] = []
-    for member in machine.members.values():
+    responses: list[SendResponse] = []
+    for member in classic_group.members.values():
         code = ErrorCode.REBALANCE_IN_PROGRESS
-        answers += member.take_join_response(JoinGroupResponse(error_code=code, member_id=member.member_id, protocol_name=""))
-        answers += member.take_sync_response(SyncGroupResponse(error_code=code))
-    table.respond_all(answers)
+        responses += member.take_join_response(JoinGroupResponse(error_code=code, member_id=member.member_id, protocol_name=""))
+        responses += member.take_sync_response(SyncGroupResponse(error_code=code))
+    table.respond_all(responses)

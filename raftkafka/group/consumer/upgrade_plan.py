@@ -26,29 +26,29 @@ US_PER_MEMBER = 130
 """The estimated CPU time, in microseconds, to convert one member."""
 
 
-def not_a_consumer_group(machine: ClassicGroup, why: str) -> ApiError:
-    return ApiError(ErrorCode.GROUP_ID_NOT_FOUND, f"Group {machine.group_id} is not a consumer group: {why}.")
+def not_a_consumer_group(classic_group: ClassicGroup, reason: str) -> ApiError:
+    return ApiError(ErrorCode.GROUP_ID_NOT_FOUND, f"Group {classic_group.group_id} is not a consumer group: {reason}.")
 
 
 class Upgrade:
     """The consumer group that is being prepared from one generation of a classic group."""
 
-    def __init__(self, machine: ClassicGroup, topics: TopicResolver) -> None:
-        self.group = ConsumerGroup(machine.group_id)
-        self.records = EncodedRecords([group_record(machine.group_id, None)])
+    def __init__(self, classic_group: ClassicGroup, topics: TopicResolver) -> None:
+        self.group = ConsumerGroup(classic_group.group_id)
+        self.records = EncodedRecords([group_record(classic_group.group_id, None)])
         self.is_running = False
-        self.refusal: ApiError | None = None
+        self.rejection: ApiError | None = None
         """The error that stopped the conversion, if any."""
-        self._machine = machine
-        self._generation = machine.generation
+        self._machine = classic_group
+        self._generation = classic_group.generation
         self._topics = topics
         self._names = topics.names()
         self._seen: dict[str, tuple[dict[str, bytes], bytes]] = {}
         """The protocol metadata and the assignment that each member had when it was converted."""
 
-    def is_of(self, machine: ClassicGroup) -> bool:
+    def is_current_for(self, classic_group: ClassicGroup) -> bool:
         """Returns whether this is the same group, still in the same generation, and no topic has been created or deleted."""
-        return machine is self._machine and self._generation == machine.generation and self._names is self._topics.names()
+        return classic_group is self._machine and self._generation == classic_group.generation and self._names is self._topics.names()
 
     def changed_members(self) -> list[str]:
         """Returns the members that are not converted yet, or that have rejoined, been reassigned or left since their conversion."""
@@ -60,14 +60,14 @@ class Upgrade:
         protocols, assignment = self._seen.get(member.member_id, (None, b""))
         return protocols is member.protocols and assignment is member.assignment
 
-    def go_on(self) -> Work:
+    def convert_members(self) -> Work:
         """Converts all members, and repeats this for members that change in the meantime."""
         self.is_running = True
         try:
-            while self.is_of(self._machine) and (changed := self.changed_members()):
+            while self.is_current_for(self._machine) and (changed := self.changed_members()):
                 yield from for_each(changed, self._convert_member, us_each=US_PER_MEMBER)
         except ApiError as error:
-            self.refusal = error
+            self.rejection = error
         finally:
             self.is_running = False
 
@@ -105,8 +105,8 @@ class Upgrade:
 
     def _assignment_changes(self, member_id: str, held: Partitions) -> tuple[Change, Change]:
         epoch = self._generation
-        holding = CurrentAssignment(epoch=epoch, previous_epoch=epoch, assigned=dict.fromkeys(sorted(held), epoch))
-        return TargetChange(member_id, held), CurrentAssignmentChange(member_id, holding)
+        current_assignment = CurrentAssignment(epoch=epoch, previous_epoch=epoch, assigned=dict.fromkeys(sorted(held), epoch))
+        return TargetChange(member_id, held), CurrentAssignmentChange(member_id, current_assignment)
 
     def remove_duplicate_owners(self) -> None:
         """Keeps each partition only with its first owner, because the leader of a classic group can assign it to several members."""

@@ -33,7 +33,7 @@ class ShareAssignmentChange:
     """Sets a member's current assignment."""
 
     member_id: str
-    reading: ShareAssignment | None
+    current_assignment: ShareAssignment | None
 
 
 @attrs.frozen
@@ -72,13 +72,13 @@ def encode(group_id: str, change: Change) -> CoordinatorRecord:
             key_type, key = 13, schemas.ShareGroupTargetAssignmentMemberKey(group_id=group_id, member_id=member_id)
             if partitions is not None:
                 value = schemas.ShareGroupTargetAssignmentMemberValue(topic_partitions=_topics(partitions))
-        case ShareAssignmentChange(member_id, reading):
+        case ShareAssignmentChange(member_id, current_assignment):
             key_type, key = 14, schemas.ShareGroupCurrentMemberAssignmentKey(group_id=group_id, member_id=member_id)
-            if reading is not None:
+            if current_assignment is not None:
                 value = schemas.ShareGroupCurrentMemberAssignmentValue(
-                    member_epoch=reading.epoch,
-                    previous_member_epoch=reading.previous_epoch,
-                    assigned_partitions=_topics(reading.partitions),
+                    member_epoch=current_assignment.epoch,
+                    previous_member_epoch=current_assignment.previous_epoch,
+                    assigned_partitions=_topics(current_assignment.partitions),
                 )
         case StatesChange(states):
             key_type, key = 15, schemas.ShareGroupStatePartitionMetadataKey(group_id=group_id)
@@ -131,8 +131,8 @@ def _read_share_assignment(key: Any, value: Any) -> Change:
     if value is None:
         return ShareAssignmentChange(key.member_id, None)
     partitions = partitions_in(value.assigned_partitions)
-    reading = ShareAssignment(epoch=value.member_epoch, previous_epoch=value.previous_member_epoch, partitions=partitions)
-    return ShareAssignmentChange(key.member_id, reading)
+    current_assignment = ShareAssignment(epoch=value.member_epoch, previous_epoch=value.previous_member_epoch, partitions=partitions)
+    return ShareAssignmentChange(key.member_id, current_assignment)
 
 
 def _read_states(key: Any, value: Any) -> Change:

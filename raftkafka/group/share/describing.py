@@ -26,15 +26,15 @@ def describe(table: GroupTable, group_id: str) -> Generator[int, None, Described
 
 
 def _member(group: ShareGroup, member_id: str, topics: TopicResolver) -> Member:
-    member, reading = group.members[member_id], group.reading(member_id)
+    member, current_assignment = group.members[member_id], group.current_assignment(member_id)
     return Member(
         member_id=member_id,
         rack_id=member.rack_id,
-        member_epoch=reading.epoch,
+        member_epoch=current_assignment.epoch,
         client_id=member.client_id,
         client_host=member.client_host,
         subscribed_topic_names=list(member.topics),
-        assignment=_assignment(reading.partitions, topics),
+        assignment=_assignment(current_assignment.partitions, topics),
     )
 
 

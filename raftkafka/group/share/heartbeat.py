@@ -46,7 +46,7 @@ from raftkafka.protocol.messages.share_group_heartbeat import (
 HeartbeatDone = Callable[[ShareGroupHeartbeatResponse], None]
 
 
-def refused(error: ApiError) -> ShareGroupHeartbeatResponse:
+def rejected(error: ApiError) -> ShareGroupHeartbeatResponse:
     """Returns the response for a rejected request."""
     return error_response(ShareGroupHeartbeatResponse, error)
 
@@ -80,7 +80,7 @@ def heartbeat(
         )
     draft, target_epoch = ShareDraft(group), group.target_epoch
     before = group.members.get(member_id)
-    member = _described(before or Member(), request, context)
+    member = _updated_member(before or Member(), request, context)
     if member != before:
         draft.put(MemberChange(member_id, member))
     refresh_group_epoch(draft, table.topics, changed=before is None or before.topics != member.topics)
@@ -89,16 +89,16 @@ def heartbeat(
     if is_due and not is_large(draft.group):
         assign(draft, table.topics, instant)
         pace.assigned_ms = pace.changed_ms = instant.now_ms
-    known = draft.group.reading(member_id)
+    known = draft.group.current_assignment(member_id)
     target = draft.group.targets.get(member_id, frozenset())
-    reading = known
+    current_assignment = known
     if known.epoch != draft.group.target_epoch or (known.partitions is not target and known.partitions != target):
-        reading = ShareAssignment(epoch=draft.group.target_epoch, previous_epoch=known.epoch, partitions=target)
-        draft.put(ShareAssignmentChange(member_id, reading))
-    response = ShareGroupHeartbeatResponse(member_id=member_id, member_epoch=reading.epoch)
-    is_new = reading is not known and reading.partitions != known.partitions
+        current_assignment = ShareAssignment(epoch=draft.group.target_epoch, previous_epoch=known.epoch, partitions=target)
+        draft.put(ShareAssignmentChange(member_id, current_assignment))
+    response = ShareGroupHeartbeatResponse(member_id=member_id, member_epoch=current_assignment.epoch)
+    is_new = current_assignment is not known and current_assignment.partitions != known.partitions
     if request.subscribed_topic_names is not None or is_new or request.member_epoch != known.epoch:
-        topics = by_topic(reading.partitions).items()
+        topics = by_topic(current_assignment.partitions).items()
         response.assignment = Assignment(
             topic_partitions=[TopicPartitions(topic_id=topic_id, partitions=each) for topic_id, each in topics]
         )
@@ -125,16 +125,16 @@ def _group(table: GroupTable, group_id: str, *, joins: bool) -> ShareGroup:
 def _check_epoch(group: ShareGroup, member_id: str, epoch: int) -> None:
     """Raises `ApiError` unless the member is in the group and sends its current epoch, or its previous one after a lost response."""
     require_member(group, member_id)
-    reading = group.reading(member_id)
-    if epoch not in (reading.epoch, reading.previous_epoch):
+    current_assignment = group.current_assignment(member_id)
+    if epoch not in (current_assignment.epoch, current_assignment.previous_epoch):
         raise ApiError(
             ErrorCode.FENCED_MEMBER_EPOCH,
-            f"The share group member has another member epoch ({epoch}) than the one known by the group coordinator ({reading.epoch})."
+            f"The share group member has another member epoch ({epoch}) than the one known by the group coordinator ({current_assignment.epoch})."
             " The member must abandon all its partitions and rejoin.",
         )
 
 
-def _described(member: Member, request: ShareGroupHeartbeatRequest, context: RequestContext) -> Member:
+def _updated_member(member: Member, request: ShareGroupHeartbeatRequest, context: RequestContext) -> Member:
     """Returns the member updated with the fields of the request. Fields that the request omits keep their values."""
     names = request.subscribed_topic_names
     return attrs.evolve(
@@ -158,7 +158,7 @@ def _write(table: GroupTable, draft: ShareDraft, member_id: str, committed: Comm
 # --- removing members
 
 
-def remove(table: GroupTable, group: ShareGroup, member_id: str, why: str, committed: Committed, instant: Instant) -> None:
+def remove(table: GroupTable, group: ShareGroup, member_id: str, reason: str, committed: Committed, instant: Instant) -> None:
     """Removes a member from the group. Raises `ApiError` if the append fails, and the member then remains."""
     draft = ShareDraft(group)
     draft.put(*removal_of_member(member_id))
@@ -166,7 +166,7 @@ def remove(table: GroupTable, group: ShareGroup, member_id: str, why: str, commi
     table.append(draft.records(), committed, instant)
     table.timers.cancel(heartbeat_key(group.group_id, member_id))
     group.pace.changed_ms = instant.now_ms
-    table.observe("group-members-gone", group=group.group_id, members=member_id, epoch=group.epoch, reason=why)
+    table.observe("group-members-gone", group=group.group_id, members=member_id, epoch=group.epoch, reason=reason)
 
 
 def start_session_timer(table: GroupTable, group_id: str, member_id: str, instant: Instant) -> None:

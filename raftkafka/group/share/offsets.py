@@ -63,18 +63,18 @@ def describe(
         ]
         response.topics.append(DescribeShareGroupOffsetsResponseTopic(topic_name=topic.topic_name, partitions=unknown))
 
-    def answer(answers: Mapping[PartitionKey, ShareStateResult], end_offsets: Mapping[PartitionKey, int]) -> None:
+    def item(results: Mapping[PartitionKey, ShareStateResult], end_offsets: Mapping[PartitionKey, int]) -> None:
         known: dict[TopicId, DescribeShareGroupOffsetsResponseTopic] = {}
         for key in dict.fromkeys(keys):
             if key.topic_id not in known:
                 name = table.topics.name_of(key.topic_id) or ""
                 known[key.topic_id] = DescribeShareGroupOffsetsResponseTopic(topic_id=key.topic_id, topic_name=name)
-            known[key.topic_id].partitions.append(_described(key, answers, end_offsets))
+            known[key.topic_id].partitions.append(_described(key, results, end_offsets))
         response.topics = [*known.values(), *response.topics]  # Kafka lists unknown topics last
         done(response)
 
-    def summarized(_: GroupTable, answers: Mapping[PartitionKey, ShareStateResult], __: Instant) -> None:
-        table.fetch_end_offsets(list(answers), lambda end_offsets: answer(answers, end_offsets))
+    def summarized(_: GroupTable, results: Mapping[PartitionKey, ShareStateResult], __: Instant) -> None:
+        table.fetch_end_offsets(list(results), lambda end_offsets: item(results, end_offsets))
 
     def failed(error: ApiError) -> None:
         done(DescribeShareGroupOffsetsResponseGroup(group_id=group_id, error_code=client_error(error), error_message=error.message or None))
@@ -86,19 +86,19 @@ def describe(
 
 
 def _described(
-    key: PartitionKey, answers: Mapping[PartitionKey, ShareStateResult], end_offsets: Mapping[PartitionKey, int]
+    key: PartitionKey, results: Mapping[PartitionKey, ShareStateResult], end_offsets: Mapping[PartitionKey, int]
 ) -> DescribeShareGroupOffsetsResponsePartition:
-    answer, end_offset = answers[key], end_offsets.get(key)
+    item, end_offset = results[key], end_offsets.get(key)
     lag = UNKNOWN_LAG
-    if answer.start_offset >= 0 and end_offset is not None:
-        lag = max(0, end_offset - answer.start_offset - max(0, answer.delivery_complete_count))
+    if item.start_offset >= 0 and end_offset is not None:
+        lag = max(0, end_offset - item.start_offset - max(0, item.delivery_complete_count))
     return DescribeShareGroupOffsetsResponsePartition(
         partition_index=key.partition,
-        start_offset=answer.start_offset,
-        leader_epoch=answer.leader_epoch,
+        start_offset=item.start_offset,
+        leader_epoch=item.leader_epoch,
         lag=lag,
-        error_code=answer.error_code,
-        error_message=answer.error_message,
+        error_code=item.error_code,
+        error_message=item.error_message,
     )
 
 
@@ -114,11 +114,11 @@ def alter(
     response, start_offsets = AlterShareGroupOffsetsResponse(), dict[PartitionKey, int]()
     for topic in request.topics:
         topic_id, count = table.topics.id_of(topic.topic_name), table.topics.partition_count(topic.topic_name)
-        answer = AlterShareGroupOffsetsResponseTopic(topic_name=topic.topic_name, topic_id=topic_id or NO_TOPIC_ID)
-        response.responses.append(answer)
+        item = AlterShareGroupOffsetsResponseTopic(topic_name=topic.topic_name, topic_id=topic_id or NO_TOPIC_ID)
+        response.responses.append(item)
         for partition in topic.partitions:
             result = AlterShareGroupOffsetsResponsePartition(partition_index=partition.partition_index)
-            answer.partitions.append(result)
+            item.partitions.append(result)
             if topic_id is None or not 0 <= partition.partition_index < count:
                 result.error_code = ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
             elif partition.start_offset < NO_START_OFFSET:

@@ -25,7 +25,7 @@ from raftkafka.group.share.share_group import ShareDraft, ShareGroup
 from raftkafka.group.share.values import PartitionStates, TopicStates
 
 Topics = Mapping[TopicId, TopicStates]
-Answers = Mapping[PartitionKey, ShareStateResult]
+Results = Mapping[PartitionKey, ShareStateResult]
 DoneCallback = Callable[[ApiError | None], None]
 """A callback for when an operation is committed or has failed."""
 
@@ -73,16 +73,16 @@ def initialize(
     if states != group.states:
         draft.put(StatesChange(states))
     epoch = draft.group.epoch
-    questions = {key: ShareStateRequest(state_epoch=epoch, start_offset=start_offset) for key, start_offset in start_offsets.items()}
+    state_requests = {key: ShareStateRequest(state_epoch=epoch, start_offset=start_offset) for key, start_offset in start_offsets.items()}
 
     def noted(error: ApiError | None, _: Instant) -> None:
         if error is not None:
             failed(error)
         else:
-            table.send_state_requests(StateApi.INITIALIZE, group_id, questions, answered, failed)
+            table.send_state_requests(StateApi.INITIALIZE, group_id, state_requests, on_results, failed)
 
-    def answered(current: GroupTable, answers: Answers, later: Instant) -> None:
-        _record_initialized(current, group_id, answers, done, later)
+    def on_results(current: GroupTable, results: Results, later: Instant) -> None:
+        _record_initialized(current, group_id, results, done, later)
 
     try:
         table.append(draft.records(), noted, instant)
@@ -91,17 +91,17 @@ def initialize(
         failed(error)
 
 
-def _record_initialized(table: GroupTable, group_id: str, answers: Answers, done: DoneCallback, instant: Instant) -> None:
+def _record_initialized(table: GroupTable, group_id: str, results: Results, done: DoneCallback, instant: Instant) -> None:
     """Records which partitions are now initialized, so that they can be assigned."""
     group = table.shares.get(group_id)
     if group is None:
         done(ApiError(ErrorCode.GROUP_ID_NOT_FOUND))
         return
     group.is_initializing = False
-    refusal = _first_error(answers)
-    begun = {key for key, answer in answers.items() if answer.error_code is ErrorCode.NONE}
+    rejection = _first_error(results)
+    begun = {key for key, result in results.items() if result.error_code is ErrorCode.NONE}
     if not begun:
-        done(refusal)
+        done(rejection)
         return
     states = attrs.evolve(
         group.states,
@@ -111,12 +111,12 @@ def _record_initialized(table: GroupTable, group_id: str, answers: Answers, done
     draft = ShareDraft(group)
     draft.put(StatesChange(states), EpochChange(group.epoch + 1, group.metadata_hash))
     group.pace.changed_ms = instant.now_ms
-    table.append(draft.records(), lambda error, _: done(error or refusal), instant)
+    table.append(draft.records(), lambda error, _: done(error or rejection), instant)
 
 
-def _first_error(answers: Answers) -> ApiError | None:
+def _first_error(results: Results) -> ApiError | None:
     """Returns the first error in the responses, if any."""
-    refused = next((answer for answer in answers.values() if answer.error_code is not ErrorCode.NONE), None)
+    refused = next((result for result in results.values() if result.error_code is not ErrorCode.NONE), None)
     return None if refused is None else ApiError(refused.error_code, refused.error_message or "")
 
 
@@ -145,10 +145,10 @@ def delete(
         else:
             table.send_state_requests(StateApi.DELETE, group_id, dict.fromkeys(keys, ShareStateRequest()), deleted, failed)
 
-    def deleted(current: GroupTable, answers: Answers, later: Instant) -> None:
-        known, refusal = current.shares.get(group_id), _first_error(answers)
-        if known is None or refusal is not None:
-            done(refusal or ApiError(ErrorCode.GROUP_ID_NOT_FOUND), later)
+    def deleted(current: GroupTable, results: Results, later: Instant) -> None:
+        known, rejection = current.shares.get(group_id), _first_error(results)
+        if known is None or rejection is not None:
+            done(rejection or ApiError(ErrorCode.GROUP_ID_NOT_FOUND), later)
             return
         draft = ShareDraft(known)
         left = {topic_id: name for topic_id, name in known.states.deleting.items() if topic_id not in topics}

@@ -72,8 +72,8 @@ class ShareGroup:
                 self.target_epoch, self.assigned_ms = INITIAL_GROUP_EPOCH if epoch is None else epoch, assigned_ms
             case TargetChange(member_id, partitions):
                 put_or_remove(self.targets, member_id, partitions)
-            case ShareAssignmentChange(member_id, reading):
-                put_or_remove(self.assignments, member_id, reading)
+            case ShareAssignmentChange(member_id, current_assignment):
+                put_or_remove(self.assignments, member_id, current_assignment)
             case StatesChange(states):
                 self.states = states or PartitionStates()
             case _:
@@ -91,7 +91,7 @@ class ShareGroup:
             self._topics = Counter(topic for member in self.members.values() for topic in member.topics)
         return self._topics
 
-    def reading(self, member_id: str) -> ShareAssignment:
+    def current_assignment(self, member_id: str) -> ShareAssignment:
         """Returns a member's current assignment."""
         return self.assignments.get(member_id) or ShareAssignment()
 

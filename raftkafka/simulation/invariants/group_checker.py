@@ -47,8 +47,8 @@ class GroupChecker:
         groups_now = [replay.state.consumers[group_id] for replay in self._replays.values() if group_id in replay.state.consumers]
         if self._lost or not groups_now:
             return None
-        holding = groups_now[0].holding(member_id)
-        return {*holding.assigned, *holding.revoked}
+        current_assignment = groups_now[0].current_assignment(member_id)
+        return {*current_assignment.assigned, *current_assignment.revoked}
 
     def check(self, view: ReplicaView, memory: PartitionMemory, mirror: LogMirror, coordinator: GroupCoordinator) -> None:
         """Checks the leader of a `__consumer_offsets` partition after its state, such as its high watermark, has changed."""
@@ -85,8 +85,11 @@ class GroupChecker:
 
         group_id, change = decode(record.key, record.value)
         group = state.consumers.get(group_id)
-        if group is not None and isinstance(change, CurrentAssignmentChange) and change.holding is not None:
-            held = {member_id: (*holding.assigned, *holding.revoked) for member_id, holding in group.holdings.items()}
+        if group is not None and isinstance(change, CurrentAssignmentChange) and change.current_assignment is not None:
+            held = {
+                member_id: (*current_assignment.assigned, *current_assignment.revoked)
+                for member_id, current_assignment in group.current_assignments.items()
+            }
             groups.one_holder(group_id, group.epoch, held)
 
     def _note(self, state: GroupState, record: LogRecord) -> None:

@@ -9,7 +9,7 @@ from raftkafka.protocol.messages.consumer_protocol import ConsumerProtocolSubscr
 from raftkafka.protocol.messages.join_group import JoinGroupResponse
 from raftkafka.protocol.messages.sync_group import SyncGroupResponse
 from raftkafka.simulation.workload.assignor import assign_cooperative, assign_range, encode_assignment
-from tests.group.harness import Answer, World
+from tests.group.harness import CapturedResponse, World
 
 
 class Classic:
@@ -23,8 +23,8 @@ class Classic:
         """Resets the member, so that it joins as a new one."""
         self.member_id, self.generation = "", -1
         self.partitions: list[int] = []
-        self._joining: Answer[JoinGroupResponse] | None = None
-        self._syncing: Answer[SyncGroupResponse] | None = None
+        self._joining: CapturedResponse[JoinGroupResponse] | None = None
+        self._syncing: CapturedResponse[SyncGroupResponse] | None = None
 
     @property
     def protocols(self) -> dict[str, bytes]:
@@ -53,33 +53,35 @@ class Classic:
         assert self._syncing is not None
         return self._synced(self._syncing) if self._syncing else None
 
-    def _joined(self, joining: Answer[JoinGroupResponse]) -> ErrorCode | None:
-        answer, self._joining = joining.value, None
-        if answer.error_code == ErrorCode.MEMBER_ID_REQUIRED:
-            self.member_id = answer.member_id
+    def _joined(self, joining: CapturedResponse[JoinGroupResponse]) -> ErrorCode | None:
+        response, self._joining = joining.value, None
+        if response.error_code == ErrorCode.MEMBER_ID_REQUIRED:
+            self.member_id = response.member_id
             return self.join()
-        if answer.error_code == ErrorCode.REBALANCE_IN_PROGRESS:
+        if response.error_code == ErrorCode.REBALANCE_IN_PROGRESS:
             return self.join()
-        if answer.error_code != ErrorCode.NONE:
-            return ErrorCode(answer.error_code)
-        self.member_id, self.generation = answer.member_id, answer.generation_id
+        if response.error_code != ErrorCode.NONE:
+            return ErrorCode(response.error_code)
+        self.member_id, self.generation = response.member_id, response.generation_id
         assignments = None
-        if answer.leader == self.member_id and answer.members:
+        if response.leader == self.member_id and response.members:
             assign = assign_cooperative if self.cooperative else assign_range
-            wishes = {member.member_id: bytes(member.metadata) for member in answer.members}
-            given = assign(wishes, {"orders": self.world.topics.partition_count("orders")})
+            subscribed = {member.member_id: bytes(member.metadata) for member in response.members}
+            given = assign(subscribed, {"orders": self.world.topics.partition_count("orders")})
             assignments = {member_id: encode_assignment(slots) for member_id, slots in given.items()}
-        self._syncing = self.world.sync(self.member_id, self.generation, assignments, protocol=answer.protocol_name, instance=self.instance)
+        self._syncing = self.world.sync(
+            self.member_id, self.generation, assignments, protocol=response.protocol_name, instance=self.instance
+        )
         return self._go_on()
 
-    def _synced(self, syncing: Answer[SyncGroupResponse]) -> ErrorCode | None:
-        answer, self._syncing = syncing.value, None
-        if answer.error_code == ErrorCode.REBALANCE_IN_PROGRESS:
+    def _synced(self, syncing: CapturedResponse[SyncGroupResponse]) -> ErrorCode | None:
+        response, self._syncing = syncing.value, None
+        if response.error_code == ErrorCode.REBALANCE_IN_PROGRESS:
             return self.join()
-        if answer.error_code != ErrorCode.NONE:
-            return ErrorCode(answer.error_code)
+        if response.error_code != ErrorCode.NONE:
+            return ErrorCode(response.error_code)
         had = set(self.partitions)
-        topics = read_assignment(answer.assignment).assigned_partitions if answer.assignment else []
+        topics = read_assignment(response.assignment).assigned_partitions if response.assignment else []
         self.partitions = [each for topic in topics for each in topic.partitions]
         # A cooperative member rejoins after it has revoked partitions.
         return self.join() if had - set(self.partitions) else ErrorCode.NONE

@@ -20,7 +20,7 @@ from raftkafka.protocol.messages.consumer_group_heartbeat import (
     TopicPartitions,
 )
 from raftkafka.security.authorizer import Client
-from tests.group.harness import Answer, World
+from tests.group.harness import CapturedResponse, World
 
 
 class Member:
@@ -40,7 +40,7 @@ class Member:
         self.client: Client | None = None
         """The member's principal, for tests with ACLs."""
 
-    def send(self, **fields: Any) -> Answer[ConsumerGroupHeartbeatResponse]:
+    def send(self, **fields: Any) -> CapturedResponse[ConsumerGroupHeartbeatResponse]:
         """Sends a heartbeat with these fields, and does not apply the response."""
         request = ConsumerGroupHeartbeatRequest(
             **{"group_id": self.group, "member_id": self.name, "member_epoch": self.epoch, "instance_id": self.instance, **fields}
@@ -48,16 +48,16 @@ class Member:
         heartbeat = partial(self.world.coordinator.consumer_group_heartbeat, client=self.client)
         return self.world.call(heartbeat, request, 1)
 
-    def ask(self, **fields: Any) -> ErrorCode:
+    def beat(self, **fields: Any) -> ErrorCode:
         """Sends a heartbeat, applies the response, and returns its error code."""
-        answer = self.send(**fields).value
-        if answer.error_code == ErrorCode.NONE:
-            self.epoch = answer.member_epoch
-            if answer.assignment is not None:
+        response = self.send(**fields).value
+        if response.error_code == ErrorCode.NONE:
+            self.epoch = response.member_epoch
+            if response.assignment is not None:
                 self.partitions = [
-                    PartitionKey(topic.topic_id, each) for topic in answer.assignment.topic_partitions for each in topic.partitions
+                    PartitionKey(topic.topic_id, each) for topic in response.assignment.topic_partitions for each in topic.partitions
                 ]
-        return ErrorCode(answer.error_code)
+        return ErrorCode(response.error_code)
 
     def all_fields(self) -> dict[str, Any]:
         """Returns the fields that a client sends when it joins, and after a lost response."""
@@ -70,11 +70,11 @@ class Member:
 
     def join(self, **fields: Any) -> ErrorCode:
         self.epoch, self.partitions = 0, []
-        return self.ask(**{**self.all_fields(), **fields})
+        return self.beat(**{**self.all_fields(), **fields})
 
     def confirm(self) -> ErrorCode:
         """Reports the owned partitions, which confirms any revocation."""
-        return self.ask(topic_partitions=named(self.partitions))
+        return self.beat(topic_partitions=named(self.partitions))
 
     def leave(self, epoch: int = -1) -> ErrorCode:
         return ErrorCode(self.send(member_epoch=epoch).value.error_code)
@@ -88,22 +88,22 @@ def named(partitions: Iterable[PartitionKey]) -> list[TopicPartitions]:
     return [TopicPartitions(topic_id=topic_id, partitions=numbers) for topic_id, numbers in by_topic(partitions).items()]
 
 
-def settle(*members: Member, rounds: int = 6) -> None:
+def reconcile_all(*members: Member, rounds: int = 6) -> None:
     """Lets all members send heartbeats and confirm their assignments for several rounds."""
     for _ in range(rounds):
         members[0].world.advance(100)
         for member in members:
             before = list(member.partitions)
-            assert member.ask() == ErrorCode.NONE
+            assert member.beat() == ErrorCode.NONE
             if member.partitions != before:
                 assert member.confirm() == ErrorCode.NONE
 
 
 def described(world: World, group: str = "g") -> DescribedGroup:
     request = ConsumerGroupDescribeRequest(group_ids=[group])
-    answer: Answer[ConsumerGroupDescribeResponse] = world.call(world.coordinator.consumer_group_describe, request, 1)
+    response: CapturedResponse[ConsumerGroupDescribeResponse] = world.call(world.coordinator.consumer_group_describe, request, 1)
     world.work()
-    return answer.value.groups[0]
+    return response.value.groups[0]
 
 
 def orders(*partitions: int) -> list[str]:

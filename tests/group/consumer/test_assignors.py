@@ -25,9 +25,9 @@ def parts(*numbers: int, topic: TopicId = T1) -> Partitions:
     return frozenset(PartitionKey(topic, number) for number in numbers)
 
 
-def group(wishes: Mapping[str, tuple[TopicId, ...]], had: Mapping[str, Partitions] | None = None) -> list[MemberSubscription]:
+def group(wishes: Mapping[str, tuple[TopicId, ...]], previous: Mapping[str, Partitions] | None = None) -> list[MemberSubscription]:
     return [
-        MemberSubscription(member_id=name, instance_id=None, topics=frozenset(topics), had=(had or {}).get(name, frozenset()))
+        MemberSubscription(member_id=name, instance_id=None, topics=frozenset(topics), previous=(previous or {}).get(name, frozenset()))
         for name, topics in wishes.items()
     ]
 
@@ -43,14 +43,14 @@ def assign_range(subscriptions: list[MemberSubscription], counts: Mapping[TopicI
 def test_uniform_is_sticky() -> None:
     """Members join one by one, and then the topic grows. The expected values come from Apache Kafka's assignor."""
     counts = {T1: 4}
-    had = assign_uniform(group({"A": (T1,)}), counts)
-    assert had == {"A": parts(0, 1, 2, 3)}
-    had = assign_uniform(group({"A": (T1,), "B": (T1,)}, had), counts)
-    assert had == {"A": parts(0, 1), "B": parts(2, 3)}
-    had = assign_uniform(group({"A": (T1,), "B": (T1,), "C": (T1,)}, had), counts)
-    assert had == {"A": parts(0, 1), "B": parts(2), "C": parts(3)}
-    had = assign_uniform(group({"A": (T1,), "B": (T1,), "C": (T1,)}, had), {T1: 6})
-    assert had == {"A": parts(0, 1), "B": parts(2, 4), "C": parts(3, 5)}
+    previous = assign_uniform(group({"A": (T1,)}), counts)
+    assert previous == {"A": parts(0, 1, 2, 3)}
+    previous = assign_uniform(group({"A": (T1,), "B": (T1,)}, previous), counts)
+    assert previous == {"A": parts(0, 1), "B": parts(2, 3)}
+    previous = assign_uniform(group({"A": (T1,), "B": (T1,), "C": (T1,)}, previous), counts)
+    assert previous == {"A": parts(0, 1), "B": parts(2), "C": parts(3)}
+    previous = assign_uniform(group({"A": (T1,), "B": (T1,), "C": (T1,)}, previous), {T1: 6})
+    assert previous == {"A": parts(0, 1), "B": parts(2, 4), "C": parts(3, 5)}
 
 
 def test_range_co_partitions_topics() -> None:
@@ -61,8 +61,8 @@ def test_range_co_partitions_topics() -> None:
 
 def test_range_orders_static_members_first() -> None:
     subscriptions = [
-        MemberSubscription(member_id="a", instance_id=None, topics=frozenset({T1}), had=frozenset()),
-        MemberSubscription(member_id="z", instance_id="one", topics=frozenset({T1}), had=frozenset()),
+        MemberSubscription(member_id="a", instance_id=None, topics=frozenset({T1}), previous=frozenset()),
+        MemberSubscription(member_id="z", instance_id="one", topics=frozenset({T1}), previous=frozenset()),
     ]
     assert assign_range(subscriptions, {T1: 3}) == {"z": parts(0, 1), "a": parts(2)}
 
@@ -77,24 +77,24 @@ def test_results_match_apache_kafka() -> None:
         assert oracle.stdin is not None and oracle.stdout is not None
         for seed in range(400):
             rng = random.Random(seed)
-            had: dict[str, Partitions] = {}
+            previous: dict[str, Partitions] = {}
             name, same = rng.choice(sorted(ASSIGNORS)), rng.random() < 0.5
             counts = {topic: rng.randrange(1, 9) for topic in (T1, T2, T3, T4)}
             for _ in range(4):
                 members = sorted(rng.sample("ABCDEFGHIJ", rng.randrange(1, 9)))
                 every = tuple(rng.sample(sorted(counts), rng.randrange(1, 5)))
-                wishes = {member: every if same else tuple(rng.sample(sorted(counts), rng.randrange(1, 5))) for member in members}
-                subscriptions = group(wishes, had)
-                wanted = {topic: count for topic, count in counts.items() if any(topic in wish for wish in wishes.values())}
+                subscribed = {member: every if same else tuple(rng.sample(sorted(counts), rng.randrange(1, 5))) for member in members}
+                subscriptions = group(subscribed, previous)
+                wanted = {topic: count for topic, count in counts.items() if any(topic in wish for wish in subscribed.values())}
                 print(json.dumps(_question(name, subscriptions, wanted)), file=oracle.stdin, flush=True)
-                answer = {
+                response = {
                     member: frozenset(
                         PartitionKey(TopicId(int(topic).to_bytes(16)), each) for topic, found in given.items() for each in found
                     )
                     for member, given in json.loads(oracle.stdout.readline()).items()
                 }
-                had = run_through(ASSIGNORS[name](subscriptions, wanted))
-                assert had == answer, f"seed {seed}: {name} {subscriptions} {wanted}"
+                previous = run_through(ASSIGNORS[name](subscriptions, wanted))
+                assert previous == response, f"seed {seed}: {name} {subscriptions} {wanted}"
                 if rng.random() < 0.5:
                     counts = {topic: count + rng.randrange(3) for topic, count in counts.items()}
         oracle.stdin.close()
@@ -111,7 +111,7 @@ def _question(name: str, subscriptions: list[MemberSubscription], counts: Mappin
         "assignor": name,
         "counts": {str(int.from_bytes(topic)): count for topic, count in counts.items()},
         "members": {
-            each.member_id: {"instance": None, "topics": [int.from_bytes(topic) for topic in each.topics], "had": numbered(each.had)}
+            each.member_id: {"instance": None, "topics": [int.from_bytes(topic) for topic in each.topics], "had": numbered(each.previous)}
             for each in subscriptions
         },
     }

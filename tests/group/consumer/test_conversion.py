@@ -10,7 +10,7 @@ from raftkafka.protocol.framing import write_versioned
 from raftkafka.protocol.messages.consumer_protocol import AssignedTopicPartition, ConsumerProtocolAssignment
 from raftkafka.protocol.messages.leave_group import MemberIdentity
 from tests.group.consumer.classic_member import Classic
-from tests.group.consumer.members import Member, described, orders, settle
+from tests.group.consumer.members import Member, described, orders, reconcile_all
 from tests.group.harness import World, subscription
 
 
@@ -48,7 +48,7 @@ def test_group_upgrades_and_downgrades_online(cooperative: bool) -> None:
     for _ in range(3):
         world.advance(10)
         assert [member.beat() for member in old] == [ErrorCode.NONE] * 2
-        settle(new, rounds=1)
+        reconcile_all(new, rounds=1)
     assert sorted([*old[0].partitions, *old[1].partitions, *(partition for _, partition in new.partitions)]) == [0, 1, 2, 3]
     assert new.has
     assert [member.member_type for member in described(world).members if member.member_id != "N"] == [0, 0]
@@ -136,11 +136,11 @@ def test_static_member_changes_protocol_without_a_rebalance() -> None:
     new.join()
     world.advance(10)
     other.join()
-    settle(new, other)
+    reconcile_all(new, other)
     old = Classic(world, instance="one")
     assert old.join() == ErrorCode.NONE
     assert old.partitions == [partition for _, partition in new.partitions]
-    assert new.ask() == ErrorCode.FENCED_INSTANCE_ID
+    assert new.beat() == ErrorCode.FENCED_INSTANCE_ID
 
 
 def test_mixed_group_survives_a_coordinator_failover() -> None:
@@ -152,7 +152,7 @@ def test_mixed_group_survives_a_coordinator_failover() -> None:
     world.fail_over()
     for _ in range(3):
         old.beat()
-        settle(new, rounds=1)
+        reconcile_all(new, rounds=1)
     assert sorted([*old.partitions, *(partition for _, partition in new.partitions)]) == [0, 1, 2, 3]
 
 

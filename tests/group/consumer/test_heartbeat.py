@@ -20,7 +20,7 @@ from raftkafka.protocol.messages.offset_fetch import OffsetFetchRequest, OffsetF
 from raftkafka.protocol.primitives import MAX_STRING_BYTES
 from raftkafka.security.authorizer import Authorizer, Client
 from tests.coordinator.fake_log import FakeLog
-from tests.group.consumer.members import Member, described, named, orders, settle
+from tests.group.consumer.members import Member, described, named, orders, reconcile_all
 from tests.group.harness import World
 
 
@@ -37,14 +37,14 @@ def test_partition_moves_after_its_owner_confirms_the_revocation(world: World) -
     world.advance(10)
     b.join()
     assert (b.epoch, b.has) == (3, [])
-    a.ask()
+    a.beat()
     assert (a.epoch, a.has) == (2, orders(0, 1))
-    b.ask()
+    b.beat()
     assert b.has == []
     assert world.commit_code(7, member_id="A", generation=2, partition=2) == ErrorCode.NONE
     a.confirm()
     assert a.epoch == 3
-    b.ask()
+    b.beat()
     assert (b.epoch, b.has) == (3, orders(2, 3))
     assert described(world).group_state == "Stable"
 
@@ -54,13 +54,13 @@ def test_member_that_does_not_revoke_is_removed_after_the_rebalance_timeout(worl
     a.join()
     world.advance(10)
     b.join()
-    a.ask()
+    a.beat()
     for _ in range(5):  # A keeps sending heartbeats, but never confirms the revocation
         world.advance(11_900)
-        assert (a.ask(), b.ask(), b.has) == (ErrorCode.NONE, ErrorCode.NONE, [])
+        assert (a.beat(), b.beat(), b.has) == (ErrorCode.NONE, ErrorCode.NONE, [])
     world.advance(1_000)
-    assert a.ask() == ErrorCode.UNKNOWN_MEMBER_ID
-    b.ask()
+    assert a.beat() == ErrorCode.UNKNOWN_MEMBER_ID
+    b.beat()
     assert b.has == orders(0, 1, 2, 3)
 
 
@@ -69,14 +69,14 @@ def test_partitions_are_reassigned_after_the_session_timeout(world: World) -> No
     a.join()
     world.advance(10)
     b.join()
-    settle(a, b)
+    reconcile_all(a, b)
     world.advance(44_000)
-    b.ask()
+    b.beat()
     assert b.has == orders(2, 3)
     world.advance(2_000)
-    b.ask()
+    b.beat()
     assert b.has == orders(0, 1, 2, 3)
-    assert a.ask() == ErrorCode.UNKNOWN_MEMBER_ID
+    assert a.beat() == ErrorCode.UNKNOWN_MEMBER_ID
     assert a.join() == ErrorCode.NONE
 
 
@@ -85,11 +85,11 @@ def test_member_recovers_from_a_lost_response(world: World) -> None:
     a.join()
     world.advance(10)
     b.join()
-    a.ask()
+    a.beat()
     a.send(topic_partitions=named(a.partitions))  # A is now at epoch 3, but the response is lost
     assert a.epoch == 2
-    assert a.ask() == ErrorCode.FENCED_MEMBER_EPOCH  # the previous epoch is accepted only together with the owned partitions
-    assert a.ask(**a.all_fields()) == ErrorCode.NONE
+    assert a.beat() == ErrorCode.FENCED_MEMBER_EPOCH  # the previous epoch is accepted only together with the owned partitions
+    assert a.beat(**a.all_fields()) == ErrorCode.NONE
     assert (a.epoch, a.has) == (3, orders(0, 1))
 
 
@@ -98,7 +98,7 @@ def test_fenced_member_rejoins_with_the_same_id(world: World) -> None:
     a = Member(world, "A")
     a.join()
     a.epoch = 9
-    assert a.ask() == ErrorCode.FENCED_MEMBER_EPOCH
+    assert a.beat() == ErrorCode.FENCED_MEMBER_EPOCH
     assert a.join() == ErrorCode.NONE
     assert a.has == orders(0, 1, 2, 3)
 
@@ -109,17 +109,17 @@ def test_partition_pending_revocation_stays_owned_when_the_target_changes(world:
     a.join()
     world.advance(10)
     b.join()
-    a.ask()
+    a.beat()
     assert a.has == orders(0, 1)
     b.leave()
     world.advance(10)
     c.join()
     for _ in range(3):
         world.advance(10)
-        c.ask()
+        c.beat()
         assert c.has == []
     a.confirm()
-    settle(a, c)
+    reconcile_all(a, c)
     assert sorted(a.has + c.has) == orders(0, 1, 2, 3)
 
 
@@ -131,7 +131,7 @@ def test_five_members_that_start_together_are_stable_within_a_second(world: Worl
         world.advance(1)
     interval_ms = members[0].send().value.heartbeat_interval_ms
     assert interval_ms <= 100
-    settle(*members, rounds=5)
+    reconcile_all(*members, rounds=5)
     assert [len(member.has) for member in members] == [2] * 5
     world.advance(20_000)
     assert members[0].send().value.heartbeat_interval_ms == 5_000
@@ -142,13 +142,13 @@ def test_reconciliation_continues_after_a_failover(world: World) -> None:
     a.join()
     world.advance(10)
     b.join()
-    a.ask()
+    a.beat()
     world.fail_over()
-    b.ask()
+    b.beat()
     assert b.has == []
     a.confirm()
     world.fail_over()
-    settle(a, b)
+    reconcile_all(a, b)
     assert (a.has, b.has) == (orders(0, 1), orders(2, 3))
 
 
@@ -188,10 +188,10 @@ def test_a_stored_group_that_started_at_epoch_0_keeps_its_epochs(world: World, m
     a.join()
     monkeypatch.undo()
     world.fail_over()
-    assert a.ask() == ErrorCode.NONE
+    assert a.beat() == ErrorCode.NONE
     assert (a.epoch, a.has) == (1, orders(0, 1, 2, 3))
     b.join()
-    settle(a, b)
+    reconcile_all(a, b)
     assert (a.epoch, a.has, b.epoch, b.has) == (2, orders(0, 1), 2, orders(2, 3))
 
 
@@ -252,16 +252,16 @@ def test_a_static_member_restarts_without_a_new_epoch(world: World) -> None:
     a.join()
     world.advance(10)
     b.join()
-    settle(a, b)
+    reconcile_all(a, b)
     epoch, had = described(world).group_epoch, a.has
     assert Member(world, "X", instance="one").join() == ErrorCode.UNRELEASED_INSTANCE_ID
     a.leave(-2)
-    b.ask()
+    b.beat()
     assert b.has == orders(2, 3)
     again = Member(world, "A2", instance="one")
     assert again.join() == ErrorCode.NONE
     assert (again.has, described(world).group_epoch) == (had, epoch)
-    assert a.ask() == ErrorCode.FENCED_INSTANCE_ID
+    assert a.beat() == ErrorCode.FENCED_INSTANCE_ID
 
 
 def test_an_administrator_removes_a_static_member(world: World) -> None:
@@ -269,10 +269,10 @@ def test_an_administrator_removes_a_static_member(world: World) -> None:
     a.join()
     world.advance(10)
     b.join()
-    settle(a, b)
+    reconcile_all(a, b)
     left = world.leave(MemberIdentity(member_id="", group_instance_id="one"))
     assert left.value.members[0].error_code == ErrorCode.NONE
-    b.ask()
+    b.beat()
     assert b.has == orders(0, 1, 2, 3)
 
 
@@ -285,20 +285,20 @@ def test_regex_subscription_follows_topic_creation_and_deletion(world: World) ->
     assert a.has == orders(0, 1, 2, 3)
     world.advance(10)
     world.topics.change("ordinary", 1)
-    a.ask()
+    a.beat()
     assert sorted(a.has) == ["orders-0", "orders-1", "orders-2", "orders-3", "ordinary-0"]
     world.topics.change("orders", 0)
     world.advance(10)
-    a.ask()
+    a.beat()
     a.confirm()
     assert a.has == ["ordinary-0"]
-    a.ask(subscribed_topic_names=["clicks"], subscribed_topic_regex="")
+    a.beat(subscribed_topic_names=["clicks"], subscribed_topic_regex="")
     a.confirm()
-    settle(a)
+    reconcile_all(a)
     assert a.has == ["clicks-0", "clicks-1"]
 
 
-class Rules:
+class TopicAcls:
     """A mutable set of topic ACLs."""
 
     def __init__(self) -> None:
@@ -314,49 +314,49 @@ class Rules:
 
 
 def test_regex_matches_only_authorized_topics(world: World) -> None:
-    rules, a = Rules(), Member(world, "A", regex=".*")
+    rules, a = TopicAcls(), Member(world, "A", regex=".*")
     a.client = rules.allow("alice", "orders")
     a.join()
-    settle(a)
+    reconcile_all(a)
     assert a.has == orders(0, 1, 2, 3)
     rules.allow("alice", "orders", "clicks")
-    settle(a)
+    reconcile_all(a)
     assert sorted(a.has) == ["clicks-0", "clicks-1", *orders(0, 1, 2, 3)]
     rules.allow("alice", "clicks")
-    settle(a)
+    reconcile_all(a)
     assert sorted(a.has) == ["clicks-0", "clicks-1"]
 
 
 def test_acl_change_during_a_failover_takes_effect(world: World) -> None:
-    rules, a = Rules(), Member(world, "A", regex=".*")
+    rules, a = TopicAcls(), Member(world, "A", regex=".*")
     a.client = rules.allow("alice", "orders")
     a.join()
     world.commit()
     rules.allow("alice", "clicks")
     world.fail_over()
-    settle(a)
+    reconcile_all(a)
     assert sorted(a.has) == ["clicks-0", "clicks-1"]
 
 
 def test_regex_is_not_restricted_by_the_acls_of_other_members(world: World) -> None:
-    rules, a, b = Rules(), Member(world, "A", regex="cl.*"), Member(world, "B", regex="ord.*")
+    rules, a, b = TopicAcls(), Member(world, "A", regex="cl.*"), Member(world, "B", regex="ord.*")
     a.client, b.client = rules.allow("alice", "clicks"), rules.allow("bob", "orders")
     for member in (a, b):
         member.join()
     world.topics.change("another", 1)
-    settle(a, b)
+    reconcile_all(a, b)
     assert (a.has, b.has) == (["clicks-0", "clicks-1"], orders(0, 1, 2, 3))
 
 
 def test_new_acl_takes_effect_for_a_topic_that_the_group_already_consumes(world: World) -> None:
-    rules, a, b = Rules(), Member(world, "A", "orders"), Member(world, "B", regex="ord.*")
+    rules, a, b = TopicAcls(), Member(world, "A", "orders"), Member(world, "B", regex="ord.*")
     a.client, b.client = rules.allow("alice", "orders"), rules.allow("bob")
     for member in (a, b):
         member.join()
-    settle(a, b)
+    reconcile_all(a, b)
     assert len(a.has) == 4
     rules.allow("bob", "orders")
-    settle(a, b)
+    reconcile_all(a, b)
     assert (len(a.has), len(b.has)) == (2, 2)
 
 
@@ -371,11 +371,11 @@ def test_new_partitions_and_late_topics_are_assigned(world: World) -> None:
     a.join()
     world.advance(10)
     world.topics.change("orders", 5)
-    a.ask()
+    a.beat()
     assert a.has == orders(0, 1, 2, 3, 4)
     world.advance(10)
     world.topics.change("later", 1)
-    a.ask()
+    a.beat()
     assert len(a.has) == 6
 
 
@@ -387,7 +387,7 @@ def test_commit_with_an_old_epoch_is_accepted_only_for_retained_partitions(world
     a.join()
     world.advance(10)
     b.join()
-    settle(a, b)
+    reconcile_all(a, b)
     assert world.commit_code(1, member_id="A", generation=3, partition=0) == ErrorCode.NONE
     assert world.commit_code(1, member_id="A", generation=2, partition=0) == ErrorCode.NONE  # A has owned this partition since epoch 2
     assert world.commit_code(1, member_id="A", generation=2, partition=3) == ErrorCode.STALE_MEMBER_EPOCH
@@ -419,11 +419,11 @@ def test_an_administrator_removes_a_member_with_leave_group(world: World, identi
     a, b = Member(world, "A", instance="i"), Member(world, "B")
     a.join()
     b.join()
-    settle(a, b)
+    reconcile_all(a, b)
     results = world.leave(MemberIdentity(**identity), MemberIdentity(member_id="nobody")).value.members
     assert [result.error_code for result in results] == [ErrorCode.NONE, ErrorCode.UNKNOWN_MEMBER_ID]
-    assert a.ask() == ErrorCode.UNKNOWN_MEMBER_ID
-    settle(b)
+    assert a.beat() == ErrorCode.UNKNOWN_MEMBER_ID
+    reconcile_all(b)
     assert b.has == orders(0, 1, 2, 3)
 
 

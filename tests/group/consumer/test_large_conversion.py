@@ -55,7 +55,7 @@ def test_large_group_upgrades_and_downgrades_in_short_steps(world: World) -> Non
         for _ in range(6):
             world.advance(1_000)
             assert {member.beat() for member in old} == {ErrorCode.NONE}
-            new.ask()
+            new.beat()
             new.confirm()
             assert len(set(held(old, new))) == len(held(old, new)), "a partition has two owners"
         assert held(old, new) == list(range(PARTITIONS))

@@ -54,7 +54,7 @@ def test_five_hundred_members_become_stable_in_short_steps(topics: tuple[str, ..
         for member in members:
             before = member.partitions
             with log.writes_at_most(MOST_RECORDS):
-                member.ask()
+                member.beat()
                 if member.partitions != before:
                     member.confirm()
     assert described(world).group_state == "Stable"
@@ -65,7 +65,7 @@ def test_five_hundred_members_become_stable_in_short_steps(topics: tuple[str, ..
     assert max(sizes) - min(sizes) <= 2
 
 
-def settled(*, members: int, partitions: int) -> tuple[World, list[Member]]:
+def stable_group(*, members: int, partitions: int) -> tuple[World, list[Member]]:
     """Returns a Stable group whose members share the partitions of one topic."""
     world = World(topics=Topics({OFFSETS_TOPIC: 1, "orders": partitions}))
     group = [Member(world, f"m{number:03}") for number in range(members)]
@@ -74,7 +74,7 @@ def settled(*, members: int, partitions: int) -> tuple[World, list[Member]]:
     for _ in range(6):
         world.advance(2_000)
         for member in group:
-            member.ask()
+            member.beat()
             member.confirm()
     assert described(world).group_state == "Stable"
     return world, group
@@ -82,7 +82,7 @@ def settled(*, members: int, partitions: int) -> tuple[World, list[Member]]:
 
 @pytest.mark.slow
 def test_five_hundred_members_expire_in_short_steps() -> None:
-    world, _ = settled(members=MEMBERS, partitions=PARTITIONS)
+    world, _ = stable_group(members=MEMBERS, partitions=PARTITIONS)
     with short_steps(world):
         world.advance(60_000)
     assert described(world).group_state == "Empty"
@@ -90,22 +90,22 @@ def test_five_hundred_members_expire_in_short_steps() -> None:
 
 @pytest.mark.slow
 def test_a_large_group_is_described_and_loaded_in_small_steps() -> None:
-    world, members = settled(members=MEMBERS, partitions=PARTITIONS)
+    world, members = stable_group(members=MEMBERS, partitions=PARTITIONS)
     with short_steps(world):
         assert len(described(world).members) == MEMBERS
     world.coordinator.resigned(0, *world.time)
     with short_steps(world):
         world.coordinator.elected(0, 2, *world.time)
         world.work()
-    assert members[0].ask() == ErrorCode.NONE
+    assert members[0].beat() == ErrorCode.NONE
 
 
 def test_heartbeat_cost_does_not_depend_on_the_partition_count() -> None:
     calls = []
     for partitions in (2, 10_000):
-        world, (member, _) = settled(members=2, partitions=partitions)
+        world, (member, _) = stable_group(members=2, partitions=partitions)
         with counted_steps(world) as counts:
-            member.ask()
+            member.beat()
             member.confirm()
         calls.append(counts["consumer_group_heartbeat"])
     assert calls[1] < calls[0] + 100
@@ -118,7 +118,7 @@ def test_new_coordinator_recomputes_a_partly_written_target() -> None:
     for member in members:
         member.join()
     world.now_ms += 2_000
-    members[0].ask()
+    members[0].beat()
     group = world.coordinator.table("g").consumers["g"]
     while world.slices and len(group.targets) < MEMBERS // 2:
         world.slices.run(world.now_ms)
@@ -128,7 +128,7 @@ def test_new_coordinator_recomputes_a_partly_written_target() -> None:
     for _ in range(6):
         world.advance(2_000)
         for member in members:
-            member.ask()
+            member.beat()
             member.confirm()
     assert described(world).group_state == "Stable"
     assert sorted(partition for member in members for partition in member.partitions) == [
@@ -143,8 +143,8 @@ def test_heartbeats_of_a_thousand_new_groups_are_spread_over_time() -> None:
     while due[0][0] < 4_000:
         at_ms, number, member = heapq.heappop(due)
         world.advance(max(0, at_ms - world.now_ms))
-        answer = member.send(**(member.all_fields() if member.epoch == 0 else {})).value
-        member.epoch = answer.member_epoch
-        heapq.heappush(due, (world.now_ms + answer.heartbeat_interval_ms, number, member))
+        response = member.send(**(member.all_fields() if member.epoch == 0 else {})).value
+        member.epoch = response.member_epoch
+        heapq.heappush(due, (world.now_ms + response.heartbeat_interval_ms, number, member))
         heartbeats += 1
     assert GROUPS < heartbeats <= GROUPS + 3_000 // MS_PER_SLOT

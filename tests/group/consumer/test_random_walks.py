@@ -32,7 +32,7 @@ class Walk:
         member, old = self.rng.choice(self.new), self.rng.choice(self.old)
         match self.rng.randrange(12):
             case 0 | 1 | 2:
-                self.ask(member)
+                self.heartbeat(member)
             case 3:
                 member.confirm()
             case 4:
@@ -50,8 +50,8 @@ class Walk:
                 self.world.advance(self.rng.choice((1, 50, 3_000, 20_000)))
         self.check()
 
-    def ask(self, member: Member) -> None:
-        code = member.ask(**member.all_fields()) if member.epoch > 0 else member.join()
+    def heartbeat(self, member: Member) -> None:
+        code = member.beat(**member.all_fields()) if member.epoch > 0 else member.join()
         if code in AGAIN or code is ErrorCode.GROUP_ID_NOT_FOUND:
             member.epoch, member.partitions = 0, []
 
@@ -74,12 +74,18 @@ class Walk:
         assert replayed.consumers == table.state.consumers
         if group is None:
             return
-        held = [partition for holding in group.holdings.values() for partition in (*holding.assigned, *holding.revoked)]
+        held = [
+            partition
+            for current_assignment in group.current_assignments.values()
+            for partition in (*current_assignment.assigned, *current_assignment.revoked)
+        ]
         assert len(held) == len(set(held)), f"two owners: {group}"
         for member in self.new:
-            holding = group.holdings.get(member.name)
-            if holding is not None and member.epoch == holding.epoch:
-                assert set(member.partitions) <= {*holding.assigned, *holding.revoked}, f"{member.name} has what is not its own: {group}"
+            current_assignment = group.current_assignments.get(member.name)
+            if current_assignment is not None and member.epoch == current_assignment.epoch:
+                assert set(member.partitions) <= {*current_assignment.assigned, *current_assignment.revoked}, (
+                    f"{member.name} has what is not its own: {group}"
+                )
 
 
 @pytest.mark.parametrize("seed", [pytest.param(seed, marks=pytest.mark.slow if seed >= 6 else ()) for seed in range(60)])
@@ -91,7 +97,7 @@ def test_no_partition_has_two_owners_and_all_are_eventually_assigned(seed: int) 
     for _ in range(24):  # the classic members stop sending heartbeats, and their sessions expire
         walk.world.advance(2_000)
         for member in walk.new:
-            walk.ask(member)
+            walk.heartbeat(member)
             member.confirm()
         walk.check()
     assert described(walk.world).group_state == "Stable"

@@ -8,7 +8,7 @@ import pytest
 
 from raftkafka.base.errors import ErrorCode
 from raftkafka.base.ids import PartitionKey
-from raftkafka.coordinator.share_states import Answered, ShareStateRequests, ShareStateResult, StateApi
+from raftkafka.coordinator.share_states import ResultsCallback, ShareStateRequests, ShareStateResult, StateApi
 from raftkafka.coordinator.timers import Instant
 from raftkafka.group.coordinator import OFFSETS_TOPIC
 from raftkafka.protocol.messages.delete_groups import DeleteGroupsRequest
@@ -24,23 +24,23 @@ class ShareWorld(World):
 
     def __init__(self, **settings: Any) -> None:
         super().__init__(**settings)
-        self.asked: list[tuple[StateApi, ShareStateRequests, Answered]] = []
+        self.requests: list[tuple[StateApi, ShareStateRequests, ResultsCallback]] = []
         self.states: dict[PartitionKey, int] = {}
         self.coordinator.send_share_state_requests = self._ask
 
-    def _ask(self, api: StateApi, group_id: str, questions: ShareStateRequests, answered: Answered) -> None:
-        self.asked.append((api, questions, answered))
+    def _ask(self, api: StateApi, group_id: str, state_requests: ShareStateRequests, on_results: ResultsCallback) -> None:
+        self.requests.append((api, state_requests, on_results))
 
-    def answer(self, code: ErrorCode = ErrorCode.NONE) -> list[StateApi]:
+    def respond(self, code: ErrorCode = ErrorCode.NONE) -> list[StateApi]:
         """Responds to all pending requests, and returns their APIs."""
-        asked, self.asked = self.asked, []
-        for api, questions, answered in asked:
+        requested, self.requests = self.requests, []
+        for api, state_requests, on_results in requested:
             if code is ErrorCode.NONE and api is StateApi.INITIALIZE:
-                self.states.update({key: question.state_epoch for key, question in questions.items()})
+                self.states.update({key: question.state_epoch for key, question in state_requests.items()})
             elif code is ErrorCode.NONE and api is StateApi.DELETE:
-                self.states = {key: epoch for key, epoch in self.states.items() if key not in questions}
-            answered(dict.fromkeys(questions, ShareStateResult(error_code=code)), Instant(*self.time))
-        return [api for api, _, _ in asked]
+                self.states = {key: epoch for key, epoch in self.states.items() if key not in state_requests}
+            on_results(dict.fromkeys(state_requests, ShareStateResult(error_code=code)), Instant(*self.time))
+        return [api for api, _, _ in requested]
 
     def fail_over(self) -> None:
         super().fail_over()
@@ -79,7 +79,7 @@ def joined(world: ShareWorld, *names: str) -> list[Member]:
     members = [Member(world, name) for name in names]
     for member in members:
         assert member.beat("orders") == ErrorCode.NONE
-    world.answer()
+    world.respond()
     for member in members:
         world.advance(1_000)
         assert member.beat() == ErrorCode.NONE
@@ -92,14 +92,14 @@ def test_partitions_are_assigned_once_their_state_is_initialized(world: ShareWor
     a = Member(world, "a")
     a.beat("orders")
     assert (a.epoch, a.reads) == (2, [])
-    assert world.answer(ErrorCode.COORDINATOR_NOT_AVAILABLE) == [StateApi.INITIALIZE]
+    assert world.respond(ErrorCode.COORDINATOR_NOT_AVAILABLE) == [StateApi.INITIALIZE]
     a.beat()
     assert a.reads == []
-    assert world.answer() == [StateApi.INITIALIZE]
+    assert world.respond() == [StateApi.INITIALIZE]
     a.beat()
     assert a.reads == [0, 1, 2, 3]
     a.beat()
-    assert world.asked == []
+    assert world.requests == []
 
 
 def test_every_partition_has_two_members(world: ShareWorld) -> None:
@@ -116,14 +116,14 @@ def test_new_coordinator_repeats_an_unfinished_initialization(world: ShareWorld)
     a = Member(world, "a")
     a.beat("orders")
     world.fail_over()
-    world.asked.clear()  # the request to the share coordinator is lost
+    world.requests.clear()  # the request to the share coordinator is lost
     a.beat()
-    assert world.answer() == [StateApi.INITIALIZE]
+    assert world.respond() == [StateApi.INITIALIZE]
     a.beat()
     assert a.reads == [0, 1, 2, 3]
     world.fail_over()
     assert a.beat() == ErrorCode.NONE
-    assert world.asked == []
+    assert world.requests == []
     world.advance(46_000)
     assert a.beat() == ErrorCode.UNKNOWN_MEMBER_ID
 
@@ -132,7 +132,7 @@ def test_assignment_follows_added_partitions_and_topic_deletion(world: ShareWorl
     (a,) = joined(world, "a")
     world.topics.change("orders", 6)
     a.beat()
-    assert world.answer() == [StateApi.INITIALIZE]
+    assert world.respond() == [StateApi.INITIALIZE]
     a.beat()
     assert a.reads == [0, 1, 2, 3, 4, 5]
     world.topics.change("orders", 0)
@@ -172,10 +172,10 @@ def test_deleting_a_group_deletes_its_partition_state(world: ShareWorld) -> None
 
     assert delete().value.results[0].error_code == ErrorCode.NON_EMPTY_GROUP
     a.beat(epoch=-1)
-    answer = delete()
-    assert not answer and world.states
-    assert world.answer() == [StateApi.DELETE]
-    assert answer.value.results[0].error_code == ErrorCode.NONE
+    response = delete()
+    assert not response and world.states
+    assert world.respond() == [StateApi.DELETE]
+    assert response.value.results[0].error_code == ErrorCode.NONE
     assert not world.states
     described = world.call(world.coordinator.share_group_describe, ShareGroupDescribeRequest(group_ids=["g"]), 1).value.groups
     assert described[0].error_code == ErrorCode.GROUP_ID_NOT_FOUND
@@ -191,7 +191,7 @@ def test_large_group_is_assigned_in_short_steps() -> None:
         for member in members:
             assert member.beat("orders") == ErrorCode.NONE
         for _ in range(4):
-            world.answer()
+            world.respond()
             world.advance(1_000)
             for member in members:
                 assert member.beat() == ErrorCode.NONE

@@ -556,6 +556,7 @@ def test_what_was_broken_once_is_good(name: str) -> None:
         pytest.param("moves+mixed", 784874732, id="a removed replica whose last fetch arrives after it was added again"),
         pytest.param("rights+mixed", 103751744, id="an ACL that is deleted just as the leader begins its graceful shutdown"),
         pytest.param("failing-disks+mixed", 103753096, id="a restart that cannot resume a log move because the disk is full"),
+        pytest.param("failing-disks+mixed", 908092216, id="a log directory that fails during startup, after the broker has registered"),
         pytest.param("disks", 748131158, id="a damaged epoch in the first batch behind a landmark"),
         pytest.param("consumer-groups", 454429000, id="an offset of the next leader, asked of one that is cut off"),
         pytest.param("restarts", 748130902, id="a change of the ISR that is committed with the deletion of its topic"),

@@ -96,6 +96,10 @@ class Invariants:
                 return
             self._ended(machine, seen)
             seen = self._seen[machine.name] = self._begin(machine, process, process.node)
+        process_memory = self.memory.processes[seen.services.node_id]
+        if machine.disk.failing and process_memory.must_retract_clean_shutdown():
+            # As in Kafka, a start with a failed log directory counts as unclean, even if it fails after the broker has registered.
+            process_memory.started_with_loss = True
         seen.raft.check(process.now_ms)
         image = seen.services.image
         if image is not seen.image and self._metadata is not None:

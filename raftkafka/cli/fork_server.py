@@ -29,7 +29,7 @@ LOADED = (
     "ctypes",
     "raftkafka.broker.config.loader",
     "raftkafka.server.main",
-    "raftkafka.server.film_route",
+    "raftkafka.server.trace_route",
     "raftkafka.server.http_door",
     "raftkafka.server.leash",
     "raftkafka.server.metrics_page",

@@ -8,9 +8,9 @@ from itertools import groupby
 
 import click
 
-from raftkafka.film.narrator import Narrator, TraceLine
-from raftkafka.film.phrases import What
 from raftkafka.simulation.world import World
+from raftkafka.trace.narrator import Narrator, TraceLine
+from raftkafka.trace.phrases import What
 
 COLOURS = {
     What.FAULT: "bright_red",

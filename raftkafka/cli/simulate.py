@@ -18,14 +18,14 @@ from raftkafka.base.rule_texts import RULE_TEXTS
 from raftkafka.base.whole_files import write_whole
 from raftkafka.cli.sim_input import RunInput
 from raftkafka.cli.sim_trace import merged, print_trace, shown
-from raftkafka.film.narrator import Narrator, TraceLine
-from raftkafka.film.phrases import What
 from raftkafka.simulation.events import US_PER_SECOND
 from raftkafka.simulation.run import Result, run_seed
 from raftkafka.simulation.shrink import Failure
 from raftkafka.simulation.trace_recorder import RunRecorder, page_of
 from raftkafka.simulation.watch import Watcher
 from raftkafka.simulation.world import World
+from raftkafka.trace.narrator import Narrator, TraceLine
+from raftkafka.trace.phrases import What
 
 SHOWN_LINES = 60
 """The number of trace lines that are printed before a failure when the user did not request the full trace."""

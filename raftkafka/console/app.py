@@ -7,7 +7,8 @@ from importlib import resources
 from starlette.applications import Starlette
 from starlette.routing import Route
 
-from raftkafka.console import balance, exporter, faults, film, groups, messages, settings, topics, workload
+from raftkafka.console import balance, exporter, faults, groups, messages, settings, topics, workload
+from raftkafka.console import trace as film
 from raftkafka.console.answers import answering
 from raftkafka.console.console import Console
 from raftkafka.console.page_files import PageFiles, own_pages
@@ -18,7 +19,7 @@ PARTS = (topics, messages, settings, groups, faults, workload, film, balance, ex
 
 def application(console: Console) -> Starlette:
     """The routes of the console, for the guard to stand before."""
-    pages = PageFiles({"": own_pages(), "film/": resources.files("raftkafka.film") / "viewer"})
+    pages = PageFiles({"": own_pages(), "trace/": resources.files("raftkafka.trace") / "viewer"})
     return Starlette(
         routes=[
             Route("/api/session", answering(console.session)),

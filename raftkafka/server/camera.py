@@ -24,11 +24,11 @@ from raftkafka.broker.network.connection import Connection
 from raftkafka.broker.network.peer_identity import NODE_CLIENT_ID
 from raftkafka.broker.node import BrokerNode
 from raftkafka.broker.node_port import NodePort
-from raftkafka.film.messages import Kind, Message, MessageReader
-from raftkafka.film.narrator import Narrator, TraceLine
-from raftkafka.film.replica_states import ReplicaStates
 from raftkafka.protocol.framing import frames_of, read_request_header
 from raftkafka.server.sampling import Sampling
+from raftkafka.trace.messages import Kind, Message, MessageReader
+from raftkafka.trace.narrator import Narrator, TraceLine
+from raftkafka.trace.replica_states import ReplicaStates
 
 MOST_IDLE = 50
 """In one take, of messages that keep things going and tell nothing new."""

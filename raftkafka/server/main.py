@@ -285,13 +285,13 @@ def _http_door(config: BrokerConfig, node: BrokerNode, log: ServerLog) -> Callab
     address = config.http_listener
     if address is None:
         return None
-    from raftkafka.server.film_route import film_route
     from raftkafka.server.http_door import HttpDoor
     from raftkafka.server.metrics_page import metrics_route
+    from raftkafka.server.trace_route import trace_route
 
     return lambda driver: HttpDoor(
         address=address,
-        routes={"/metrics": metrics_route(node.components), "/film": film_route(node, driver)},
+        routes={"/metrics": metrics_route(node.components), "/film": trace_route(node, driver)},
         log=log,
         names=[each.host for each in config.advertised_listeners],
         password=config.http_listener_password,

@@ -13,18 +13,18 @@ from raftkafka.base.observed import Observed
 from raftkafka.base.rule_texts import RULE_TEXTS
 from raftkafka.base.rules import Rule, rule_named
 from raftkafka.broker.node_port import NodePort
-from raftkafka.film.messages import MessageReader
-from raftkafka.film.moment import decisive_moment
-from raftkafka.film.narrator import Narrator
-from raftkafka.film.page import page
-from raftkafka.film.reel import Reel
-from raftkafka.film.replica_states import ReplicaStates
 from raftkafka.simulation.events import US_PER_MS
 from raftkafka.simulation.faults import FaultPlan
 from raftkafka.simulation.invariants.registry import INVARIANTS
 from raftkafka.simulation.profiles import DEFAULT, Profile
 from raftkafka.simulation.run import Result
 from raftkafka.simulation.world import World
+from raftkafka.trace.buffer import TraceBuffer
+from raftkafka.trace.messages import MessageReader
+from raftkafka.trace.moment import decisive_moment
+from raftkafka.trace.narrator import Narrator
+from raftkafka.trace.page import page
+from raftkafka.trace.replica_states import ReplicaStates
 
 MACHINE_STATES = {
     "starts": "up",
@@ -43,7 +43,7 @@ class RunRecorder:
 
     def __init__(self, world: World) -> None:
         self._world = world
-        self._reel = Reel(list(world.machines))
+        self._reel = TraceBuffer(list(world.machines))
         self._states = ReplicaStates(world)
         self._narrator = Narrator(world, self._reel.event)
         self._reader = MessageReader(self._states.topic_name)

@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Iterator
 from textwrap import fill
 
-from raftkafka.film.narrator import Narrator, TraceLine
 from raftkafka.simulation.run import run_seed
 from raftkafka.teaching.lessons import Event, Lesson, LessonError, Part, ends_as_said, filled, see
+from raftkafka.trace.narrator import Narrator, TraceLine
 
 WIDTH = 100
 INDENT = " " * 12

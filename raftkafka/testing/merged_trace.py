@@ -12,7 +12,7 @@ from typing import Any
 
 import attrs
 
-from raftkafka.film.reel import ANSWER, IDLE, KINDS, NEVER, Texts
+from raftkafka.trace.buffer import ANSWER, IDLE, KINDS, NEVER, Texts
 
 
 @attrs.frozen(kw_only=True)

@@ -17,9 +17,9 @@ import trio
 from raftkafka.base.whole_files import write_whole
 from raftkafka.cluster.layout import ClusterLayout
 from raftkafka.cluster.node_files import http_address, settings_of
-from raftkafka.film.page import page
 from raftkafka.security.basic import authorization
 from raftkafka.testing.merged_trace import Fault, MergedTrace
+from raftkafka.trace.page import page
 
 KEPT_S = 300.0
 KEPT_BYTES = 64 << 20

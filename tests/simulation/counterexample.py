@@ -31,13 +31,13 @@ import attrs
 from raftkafka.base.data_files import COUNTEREXAMPLES
 from raftkafka.base.rule_texts import RULE_TEXTS
 from raftkafka.base.rules import Rule, rule_named
-from raftkafka.film.narrator import Narrator, TraceLine
-from raftkafka.film.phrases import What
 from raftkafka.simulation.profiles import load_profile
 from raftkafka.simulation.run import run_seed
 from raftkafka.simulation.script import Script, parse_script
 from raftkafka.simulation.settings_paths import changed_settings, with_settings
 from raftkafka.simulation.shrink import Budget, Case, Failure, failure_of, shrink
+from raftkafka.trace.narrator import Narrator, TraceLine
+from raftkafka.trace.phrases import What
 
 SEEDS = 200
 MAX_TRIES = 30

@@ -17,13 +17,13 @@ from raftkafka.base.rules import Rule
 from raftkafka.cli import sim_jobs, sim_many, simulate
 from raftkafka.cli.commands import commands
 from raftkafka.cli.sim_trace import merged
-from raftkafka.film.narrator import TraceLine
-from raftkafka.film.phrases import What
 from raftkafka.simulation import run as simulation
 from raftkafka.simulation.faults import Fault, FaultKind, FaultPlan
 from raftkafka.simulation.profiles import Profile, profile_names
 from raftkafka.simulation.script import Script, parse_script
 from raftkafka.simulation.world import Violation
+from raftkafka.trace.narrator import TraceLine
+from raftkafka.trace.phrases import What
 
 PLAN = FaultPlan(
     (

@@ -10,13 +10,13 @@ from typing import Any
 import attrs
 import pytest
 
-from raftkafka.film.narrator import Narrator, TraceLine
-from raftkafka.film.phrases import What
 from raftkafka.simulation.faults import Fault, FaultKind, FaultPlan
 from raftkafka.simulation.profiles import Profile
 from raftkafka.simulation.run import Result, run_seed
 from raftkafka.simulation.trace_recorder import RunRecorder, page_of
 from raftkafka.simulation.world import World
+from raftkafka.trace.narrator import Narrator, TraceLine
+from raftkafka.trace.phrases import What
 
 SEED = 3
 PROFILE = Profile(duration_ms=900)

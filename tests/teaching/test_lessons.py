@@ -10,7 +10,7 @@ from raftkafka.simulation.run import run_seed
 from raftkafka.simulation.trace_recorder import RunRecorder
 from raftkafka.simulation.world import World
 from raftkafka.teaching.lessons import LANGUAGES, NAME, LessonError, Part, ends_as_said, events_of, lessons, parse_lesson, see
-from tests.film.program import HAS_NODE, left_in_english, roots, told
+from tests.trace.program import HAS_NODE, left_in_english, roots, told
 
 READ = ("fault", "machine", "election", "leader", "isr", "log", "broker", "client", "VIOLATION")
 """What the page lists."""

@@ -15,8 +15,8 @@ import pytest
 from raftkafka.base.rules import Rule
 from raftkafka.simulation.run import run_seed
 from raftkafka.teaching.site.build import build
-from tests.film.browser import PHONE, expect, needs_browser, opened
 from tests.simulation.counterexample import read
+from tests.trace.browser import PHONE, expect, needs_browser, opened
 
 pytestmark = [
     pytest.mark.slow,

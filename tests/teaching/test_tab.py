@@ -11,7 +11,7 @@ import pytest
 from raftkafka.simulation.profiles import DEFAULT, load_profile
 from raftkafka.simulation.run import run_seed
 from raftkafka.teaching.site.tab import run
-from tests.film.program import left_in_english, needs_node
+from tests.trace.program import left_in_english, needs_node
 
 
 def heard(script: str, *, is_drawn: bool = False, lesson: str = "") -> list[Any]:

@@ -19,8 +19,8 @@ from pathlib import Path
 
 import raftkafka
 from raftkafka.base.data_files import CONFIGS
-from raftkafka.film.page import PROGRAM, hosted_page, viewer_file
 from raftkafka.teaching.site.texts import page_data
+from raftkafka.trace.page import PROGRAM, hosted_page, viewer_file
 
 PYODIDE, HASH_WASM = "pyodide@314.0.8", "hash-wasm@4.13.0"
 PYTHON, PLATFORM = "3.14", "pyemscripten_2026_0_wasm32"

@@ -19,8 +19,8 @@ from raftkafka.console.console import Console, event_stream
 from raftkafka.console.node_http import read_page
 from raftkafka.console.target import CLIENT_ID
 from raftkafka.console.watcher import Picture
-from raftkafka.film.messages import Kind
-from raftkafka.film.page import empty_page, live_page
+from raftkafka.trace.messages import Kind
+from raftkafka.trace.page import empty_page, live_page
 
 AGAIN_S = 0.2
 MACHINES_S = 0.1

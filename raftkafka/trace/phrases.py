@@ -10,7 +10,7 @@ from typing import Any
 import attrs
 
 from raftkafka.base.observed import Observed
-from raftkafka.film.replica_states import QUORUM
+from raftkafka.trace.replica_states import QUORUM
 
 
 class What(enum.Enum):

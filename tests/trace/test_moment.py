@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from raftkafka.film.moment import SHORTEST_US, decisive_moment
+from raftkafka.trace.moment import SHORTEST_US, decisive_moment
 
 TEXTS = ["fault", "leader", "VIOLATION", "begins: kill n1", "LEADS in epoch 1 from offset 5", "found", "log", "log cut 9 → 5"]
 

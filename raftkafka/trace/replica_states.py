@@ -13,9 +13,9 @@ import attrs
 from raftkafka.base.ids import PartitionKey
 from raftkafka.broker.node import BrokerNode
 from raftkafka.broker.node_port import NodePort
-from raftkafka.film.scene import Scene
 from raftkafka.metadata.topics import TopicImage
 from raftkafka.replication.partition import Partition
+from raftkafka.trace.scene import Scene
 
 QUORUM = "quorum"
 """The name of the metadata log among the partitions."""

@@ -11,9 +11,9 @@ from bisect import bisect_left
 from collections.abc import Sequence
 from typing import Any
 
-from raftkafka.film.messages import Kind, Message
-from raftkafka.film.narrator import TraceLine
-from raftkafka.film.replica_states import ReplicaChange
+from raftkafka.trace.messages import Kind, Message
+from raftkafka.trace.narrator import TraceLine
+from raftkafka.trace.replica_states import ReplicaChange
 
 NEVER = -1
 """The arrival of a message that was lost."""
@@ -40,7 +40,7 @@ class Texts:
         return found
 
 
-class Reel:
+class TraceBuffer:
     """Rows and the tables that they refer to. `nodes` are the machines that have a row of their own from the beginning."""
 
     def __init__(self, nodes: Sequence[str]) -> None:

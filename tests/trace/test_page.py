@@ -11,8 +11,8 @@ from raftkafka.base.rules import Rule
 from raftkafka.simulation.run import run_seed
 from raftkafka.simulation.trace_recorder import RunRecorder, page_of
 from raftkafka.simulation.world import World
-from tests.film.browser import PHONE, expect, needs_browser, opened
 from tests.simulation.counterexample import read
+from tests.trace.browser import PHONE, expect, needs_browser, opened
 
 pytestmark = [pytest.mark.slow, needs_browser]
 

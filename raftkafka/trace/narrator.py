@@ -18,10 +18,10 @@ import attrs
 
 from raftkafka.base.observed import Observed
 from raftkafka.broker.node_port import NodePort
-from raftkafka.film.messages import Kind, MessageReader
-from raftkafka.film.phrases import What, phrase
-from raftkafka.film.replica_states import QUORUM, ReplicaChange, ReplicaStates
-from raftkafka.film.scene import Scene
+from raftkafka.trace.messages import Kind, MessageReader
+from raftkafka.trace.phrases import What, phrase
+from raftkafka.trace.replica_states import QUORUM, ReplicaChange, ReplicaStates
+from raftkafka.trace.scene import Scene
 
 US_PER_SECOND = 1_000_000
 

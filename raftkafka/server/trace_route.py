@@ -21,7 +21,7 @@ CONTENT_TYPE = "application/x-ndjson"
 TAKE_S, BUSY_TAKE_S = 0.1, 0.2
 
 
-def film_route(node: BrokerNode, driver: NodeDriver) -> Route:
+def trace_route(node: BrokerNode, driver: NodeDriver) -> Route:
     """Answers with a take every tenth of a second; a busy node with one in two."""
 
     async def answer(exchange: Exchange) -> None:

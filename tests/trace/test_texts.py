@@ -10,11 +10,11 @@ from typing import Any
 
 import raftkafka
 from raftkafka.base.rule_texts import RULE_TEXTS
-from raftkafka.film import phrases
 from raftkafka.simulation.faults import FaultKind
 from raftkafka.simulation.invariants.registry import INVARIANTS
-from tests.film.complaints import complaints
-from tests.film.program import left_in_english, needs_node, told
+from raftkafka.trace import phrases
+from tests.trace.complaints import complaints
+from tests.trace.program import left_in_english, needs_node, told
 
 OBSERVED = re.compile(r"\bobserved?\(\s*\"([a-z-]+)\"")
 """How nodes tell what happens in them."""
@@ -22,7 +22,7 @@ OBSERVED = re.compile(r"\bobserved?\(\s*\"([a-z-]+)\"")
 
 def table(name: str) -> Any:
     """The object in a file of the page, which is strict JSON."""
-    text = (resources.files("raftkafka.film") / "viewer" / name).read_text(encoding="utf-8")
+    text = (resources.files("raftkafka.trace") / "viewer" / name).read_text(encoding="utf-8")
     return json.JSONDecoder().raw_decode(text, text.index("= {") + 2)[0]
 
 

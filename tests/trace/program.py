@@ -29,7 +29,7 @@ return given.steps.map(([at, who, what]) => {
 
 def evaluated(body: str, given: Any) -> Any:
     """What a function of the page's program returns, in Korean."""
-    viewer = resources.files("raftkafka.film") / "viewer"
+    viewer = resources.files("raftkafka.trace") / "viewer"
     program = "\n".join((viewer / name).read_text(encoding="utf-8") for name in PARTS)
     asked = f"{BROWSER}\n{program}\nconsole.log(JSON.stringify(((given) => {{ {body} }})({json.dumps(given)})));"
     done = subprocess.run(["node", "-"], input=asked, capture_output=True, text=True, check=False)

@@ -27,13 +27,14 @@ from collections.abc import Callable, Generator, Iterable, Iterator
 from itertools import islice
 from typing import TypeVar
 
+from raftkafka.base.never import NEVER_MS
+
 BUDGET_US = 4_000
 BIT_US = 1_000
 AT_ONCE_US = 2_000
 """So much may be done in the step that brings a work: who asks for little finds it done."""
 ALONE = -1
 """What a work yields before a bit of some milliseconds that cannot be cut, such as a large answer: it gets most of a run for itself."""
-NEVER_MS = 1 << 62
 
 Work = Iterator[int]
 

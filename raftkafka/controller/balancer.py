@@ -27,6 +27,7 @@ from collections import deque
 import attrs
 
 from raftkafka.base.ids import PartitionKey
+from raftkafka.base.never import NEVER_MS
 from raftkafka.base.observed import Observed, observed
 from raftkafka.controller.auto_reassignment import current_auto_move, decide_begin, decide_end
 from raftkafka.controller.balance_round import (
@@ -42,7 +43,6 @@ from raftkafka.controller.leader_moves import WantedLeader, decide_leader_moves
 from raftkafka.controller.load_balance import MORE, BalanceLimits, broker_loads, hottest, why_balanced
 from raftkafka.controller.load_view import Loads, LoadView
 from raftkafka.controller.preferred_leaders import DisplacedLeader, PreferredLeaderElections, displaced_leaders
-from raftkafka.controller.sessions import FAR_FUTURE_MS
 from raftkafka.controller.settings import BalanceStrategy, ControllerSettings
 from raftkafka.metadata.image import MetadataImage
 
@@ -104,9 +104,9 @@ class Balancer:
         self._check_due = False
         self._stuck_rounds = 0
         self._logged_reasons: dict[str, None] = {}
-        self._next_check_ms = FAR_FUTURE_MS
-        self._next_round_ms = FAR_FUTURE_MS
-        self._next_auto_move_ms = FAR_FUTURE_MS
+        self._next_check_ms = NEVER_MS
+        self._next_round_ms = NEVER_MS
+        self._next_auto_move_ms = NEVER_MS
 
     def begin(self, image: MetadataImage, now_ms: int) -> None:
         """Resets the balancer when this controller becomes active, and resumes tracking a replica move that the metadata records."""
@@ -118,7 +118,7 @@ class Balancer:
         self._preferred_elections_due = self._check_due = False
         self._stuck_rounds = 0
         self._logged_reasons.clear()
-        self._next_auto_move_ms = now_ms if current_auto_move(image) is not None else FAR_FUTURE_MS
+        self._next_auto_move_ms = now_ms if current_auto_move(image) is not None else NEVER_MS
         if self._settings.auto_leader_rebalance_enable:
             self._next_check_ms = now_ms + self._settings.leader_imbalance_check_interval_ms
             if self._by_load:
@@ -134,7 +134,7 @@ class Balancer:
         """Returns the decision that is due now: new moves, the cleanup after a replica move, or nothing."""
         if now_ms >= self._next_auto_move_ms:
             auto_move = current_auto_move(image)
-            self._next_auto_move_ms = now_ms + AUTO_MOVE_CHECK_MS if auto_move is not None else FAR_FUTURE_MS
+            self._next_auto_move_ms = now_ms + AUTO_MOVE_CHECK_MS if auto_move is not None else NEVER_MS
             bytes_in = self._loads.load_of(auto_move.key).bytes_in if auto_move is not None else 0.0
             ended = decide_end(image, self._settings, bytes_in=bytes_in, now_ms=now_ms)
             if ended.records:
@@ -205,7 +205,7 @@ class Balancer:
         is_hot = self._is_hot(view) and view.still_exceeds(self._limits.tolerance)
         self._hot_rounds = self._hot_rounds + 1 if is_hot else 0
         self._was_always_hot = self._was_always_hot and is_hot
-        spreads = self._is_lasting and self.preferred_elections.next_due_ms() == FAR_FUTURE_MS
+        spreads = self._is_lasting and self.preferred_elections.next_due_ms() == NEVER_MS
         if not spreads and not self._preferred_elections_due:
             if not is_hot:
                 self._stuck_rounds = 0

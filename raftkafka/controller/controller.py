@@ -26,6 +26,7 @@ import attrs
 from raftkafka.base.errors import ApiError, ErrorCode
 from raftkafka.base.failures import Failures
 from raftkafka.base.ids import NodeId
+from raftkafka.base.never import NEVER_MS
 from raftkafka.base.observed import Observed, observed
 from raftkafka.base.rules import Rule
 from raftkafka.controller.acl_control import decide_create_acls, decide_delete_acls
@@ -55,7 +56,7 @@ from raftkafka.controller.quota_control import decide_alter_client_quotas
 from raftkafka.controller.reassignment import decide_alter_reassignments, list_reassignments
 from raftkafka.controller.requests import ControllerReply, ControllerRequest, error_reply
 from raftkafka.controller.scram_control import decide_alter_scram, decide_decoy_key
-from raftkafka.controller.sessions import FAR_FUTURE_MS, BrokerSessions
+from raftkafka.controller.sessions import BrokerSessions
 from raftkafka.controller.settings import ControllerSettings
 from raftkafka.controller.topic_control import decide_create_partitions, decide_create_topics
 from raftkafka.controller.topic_deletion import decide_delete_topics
@@ -153,7 +154,7 @@ class QuorumController:
         self._unsafe_respond_before_commit = settings.unsafe_skips(Rule.RESPOND_AFTER_COMMIT)
         self._unsafe_keep_leader_epochs = settings.unsafe_skips(Rule.BUMP_LEADER_EPOCH)
         self._unsafe_delay_leader_moves = settings.unsafe_skips(Rule.FENCE_AND_MOVE_TOGETHER)
-        self._unsafe_delayed_moves_ms = FAR_FUTURE_MS
+        self._unsafe_delayed_moves_ms = NEVER_MS
 
     @property
     def active(self) -> bool:
@@ -475,7 +476,7 @@ class QuorumController:
             self._fence(node_id, "its session timed out", now_ms)
         self._release_applied(now_ms)
         if now_ms >= self._unsafe_delayed_moves_ms:
-            self._unsafe_delayed_moves_ms = FAR_FUTURE_MS
+            self._unsafe_delayed_moves_ms = NEVER_MS
             self._append_decision(unsafe_decide_delayed_moves(self._pending, self._settings), now_ms)
         if now_ms >= self._balancer.next_deadline_ms():
             try:
@@ -489,7 +490,7 @@ class QuorumController:
     def next_deadline_ms(self) -> int:
         """Returns the time at which `tick` must be called next."""
         if not self._active:
-            return FAR_FUTURE_MS
+            return NEVER_MS
         return min(
             self._sessions.next_deadline_ms(self._unfenced()),
             self._responses.next_deadline_ms(),

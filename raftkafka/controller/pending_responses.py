@@ -15,7 +15,7 @@ from typing import Any
 import attrs
 
 from raftkafka.base.ids import NodeId
-from raftkafka.controller.sessions import FAR_FUTURE_MS
+from raftkafka.base.never import NEVER_MS
 
 
 @attrs.define(eq=False, kw_only=True)
@@ -89,7 +89,7 @@ class PendingResponses:
         return stopped
 
     def next_deadline_ms(self) -> int:
-        return min((response.applied_by_ms for response in self._unapplied if response.applied_by_ms is not None), default=FAR_FUTURE_MS)
+        return min((response.applied_by_ms for response in self._unapplied if response.applied_by_ms is not None), default=NEVER_MS)
 
     def complete_all_as_deposed(self) -> None:
         """Completes all responses after this controller is deposed.

@@ -17,9 +17,9 @@ from collections.abc import Sequence
 import attrs
 
 from raftkafka.base.ids import NodeId, PartitionKey
+from raftkafka.base.never import NEVER_MS
 from raftkafka.base.rules import NO_RULES, Rule, Rules
 from raftkafka.controller.leader_changes import active_brokers, may_lead
-from raftkafka.controller.sessions import FAR_FUTURE_MS
 from raftkafka.metadata.image import MetadataImage
 from raftkafka.metadata.records import NodeIds, PartitionChangeRecord, Record
 from raftkafka.metadata.topics import PartitionRegistration
@@ -99,7 +99,7 @@ class PreferredLeaderElections:
 
     def next_due_ms(self) -> int:
         """Returns the time at which the next broker's elections are due."""
-        return min(self._due_ms.values(), default=FAR_FUTURE_MS)
+        return min(self._due_ms.values(), default=NEVER_MS)
 
     def take_due(self, now_ms: int) -> bool:
         """Removes the brokers whose elections are due, and returns whether there were any."""

@@ -19,10 +19,9 @@ from collections.abc import Iterable
 import attrs
 
 from raftkafka.base.ids import NodeId
+from raftkafka.base.never import NEVER_MS
 from raftkafka.metadata.image import MetadataImage
 from raftkafka.metadata.session_timeouts import MAX_SESSION_TIMEOUT_MS, granted_timeout_ms
-
-FAR_FUTURE_MS = 2**62
 
 
 @attrs.define(eq=False, kw_only=True)
@@ -206,7 +205,7 @@ class BrokerSessions:
 
     def next_deadline_ms(self, unfenced: Iterable[NodeId]) -> int:
         """Returns the earliest time at which the session of a broker in `unfenced` expires."""
-        return min(map(self._deadline_ms, unfenced), default=FAR_FUTURE_MS)
+        return min(map(self._deadline_ms, unfenced), default=NEVER_MS)
 
     def stalled(self, duration_ms: int, now_ms: int) -> None:
         """Extends all sessions after this controller was paused for the last `duration_ms`."""
@@ -217,5 +216,5 @@ class BrokerSessions:
     def _deadline_ms(self, node_id: NodeId) -> int:
         session = self._sessions.get(node_id)
         if session is None or session.awaited_offset is not None:
-            return FAR_FUTURE_MS
+            return NEVER_MS
         return session.last_contact_ms + session.timeout_ms

@@ -38,6 +38,7 @@ from typing import Generic, Protocol, TypeVar
 
 from raftkafka.base.errors import ApiError, CorruptRecord, DiskError, ErrorCode
 from raftkafka.base.failures import Failures
+from raftkafka.base.never import NEVER_MS
 from raftkafka.base.observed import Observed, observed
 from raftkafka.base.rules import NO_RULES, Rule, Rules
 from raftkafka.base.slices import Slices, Work
@@ -53,7 +54,7 @@ from raftkafka.coordinator.records import (
     encode_batches,
     read_keyed,
 )
-from raftkafka.coordinator.timers import NEVER_MS, Instant, Outage, Timers
+from raftkafka.coordinator.timers import Instant, Outage, Timers
 from raftkafka.storage.record_batch import batches, crc_matches
 
 LOAD_CHUNK_BYTES = 256 << 10

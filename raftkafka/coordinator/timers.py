@@ -13,8 +13,8 @@ import heapq
 from collections.abc import Callable, Hashable
 from typing import NamedTuple
 
-NEVER_MS = 2**62
-"""The deadline of nothing."""
+from raftkafka.base.never import NEVER_MS
+
 UNLIMITED = 1 << 62
 
 

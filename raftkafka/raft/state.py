@@ -18,6 +18,7 @@ from typing import Any
 import attrs
 
 from raftkafka.base.ids import NodeId
+from raftkafka.base.never import NEVER_MS
 from raftkafka.base.observed import observed
 from raftkafka.base.rules import Rule
 from raftkafka.raft.config import RaftConfig
@@ -38,8 +39,6 @@ from raftkafka.raft.log import RaftLog
 from raftkafka.raft.messages import Entry, EntryKind, RaftMessage, Resigned
 from raftkafka.raft.roles import Follower, Leader, Role, Unattached
 from raftkafka.raft.voters import VoterHistory, VoterSet, decode_voters
-
-NEVER_MS = 1 << 62
 
 MAX_BACKOFF_DOUBLINGS = 6
 """Backoff is capped at 64 election timeouts, which is enough for a disk that needs several seconds per fsync."""

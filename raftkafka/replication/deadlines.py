@@ -11,7 +11,7 @@ from collections.abc import Hashable, Iterator
 from itertools import islice
 from typing import Generic, TypeVar
 
-from raftkafka.replication.values import FAR_FUTURE_MS
+from raftkafka.base.never import NEVER_MS
 
 Waiter = TypeVar("Waiter", bound=Hashable)
 
@@ -26,7 +26,7 @@ class Deadlines(Generic[Waiter]):
         self._buckets: dict[int, dict[Waiter, None]] = {}
         self._due: dict[Waiter, int] = {}
         self._heap: list[int] = []
-        self.earliest_ms = FAR_FUTURE_MS
+        self.earliest_ms = NEVER_MS
         """The earliest deadline, rounded up, or the far future if the set is empty. It is cached because it is read far more often than it
         changes.
         """
@@ -63,13 +63,13 @@ class Deadlines(Generic[Waiter]):
     def due_ms(self, waiter: Waiter) -> int:
         """Returns the waiter's deadline, or the far future if the waiter is not present."""
         due = self._due.get(waiter)
-        return FAR_FUTURE_MS if due is None else due * self._granularity_ms
+        return NEVER_MS if due is None else due * self._granularity_ms
 
     def _drop_empty_front(self) -> None:
         heap, buckets = self._heap, self._buckets
         while heap and not buckets[heap[0]]:
             del buckets[heapq.heappop(heap)]
-        self.earliest_ms = heap[0] * self._granularity_ms if heap else FAR_FUTURE_MS
+        self.earliest_ms = heap[0] * self._granularity_ms if heap else NEVER_MS
 
     def expire(self, now_ms: int, *, at_most: int = sys.maxsize) -> list[Waiter]:
         """Removes and returns up to `at_most` expired waiters, in deadline order."""

@@ -16,6 +16,7 @@ from collections.abc import Callable
 
 from raftkafka.base.errors import ApiError, ErrorCode
 from raftkafka.base.ids import NodeId
+from raftkafka.base.never import NEVER_MS
 from raftkafka.protocol.fetch_codec import UNKNOWN_HIGH_WATERMARK, FetchPartitionResult, FetchRequestData
 from raftkafka.replication.deadlines import Deadlines
 from raftkafka.replication.fetch_context import FINAL_EPOCH, INITIAL_EPOCH, FetchContext, FetchedPartition, FetchSessions
@@ -23,7 +24,7 @@ from raftkafka.replication.fetch_reader import has_whole_log, is_throttled, read
 from raftkafka.replication.leader import Leader
 from raftkafka.replication.partition import Partition
 from raftkafka.replication.replicas import Replicas
-from raftkafka.replication.values import FAR_FUTURE_MS, FetchDone, FetchReply, ReplicaSettings
+from raftkafka.replication.values import FetchDone, FetchReply, ReplicaSettings
 
 MIN_BYTES_RECHECK_MS = 5
 """The shortest interval between checks of a consumer fetch with `min_bytes` above 1, however often the high watermark advances."""
@@ -244,7 +245,7 @@ class FetchService:
             partition = fetched.partition
             if partition is not None and not has_whole_log(fetched) and is_throttled(self._replicas, partition, context.replica_id):
                 return max(now_ms + 1, self._replicas.throttle.leader.ready_ms(now_ms))
-        return FAR_FUTURE_MS
+        return NEVER_MS
 
     def partition_changed(
         self, partition: Partition, *, end_moved: bool, high_watermark_moved: bool, state_changed: bool, now_ms: int

@@ -17,6 +17,7 @@ from collections import deque
 
 from raftkafka.base.errors import ApiError, CorruptRecord
 from raftkafka.base.ids import NodeId, PartitionKey, TopicId
+from raftkafka.base.never import NEVER_MS
 from raftkafka.base.observed import observed
 from raftkafka.base.rules import Rule
 from raftkafka.protocol.fetch_codec import FetchPartition, FetchPartitionResult, FetchRequestData, FetchResponseData
@@ -24,7 +25,7 @@ from raftkafka.replication.follower import FetchAction, apply_fetched
 from raftkafka.replication.follower_throttle import FollowerThrottle
 from raftkafka.replication.partition import NO_REPLICA, Partition
 from raftkafka.replication.replicas import Replicas
-from raftkafka.replication.values import FAR_FUTURE_MS, CloseLeaderLink, OpenLeaderLink, ReplicaSettings, SendFetch
+from raftkafka.replication.values import CloseLeaderLink, OpenLeaderLink, ReplicaSettings, SendFetch
 
 NO_SESSION = 0
 NEVER_REQUESTED = 2**62
@@ -51,7 +52,7 @@ class FetchTarget:
         self.request_number = NEVER_REQUESTED
         self.requested_offset = -1
         self.backoff_ms = FIRST_BACKOFF_MS
-        self.delayed_until_ms = 0  # FAR_FUTURE_MS means until the metadata changes or the log is flushed.
+        self.delayed_until_ms = 0  # NEVER_MS means until the metadata changes or the log is flushed.
         self.awaits_flush = False
 
 
@@ -91,7 +92,7 @@ class LeaderFetcher:
         self._changed: dict[PartitionKey, None] = {}
         self._forgotten: dict[PartitionKey, None] = {}
         self._delayed: dict[PartitionKey, None] = {}
-        self._next_delay_end_ms = FAR_FUTURE_MS
+        self._next_delay_end_ms = NEVER_MS
         self._in_flight: deque[tuple[int, int]] = deque()  # (session generation, request number)
         self._next_request = 0
         self._generation = 0
@@ -99,7 +100,7 @@ class LeaderFetcher:
         self._link_wanted = False
         self._link_retry_ms = 0
         self._backoff_ms = FIRST_BACKOFF_MS
-        self._response_deadline_ms = FAR_FUTURE_MS
+        self._response_deadline_ms = NEVER_MS
         self._session_id = NO_SESSION
         self._session_epoch = INITIAL_EPOCH
         self._leader_declined_session = False
@@ -140,7 +141,7 @@ class LeaderFetcher:
         """Handles a link that closed or failed to open. All requests in flight are lost, and the fetcher reconnects after a backoff."""
         self._link_open = self._link_wanted = False
         self._in_flight.clear()
-        self._response_deadline_ms = FAR_FUTURE_MS
+        self._response_deadline_ms = NEVER_MS
         self._reset_session()
         self._link_retry_ms = now_ms + self._backoff_ms
         self._backoff_ms = min(2 * self._backoff_ms, self._settings.fetch_backoff_ms)
@@ -167,7 +168,7 @@ class LeaderFetcher:
                 self._replicas.outputs.append(OpenLeaderLink(self.leader_id))
             return
         for key in [key for key in self._changed if not self.targets[key].partition.can_ack_whole_log]:
-            self._delay(key, FAR_FUTURE_MS)
+            self._delay(key, NEVER_MS)
             self.targets[key].awaits_flush = True
         if self._throttle.is_exhausted(now_ms):
             self._delay_throttled(now_ms)
@@ -183,7 +184,7 @@ class LeaderFetcher:
         if self._link_wanted:
             self._link_open = self._link_wanted = False
             self._in_flight.clear()
-            self._response_deadline_ms = FAR_FUTURE_MS
+            self._response_deadline_ms = NEVER_MS
             self._reset_session()
             self._replicas.outputs.append(CloseLeaderLink(self.leader_id))
 
@@ -238,7 +239,7 @@ class LeaderFetcher:
         generation, number = self._in_flight.popleft()
         self._backoff_ms = FIRST_BACKOFF_MS
         self._response_deadline_ms = (
-            now_ms + self._settings.fetch_wait_max_ms + self._settings.fetch_timeout_ms if self._in_flight else FAR_FUTURE_MS
+            now_ms + self._settings.fetch_wait_max_ms + self._settings.fetch_timeout_ms if self._in_flight else NEVER_MS
         )
         if generation == self._generation:
             if response.error_code:
@@ -294,7 +295,7 @@ class LeaderFetcher:
                 self._delay(key, now_ms + target.backoff_ms)
                 target.backoff_ms = min(2 * target.backoff_ms, self._settings.fetch_backoff_ms)
             case FetchAction.WAIT_FOR_METADATA:
-                self._delay(key, FAR_FUTURE_MS)
+                self._delay(key, NEVER_MS)
             case FetchAction.IDLE:
                 target.backoff_ms = FIRST_BACKOFF_MS
                 if partition.truncated_waiters:
@@ -336,7 +337,7 @@ class LeaderFetcher:
     @property
     def stuck_count(self) -> int:
         """The number of partitions paused until the metadata changes, because the log is offline or the leader fenced the fetch."""
-        return sum(self.targets[key].delayed_until_ms == FAR_FUTURE_MS and not self.targets[key].awaits_flush for key in self._delayed)
+        return sum(self.targets[key].delayed_until_ms == NEVER_MS and not self.targets[key].awaits_flush for key in self._delayed)
 
     def next_deadline_ms(self) -> int:
         deadline_ms = self._response_deadline_ms
@@ -354,7 +355,7 @@ class LeaderFetcher:
         self.send(now_ms)
 
     def _end_delays(self, now_ms: int) -> None:
-        self._next_delay_end_ms = FAR_FUTURE_MS
+        self._next_delay_end_ms = NEVER_MS
         for key in list(self._delayed):
             until_ms = self.targets[key].delayed_until_ms
             if until_ms <= now_ms:
@@ -376,7 +377,7 @@ class FetcherPool:
         self._settings = settings
         self._fetchers: dict[NodeId, LeaderFetcher] = {}
         self._leader_of: dict[PartitionKey, NodeId] = {}
-        self._deadline_ms: int | None = FAR_FUTURE_MS  # None means that the deadline must be recomputed.
+        self._deadline_ms: int | None = NEVER_MS  # None means that the deadline must be recomputed.
 
     def assign(self, partition: Partition, leader_id: NodeId) -> None:
         """Starts fetching the partition from this leader."""
@@ -436,7 +437,7 @@ class FetcherPool:
 
     def next_deadline_ms(self) -> int:
         if self._deadline_ms is None:
-            self._deadline_ms = min(map(LeaderFetcher.next_deadline_ms, self._fetchers.values())) if self._fetchers else FAR_FUTURE_MS
+            self._deadline_ms = min(map(LeaderFetcher.next_deadline_ms, self._fetchers.values())) if self._fetchers else NEVER_MS
         return self._deadline_ms
 
     def tick(self, now_ms: int) -> None:

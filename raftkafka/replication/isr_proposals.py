@@ -15,12 +15,13 @@ from __future__ import annotations
 
 from raftkafka.base.errors import ErrorCode
 from raftkafka.base.ids import PartitionKey
+from raftkafka.base.never import NEVER_MS
 from raftkafka.base.observed import observed
 from raftkafka.metadata.control_messages import AlterPartition, AlterPartitionReply, AlterPartitionResult
 from raftkafka.replication.leader import IsrProposal, Leader
 from raftkafka.replication.partition import Partition
 from raftkafka.replication.replicas import Replicas
-from raftkafka.replication.values import FAR_FUTURE_MS, SendAlterPartition
+from raftkafka.replication.values import SendAlterPartition
 
 RETRY_MS = 50
 INELIGIBLE_PAUSE_MS = 100
@@ -115,9 +116,9 @@ class IsrProposals:
 
     def next_deadline_ms(self) -> int:
         if not self._queued and not self._paused:
-            return FAR_FUTURE_MS
-        deadline_ms = self._send_after_ms if self._queued and self._in_flight is None else FAR_FUTURE_MS
-        return min(deadline_ms, min(self._paused.values(), default=FAR_FUTURE_MS))
+            return NEVER_MS
+        deadline_ms = self._send_after_ms if self._queued and self._in_flight is None else NEVER_MS
+        return min(deadline_ms, min(self._paused.values(), default=NEVER_MS))
 
     def tick(self, now_ms: int) -> list[Leader[Partition]]:
         """Retries the queued proposals. Returns the leaders that may propose an ISR expansion again."""

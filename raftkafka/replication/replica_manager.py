@@ -19,6 +19,7 @@ from collections.abc import Callable, Collection, Generator, Iterable, Mapping, 
 
 from raftkafka.base.failures import Failures
 from raftkafka.base.ids import NO_NODE, NodeId, PartitionKey
+from raftkafka.base.never import NEVER_MS
 from raftkafka.base.rules import Rule
 from raftkafka.base.slices import Slices
 from raftkafka.coordinator.timers import Instant
@@ -43,7 +44,6 @@ from raftkafka.replication.traffic import TrafficMeter
 from raftkafka.replication.transactional_produce import TransactionalProduce
 from raftkafka.replication.transitions import TopicConfig, Transitions
 from raftkafka.replication.values import (
-    FAR_FUTURE_MS,
     FetchDone,
     HighWatermarkAdvanced,
     ListedOffset,
@@ -109,8 +109,8 @@ class ReplicaManager:
             lag_max_ms=settings.replica_lag_time_max_ms,
         )
         self._silent = SilentFollowers(self._fetches.sessions, silence_ms=settings.follower_silence_ms)
-        self._next_isr_check_ms = FAR_FUTURE_MS
-        self._next_checkpoint_ms = FAR_FUTURE_MS
+        self._next_isr_check_ms = NEVER_MS
+        self._next_checkpoint_ms = NEVER_MS
         self._moved_since_checkpoint = False
         self.unreachable = self._replicas.unreachable
         self.sequence_gaps = self._replicas.gaps
@@ -134,7 +134,7 @@ class ReplicaManager:
         if delta.changed_brokers:
             self._slices.begin(self._expand_all_isrs())
             self._deletions.brokers_changed()
-        if self._next_isr_check_ms == FAR_FUTURE_MS:
+        if self._next_isr_check_ms == NEVER_MS:
             self._next_isr_check_ms = now_ms + self._settings.replica_lag_time_max_ms // 2
             self._next_checkpoint_ms = now_ms + self._settings.high_watermark_checkpoint_interval_ms
 
@@ -201,7 +201,7 @@ class ReplicaManager:
             self._produce.produce(entries, acks=acks, timeout_ms=timeout_ms, wall_ms=wall_ms, now_ms=now_ms, done=done)
         else:
             self.transactional.produce(entries, transaction, acks=acks, timeout_ms=timeout_ms, wall_ms=wall_ms, now_ms=now_ms, done=done)
-        if self._silent.next_check_ms == FAR_FUTURE_MS and self.has_pending_acks:
+        if self._silent.next_check_ms == NEVER_MS and self.has_pending_acks:
             self._silent.begin(now_ms)
 
     def append_local(self, key: PartitionKey, batch: bytes, *, wall_ms: int, now_ms: int, has_own_epoch: bool = False) -> AppendResult:

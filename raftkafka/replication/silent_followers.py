@@ -12,10 +12,10 @@ from __future__ import annotations
 from collections.abc import Callable
 
 from raftkafka.base.ids import NodeId
+from raftkafka.base.never import NEVER_MS
 from raftkafka.replication.fetch_context import FetchSessions
 from raftkafka.replication.leader import Leader
 from raftkafka.replication.partition import Partition
-from raftkafka.replication.values import FAR_FUTURE_MS
 
 CHECKS_PER_TIMEOUT = 8
 
@@ -27,18 +27,18 @@ class SilentFollowers:
         self._sessions = sessions
         self._silence_ms = silence_ms
         self._missed_since_ms: dict[NodeId, int] = {}
-        self.next_check_ms = FAR_FUTURE_MS
+        self.next_check_ms = NEVER_MS
 
     def begin(self, now_ms: int) -> None:
         """Starts the periodic checks, because a request is waiting for an acknowledgement."""
-        if self.next_check_ms == FAR_FUTURE_MS:
+        if self.next_check_ms == NEVER_MS:
             self._missed_since_ms.clear()
             self.next_check_ms = now_ms + self._silence_ms // CHECKS_PER_TIMEOUT
 
     def check(self, leaders: list[Leader[Partition]], now_ms: int, grace_ms: Callable[[int, int], int]) -> frozenset[NodeId]:
         """Returns the followers of these leaders that have been silent for too long. See `ReplicaManager.grace_ms`."""
         if not leaders:
-            self.next_check_ms = FAR_FUTURE_MS
+            self.next_check_ms = NEVER_MS
             return frozenset()
         self.next_check_ms = now_ms + self._silence_ms // CHECKS_PER_TIMEOUT
         followers = {node_id: None for leader in leaders for node_id in leader.followers}

@@ -17,8 +17,8 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 from raftkafka.base.ids import NodeId
+from raftkafka.base.never import NEVER_MS
 from raftkafka.metadata.configs import CLUSTER_DEFAULT, ConfigsImage, ResourceType
-from raftkafka.replication.values import FAR_FUTURE_MS
 
 LEADER_RATE = "leader.replication.throttled.rate"
 FOLLOWER_RATE = "follower.replication.throttled.rate"
@@ -73,7 +73,7 @@ class ByteRate:
         if self.available(now_ms) > 0:
             return now_ms
         if self._limit <= 0:
-            return FAR_FUTURE_MS
+            return NEVER_MS
         return now_ms + 1 + -self._balance // self._limit
 
     def _grow(self, now_ms: int) -> None:

@@ -18,9 +18,6 @@ from raftkafka.protocol.fetch_codec import FetchPartitionResult, FetchRequestDat
 from raftkafka.protocol.produce_codec import ProducePartitionResult
 from raftkafka.storage.config import LogConfig
 
-FAR_FUTURE_MS = 2**62
-"""The deadline that means "never"."""
-
 
 @attrs.frozen(kw_only=True)
 class ReplicaSettings:

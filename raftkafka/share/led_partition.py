@@ -20,6 +20,7 @@ from functools import partial
 from raftkafka.base.errors import ApiError, ErrorCode
 from raftkafka.base.failures import Failures
 from raftkafka.base.ids import PartitionKey
+from raftkafka.base.never import NEVER_MS
 from raftkafka.base.rules import NO_RULES, Rule, Rules
 from raftkafka.coordinator.share_states import (
     NO_START_OFFSET,
@@ -34,7 +35,7 @@ from raftkafka.coordinator.timers import Instant, Timers
 from raftkafka.share.counts import ShareCounts
 from raftkafka.share.log import SharedLog
 from raftkafka.share.settings import OffsetReset, ShareSettings
-from raftkafka.share.share_partition import NEVER_MS, Acknowledgement, SharePartition
+from raftkafka.share.share_partition import Acknowledgement, SharePartition
 
 RETRY_MS = 100
 """The delay before a failed request to the share coordinator is retried."""

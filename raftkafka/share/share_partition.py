@@ -31,11 +31,10 @@ from typing import NamedTuple
 import attrs
 
 from raftkafka.base.errors import ApiError, ErrorCode
+from raftkafka.base.never import NEVER_MS
 from raftkafka.coordinator.share_states import DeliveryState, StateBatch
 from raftkafka.share.runs import Run, Runs
 from raftkafka.share.settings import ShareSettings
-
-NEVER_MS = 1 << 62
 
 
 class AcknowledgeType(enum.IntEnum):

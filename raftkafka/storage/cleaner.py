@@ -21,19 +21,17 @@ import attrs
 from raftkafka.base.disk import Disk
 from raftkafka.base.errors import ApiError, CorruptRecord, DiskError
 from raftkafka.base.ids import PartitionKey
+from raftkafka.base.never import NEVER_MS
 from raftkafka.base.observed import Observed, observed
 from raftkafka.base.rules import Rules
 from raftkafka.storage.cleaner_plan import CleaningPlan, plan_cleaning
 from raftkafka.storage.cleaner_round import CleaningRound, Step, Sync
-from raftkafka.storage.config import LONG_MAX
 from raftkafka.storage.partition_log import PartitionLog
 
 TICK_BUDGET_US = 2_500
 PAUSE_MS = 2
 RETRY_MS = 60_000
 """The delay before the cleaner retries a log that it failed to clean."""
-
-FAR_FUTURE_MS = LONG_MAX
 
 
 @attrs.frozen(kw_only=True)
@@ -75,7 +73,7 @@ class LogCleaner:
         self._steps: Iterator[Step] = iter(())
         self._waiting_for: int | None = None
         self._now_ms = 0
-        self._due_ms = FAR_FUTURE_MS
+        self._due_ms = NEVER_MS
         self._began_ms = 0
         self._last_tick_ms = 0
         self._last_tick_bytes = 0
@@ -107,7 +105,7 @@ class LogCleaner:
 
     def next_deadline_ms(self) -> int:
         """Returns when `tick` must be called next."""
-        return self._due_ms if self._waiting_for is None else FAR_FUTURE_MS
+        return self._due_ms if self._waiting_for is None else NEVER_MS
 
     def tick(self, now_ms: int, wall_ms: int) -> None:
         """Runs the next piece of cleaning work if it is due."""
@@ -153,12 +151,12 @@ class LogCleaner:
         self._waiting_for = None
         if self._round is not None:
             self._end_round()
-        self._due_ms = FAR_FUTURE_MS
+        self._due_ms = NEVER_MS
 
     def _begin(self, wall_ms: int) -> None:
         plan = self._best_plan(wall_ms)
         if plan is None:
-            self._due_ms = self._now_ms + self._settings.backoff_ms if self._candidates else FAR_FUTURE_MS
+            self._due_ms = self._now_ms + self._settings.backoff_ms if self._candidates else NEVER_MS
             return
         self._round = CleaningRound(
             plan, self._disk, wall_ms=wall_ms, map_limit_bytes=self._settings.dedupe_buffer_bytes, disabled_rules=self._disabled_rules

@@ -12,6 +12,7 @@ from __future__ import annotations
 
 import attrs
 
+from raftkafka.base.never import NEVER_MS
 from raftkafka.storage.config import LONG_MAX, LogConfig
 
 
@@ -80,10 +81,10 @@ class FlushState:
         if self.boundary_moved or self.identity_needs_flush or self._has_enough(config, log_end_offset):
             return 0
         if not self._unflushed:
-            return LONG_MAX
+            return NEVER_MS
         if self._unflushed_since_ms is None:
             return 0
-        return min(self._unflushed_since_ms + config.flush_ms, LONG_MAX)
+        return min(self._unflushed_since_ms + config.flush_ms, NEVER_MS)
 
     def rolled(self, sealed_from: int) -> None:
         """Records that the segment with this base offset, including its indexes, is complete."""

@@ -17,8 +17,8 @@ from functools import partial
 from raftkafka.base.disk import Disk, FileWrite
 from raftkafka.base.errors import DiskError
 from raftkafka.base.ids import PartitionKey, TopicPartition
+from raftkafka.base.never import NEVER_MS
 from raftkafka.storage.checkpoints import RECOVERY_POINT_FILE
-from raftkafka.storage.config import LONG_MAX
 from raftkafka.storage.log_directory import LogDirectory
 from raftkafka.storage.log_flushes import Flush, LogFlushes
 from raftkafka.storage.log_placement import LogPlacement
@@ -52,7 +52,7 @@ class LogCheckpoints:
         self._failed = failed
         self._high_watermarks: dict[PartitionKey, int] = {}
         self._to_note: deque[PartitionLog] = deque()
-        self._due_ms = LONG_MAX
+        self._due_ms = NEVER_MS
         self._now_ms = 0
 
     def high_watermark(self, key: PartitionKey) -> int:

@@ -16,7 +16,7 @@ import attrs
 from raftkafka.base.disk import FileWrite, Persist
 from raftkafka.base.errors import ApiError, DiskError
 from raftkafka.base.ids import PartitionKey
-from raftkafka.storage.config import LONG_MAX
+from raftkafka.base.never import NEVER_MS
 from raftkafka.storage.log_directory import LogDirectory
 from raftkafka.storage.partition_log import PartitionLog
 
@@ -101,7 +101,7 @@ class LogFlushes:
     def deadline_ms(self) -> int:
         """Returns when `tick` must be called next."""
         if not self._wanted or self._requested_in_flight:
-            return LONG_MAX
+            return NEVER_MS
         return min(log.flush_deadline_ms() for log in self._wanted.values())
 
     def tick(self, now_ms: int, directory_of: Callable[[PartitionKey], LogDirectory]) -> None:
@@ -120,7 +120,7 @@ class LogFlushes:
                 directory = directory_of(log.key)
                 logs.setdefault(directory, []).append((log, plan.end_offset))
                 syncs.setdefault(directory, []).extend(plan.syncs)
-            if log.flush_deadline_ms() == LONG_MAX:
+            if log.flush_deadline_ms() == NEVER_MS:
                 del self._wanted[log.key]
         for directory, paths in syncs.items():
             if paths:

@@ -26,6 +26,7 @@ from raftkafka.base.disk import Disk, FileWrite, Persist, write_new_file
 from raftkafka.base.errors import ApiError, CorruptRecord, DiskError, ErrorCode
 from raftkafka.base.failures import Failures
 from raftkafka.base.ids import NO_DIRECTORY_ID, DirectoryId, PartitionKey, TopicPartition
+from raftkafka.base.never import NEVER_MS
 from raftkafka.base.observed import Observed, observed
 from raftkafka.base.rules import NO_RULES, Rule, Rules
 from raftkafka.base.slices import run_through
@@ -36,7 +37,7 @@ from raftkafka.storage.checkpoints import (
     encode_partition_metadata,
 )
 from raftkafka.storage.cleaner import CleanerSettings, LogCleaner
-from raftkafka.storage.config import LONG_MAX, LogConfig
+from raftkafka.storage.config import LogConfig
 from raftkafka.storage.log_checkpoints import LogCheckpoints
 from raftkafka.storage.log_closing import STOPPING as STOPPING
 from raftkafka.storage.log_closing import closing_logs
@@ -60,7 +61,6 @@ from raftkafka.storage.log_retention import LogRetention
 from raftkafka.storage.partition_log import PartitionLog
 from raftkafka.storage.running_marker import RunningMarker
 
-FAR_FUTURE_MS = LONG_MAX
 CLEAN_EPOCH_UNKNOWN = -1
 
 
@@ -363,7 +363,7 @@ class LogManager:
     def next_deadline_ms(self) -> int:
         """Returns when `tick` must be called next."""
         if self._loading:
-            return FAR_FUTURE_MS
+            return NEVER_MS
         deadline = min(
             self.retention.next_deadline_ms(),
             self._checkpoints.next_deadline_ms(),

@@ -21,6 +21,7 @@ import attrs
 from raftkafka.base.disk import Disk, write_new_file
 from raftkafka.base.errors import ApiError, CorruptRecord, DiskError, ErrorCode
 from raftkafka.base.ids import PartitionKey, TopicPartition
+from raftkafka.base.never import NEVER_MS
 from raftkafka.base.observed import Observed, observed
 from raftkafka.storage.checkpoints import PARTITION_METADATA_FILE, encode_partition_metadata
 from raftkafka.storage.config import LONG_MAX
@@ -125,7 +126,7 @@ class LogMoves:
         """Returns when `work` must be called next, or 0 for immediately."""
         active = [move for move in self._moves.values() if not self._awaits_flush(move)]
         if not active:
-            return LONG_MAX
+            return NEVER_MS
         return 0 if any(move.lag == 0 for move in active) else self._next_ms
 
     def work(self, now_ms: int) -> LogMove | None:

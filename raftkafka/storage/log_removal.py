@@ -20,8 +20,8 @@ from collections.abc import Callable, Iterable
 from raftkafka.base.disk import Disk
 from raftkafka.base.errors import DiskError
 from raftkafka.base.ids import id_to_text, random_id
+from raftkafka.base.never import NEVER_MS
 from raftkafka.base.observed import Observed, observed
-from raftkafka.storage.config import LONG_MAX
 from raftkafka.storage.log_directory import LogDirectory
 from raftkafka.storage.log_names import MAX_NAME_LENGTH
 
@@ -68,7 +68,7 @@ class LogRemoval:
 
     def next_deadline_ms(self) -> int:
         """Returns when `tick` must be called next."""
-        return self._due[0][0] if self._due else LONG_MAX
+        return self._due[0][0] if self._due else NEVER_MS
 
     def tick(self, now_ms: int) -> None:
         """Deletes a few of the directories and files that are due. The next startup retries any deletion that fails."""

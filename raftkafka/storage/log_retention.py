@@ -14,8 +14,8 @@ from collections.abc import Callable, Iterable, Mapping
 
 from raftkafka.base.errors import ApiError
 from raftkafka.base.ids import PartitionKey
+from raftkafka.base.never import NEVER_MS
 from raftkafka.base.observed import Observed, observed
-from raftkafka.storage.config import LONG_MAX
 from raftkafka.storage.log_removal import LogRemoval
 from raftkafka.storage.partition_log import PartitionLog
 
@@ -46,7 +46,7 @@ class LogRetention:
         self._high_watermark = high_watermark
         self._observe = observe
         self._report_offline = report_offline
-        self._due_ms = LONG_MAX
+        self._due_ms = NEVER_MS
         self._left: deque[PartitionKey] = deque()
 
     def begin(self) -> None:

@@ -19,11 +19,12 @@ import attrs
 from raftkafka.base.disk import Buffer, Disk, FileWrite, write_new_file
 from raftkafka.base.errors import ApiError, CorruptRecord, DiskError, ErrorCode
 from raftkafka.base.ids import PartitionKey, TopicId
+from raftkafka.base.never import NEVER_MS
 from raftkafka.base.rules import NO_RULES, Rule, Rules
 from raftkafka.base.slices import run_through
 from raftkafka.storage import cleaner_swap, producer_snapshots, recovery_checkpoint
 from raftkafka.storage.checkpoints import GENERATION_FILE, LEADER_EPOCH_FILE, OFFSET_GAPS_FILE, PARTITION_METADATA_FILE
-from raftkafka.storage.config import LONG_MAX, LogConfig, TimestampType
+from raftkafka.storage.config import LogConfig, TimestampType
 from raftkafka.storage.flushing import FlushPlan, FlushState
 from raftkafka.storage.index import MAX_RELATIVE_OFFSET, OFFSET_ENTRY_BYTES, AbortedTransaction
 from raftkafka.storage.leader_epochs import LeaderEpochCache
@@ -539,7 +540,7 @@ class PartitionLog:
 
     def flush_deadline_ms(self) -> int:
         """Returns when `needs_flush` must be called next, or the far future if nothing is pending."""
-        return self._flush.deadline_ms(self.config, self.log_end_offset) if self.offline_reason is None else LONG_MAX
+        return self._flush.deadline_ms(self.config, self.log_end_offset) if self.offline_reason is None else NEVER_MS
 
     def close(self) -> None:
         """Writes the indexes and a producer snapshot, so that the next startup need not scan, and closes the files."""

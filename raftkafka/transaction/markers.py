@@ -18,7 +18,7 @@ import attrs
 
 from raftkafka.base.errors import ErrorCode
 from raftkafka.base.ids import NO_NODE, NodeId, TopicPartition
-from raftkafka.coordinator.timers import NEVER_MS
+from raftkafka.base.never import NEVER_MS
 from raftkafka.protocol.messages.write_txn_markers import (
     WritableTxnMarker,
     WritableTxnMarkerTopic,

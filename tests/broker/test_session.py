@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import attrs
 
+from raftkafka.base.never import NEVER_MS
 from raftkafka.broker.membership.session import MAX_WAIT_MS, ControllerSession, SessionState
-from raftkafka.broker.quorum.controller_channel import FAR_FUTURE_MS
 
 TIMEOUT_MS = 3_000
 LEASE_MS = 2_400
@@ -60,8 +60,8 @@ def test_fenced_broker_regains_its_session_only_after_applying_the_fencing() -> 
 def test_session_of_the_only_voter_never_lapses() -> None:
     broker = Broker(is_irreplaceable=True)
     broker.session.revoke(5)
-    assert broker.session.deadline_ms == FAR_FUTURE_MS
-    assert not broker.session.is_lost(FAR_FUTURE_MS - 1)
+    assert broker.session.deadline_ms == NEVER_MS
+    assert not broker.session.is_lost(NEVER_MS - 1)
 
 
 def test_lapse_becomes_an_expiry_after_half_a_session() -> None:

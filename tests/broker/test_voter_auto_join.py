@@ -6,8 +6,9 @@ import random
 from typing import Any
 
 from raftkafka.base.ids import NodeId
+from raftkafka.base.never import NEVER_MS
 from raftkafka.broker.quorum.control_frames import ControlRequest, Forward, ForwardReply
-from raftkafka.broker.quorum.controller_channel import FAR_FUTURE_MS, ControllerChannel
+from raftkafka.broker.quorum.controller_channel import ControllerChannel
 from raftkafka.broker.quorum.voter_auto_join import RETRY_MS, OwnVote, OwnVoteSettings
 from raftkafka.protocol.framing import read_message, write_message
 from raftkafka.protocol.messages.add_raft_voter import AddRaftVoterRequest, AddRaftVoterResponse
@@ -125,14 +126,14 @@ def test_no_request_before_catching_up_or_during_a_voter_change() -> None:
     other = Controller()
     other.replicate(LEADER_ALONE, {**LEADER_ALONE, OWN: Voter(directory_id=OTHER_DIRECTORY)}, committed=1)
     assert other.sent_requests() == []
-    assert other.own_vote.next_deadline_ms() < FAR_FUTURE_MS
+    assert other.own_vote.next_deadline_ms() < NEVER_MS
 
 
 def test_no_request_without_auto_join() -> None:
     controller = Controller(joins=False)
     controller.replicate(LEADER_ALONE)
     assert controller.sent_requests() == []
-    assert controller.own_vote.next_deadline_ms() == FAR_FUTURE_MS
+    assert controller.own_vote.next_deadline_ms() == NEVER_MS
 
 
 def test_no_request_in_a_static_quorum() -> None:
@@ -143,7 +144,7 @@ def test_no_request_in_a_static_quorum() -> None:
         0,
     )
     assert controller.sent_requests() == []
-    assert controller.own_vote.next_deadline_ms() == FAR_FUTURE_MS
+    assert controller.own_vote.next_deadline_ms() == NEVER_MS
 
 
 def test_removed_voter_does_not_rejoin_until_it_restarts() -> None:
@@ -153,7 +154,7 @@ def test_removed_voter_does_not_rejoin_until_it_restarts() -> None:
     assert controller.sent_requests() == []
     controller.replicate(LEADER_ALONE)
     assert controller.sent_requests(200) == []
-    assert controller.own_vote.next_deadline_ms() == FAR_FUTURE_MS
+    assert controller.own_vote.next_deadline_ms() == NEVER_MS
 
 
 def test_voter_updates_its_endpoints_and_directory_id() -> None:

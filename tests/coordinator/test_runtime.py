@@ -9,10 +9,11 @@ from typing import Any
 import pytest
 
 from raftkafka.base.errors import ApiError, CorruptRecord, ErrorCode
+from raftkafka.base.never import NEVER_MS
 from raftkafka.base.slices import BIT_US, Slices, Work
 from raftkafka.coordinator.records import CoordinatorRecord, KeyValue, LogEntry
 from raftkafka.coordinator.runtime import CoordinatorRuntime, ShardHandle
-from raftkafka.coordinator.timers import NEVER_MS, Instant
+from raftkafka.coordinator.timers import Instant
 from tests.coordinator.fake_log import FakeLog
 
 

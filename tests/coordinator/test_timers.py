@@ -5,7 +5,8 @@ from __future__ import annotations
 from hypothesis import given
 from hypothesis import strategies as st
 
-from raftkafka.coordinator.timers import NEVER_MS, Instant, Timers
+from raftkafka.base.never import NEVER_MS
+from raftkafka.coordinator.timers import Instant, Timers
 
 
 def test_action_runs_once_at_its_deadline() -> None:

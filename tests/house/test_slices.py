@@ -4,7 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from raftkafka.base.slices import BUDGET_US, NEVER_MS, Slices
+from raftkafka.base.never import NEVER_MS
+from raftkafka.base.slices import BUDGET_US, Slices
 
 
 def counting(seen: list[str], name: str, *, bits: int, bit_us: int = 1_000) -> Iterator[int]:

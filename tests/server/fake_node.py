@@ -8,10 +8,9 @@ from collections.abc import Callable, Sequence
 
 from raftkafka.base.disk import Persist
 from raftkafka.base.errors import DecodeError, DiskError
+from raftkafka.base.never import NEVER_MS
 from raftkafka.broker.effects import CloseConnection, Flush, Halt, LinkId, NodeEffect
 from raftkafka.broker.network.connection import Connection, ResponseSlot
-
-FAR_FUTURE_MS = 2**62
 
 ECHO = b"e"
 SWALLOW = b"s"
@@ -46,7 +45,7 @@ class FakeNode:
         self.connections: list[Connection] = []
         self.link_frames: list[bytes] = []
         self.frame_count = 0
-        self.deadline_ms = FAR_FUTURE_MS
+        self.deadline_ms = NEVER_MS
         self.ticks: list[int] = []
         self.on_tick: Callable[[int], None] = lambda now_ms: None
         self._touched: list[Connection] = []
@@ -118,7 +117,7 @@ class FakeNode:
 
     def tick(self, now_ms: int) -> None:
         self.ticks.append(now_ms)
-        self.deadline_ms = FAR_FUTURE_MS
+        self.deadline_ms = NEVER_MS
         self.on_tick(now_ms)
 
     def next_deadline_ms(self) -> int:

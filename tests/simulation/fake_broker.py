@@ -12,6 +12,7 @@ from typing import Any
 
 from raftkafka.base.disk import Disk
 from raftkafka.base.errors import DiskError, ErrorCode
+from raftkafka.base.never import NEVER_MS
 from raftkafka.broker.effects import Flush, LinkId, NodeEffect
 from raftkafka.broker.network.connection import Connection
 from raftkafka.protocol.framing import RequestHeader, encode_response, read_request_body, read_request_header
@@ -59,7 +60,6 @@ from raftkafka.protocol.messages.sync_group import SyncGroupRequest, SyncGroupRe
 from raftkafka.simulation.world import CLIENT_PORT
 from raftkafka.storage.record_batch import patch_offset_and_epoch, read_header
 
-FAR_FUTURE_MS = 1 << 62
 DAMAGE_AT_BATCH = 25
 """The batch of a partition that the damage is done to: late enough that there is something to damage."""
 
@@ -126,7 +126,7 @@ class FakeBroker:
     def tick(self, now_ms: int) -> None: ...
 
     def next_deadline_ms(self) -> int:
-        return FAR_FUTURE_MS
+        return NEVER_MS
 
     def begin_shutdown(self, now_ms: int) -> None:
         self.stopped = True

@@ -8,10 +8,10 @@ from collections.abc import Callable, Sequence
 
 from raftkafka.base.disk import Disk, Persist
 from raftkafka.base.errors import DecodeError, DiskError
+from raftkafka.base.never import NEVER_MS
 from raftkafka.broker.effects import Flush, LinkId, NodeEffect, OpenLink, SendOnLink
 from raftkafka.broker.network.connection import Connection
 
-FAR_FUTURE_MS = 1 << 62
 CONTROL_PORT = 19092
 PEER_LINK = LinkId("control/peer")
 
@@ -29,7 +29,7 @@ class PingNode:
         self.kept_frames: list[memoryview] = []
         self.calls: list[str] = []
         self.effects: list[NodeEffect] = []
-        self.deadline_ms = FAR_FUTURE_MS
+        self.deadline_ms = NEVER_MS
         self.on_ping: Callable[[], None] = lambda: None
         self._linked = False
         self._next_ping = 0

@@ -17,13 +17,13 @@ from typing import TYPE_CHECKING, Protocol
 from raftkafka.base.errors import ApiError, ErrorCode
 from raftkafka.base.failures import Failures
 from raftkafka.base.ids import NO_NODE, NodeId, PartitionKey, TopicId
+from raftkafka.base.never import NEVER_MS
 from raftkafka.base.slices import Slices
 from raftkafka.broker.coordinators.coordinator_log import GroupLog
 from raftkafka.broker.coordinators.end_offsets import EndOffsetServices, fetch_end_offsets
 from raftkafka.broker.coordinators.group_configs import EffectiveGroupSettings, share_settings
 from raftkafka.broker.effects import NodeEffect
 from raftkafka.broker.network.inter_broker_client import PeerRequests
-from raftkafka.broker.quorum.controller_channel import FAR_FUTURE_MS
 from raftkafka.broker.requests.auto_topic_creation import TopicCreationServices, create_topics
 from raftkafka.coordinator.partitions import partition_for
 from raftkafka.coordinator.share_states import SHARE_STATE_TOPIC, ResultsCallback, ShareKey, ShareStateRequests, ShareStateResult, StateApi
@@ -147,8 +147,8 @@ class ShareGroups:
     def next_deadline_ms(self) -> int:
         """Returns the time at which `tick` must be called next."""
         return min(
-            FAR_FUTURE_MS if self._leader is None else self._leader.next_deadline_ms(),
-            FAR_FUTURE_MS if self._coordinator is None else self._coordinator.next_deadline_ms(),
+            NEVER_MS if self._leader is None else self._leader.next_deadline_ms(),
+            NEVER_MS if self._coordinator is None else self._coordinator.next_deadline_ms(),
         )
 
     def connection_closed(self, connection: Connection, now_ms: int) -> None:

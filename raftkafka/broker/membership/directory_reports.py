@@ -15,9 +15,10 @@ from collections.abc import Callable, Iterable
 
 from raftkafka.base.errors import ErrorCode
 from raftkafka.base.ids import NO_DIRECTORY_ID, DirectoryId, NodeId, PartitionKey
+from raftkafka.base.never import NEVER_MS
 from raftkafka.broker.membership.lifecycle import BrokerLifecycle
 from raftkafka.broker.quorum.control_frames import ControlReply
-from raftkafka.broker.quorum.controller_channel import FAR_FUTURE_MS, ControllerChannel
+from raftkafka.broker.quorum.controller_channel import ControllerChannel
 from raftkafka.metadata.brokers import BrokerRegistration
 from raftkafka.metadata.control_messages import AssignedReplica, AssignReplicas, AssignReplicasReply
 from raftkafka.metadata.image import MetadataImage
@@ -52,7 +53,7 @@ class DirectoryReports:
         self._sent: tuple[AssignedReplica, ...] | None = None
         self._retry_ms = 0
         self._failed_count = 0
-        self._give_up_ms = FAR_FUTURE_MS
+        self._give_up_ms = NEVER_MS
         self._now_ms = 0
 
     def unreported_failures(self) -> tuple[DirectoryId, ...]:
@@ -94,12 +95,12 @@ class DirectoryReports:
     def tick(self, now_ms: int) -> None:
         """Makes the broker exit if it could not report a failed directory in time."""
         if now_ms >= self._give_up_ms:
-            self._give_up_ms = FAR_FUTURE_MS
+            self._give_up_ms = NEVER_MS
             self._logs.failure = f"a failed log directory could not be reported to the controller within {self._failure_timeout_ms} ms"
 
     def next_deadline_ms(self) -> int:
         waits = self._sent is None and self._retry_ms > self._now_ms and (bool(self._to_compare) or self._must_report_cordoned())
-        return min(self._give_up_ms, self._retry_ms if waits else FAR_FUTURE_MS)
+        return min(self._give_up_ms, self._retry_ms if waits else NEVER_MS)
 
     def _registration(self) -> BrokerRegistration | None:
         """Returns the registration of this process, or None if the metadata does not contain it yet."""
@@ -145,5 +146,5 @@ class DirectoryReports:
             if self.unreported_failures():
                 self._lifecycle.heartbeat_now(now_ms)
                 self._give_up_ms = min(self._give_up_ms, now_ms + self._failure_timeout_ms)
-        if self._give_up_ms != FAR_FUTURE_MS and not self.unreported_failures():
-            self._give_up_ms = FAR_FUTURE_MS
+        if self._give_up_ms != NEVER_MS and not self.unreported_failures():
+            self._give_up_ms = NEVER_MS

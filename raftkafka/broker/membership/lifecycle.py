@@ -25,11 +25,12 @@ import attrs
 
 from raftkafka.base.errors import ErrorCode
 from raftkafka.base.ids import DirectoryId, NodeId
+from raftkafka.base.never import NEVER_MS
 from raftkafka.base.observed import Observed, observed
 from raftkafka.broker.membership.adaptive_timeout import AdaptiveTimeout
 from raftkafka.broker.membership.session import ControllerSession, SessionState
 from raftkafka.broker.quorum.control_frames import ControlReply
-from raftkafka.broker.quorum.controller_channel import FAR_FUTURE_MS, ControllerChannel
+from raftkafka.broker.quorum.controller_channel import ControllerChannel
 from raftkafka.metadata.control_messages import (
     BrokerHeartbeat,
     BrokerHeartbeatReply,
@@ -119,7 +120,7 @@ class BrokerLifecycle:
         """When the request under way was sent."""
         self._requested_timeout_ms = 0
         """The session timeout that it asked for."""
-        self._registration_deadline_ms = FAR_FUTURE_MS
+        self._registration_deadline_ms = NEVER_MS
         self._read_settings = settings
         self._ready = ready
         self._lost = lost
@@ -135,9 +136,9 @@ class BrokerLifecycle:
         self._renewals_in_flight = 0
         self._non_renewing_replies_ms: tuple[int, int] | None = None
         """When the first and the last response arrived that did not end the current lapse."""
-        self._next_renewal_ms = FAR_FUTURE_MS
-        self._next_action_ms = FAR_FUTURE_MS
-        self._shutdown_deadline_ms = FAR_FUTURE_MS
+        self._next_renewal_ms = NEVER_MS
+        self._next_action_ms = NEVER_MS
+        self._shutdown_deadline_ms = NEVER_MS
         self._now_ms = 0
 
     @property
@@ -193,7 +194,7 @@ class BrokerLifecycle:
 
     def next_deadline_ms(self) -> int:
         if self.state is BrokerState.STOPPED:
-            return FAR_FUTURE_MS
+            return NEVER_MS
         return min(self._next_action_ms, self._next_renewal_ms, self._shutdown_deadline_ms, self.session.next_deadline_ms())
 
     def tick(self, now_ms: int) -> None:
@@ -208,7 +209,7 @@ class BrokerLifecycle:
             self._renew(now_ms)
         if now_ms < self._next_action_ms:
             return
-        self._next_action_ms = FAR_FUTURE_MS
+        self._next_action_ms = NEVER_MS
         if self.broker_epoch < 0 and now_ms >= self._registration_deadline_ms:
             self.failure = f"no controller took the registration within {self._settings.registration_timeout_ms} ms"
         elif self.broker_epoch < 0 or self.must_retract_clean_shutdown:
@@ -304,7 +305,7 @@ class BrokerLifecycle:
 
     def _renew(self, now_ms: int) -> None:
         """Another heartbeat while one is under way, which only renews the session: on a slow network that would end before each answer."""
-        self._next_renewal_ms = FAR_FUTURE_MS
+        self._next_renewal_ms = NEVER_MS
         if not self._heartbeat_in_flight or self.state is not BrokerState.RUNNING:
             return
         # The renewals that may be in flight together must span a whole lease.
@@ -342,7 +343,7 @@ class BrokerLifecycle:
 
     def _on_heartbeat_reply(self, reply: ControlReply | None) -> None:
         self._heartbeat_in_flight = False
-        self._next_renewal_ms = FAR_FUTURE_MS
+        self._next_renewal_ms = NEVER_MS
         if self.state is BrokerState.STOPPED:
             return
         self._next_action_ms = self._now_ms + self._settings.heartbeat_interval_ms

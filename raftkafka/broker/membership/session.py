@@ -24,8 +24,8 @@ from __future__ import annotations
 import enum
 from collections.abc import Callable
 
+from raftkafka.base.never import NEVER_MS
 from raftkafka.base.rules import NO_RULES, Rule, Rules
-from raftkafka.broker.quorum.controller_channel import FAR_FUTURE_MS
 
 MAX_WAIT_MS = 5_000
 """The upper bound on how long requests wait during a lapse, because client timeouts start at about 10 s.
@@ -63,9 +63,9 @@ class ControllerSession:
         self._unsafe_never_lapses = Rule.SERVE_WITHIN_SESSION in disabled_rules
         self._applied_offset = applied_offset
         self._is_irreplaceable = is_irreplaceable
-        self._deadline_ms = FAR_FUTURE_MS
-        self._revoked_ms = -FAR_FUTURE_MS
-        self._expiry_ms = FAR_FUTURE_MS
+        self._deadline_ms = NEVER_MS
+        self._revoked_ms = -NEVER_MS
+        self._expiry_ms = NEVER_MS
         self._waits = True
         self._unapplied: tuple[int, int] | None = None
         """The deadline that a response granted, and the metadata offset that has to be applied first."""
@@ -74,8 +74,8 @@ class ControllerSession:
     def deadline_ms(self) -> int:
         """The time at which the session lapses. It never lapses before the broker has registered, or if this node is the only voter."""
         if self._unsafe_never_lapses:
-            return FAR_FUTURE_MS
-        return FAR_FUTURE_MS if self._is_irreplaceable() else self._deadline_ms
+            return NEVER_MS
+        return NEVER_MS if self._is_irreplaceable() else self._deadline_ms
 
     def is_lost(self, now_ms: int) -> bool:
         """Whether the session is lapsed or expired: a controller may have moved this broker's leaderships."""
@@ -106,7 +106,7 @@ class ControllerSession:
         """Returns the time of the next state change, unless a controller responds first."""
         if self.state is SessionState.VALID:
             return self.deadline_ms
-        return self._expiry_ms if self.state is SessionState.LAPSED else FAR_FUTURE_MS
+        return self._expiry_ms if self.state is SessionState.LAPSED else NEVER_MS
 
     def stalled(self, duration_ms: int) -> None:
         """Accounts for a pause of this process. The pause does not extend the lease, but it does not count as waiting time either."""
@@ -137,7 +137,7 @@ class ControllerSession:
 
     def revoke(self, now_ms: int) -> None:
         """Gives up the lease because a controller may consider this broker dead. Only a heartbeat that is sent from now on can renew it."""
-        if self._deadline_ms == FAR_FUTURE_MS:
+        if self._deadline_ms == NEVER_MS:
             return
         self._deadline_ms = min(self._deadline_ms, now_ms)
         self._revoked_ms = now_ms

@@ -12,10 +12,10 @@ from __future__ import annotations
 import enum
 from collections.abc import Callable
 
+from raftkafka.base.never import NEVER_MS
 from raftkafka.base.observed import Observed, observed
 from raftkafka.broker.components import Components
 from raftkafka.broker.membership.lifecycle import BrokerState
-from raftkafka.broker.quorum.controller_channel import FAR_FUTURE_MS
 
 PENDING_ACKS_TIMEOUT_MS = 1_000
 HAND_OVER_TIMEOUT_MS = 500
@@ -39,7 +39,7 @@ class Shutdown:
         self.step = Step.SERVING
         self._components = components
         self._observe = observe
-        self._deadline_ms = FAR_FUTURE_MS
+        self._deadline_ms = NEVER_MS
 
     def begin(self, now_ms: int) -> None:
         """Asks the controller to move this broker's leaderships to other brokers."""
@@ -79,7 +79,7 @@ class Shutdown:
 
     def _close(self) -> None:
         self.step = Step.CLOSING
-        self._deadline_ms = FAR_FUTURE_MS
+        self._deadline_ms = NEVER_MS
         lifecycle, logs = self._components.lifecycle, self._components.logs
         self._components.replicas.checkpoint_high_watermarks()
         # A process that never got a broker epoch has not modified any log, so the previous process's clean shutdown marker is still valid.

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections import deque
 
-from raftkafka.broker.quorum.controller_channel import FAR_FUTURE_MS
+from raftkafka.base.never import NEVER_MS
 
 MIN_STALL_MS = 20
 """The shortest delay that counts as a stall. Timers can be this late on a healthy host too."""
@@ -22,9 +22,9 @@ class Stalls:
     __slots__ = ("_counted_until_ms", "_due_ms", "_recent", "watch_ms")
 
     def __init__(self) -> None:
-        self.watch_ms = FAR_FUTURE_MS
+        self.watch_ms = NEVER_MS
         """A call after this time means that the process has stalled."""
-        self._due_ms = FAR_FUTURE_MS
+        self._due_ms = NEVER_MS
         self._counted_until_ms = 0
         self._recent: deque[tuple[int, int]] = deque(maxlen=REMEMBERED_STALLS)
         """The end and the duration of each stall."""
@@ -52,7 +52,7 @@ class Stalls:
 
     def ticked(self) -> None:
         """Records that the timers have run. Nothing is due until the next `expect`."""
-        self._due_ms = self.watch_ms = FAR_FUTURE_MS
+        self._due_ms = self.watch_ms = NEVER_MS
 
     def total_ms(self, since_ms: int) -> int:
         """Returns the total duration of the stalls that ended after `since_ms`."""

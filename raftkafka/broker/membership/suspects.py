@@ -18,7 +18,7 @@ from collections import deque
 from collections.abc import Callable, Set
 
 from raftkafka.base.ids import NodeId
-from raftkafka.broker.quorum.controller_channel import FAR_FUTURE_MS
+from raftkafka.base.never import NEVER_MS
 from raftkafka.metadata.image import MetadataImage
 
 HOLD_MS = 400
@@ -76,7 +76,7 @@ class Suspects:
                 break
             _, leaders, respond = self._new.popleft()
             self._grace_over(leaders, respond)
-        if min(self._until_ms.values(), default=FAR_FUTURE_MS) > now_ms:
+        if min(self._until_ms.values(), default=NEVER_MS) > now_ms:
             return
         for node_id, until_ms in list(self._until_ms.items()):
             if until_ms <= now_ms:
@@ -85,8 +85,8 @@ class Suspects:
 
     def next_deadline_ms(self) -> int:
         if not self._until_ms and not self._new:
-            return FAR_FUTURE_MS
-        earliest = min(self._until_ms.values(), default=FAR_FUTURE_MS)
+            return NEVER_MS
+        earliest = min(self._until_ms.values(), default=NEVER_MS)
         return min(earliest, self._new[0][0]) if self._new else earliest
 
     def _release(self) -> None:

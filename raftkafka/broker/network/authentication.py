@@ -21,10 +21,10 @@ from collections.abc import Callable, Mapping
 import attrs
 
 from raftkafka.base.errors import DecodeError, ErrorCode, PeerError
+from raftkafka.base.never import NEVER_MS
 from raftkafka.base.observed import Observed, observed
 from raftkafka.broker.network.authentication_state import MIN_REAUTH_MS, Login
 from raftkafka.broker.network.connection import Connection, ResponseSlot
-from raftkafka.broker.quorum.controller_channel import FAR_FUTURE_MS
 from raftkafka.protocol.framing import RequestHeader, encode_response, read_request_body, read_request_header
 from raftkafka.protocol.messages.sasl_authenticate import SaslAuthenticateResponse
 from raftkafka.protocol.messages.sasl_handshake import SaslHandshakeResponse
@@ -96,7 +96,7 @@ class Logins:
         self._mute = mute
         self._delayed_errors: list[_DelayedError] = []
         self._deferrals: dict[Connection, _Deferral] = {}
-        self._poll_ms = FAR_FUTURE_MS
+        self._poll_ms = NEVER_MS
 
     def opened(self, connection: Connection) -> None:
         """Requires a new connection to authenticate if its listener uses SASL."""
@@ -161,7 +161,7 @@ class Logins:
                 self._close(failure.connection, failure.reason)
 
     def next_deadline_ms(self) -> int:
-        return min(self._poll_ms, min((each.due_ms for each in self._delayed_errors), default=FAR_FUTURE_MS))
+        return min(self._poll_ms, min((each.due_ms for each in self._delayed_errors), default=NEVER_MS))
 
     def _resume_deferred(self, now_ms: int, wall_ms: int) -> None:
         for connection, deferral in list(self._deferrals.items()):
@@ -178,7 +178,7 @@ class Logins:
                 self._close(connection, str(error))
             except Exception as error:  # as in a request handler, a bug closes only this connection
                 self._close(connection, f"authentication failed unexpectedly: {error!r}")
-        self._poll_ms = now_ms + DEFERRAL_POLL_MS if self._deferrals else FAR_FUTURE_MS
+        self._poll_ms = now_ms + DEFERRAL_POLL_MS if self._deferrals else NEVER_MS
 
     def _handshake(self, connection: Connection, login: Login, header: RequestHeader, mechanism: str, now_ms: int) -> None:
         enabled = list(login.settings.mechanisms)
@@ -221,7 +221,7 @@ class Logins:
         lifetime_ms = 0
         if known is not None:
             lifetime_ms = _lifetime_ms(login.settings.max_reauth_ms[login.mechanism], known.expires_ms, wall_ms)
-            login.ends_ms = now_ms + lifetime_ms if lifetime_ms else FAR_FUTURE_MS
+            login.ends_ms = now_ms + lifetime_ms if lifetime_ms else NEVER_MS
             login.exchange = None
             login.principal = connection.principal = principal
             connection.let_in()

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import attrs
 
-from raftkafka.broker.quorum.controller_channel import FAR_FUTURE_MS
+from raftkafka.base.never import NEVER_MS
 from raftkafka.security.exchange import ServerExchange
 from raftkafka.security.oauth import TokenKeys
 from raftkafka.security.sasl import SaslSettings
@@ -25,4 +25,4 @@ class Login:
     exchange: ServerExchange | None = None
     principal: str = ""
     begun_ms: int = -MIN_REAUTH_MS
-    ends_ms: int = FAR_FUTURE_MS
+    ends_ms: int = NEVER_MS

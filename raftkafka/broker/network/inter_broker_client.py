@@ -20,9 +20,9 @@ import attrs
 from raftkafka.base.errors import PeerError
 from raftkafka.base.failures import Failures
 from raftkafka.base.ids import NodeId
+from raftkafka.base.never import NEVER_MS
 from raftkafka.broker.effects import CloseLink, LinkId, NodeEffect, OpenLink, SendOnLink
 from raftkafka.broker.network.connection import Connection
-from raftkafka.broker.quorum.controller_channel import FAR_FUTURE_MS
 from raftkafka.metadata.brokers import Endpoint
 from raftkafka.protocol.framing import encode_request, read_message, read_response_header
 from raftkafka.protocol.registry import APIS
@@ -70,7 +70,7 @@ class PeerRequests:
         self._link_count = 0
         self._next_correlation_id = 0
         self._lost: deque[Done] = deque()
-        self._deadline_ms = FAR_FUTURE_MS
+        self._deadline_ms = NEVER_MS
 
     def owns(self, link_id: LinkId) -> bool:
         """Returns whether a link belongs to this component."""
@@ -153,7 +153,7 @@ class PeerRequests:
         for node_id in late:
             self.broker_left(node_id)
         deadlines = [pending.deadline_ms for link in self._links.values() for pending in link.pending.values()]
-        self._deadline_ms = min(deadlines, default=FAR_FUTURE_MS)
+        self._deadline_ms = min(deadlines, default=NEVER_MS)
 
     def next_deadline_ms(self) -> int:
         return self._deadline_ms if not self._lost else 0

@@ -20,11 +20,11 @@ import attrs
 
 from raftkafka.base.errors import PeerError
 from raftkafka.base.ids import NodeId
+from raftkafka.base.never import NEVER_MS
 from raftkafka.base.observed import observed
 from raftkafka.broker.effects import CloseLink, LinkId, NodeEffect, OpenLink, SendOnLink
 from raftkafka.broker.network.connection import Connection
 from raftkafka.broker.quorum.control_frames import ControlMessage, Hello, decode_control, encode_control
-from raftkafka.broker.quorum.controller_channel import FAR_FUTURE_MS
 
 REDIAL_BACKOFF_MS = 100
 CONTACT_DELAY_MS = 3_000
@@ -49,7 +49,7 @@ class _Link:
     open: bool = False
     dialing: bool = False
     opened_ms: int = 0
-    redial_at_ms: int = FAR_FUTURE_MS
+    redial_at_ms: int = NEVER_MS
     refused: bool = False
     """Whether the last dial was refused."""
     wanted: bool = True
@@ -58,7 +58,7 @@ class _Link:
     @property
     def is_idle(self) -> bool:
         """Whether the link is closed, with no dial in progress or scheduled."""
-        return not self.open and not self.dialing and self.redial_at_ms == FAR_FUTURE_MS
+        return not self.open and not self.dialing and self.redial_at_ms == NEVER_MS
 
 
 @attrs.define(kw_only=True)  # not frozen: one is created per message, and a frozen class is twice as slow to construct
@@ -112,7 +112,7 @@ class ControlLinks:
         self._incarnations: dict[NodeId, bytes] = {}
         self._probing: dict[NodeId, None] = {}
         self._redial_backoff_ms = redial_backoff_ms
-        self._redial_ms = FAR_FUTURE_MS
+        self._redial_ms = NEVER_MS
 
     @property
     def incarnation_id(self) -> bytes:
@@ -143,7 +143,7 @@ class ControlLinks:
         """Schedules dialing the contacts when no leader is known, and cancels it when one is."""
         for contact in self._contacts.values():
             if not contact.open and not contact.dialing:
-                contact.redial_at_ms = now_ms + CONTACT_DELAY_MS if leader_id is None else FAR_FUTURE_MS
+                contact.redial_at_ms = now_ms + CONTACT_DELAY_MS if leader_id is None else NEVER_MS
                 self._redial_ms = min(self._redial_ms, contact.redial_at_ms)
 
     def voters_changed(self, peers: Mapping[NodeId, tuple[str, int]]) -> None:
@@ -280,13 +280,13 @@ class ControlLinks:
         for link in links:
             if now_ms >= link.redial_at_ms:
                 self._dial(link)
-        self._redial_ms = min((link.redial_at_ms for link in links), default=FAR_FUTURE_MS)
+        self._redial_ms = min((link.redial_at_ms for link in links), default=NEVER_MS)
 
     def next_deadline_ms(self) -> int:
         return self._redial_ms
 
     def _dial(self, link: _Link) -> None:
-        link.dialing, link.redial_at_ms = True, FAR_FUTURE_MS
+        link.dialing, link.redial_at_ms = True, NEVER_MS
         self._emit(OpenLink(link.link_id, link.host, link.port))
 
     def _link(self, link_id: LinkId) -> _Link:

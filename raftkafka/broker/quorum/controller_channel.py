@@ -16,9 +16,9 @@ import attrs
 
 from raftkafka.base.errors import ErrorCode
 from raftkafka.base.ids import NO_NODE, NodeId
+from raftkafka.base.never import NEVER_MS
 from raftkafka.broker.quorum.control_frames import ControlReply, ControlRequest
 
-FAR_FUTURE_MS = 1 << 62
 RETRY_BACKOFF_MS = 20
 MAX_TIMED_REQUESTS = 128
 """The maximum number of pending requests whose send times are kept. This covers more than ten seconds of requests."""
@@ -35,7 +35,7 @@ class _Pending:
     for_client: bool
     is_timed: bool
     sent_to: NodeId = NO_NODE
-    retry_at_ms: int = FAR_FUTURE_MS
+    retry_at_ms: int = NEVER_MS
 
 
 class ControllerChannel:
@@ -114,7 +114,7 @@ class ControllerChannel:
     def connection_opened(self) -> None:
         """Retries the requests that could not be sent for lack of a connection."""
         for correlation_id, pending in list(self._pending.items()):
-            if pending.sent_to == NO_NODE and pending.retry_at_ms == FAR_FUTURE_MS:
+            if pending.sent_to == NO_NODE and pending.retry_at_ms == NEVER_MS:
                 self._dispatch(correlation_id, pending)
 
     def connection_lost(self, node_id: NodeId, now_ms: int) -> None:
@@ -152,11 +152,11 @@ class ControllerChannel:
 
     def next_deadline_ms(self) -> int:
         if not self._pending:
-            return FAR_FUTURE_MS
-        return min((min(p.deadline_ms, p.retry_at_ms) for p in self._pending.values()), default=FAR_FUTURE_MS)
+            return NEVER_MS
+        return min((min(p.deadline_ms, p.retry_at_ms) for p in self._pending.values()), default=NEVER_MS)
 
     def _dispatch(self, correlation_id: int, pending: _Pending) -> None:
-        pending.retry_at_ms = FAR_FUTURE_MS
+        pending.retry_at_ms = NEVER_MS
         sent = self._controller != NO_NODE and self._send(self._controller, correlation_id, pending.request)
         pending.sent_to = self._controller if sent else NO_NODE
         if sent and pending.is_timed:

@@ -21,9 +21,10 @@ import attrs
 
 from raftkafka.base.errors import ErrorCode
 from raftkafka.base.ids import NodeId
+from raftkafka.base.never import NEVER_MS
 from raftkafka.base.observed import Observed, observed
 from raftkafka.broker.quorum.control_frames import NODE, ControlReply, Forward, ForwardReply
-from raftkafka.broker.quorum.controller_channel import FAR_FUTURE_MS, ControllerChannel
+from raftkafka.broker.quorum.controller_channel import ControllerChannel
 from raftkafka.protocol.framing import read_message, write_message
 from raftkafka.protocol.messages import add_raft_voter, update_raft_voter
 from raftkafka.protocol.messages.add_raft_voter import AddRaftVoterRequest, AddRaftVoterResponse
@@ -73,7 +74,7 @@ class OwnVote:
         self._emit = emit
         self._in_flight = False
         self._has_been_voter = False
-        self._due_ms = FAR_FUTURE_MS
+        self._due_ms = NEVER_MS
 
     def news(self, now_ms: int) -> None:
         """Schedules a check because the leader or the voters have changed."""
@@ -87,7 +88,7 @@ class OwnVote:
         """Sends the next voter change, if one is needed and the node has caught up."""
         if now_ms < self._due_ms:
             return
-        self._due_ms = now_ms + POLL_MS if self._may_need_change() else FAR_FUTURE_MS
+        self._due_ms = now_ms + POLL_MS if self._may_need_change() else NEVER_MS
         if self._in_flight or not self._is_up_to_date():
             return
         state = self._raft.state

@@ -14,7 +14,7 @@ import attrs
 
 from raftkafka.base.errors import ApiError, ErrorCode
 from raftkafka.base.ids import NodeId
-from raftkafka.broker.quorum.controller_channel import FAR_FUTURE_MS
+from raftkafka.base.never import NEVER_MS
 from raftkafka.protocol.messages.add_raft_voter import AddRaftVoterRequest
 from raftkafka.protocol.messages.remove_raft_voter import RemoveRaftVoterRequest
 from raftkafka.protocol.messages.update_raft_voter import UpdateRaftVoterRequest
@@ -60,7 +60,7 @@ class VoterChanges:
         self._raft = raft
         self._cluster_id = cluster_id
         self._waiting: list[_Waiting] = []
-        self._due_ms = FAR_FUTURE_MS
+        self._due_ms = NEVER_MS
 
     def begin(self, request: VoterRequest, done: Done, now_ms: int) -> None:
         """Accepts a request. The caller has checked that this node leads the quorum."""
@@ -76,7 +76,7 @@ class VoterChanges:
         """Starts the changes that are allowed now, and responds to the requests that have finished."""
         if self._waiting:
             self._waiting = [waiting for waiting in self._waiting if not self._advance(waiting, now_ms)]
-        self._due_ms = now_ms + RETRY_MS if self._waiting else FAR_FUTURE_MS
+        self._due_ms = now_ms + RETRY_MS if self._waiting else NEVER_MS
 
     def next_deadline_ms(self) -> int:
         return self._due_ms
@@ -84,7 +84,7 @@ class VoterChanges:
     def lost_leadership(self) -> None:
         """Fails all pending requests with NOT_CONTROLLER."""
         waiting, self._waiting = self._waiting, []
-        self._due_ms = FAR_FUTURE_MS
+        self._due_ms = NEVER_MS
         for each in waiting:
             each.done(ApiError(ErrorCode.NOT_CONTROLLER, "this node has lost the leadership of the metadata quorum"))
 

@@ -1,4 +1,4 @@
-# One raftkafka node, configured by KAFKA_* variables like the apache/kafka image. See docs/installation.md.
+# One raftkafka node, configured by KAFKA_* variables like the apache/kafka image. See docs/get-started/installation.md.
 FROM python:3.14-slim AS build
 COPY pyproject.toml requirements.lock README.md LICENSE NOTICE /usr/src/raftkafka/
 COPY raftkafka /usr/src/raftkafka/raftkafka

@@ -1,5 +1,5 @@
 # Three nodes, each a broker and a controller: docker compose up --wait
-# Clients on this machine use 127.0.0.1:9092. Clients in other containers use kafka-1:19092. See docs/installation.md.
+# Clients on this machine use 127.0.0.1:9092. Clients in other containers use kafka-1:19092. See docs/get-started/installation.md.
 name: raftkafka
 
 x-node: &node

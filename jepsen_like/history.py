@@ -11,7 +11,7 @@ Invariants
   counts as "info".
 - The last line holds the number of operations. A file without it is truncated, and is rejected.
 
-Source: docs/checker.md.
+Source: docs/chaos/checker.md.
 """
 
 from __future__ import annotations

@@ -4,7 +4,7 @@ A cell is a value that an operation sent or read at an offset. Cells are pale wh
 has its own colour. Duplicated and lost values have a frame. If the log does not fit on a page, only the region around the anomalies is
 drawn.
 
-Source: docs/checker.md (the orders of jepsen.tests.kafka).
+Source: docs/chaos/checker.md (the orders of jepsen.tests.kafka).
 """
 
 from __future__ import annotations

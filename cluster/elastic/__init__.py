@@ -1,4 +1,4 @@
-"""Operations on a running cluster: `make scale-out`, `scale-in`, `wipe`, `roll` and `secure`. docs/elastic.md has examples.
+"""Operations on a running cluster: `make scale-out`, `scale-in`, `wipe`, `roll` and `secure`. docs/operate/elastic.md has examples.
 
 An interrupted command can be run again. It finds the remaining work from the cluster's metadata and the node states in `cluster.json`.
 

@@ -145,5 +145,5 @@ def _require_plain(node: NodeLayout) -> None:
     if own is not None or not settings.get("listeners", "").startswith(f"{PLAINTEXT}://"):
         raise ClusterError(
             f"{node.properties_path} has custom listener or security configs{f' ({own})' if own else ''}. "
-            "docs/security.md explains how to secure such a cluster manually."
+            "docs/operate/security.md explains how to secure such a cluster manually."
         )

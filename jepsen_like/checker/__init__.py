@@ -7,7 +7,7 @@
 Read `verdict` first, which runs all checks. `operations` and `version_orders` build the indexes that the checks share, and `values` has the
 result types. Each other module checks one kind of anomaly or computes one statistic.
 
-Source: docs/checker.md.
+Source: docs/chaos/checker.md.
 """
 
 from jepsen_like.checker.values import Anomaly, Availability, Lag, Outcome, Verdict

@@ -1,6 +1,6 @@
 """consume-counts: how often one group member consumed the same value in successful operations. This is a statistic, not an anomaly.
 
-Source: docs/checker.md.
+Source: docs/chaos/checker.md.
 """
 
 from __future__ import annotations

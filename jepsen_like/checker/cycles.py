@@ -11,7 +11,7 @@ components are found with an iterative version of Tarjan's algorithm.
 The search is skipped if no operation both writes and reads, ww edges are off, and no value is read before its send begins. No cycle is
 possible then: sort the operations by completion, but place each writer no later than its first reader, and every edge points forward.
 
-Source: docs/checker.md; Adya, Weak Consistency (1999), for G0 and G1c; Tarjan (1972).
+Source: docs/chaos/checker.md; Adya, Weak Consistency (1999), for G0 and G1c; Tarjan (1972).
 """
 
 from __future__ import annotations

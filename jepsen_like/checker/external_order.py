@@ -4,7 +4,7 @@
 larger value is a skip, which is normal for sends because other producers write too, and for polls over deleted records. A smaller value is
 a step backwards, which is allowed only for a consumer whose position was removed by an unconfirmed deletion. Unknown positions are ignored.
 
-Source: docs/checker.md.
+Source: docs/chaos/checker.md.
 """
 
 from __future__ import annotations

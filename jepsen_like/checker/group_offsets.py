@@ -4,7 +4,7 @@ group-offset-lost: the coordinator returns an old offset, although a newer one w
 completed before the newer operation began. So an offset can go back only if a client commits the lower one again.
 group-offset-invented: the coordinator returns an offset that was never committed, or whose commits all failed.
 
-Source: docs/checker.md. All `commit` and `committed` operations belong to one group.
+Source: docs/chaos/checker.md. All `commit` and `committed` operations belong to one group.
 """
 
 from __future__ import annotations

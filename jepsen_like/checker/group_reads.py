@@ -3,7 +3,7 @@
 A process declares its group with a `join` operation, whose value is {"group": name, "keys": [...]}. The members of the group together must
 read every committed value of these keys before the history ends. Groups deliver at least once, so a redelivery is only counted.
 
-Source: docs/checker.md.
+Source: docs/chaos/checker.md.
 """
 
 from __future__ import annotations

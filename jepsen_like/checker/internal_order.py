@@ -2,7 +2,7 @@
 
 Keys that were rebalanced during the operation are skipped.
 
-Source: docs/checker.md.
+Source: docs/chaos/checker.md.
 """
 
 from __future__ import annotations

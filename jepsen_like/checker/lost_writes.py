@@ -3,7 +3,7 @@
 For each key, `bound` is the highest first position of any value that an ok operation read. Every value whose last position is at or before
 `bound` must have been read. If such a value must have been committed and was never read, it is lost, unless it may have been deleted.
 
-Source: docs/checker.md.
+Source: docs/chaos/checker.md.
 """
 
 from __future__ import annotations

@@ -7,7 +7,7 @@ A transaction has consumed the records that it read below the offset that it com
 committed if any of them was read, and it aborted if consumers read past them. Otherwise it may have committed, and its input is not
 reported as unprocessed.
 
-Source: docs/checker.md.
+Source: docs/chaos/checker.md.
 """
 
 from __future__ import annotations

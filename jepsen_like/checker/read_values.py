@@ -1,6 +1,6 @@
 """Checks which values a read may return: no failed write (G1a), no uncommitted write of its own, and no value that was never sent.
 
-Source: docs/checker.md. `invented-read` is our addition to Jepsen's checks, which assume that every value has a writer.
+Source: docs/chaos/checker.md. `invented-read` is our addition to Jepsen's checks, which assume that every value has a writer.
 """
 
 from __future__ import annotations

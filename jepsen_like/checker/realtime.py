@@ -3,7 +3,7 @@
 nonmonotonic-realtime: send A was acknowledged before send B began, but B has the lower offset. The partition is then not linearizable.
 realtime-lag (a statistic, not an anomaly): how long before the start of a poll the first value that it did not return was known to exist.
 
-Source: docs/checker.md.
+Source: docs/chaos/checker.md.
 """
 
 from __future__ import annotations

@@ -4,7 +4,7 @@ not-taken: an acknowledged value was never delivered to any member.
 taken-again: a value was delivered again long after its acceptance was confirmed. A record can wait in one member's buffer while its lock
 expires and another member accepts it. So a redelivery counts only after the lock duration has passed.
 
-Source: docs/checker.md. The history's options give the group's keys ("shared") and the lock duration ("held_ms").
+Source: docs/chaos/checker.md. The history's options give the group's keys ("shared") and the lock duration ("held_ms").
 """
 
 from __future__ import annotations

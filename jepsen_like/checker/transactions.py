@@ -5,7 +5,7 @@ torn-transaction: part of a transaction was read, so it committed, but another p
 
 `lost_writes` finds the missing values. This module merges those of one transaction into one anomaly.
 
-Source: docs/checker.md.
+Source: docs/chaos/checker.md.
 """
 
 from __future__ import annotations

@@ -1,6 +1,6 @@
 """unseen: acknowledged values that no consumer has read yet. There must be none after the final reads.
 
-Source: docs/checker.md. Values that are reported as lost are not reported again as unseen.
+Source: docs/chaos/checker.md. Values that are reported as lost are not reported again as unseen.
 """
 
 from __future__ import annotations

@@ -4,7 +4,7 @@ Invariants
 - If no send or no poll succeeded, the outcome is never VALID, and the checks for order and loss are skipped.
 - Anomalies that the workload allows are reported separately, never dropped.
 
-Source: docs/checker.md lists the allowed anomalies.
+Source: docs/chaos/checker.md lists the allowed anomalies.
 """
 
 from __future__ import annotations

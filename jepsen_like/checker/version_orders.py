@@ -4,7 +4,7 @@ The evidence comes from all polls, including failed ones, because any record tha
 with a known offset that must have been committed. Transaction markers leave offsets without a value, so a value's position is its `index`
 among the offsets that have one.
 
-Source: docs/checker.md.
+Source: docs/chaos/checker.md.
 """
 
 from __future__ import annotations

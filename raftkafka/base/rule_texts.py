@@ -1,9 +1,9 @@
 """The description of each safety rule in `base.rules`: what it requires, what it prevents, and its source.
 
-`raftkafka rules` prints these texts, and docs/rules.md is generated from them.
+`raftkafka rules` prints these texts, and docs/learn/rules.md is generated from them.
 
 In the sources, "the paper" is Ongaro and Ousterhout, "In Search of an Understandable Consensus Algorithm" (2014), and "the thesis" is
-Ongaro's dissertation (2014). KIP-n is a Kafka Improvement Proposal. Ids such as D3 or Q12 refer to docs/invariants.md.
+Ongaro's dissertation (2014). KIP-n is a Kafka Improvement Proposal. Ids such as D3 or Q12 refer to docs/internals/invariants.md.
 """
 
 from __future__ import annotations
@@ -145,7 +145,7 @@ RULE_TEXTS: Mapping[Rule, RuleText] = {
         Area.CONTROLLER,
         "Load balancing and preferred leader elections move leadership only to members of the ISR.",
         "A restarted broker becomes the leader before it has caught up, and the other replicas truncate the records that it is missing.",
-        "KIP-460 (preferred elections); docs/balancing.md (D1, D2)",
+        "KIP-460 (preferred elections); docs/operate/balancing.md (D1, D2)",
     ),
     Rule.KEEP_REMOVED_IN_ELR: RuleText(
         Area.CONTROLLER,

@@ -69,7 +69,7 @@ def rules_document() -> str:
 
 def _linked(rule: Rule) -> str:
     path = _counterexample(rule)
-    return f"[{rule.value}](../raftkafka/simulation/counterexamples/{path.name})" if path.exists() else rule.value
+    return f"[{rule.value}](../../raftkafka/simulation/counterexamples/{path.name})" if path.exists() else rule.value
 
 
 def _detected_by(rule: Rule) -> str:
@@ -79,7 +79,7 @@ def _detected_by(rule: Rule) -> str:
         return ""
     broken = next(line for line in path.read_text(encoding="utf-8").splitlines() if line.startswith(BREAKS))
     finder, _, finding = broken.removeprefix(BREAKS).partition(": ")[0].partition(" ")
-    return f"[{finding}](checker.md)" if finder == "checker" else WITHOUT_INVARIANT.get(finder) or f"[{finder}](invariants.md)"
+    return f"[{finding}](../chaos/checker.md)" if finder == "checker" else WITHOUT_INVARIANT.get(finder) or f"[{finder}](../internals/invariants.md)"
 
 
 def _list_lines() -> Iterator[str]:

@@ -4,7 +4,7 @@ The controller makes decisions against the *pending* image: the committed metada
 decision to the metadata log as one entry and replays it into `pending` immediately. When it loses leadership, it discards `pending` and
 fails the requests that are waiting for a commit.
 
-Invariants (ids: docs/invariants.md)
+Invariants (ids: docs/internals/invariants.md)
 - Q18: no response depends on an uncommitted record. A deposed controller responds with NOT_CONTROLLER instead.
 - Once all appended decisions are committed, `pending` is the committed image (the same object).
 - A broker's fencing and the resulting leader changes are one entry.

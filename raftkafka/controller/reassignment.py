@@ -10,7 +10,7 @@ A reassignment has three steps:
 If all target replicas are already in the ISR, this is a single change. The progress is stored only in the partition's metadata, so it
 survives controller failovers and broker restarts.
 
-Invariants (ids: docs/invariants.md)
+Invariants (ids: docs/internals/invariants.md)
 - The *original* replicas are `replicas` minus `adding_replicas`. A new target replaces the target of a reassignment in progress. A replica
   that only the old target added is then removed like any other.
 - Cancelling restores the original replicas. The added replicas leave the ISR immediately only if at least `min.insync.replicas` replicas

@@ -17,7 +17,7 @@ Invariants (property tests): a partition keeps its replication factor and has it
 unless a rack's only broker is drained. Without racks, the final replica counts differ by at most one and the number of moves is minimal.
 Planning again yields no moves.
 
-Sources: docs/elastic.md. The chains are augmenting paths, as in least-cost semi-matchings (Harvey, Ladner, Lovász, Tamir 2006).
+Sources: docs/operate/elastic.md. The chains are augmenting paths, as in least-cost semi-matchings (Harvey, Ladner, Lovász, Tamir 2006).
 """
 
 from __future__ import annotations

@@ -28,7 +28,7 @@ class BalanceStrategy(enum.Enum):
 
 @attrs.frozen(kw_only=True)
 class BalanceSettings:
-    """The configs `leader.imbalance.per.broker.percentage` and `leader.rebalance.*`, which docs/balancing.md describes."""
+    """The configs `leader.imbalance.per.broker.percentage` and `leader.rebalance.*`, which docs/operate/balancing.md describes."""
 
     imbalance_percentage: int = 0
     strategy: BalanceStrategy = BalanceStrategy.LOAD

@@ -2,7 +2,7 @@
 
 Invariants
 - Values are stored and sent as text. The code that uses a value converts it with `parse_value`.
-- Every default that deliberately differs from Apache Kafka's is in `OUR_DEFAULTS`. docs/configuration.md gives the reasons.
+- Every default that deliberately differs from Apache Kafka's is in `OUR_DEFAULTS`. docs/reference/configuration.md gives the reasons.
 
 Sources: `config_table` (Apache Kafka 4.3.1); KIP-226 (dynamic broker configs). The error messages match Apache Kafka's, because its tools
 print them.
@@ -37,7 +37,7 @@ OUR_DEFAULTS: Mapping[str, str] = {
     "offsets.topic.segment.bytes": "1048576",
     "replica.fetch.backoff.ms": "50",
 }
-"""The broker configs whose defaults differ from Apache Kafka's. docs/configuration.md gives the reasons."""
+"""The broker configs whose defaults differ from Apache Kafka's. docs/reference/configuration.md gives the reasons."""
 
 
 class ConfigType(enum.IntEnum):

@@ -1,6 +1,6 @@
 """The topics and partitions in the metadata image, and the effect of partition records on them.
 
-Invariants (ids: docs/invariants.md)
+Invariants (ids: docs/internals/invariants.md)
 - D8: the ISR and the ELR are disjoint subsets of the replicas. The leader is in the ISR, or is -1 (no leader).
 - D10: the leader epoch and the partition epoch never decrease. Every change bumps the partition epoch, and a change that sets `leader` also
   bumps the leader epoch.

@@ -4,7 +4,7 @@ The leader cannot change the ISR by itself. It proposes a change, and the contro
 controller may elect a new leader from either the old or the proposed ISR. So the high watermark waits for the union of the two, which is
 called the *maximal ISR*.
 
-Invariants (the ids refer to docs/invariants.md)
+Invariants (the ids refer to docs/internals/invariants.md)
 - The high watermark never decreases, and never exceeds the log end offset of any member of the maximal ISR (D3, KIP-497).
 - The high watermark does not advance while the committed ISR is smaller than min.insync.replicas (KIP-966).
 - At most one ISR proposal is in flight. If its outcome is unknown, it stays pending until metadata with a newer partition epoch arrives.

@@ -10,7 +10,7 @@ Invariants
   first batch of each leader epoch (recovery and followers derive the epochs from the log), and the recent batches of active producers (they
   identify retries as duplicates).
 
-Sources: Apache Kafka's `Cleaner`; KIP-534 (delete horizon); docs/invariants.md D16 (producer state).
+Sources: Apache Kafka's `Cleaner`; KIP-534 (delete horizon); docs/internals/invariants.md D16 (producer state).
 """
 
 from __future__ import annotations

@@ -7,7 +7,7 @@ Invariants
   transactions whose marker is not yet known to be below the high watermark.
 
 Sources: KIP-98 (idempotence and transactions), KIP-360 (a producer id whose state has expired), KIP-890 (an epoch for each transaction);
-docs/invariants.md T1, T2, D17; Apache Kafka's file formats (the snapshot file).
+docs/internals/invariants.md T1, T2, D17; Apache Kafka's file formats (the snapshot file).
 """
 
 from __future__ import annotations

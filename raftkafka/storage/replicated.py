@@ -5,7 +5,7 @@ Invariants
   exactly the leader's bytes.
 - The offset range of a portion fits into one segment. A heavily compacted log can have arbitrarily large offset gaps.
 
-Sources: KIP-101; docs/invariants.md D4, D12.
+Sources: KIP-101; docs/internals/invariants.md D4, D12.
 """
 
 from __future__ import annotations

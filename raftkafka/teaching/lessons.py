@@ -4,7 +4,7 @@
     ask A node has promised its vote. Then its power fails. What if it has forgotten?
 
     run A vote that is forgotten
-        seed 2                                      a script of the simulator (docs/simulation.md), or
+        seed 2                                      a script of the simulator (docs/internals/simulation.md), or
         counterexample truncate-by-epoch            a stored one; `with the rule` behind it: nothing is left out
     Whatever stands between is for the reader.
 

@@ -7,7 +7,7 @@
         producer = Producer({"bootstrap.servers": cluster.bootstrap_servers})
         cluster.kill(cluster.leader_of("orders", 0))
 
-docs/testing.md is the manual. Read `cluster` first, which is the public API. It calls a supervisor process (`supervisor_client`,
+docs/testing/testing.md is the manual. Read `cluster` first, which is the public API. It calls a supervisor process (`supervisor_client`,
 `supervisor`), where `managed_cluster` and `nodes` do the work. `plugin` has the pytest fixtures, and `recording` keeps the trace for
 failure reports.
 

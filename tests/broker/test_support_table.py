@@ -6,11 +6,11 @@ from pathlib import Path
 
 from raftkafka.broker.handlers.support_table import support_rows, support_table
 
-PAGE = Path(__file__).parents[2] / "docs" / "protocol.md"
+PAGE = Path(__file__).parents[2] / "docs" / "reference" / "protocol.md"
 
 
 def test_the_page_shows_the_generated_support_table() -> None:
-    assert support_table() in PAGE.read_text(), "docs/protocol.md is out of date: replace its table by the output of `raftkafka apis`"
+    assert support_table() in PAGE.read_text(), "docs/reference/protocol.md is out of date: replace its table by the output of `raftkafka apis`"
 
 
 def test_every_missing_part_is_named_in_the_table() -> None:

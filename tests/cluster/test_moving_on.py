@@ -1,4 +1,4 @@
-"""docs/moving-on.md as it is written: MirrorMaker carries topics between our brokers and Apache Kafka's, both ways, while clients work."""
+"""docs/operate/moving-on.md as it is written: MirrorMaker carries topics between our brokers and Apache Kafka's, both ways, while clients work."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ from tests.java.apache_kafka import java_command, kafka_home, requires_java
 
 pytestmark = [pytest.mark.slow, pytest.mark.cluster, pytest.mark.java, requires_java]
 
-PAGE = Path(__file__).parents[2] / "docs" / "moving-on.md"
+PAGE = Path(__file__).parents[2] / "docs" / "operate" / "moving-on.md"
 PARTITIONS = 2
 SETTINGS = {"retention.ms": "86400000", "cleanup.policy": "compact,delete"}
 GROUP = "billing"

@@ -1,4 +1,4 @@
-"""Checks the example in docs/balancing.md against the planner, and that the docs list the configs that only raftkafka has."""
+"""Checks the example in docs/operate/balancing.md against the planner, and that the docs list the configs that only raftkafka has."""
 
 from __future__ import annotations
 
@@ -11,6 +11,6 @@ def test_worked_example_matches_the_planner() -> None:
 
 
 def test_documented_configs_and_defaults_match_the_code() -> None:
-    pages = "".join(PAGE.with_name(name).read_text() for name in ("configuration.md", "metrics.md"))
+    pages = "".join((PAGE.parents[1] / "reference" / name).read_text() for name in ("configuration.md", "metrics.md"))
     for name, default, *_ in OWN_ROWS:
         assert f"| `{name}` | {default or ''} | " in pages

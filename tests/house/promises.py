@@ -1,4 +1,4 @@
-"""What programs may rely on, gathered from the code: the lists of docs/compatibility.md.
+"""What programs may rely on, gathered from the code: the lists of docs/reference/compatibility.md.
 
 python -m tests.house.promises
 """

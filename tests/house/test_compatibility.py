@@ -1,4 +1,4 @@
-"""docs/compatibility.md lists what programs may rely on. Whoever takes something away has to take it from the list too."""
+"""docs/reference/compatibility.md lists what programs may rely on. Whoever takes something away has to take it from the list too."""
 
 from __future__ import annotations
 
@@ -6,8 +6,8 @@ from pathlib import Path
 
 from tests.house.promises import promised
 
-PAGE = Path(__file__).parents[2] / "docs" / "compatibility.md"
+PAGE = Path(__file__).parents[2] / "docs" / "reference" / "compatibility.md"
 
 
 def test_the_page_lists_what_there_is() -> None:
-    assert promised() in PAGE.read_text(), "docs/compatibility.md is out of date: replace its lists by `python -m tests.house.promises`"
+    assert promised() in PAGE.read_text(), "docs/reference/compatibility.md is out of date: replace its lists by `python -m tests.house.promises`"

@@ -62,7 +62,7 @@ def test_the_property_refuses_an_unknown_rule() -> None:
 
 
 def test_the_document_is_what_the_code_says() -> None:
-    assert (ROOT / "docs" / "rules.md").read_text() == rules_document(), "run `raftkafka rules --markdown > docs/rules.md`"
+    assert (ROOT / "docs" / "learn" / "rules.md").read_text() == rules_document(), "run `raftkafka rules --markdown > docs/learn/rules.md`"
 
 
 def test_the_command_lists_shows_and_refuses() -> None:

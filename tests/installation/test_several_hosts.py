@@ -1,4 +1,4 @@
-"""The commands that docs/installation.md gives for several hosts."""
+"""The commands that docs/get-started/installation.md gives for several hosts."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ pytestmark = [pytest.mark.slow, pytest.mark.cluster]
 
 
 def test_a_cluster_on_three_hosts_keeps_working_while_the_leader_is_disconnected(network: Network) -> None:
-    section = (ROOT / "docs" / "installation.md").read_text().partition("## On several hosts")[2]
+    section = (ROOT / "docs" / "get-started" / "installation.md").read_text().partition("## On several hosts")[2]
     script = section.partition("```sh\n")[2].partition("```")[0]
     path = f"{Path(sys.executable).parent}:{os.environ['PATH']}"
     for node_id in (1, 2, 3):

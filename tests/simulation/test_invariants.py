@@ -579,7 +579,7 @@ def test_the_epoch_of_another_leader_must_be_higher() -> None:
 
 
 def test_the_documentation_lists_every_invariant() -> None:
-    text = (Path(__file__).parents[2] / "docs" / "invariants.md").read_text(encoding="utf-8")
+    text = (Path(__file__).parents[2] / "docs" / "internals" / "invariants.md").read_text(encoding="utf-8")
     missing = [each.title for each in INVARIANTS.values() if f"| {each.id} | {each.name} | {each.statement} |" not in text]
     assert not missing
 

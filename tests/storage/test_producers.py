@@ -1,4 +1,4 @@
-"""Idempotent producers: invariants T1 and T2 of docs/invariants.md (KIP-98, KIP-360)."""
+"""Idempotent producers: invariants T1 and T2 of docs/internals/invariants.md (KIP-98, KIP-360)."""
 
 from __future__ import annotations
 

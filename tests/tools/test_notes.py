@@ -29,7 +29,7 @@ from tests.tools.notes_page import HOST, PageCommand, PageFile, matches, read_pa
 
 pytestmark = [pytest.mark.cluster, pytest.mark.java, pytest.mark.slow]
 
-PAGE = Path(__file__).parents[2] / "docs" / "notes.md"
+PAGE = Path(__file__).parents[2] / "docs" / "get-started" / "notes.md"
 CLIENT_PORT, CONTROLLER_PORT = ":9092", ":19092"
 TIMEOUT_S = 60
 NODE_TOOLS = ("kafka-storage", "kafka-server-start")

@@ -96,7 +96,7 @@ def test_help_of_the_program_names_the_tools() -> None:
 
 
 def test_docs_list_exactly_the_existing_tools() -> None:
-    text = (Path(__file__).parents[2] / "docs" / "tools.md").read_text()
+    text = (Path(__file__).parents[2] / "docs" / "reference" / "tools.md").read_text()
     rows = dict(re.findall(r"^\| `(kafka-[a-z0-9-]+)` \| `raftkafka ([a-z0-9-]+)` \|", text, re.MULTILINE))
     assert rows == dict(SCRIPTS)
     named = set(re.findall(r"\bkafka-[a-z0-9-]*[a-z0-9](?=\.sh)", text))

@@ -1,4 +1,4 @@
-"""The invariants that the simulator checks from outside the nodes. `INVARIANTS` and docs/invariants.md list them.
+"""The invariants that the simulator checks from outside the nodes. `INVARIANTS` and docs/internals/invariants.md list them.
 
 Read in this order:
 - `registry.py` defines the `@invariant` decorator.

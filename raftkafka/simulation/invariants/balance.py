@@ -38,7 +38,7 @@ def live_leader_is_replaced(
     A leadership move therefore never leaves a partition without a leader.
 
     Hazard: a partition is unavailable although nothing has failed.
-    Source: KIP-460; docs/balancing.md.
+    Source: KIP-460; docs/operate/balancing.md.
     """
     leader = brokers.get(before.leader)
     if after.leader != NO_NODE or leader is None or not leader.is_active or before.leader not in after.isr:
@@ -51,7 +51,7 @@ def move_cooldown(name: str, resting_ms: int, cooldown_ms: int) -> Breach | None
     """A controller waits for leader.rebalance.load.cooldown.ms between two load-based leadership moves of the same partition.
 
     Hazard: leadership oscillates, and clients must rediscover the leader each time.
-    Source: docs/balancing.md.
+    Source: docs/operate/balancing.md.
     """
     if resting_ms >= cooldown_ms:
         return None
@@ -63,7 +63,7 @@ def rounds_are_bounded(node_id: NodeId, moves: int, most: int) -> Breach | None:
     """One balancing round makes at most leader.rebalance.load.moves.max load-based leadership moves.
 
     Hazard: a briefly inaccurate load measurement disrupts all clients at once.
-    Source: docs/balancing.md.
+    Source: docs/operate/balancing.md.
     """
     return Breach(f"n{node_id} moved {moves} leaderships in one round", f"at most {most}", str(moves)) if moves > most else None
 
@@ -73,7 +73,7 @@ def balance_converges(moves: int, most: int, idle_ms: int, wanted_ms: int) -> Br
     """Under a steady load and without faults, load balancing converges after a bounded number of moves.
 
     Hazard: leadership keeps moving although the load does not change.
-    Source: docs/balancing.md.
+    Source: docs/operate/balancing.md.
     """
     if moves > most:
         return Breach(f"load balancing made {moves} moves under a steady load", f"at most {most}", str(moves))

@@ -1,4 +1,4 @@
-"""Invariants that apply to every kind of coordinator: T10 and T11e of docs/invariants.md."""
+"""Invariants that apply to every kind of coordinator: T10 and T11e of docs/internals/invariants.md."""
 
 from __future__ import annotations
 

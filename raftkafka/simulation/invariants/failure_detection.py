@@ -1,4 +1,4 @@
-"""Invariants of failure detection on slow or busy machines: F1 to F7 of docs/invariants.md."""
+"""Invariants of failure detection on slow or busy machines: F1 to F7 of docs/internals/invariants.md."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Invariants of the group coordinator: C1 to C3 and T11 of docs/invariants.md.
+"""Invariants of the group coordinator: C1 to C3 and T11 of docs/internals/invariants.md.
 
 They examine the committed records of `__consumer_offsets` and the coordinator's in-memory state.
 """

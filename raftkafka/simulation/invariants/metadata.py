@@ -1,4 +1,4 @@
-"""Invariants of the committed metadata: D8, D9, D10, D14, D15, R1, R2 and E1 of docs/invariants.md.
+"""Invariants of the committed metadata: D8, D9, D10, D14, D15, R1, R2 and E1 of docs/internals/invariants.md.
 
 Most compare the latest metadata image that any node has applied with the previous one.
 """

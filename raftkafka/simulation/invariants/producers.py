@@ -1,4 +1,4 @@
-"""Invariants of producer state in the committed log: T1, T2, T3 and T5 of docs/invariants.md."""
+"""Invariants of producer state in the committed log: T1, T2, T3 and T5 of docs/internals/invariants.md."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Safety invariants of the metadata quorum: Q1 to Q20 of docs/invariants.md.
+"""Safety invariants of the metadata quorum: Q1 to Q20 of docs/internals/invariants.md.
 
 The liveness part of Q14, that no node stays Prospective forever, is checked by the liveness phase of a run. Q17 is stated for push
 replication; KRaft's pull model has equivalent rules to ensure that a leader counts only durable entries. A voter is identified by its node

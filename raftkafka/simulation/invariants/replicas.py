@@ -1,4 +1,4 @@
-"""Invariants of partition replication: D1 to D7, D11 to D13 and D16 to D18 of docs/invariants.md.
+"""Invariants of partition replication: D1 to D7, D11 to D13 and D16 to D18 of docs/internals/invariants.md.
 
 A record is "committed" if it is below the true high watermark, which is the highest high watermark that any leader ever had. An unclean
 election may happen if the topic allows it or if all eligible replicas have lost their disks. After it, the records that the new leader is

@@ -1,4 +1,4 @@
-"""Invariants of share groups: S1 to S4 and T11d of docs/invariants.md."""
+"""Invariants of share groups: S1 to S4 and T11d of docs/internals/invariants.md."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Invariants of transactions: T4 to T9 of docs/invariants.md.
+"""Invariants of transactions: T4 to T9 of docs/internals/invariants.md.
 
 A transaction is "decided" when its prepare record is committed in `__transaction_state`. T6, T8 and T9 are checked at the end of a run,
 when all records have been read back. Their supporting invariants are checked continuously.

@@ -1,4 +1,4 @@
-"""Invariants of membership changes in the metadata quorum: Q16, Q16a and Q16b of docs/invariants.md."""
+"""Invariants of membership changes in the metadata quorum: Q16, Q16a and Q16b of docs/internals/invariants.md."""
 
 from __future__ import annotations
 

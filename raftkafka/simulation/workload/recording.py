@@ -5,7 +5,7 @@ Invariants
 - No value is written twice, in the whole run.
 - Each operation's end is a line of the trace; an empty poll is not worth one.
 
-Source: docs/checker.md.
+Source: docs/chaos/checker.md.
 """
 
 from __future__ import annotations

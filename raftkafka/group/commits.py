@@ -116,7 +116,7 @@ def _validate_commit(table: GroupTable, request: OffsetCommitRequest, commits: l
             return
         old_version = api_version < _FIRST_VERSION_WITH_GROUP_ID_NOT_FOUND
         raise ApiError(ErrorCode.ILLEGAL_GENERATION if old_version else ErrorCode.GROUP_ID_NOT_FOUND)
-    if not table.settings.applies(Rule.FENCE_STALE_GENERATIONS):
+    if table.settings.unsafe_skips(Rule.FENCE_STALE_GENERATIONS):
         return
     if generation < 0 and group.state is ClassicGroupState.EMPTY:
         return
@@ -158,7 +158,7 @@ def fetch(
     With `require_stable`, a partition whose offset an open transaction may change gets UNSTABLE_OFFSET_COMMIT (KIP-447).
     """
     consumer_group = table.consumers.get(request.group_id)
-    if consumer_group is not None and table.settings.applies(Rule.FENCE_STALE_EPOCHS):
+    if consumer_group is not None and not table.settings.unsafe_skips(Rule.FENCE_STALE_EPOCHS):
         from raftkafka.group.consumer import offsets  # deferred to shorten startup
 
         try:

@@ -54,7 +54,9 @@ def complete_join_if_all_joined(table: GroupTable, group: ClassicGroup, instant:
 
 
 def _may_complete(table: GroupTable, group: ClassicGroup) -> bool:
-    return group.has_all_members_joined or not table.settings.applies(Rule.WAIT_FOR_ALL_MEMBERS)
+    if table.settings.unsafe_skips(Rule.WAIT_FOR_ALL_MEMBERS):
+        return True
+    return group.has_all_members_joined
 
 
 def complete_join(table: GroupTable, group: ClassicGroup, instant: Instant) -> None:

@@ -122,8 +122,9 @@ def commit(
             fail(commits, client_error(error))
         done()
 
-    counts_later = table.settings.applies(Rule.OFFSETS_WITH_TRANSACTION)
-    table.append(records, committed, instant, producer=producer if counts_later else NO_PRODUCER)
+    if table.settings.unsafe_skips(Rule.OFFSETS_WITH_TRANSACTION):
+        producer = NO_PRODUCER  # the offsets then take effect immediately, even if the transaction aborts
+    table.append(records, committed, instant, producer=producer)
     table.guards.pop(request.producer_id, None)
 
 
@@ -142,7 +143,7 @@ def _validate(
                 ErrorCode.GROUP_ID_NOT_FOUND if api_version >= _FIRST_VERSION_WITH_GROUP_ERRORS else ErrorCode.ILLEGAL_GENERATION
             )
         return
-    if not table.settings.applies(Rule.FENCE_STALE_GENERATIONS):
+    if table.settings.unsafe_skips(Rule.FENCE_STALE_GENERATIONS):
         return
     if request.generation_id < 0 and not request.member_id and request.group_instance_id is None:
         return  # clients from before KIP-447 do not identify their member

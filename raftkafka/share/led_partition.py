@@ -88,7 +88,7 @@ class LedPartition:
         self._session_lost = session_lost
         self._unsafe_acknowledge_early = Rule.WRITE_ACKNOWLEDGEMENTS in disabled_rules
         self._unsafe_deliver_before_start_is_written = Rule.WRITE_SHARE_START in disabled_rules
-        self._counts_releases = Rule.COUNT_RELEASES not in disabled_rules
+        self._new_records = partial(SharePartition, unsafe_ignore_delivery_count=Rule.COUNT_RELEASES in disabled_rules)
         self._state_epoch = 0
         self._written_version = -1
         self._is_writing = False
@@ -149,12 +149,12 @@ class LedPartition:
             self._state_epoch = result.state_epoch
             if result.start_offset == NO_START_OFFSET:
                 start_offset = self._find_start(readable.start_offset, instant)
-                self._records = SharePartition(start_offset, counts_releases=self._counts_releases)
+                self._records = self._new_records(start_offset)
                 if not self._unsafe_deliver_before_start_is_written:
                     self.write(instant)
                     return
             else:
-                self._records = SharePartition(result.start_offset, result.state_batches, counts_releases=self._counts_releases)
+                self._records = self._new_records(result.start_offset, result.state_batches)
             self._written_version = self._records.version
             self._records.log_ends_at(readable.log_end_offset)
         except ApiError as error:

@@ -109,9 +109,9 @@ NEW = Delivery()
 class SharePartition:
     """The in-flight records of a share-partition. `version` increases with every change that must be written."""
 
-    def __init__(self, start_offset: int, batches: Iterable[StateBatch] = (), *, counts_releases: bool = True) -> None:
+    def __init__(self, start_offset: int, batches: Iterable[StateBatch] = (), *, unsafe_ignore_delivery_count: bool = False) -> None:
         self.version = 0
-        self._counts_releases = counts_releases
+        self._unsafe_ignore_delivery_count = unsafe_ignore_delivery_count
         self._log_start_offset = 0
         self._runs: Runs[Delivery] = Runs(start_offset)
         for batch in batches:
@@ -191,7 +191,7 @@ class SharePartition:
         """Locks up to `left` available records in the range. Returns them, and whether the fetch must stop here to isolate redeliveries."""
         taken: list[Acquired] = []
         for run in self._runs.between(first_offset, end_offset):
-            count = run.value.delivery_count if self._counts_releases else 0
+            count = 0 if self._unsafe_ignore_delivery_count else run.value.delivery_count
             if run.value.state is not DeliveryState.AVAILABLE or left <= 0:
                 continue
             size = run.end_offset - run.first_offset

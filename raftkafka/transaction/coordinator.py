@@ -273,7 +273,7 @@ class TransactionCoordinator:
                 new_producer_id=new_producer_id,
                 cluster_version=self._cluster_version(),
                 wall_ms=at.wall_ms,
-                fences=self._settings.applies(Rule.FENCE_OLDER_EPOCH),
+                unsafe_keep_epoch=self._settings.unsafe_skips(Rule.FENCE_OLDER_EPOCH),
             )
 
         transactional_id = request.transactional_id or ""
@@ -361,7 +361,7 @@ class TransactionCoordinator:
                 client_version=client_version,
                 new_producer_id=new_producer_id,
                 wall_ms=at.wall_ms,
-                knows_late=self._settings.applies(Rule.REJECT_STALE_END_TXN),
+                unsafe_accept_old_epoch=self._settings.unsafe_skips(Rule.REJECT_STALE_END_TXN),
             )
 
         nobody = Producer(NO_PRODUCER_ID, NO_PRODUCER_EPOCH)

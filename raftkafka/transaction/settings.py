@@ -26,6 +26,6 @@ class TransactionSettings:
     disabled_rules: Rules = NO_RULES
     """The safety rules that are switched off for demonstration. See `base.rules`."""
 
-    def applies(self, rule: Rule) -> bool:
-        """Returns whether the safety rule is enabled."""
-        return rule not in self.disabled_rules
+    def unsafe_skips(self, rule: Rule) -> bool:
+        """Returns whether the safety rule is switched off, so that the caller must take its deliberately incorrect path."""
+        return rule in self.disabled_rules

@@ -59,7 +59,7 @@ class TransactionShard:
         self._settings = settings
         self._markers = markers
         self._is_active = False
-        self._decides_first = settings.applies(Rule.DECIDE_BEFORE_MARKERS)
+        self._unsafe_send_markers_early = settings.unsafe_skips(Rule.DECIDE_BEFORE_MARKERS)
         self._last_epochs: dict[str, int] = {}
         self._waiting: dict[str, dict[_Waiting, None]] = {}
 
@@ -137,7 +137,7 @@ class TransactionShard:
         self._handle.append([record], committed, instant)
         if decision.last_epoch is not None:
             self._last_epochs[transactional_id] = decision.last_epoch
-        if not self._decides_first:
+        if self._unsafe_send_markers_early:
             self._start_markers(transactional_id)
 
     def write_barrier(self, committed: Committed, instant: Instant) -> None:

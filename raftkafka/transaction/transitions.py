@@ -67,7 +67,7 @@ def decide_init(
     new_producer_id: int | None,
     cluster_version: int,
     wall_ms: int,
-    fences: bool = True,
+    unsafe_keep_epoch: bool = False,
 ) -> Decision:
     """Handles InitProducerId: gives the producer a new epoch, which fences earlier producers with the same transactional id.
 
@@ -80,11 +80,22 @@ def decide_init(
         raise _fenced(current, expected.epoch)
     if current.status.is_prepared:
         raise _concurrent(current)
+    if unsafe_keep_epoch:
+        return _unsafe_init_without_fencing(current, timeout_ms=timeout_ms, last_epoch=last_epoch, wall_ms=wall_ms)
     if current.status is TransactionStatus.ONGOING:
-        if not fences:
-            return Decision(transaction=_prepared(current, commits=False, wall_ms=wall_ms, client_version=0), fences=True)
         return decide_fence(current, cluster_version=cluster_version, wall_ms=wall_ms)
-    producer, last = _next_producer(current, expected, last_epoch, new_producer_id) if fences else (current.producer, last_epoch)
+    producer, last = _next_producer(current, expected, last_epoch, new_producer_id)
+    return _initialized(current, producer, timeout_ms=timeout_ms, last_epoch=last, wall_ms=wall_ms)
+
+
+def _unsafe_init_without_fencing(current: Transaction, *, timeout_ms: int, last_epoch: int, wall_ms: int) -> Decision:
+    """Gives the new producer the epoch of the old one, which can therefore keep writing. This breaks a safety rule on purpose."""
+    if current.status is TransactionStatus.ONGOING:
+        return Decision(transaction=_prepared(current, commits=False, wall_ms=wall_ms, client_version=0), fences=True)
+    return _initialized(current, current.producer, timeout_ms=timeout_ms, last_epoch=last_epoch, wall_ms=wall_ms)
+
+
+def _initialized(current: Transaction, producer: Producer, *, timeout_ms: int, last_epoch: int, wall_ms: int) -> Decision:
     begun = Transaction(
         producer_id=producer.producer_id,
         producer_epoch=producer.epoch,
@@ -93,7 +104,7 @@ def decide_init(
         update_ms=wall_ms,
         client_version=current.client_version,
     )
-    return Decision(transaction=begun, producer=producer, last_epoch=last)
+    return Decision(transaction=begun, producer=producer, last_epoch=last_epoch)
 
 
 def _is_known_producer(current: Transaction, expected: Producer) -> bool:
@@ -181,11 +192,11 @@ def decide_end(
     client_version: int,
     new_producer_id: int | None,
     wall_ms: int,
-    knows_late: bool = True,
+    unsafe_accept_old_epoch: bool = False,
 ) -> Decision:
     """Handles EndTxn. The outcome is final once this decision is committed in the log, before any marker is written."""
-    if not knows_late and current is not None and current.status is TransactionStatus.ONGOING and producer.epoch < current.producer_epoch:
-        producer = Producer(producer.producer_id, current.producer_epoch)
+    if unsafe_accept_old_epoch:
+        producer = _unsafe_with_current_epoch(current, producer)
     if client_version >= TRANSACTION_VERSION_2:
         return _end_with_own_epoch(current, producer, commits=commits, new_producer_id=new_producer_id, wall_ms=wall_ms)
     transaction = _known(current, producer)
@@ -196,6 +207,13 @@ def decide_end(
     if transaction.status is TransactionStatus.EMPTY or transaction.status.commits != commits:
         raise _invalid_state(transaction, commits=commits)
     return Decision()
+
+
+def _unsafe_with_current_epoch(current: Transaction | None, producer: Producer) -> Producer:
+    """Lets a delayed EndTxn of an earlier transaction end the open one. This breaks a safety rule on purpose."""
+    if current is not None and current.status is TransactionStatus.ONGOING and producer.epoch < current.producer_epoch:
+        return Producer(producer.producer_id, current.producer_epoch)
+    return producer
 
 
 def _end_with_own_epoch(

@@ -76,7 +76,7 @@ def test_releases_and_lock_timeouts_count_toward_the_delivery_limit() -> None:
 
 
 def test_record_is_redelivered_forever_if_releases_are_not_counted() -> None:
-    partition = SharePartition(0, counts_releases=False)
+    partition = SharePartition(0, unsafe_ignore_delivery_count=True)
     for _ in range(2 * SETTINGS.delivery_count_limit):
         assert take(partition, "a", LogBatch(0, 1)) == [(0, 1, 1)]
         acknowledge(partition, "a", 0, 1, RELEASE)

@@ -92,7 +92,7 @@ def heartbeat(
     if joins:
         admit_member(draft, member_id, request.instance_id, is_classic=False, max_size=settings.max_size)
     else:
-        if not table.settings.applies(Rule.UNKNOWN_MEMBERS_REJOIN):
+        if table.settings.unsafe_skips(Rule.UNKNOWN_MEMBERS_REJOIN):
             _unsafe_admit_unknown_member(draft, member_id, request, owned)
         _check_member(draft.group, member_id, request, owned)
     before = draft.group.current_assignment(member_id)

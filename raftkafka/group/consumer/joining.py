@@ -98,9 +98,11 @@ def update_member(
         owned=owned,
         topics={table.topics.id_of(name) for name in group.subscribed_topics_of(member)},
         member_id=member_id,
-        owners=group.owners if table.settings.applies(Rule.WAIT_FOR_REVOCATION) else {},
+        owners=group.owners,
         subscription_changed=resubscribes,
     )
+    if table.settings.unsafe_skips(Rule.WAIT_FOR_REVOCATION):
+        target_assignment = attrs.evolve(target_assignment, owners={})
     after = reconcile(current_assignment, target_assignment)
     if (after is not current_assignment and after != current_assignment) or member_id not in group.current_assignments:
         draft.put(CurrentAssignmentChange(member_id, after))

@@ -29,7 +29,9 @@ def validate_commit(
     api_version: int = _FIRST_VERSION_FOR_MEMBERS,
 ) -> None:
     """Raises `ApiError` unless the sender may commit offsets for all of these partitions."""
-    if (epoch < 0 and group.is_empty) or not table.settings.applies(Rule.FENCE_STALE_EPOCHS):
+    if table.settings.unsafe_skips(Rule.FENCE_STALE_EPOCHS):
+        return
+    if epoch < 0 and group.is_empty:
         return
     member = group.members.get(member_id)
     if member is None:

@@ -180,17 +180,17 @@ def read_keyed(data: Buffer, position: int, header: BatchHeader, *, at_once: int
                     size, value_start = _long_varint(plain, key_end)
                 value_end = value_start if size & 1 else value_start + (size >> 1)
                 if value_end >= end:  # the header count must follow the value
-                    raise IndexError("its key and value are longer than it")
+                    raise IndexError("the key and value extend past the end of the record")
                 found.append((key, None if size & 1 else plain[value_start:value_end]))
                 start = end
             if start > len(plain):
-                raise IndexError("it is longer than its batch")
+                raise IndexError("the record extends past the end of its batch")
             left -= len(found)
             yield found
     except IndexError as error:
         raise CorruptRecord(f"a record of the batch at offset {header.base_offset} is damaged: {error}") from None
     if start != len(plain):
-        raise CorruptRecord(f"{len(plain) - start} bytes behind the last record of the batch at offset {header.base_offset}")
+        raise CorruptRecord(f"{len(plain) - start} unexpected bytes after the last record of the batch at offset {header.base_offset}")
 
 
 def _long_varint(data: bytes, position: int) -> tuple[int, int]:
@@ -204,7 +204,7 @@ def _long_varint(data: bytes, position: int) -> tuple[int, int]:
             return value, position
         shift += 7
         if shift > MAX_VARINT_BITS:
-            raise IndexError("a length without an end")
+            raise IndexError("a varint is longer than 5 bytes")
 
 
 def decode_batches(data: Buffer) -> tuple[list[LogEntry], int]:

@@ -517,7 +517,11 @@ class CoordinatorRuntime(Generic[S]):
         left = DUE_AT_ONCE
         while left and self._deadlines and (self._deadlines[0].done or self._deadlines[0].deadline_ms <= instant.now_ms):
             left -= not self._deadlines[0].done
-            self._complete(self._deadlines.popleft(), ApiError(ErrorCode.REQUEST_TIMED_OUT, "not committed in time"), instant)
+            self._complete(
+                self._deadlines.popleft(),
+                ApiError(ErrorCode.REQUEST_TIMED_OUT, "The write to the coordinator's log was not committed in time. Retry the request."),
+                instant,
+            )
         for partition in self.partitions():
             term = self._terms.get(partition)
             if term is None or term.phase is _Phase.BEGINNING:

@@ -58,8 +58,8 @@ def write_assignment(partitions: Iterable[PartitionKey], topics: TopicResolver, 
 
 def _version_of(data: bytes) -> int:
     if len(data) < _VERSION_BYTES:
-        raise DecodeError("no version of the consumer protocol")
+        raise DecodeError("the consumer protocol data is too short to contain a version")
     version = int.from_bytes(data[:_VERSION_BYTES], signed=True)
     if version < 0:
-        raise DecodeError(f"version {version} of the consumer protocol")
+        raise DecodeError(f"invalid consumer protocol version {version}")
     return min(version, _LAST_VERSION)

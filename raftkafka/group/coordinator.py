@@ -243,11 +243,11 @@ class GroupCoordinator:
             except ApiError as error:
                 reject(error)
 
-        assert self.send_share_state_requests is not None, "there are no share coordinators"
+        assert self.send_share_state_requests is not None, "the group coordinator is not connected to share coordinators"
         self.send_share_state_requests(api, group_id, state_requests, on_results)
 
     def _fetch_end_offsets(self, keys: Sequence[PartitionKey], done: Callable[[Mapping[PartitionKey, int]], None]) -> None:
-        assert self.fetch_end_offsets is not None, "there is nobody to ask"
+        assert self.fetch_end_offsets is not None, "the group coordinator is not connected to partition leaders"
         self.fetch_end_offsets(keys, done)
 
     # --- membership

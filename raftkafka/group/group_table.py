@@ -157,7 +157,7 @@ class GroupTable:
         metadata = GroupMetadata(state_timestamp_ms=instant.wall_ms)
         self.append([group_record(group_id, metadata)], _ignore_result, instant)
         classic_group = self.find(group_id)
-        assert classic_group is not None, "a group record was replayed and there is no group"
+        assert classic_group is not None, "replaying a group record did not create the group"
         return classic_group
 
     def write(

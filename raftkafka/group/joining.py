@@ -139,7 +139,7 @@ def _join_known(table: GroupTable, group: ClassicGroup, joining: _Join) -> None:
         case ClassicGroupState.PREPARING_REBALANCE:
             _update_and_rebalance(table, group, joining, member, "joins the rebalance")
         case ClassicGroupState.COMPLETING_REBALANCE if changed:
-            _update_and_rebalance(table, group, joining, member, "joins with other metadata")
+            _update_and_rebalance(table, group, joining, member, "rejoins with changed metadata")
         case ClassicGroupState.COMPLETING_REBALANCE:
             # The member may have missed the response to its first JoinGroup, so it gets the same generation again.
             joining.done(group.join_response(member_id, with_members=group.is_leader(member_id)))
@@ -147,7 +147,7 @@ def _join_known(table: GroupTable, group: ClassicGroup, joining: _Join) -> None:
             # The leader may have seen a change that no member's metadata shows, such as new partitions.
             _update_and_rebalance(table, group, joining, member, "is the leader and joins again")
         case ClassicGroupState.STABLE if changed:
-            _update_and_rebalance(table, group, joining, member, "joins with other metadata")
+            _update_and_rebalance(table, group, joining, member, "rejoins with changed metadata")
         case ClassicGroupState.STABLE:
             joining.done(group.join_response(member_id, with_members=False))
         case _:

@@ -215,7 +215,7 @@ def is_share_group_key(key: bytes) -> bool:
 
 def _type_of(key: bytes) -> int:
     if len(key) < _TYPE.size:
-        raise DecodeError(f"a record key of {len(key)} bytes, shorter than its type")
+        raise DecodeError(f"a record key of {len(key)} bytes is too short to contain a record type")
     key_type: int = _TYPE.unpack_from(key)[0]
     return key_type
 

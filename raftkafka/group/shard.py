@@ -71,7 +71,7 @@ class GroupShard:
         yield from table.state.finish_loading()
         for group_id in [group_id for group_id, metadata in table.state.groups.items() if metadata is not None and metadata.members]:
             group = table.find(group_id)
-            assert group is not None, "a group of the state has no machine"
+            assert group is not None, "a loaded classic group was not found"
             yield US_PER_GROUP + US_PER_RESTORED_MEMBER * len(group.members)
             yield from start_session_timers(table, group)
             if len(group.members) > table.settings.max_size:

@@ -127,7 +127,7 @@ class GroupState:
         try:
             if record.value is not None and is_offset_key(record.key):
                 group_id, partition, value = read_offset(record.key, record.value)
-                assert value is not None, "an offset was read from nothing"
+                assert value is not None, "an offset record with a value was decoded as a tombstone"
                 self.staged.stage(record.producer_id, group_id, partition, value)
                 self.groups.setdefault(group_id, None)
         except DecodeError:

@@ -110,7 +110,7 @@ def commit(
     """Writes the offsets of existing partitions, and calls `done` when their error codes are final. An `ApiError` applies to all."""
     producer = producer_of(request)
     if guard is not None and table.guards.get(request.producer_id) is not guard and not table.has_open_transaction(producer):
-        raise ApiError(ErrorCode.INVALID_TXN_STATE, "the transaction has ended while its coordinator was asked")
+        raise ApiError(ErrorCode.INVALID_TXN_STATE, "The transaction ended while it was being verified.")
     _validate(table, request, api_version, commits, instant)
     records = list(commit_records(table, request.group_id, commits, instant))
     if not records:

@@ -37,7 +37,7 @@ class Decision(NamedTuple):
 def decide(api: StateApi, known: ShareState | None, state_request: ShareStateRequest, wall_ms: int) -> Decision:
     """Handles a request for a share-partition whose current state is `known`."""
     if state_request.start_offset < NO_START_OFFSET:
-        return _rejection(known, ErrorCode.INVALID_REQUEST, f"{state_request.start_offset} is no offset")
+        return _rejection(known, ErrorCode.INVALID_REQUEST, f"Start offset {state_request.start_offset} is invalid. Use -1 or higher.")
     match api:
         case StateApi.INITIALIZE:
             return _initialize(known, state_request, wall_ms)
@@ -59,7 +59,7 @@ def _rejection(known: ShareState | None, code: ErrorCode, message: str) -> Decis
 
 def _initialize(known: ShareState | None, state_request: ShareStateRequest, wall_ms: int) -> Decision:
     if known is not None and state_request.state_epoch < known.state_epoch:
-        return _rejection(known, ErrorCode.FENCED_STATE_EPOCH, f"the state is of epoch {known.state_epoch}")
+        return _rejection(known, ErrorCode.FENCED_STATE_EPOCH, f"The state epoch is older than the current one, {known.state_epoch}.")
     if known is not None and state_request.state_epoch == known.state_epoch:
         return Decision(ShareStateResult(), known)
     leader_epoch = 0 if known is None else known.leader_epoch
@@ -75,9 +75,9 @@ def _initialize(known: ShareState | None, state_request: ShareStateRequest, wall
 
 def _read(known: ShareState | None, state_request: ShareStateRequest, wall_ms: int) -> Decision:
     if known is None:
-        return _rejection(None, ErrorCode.GROUP_ID_NOT_FOUND, "there is no state of this share-partition")
+        return _rejection(None, ErrorCode.GROUP_ID_NOT_FOUND, "The share-partition has not been initialized.")
     if state_request.leader_epoch < known.leader_epoch:
-        return _rejection(known, ErrorCode.FENCED_LEADER_EPOCH, f"a leader of epoch {known.leader_epoch} has read the state")
+        return _rejection(known, ErrorCode.FENCED_LEADER_EPOCH, f"The leader epoch is older than the current one, {known.leader_epoch}.")
     result = attrs.evolve(_summary(known), state_batches=known.state_batches)
     if state_request.leader_epoch == known.leader_epoch:
         return Decision(result, known)
@@ -86,11 +86,11 @@ def _read(known: ShareState | None, state_request: ShareStateRequest, wall_ms: i
 
 def _write(known: ShareState | None, state_request: ShareStateRequest, wall_ms: int) -> Decision:
     if known is None:
-        return _rejection(None, ErrorCode.INVALID_REQUEST, "there is no state of this share-partition")
+        return _rejection(None, ErrorCode.INVALID_REQUEST, "The share-partition has not been initialized.")
     if state_request.leader_epoch < known.leader_epoch:
-        return _rejection(known, ErrorCode.FENCED_LEADER_EPOCH, f"a leader of epoch {known.leader_epoch} has read the state")
+        return _rejection(known, ErrorCode.FENCED_LEADER_EPOCH, f"The leader epoch is older than the current one, {known.leader_epoch}.")
     if state_request.state_epoch < known.state_epoch:
-        return _rejection(known, ErrorCode.FENCED_STATE_EPOCH, f"the state is of epoch {known.state_epoch}")
+        return _rejection(known, ErrorCode.FENCED_STATE_EPOCH, f"The state epoch is older than the current one, {known.state_epoch}.")
     start_offset = known.start_offset if state_request.start_offset == NO_START_OFFSET else state_request.start_offset
     batches = _merged(start_offset, (*known.state_batches, *state_request.state_batches))
     state = _changed(

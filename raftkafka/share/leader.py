@@ -116,7 +116,11 @@ class ShareLeader:
         """Drops the share-partitions of a partition that this broker no longer leads."""
         for partitions in list(self._groups.values()):
             if key in partitions:
-                self._lost(partitions[key], ApiError(ErrorCode.NOT_LEADER_OR_FOLLOWER, "another broker leads the partition"), instant)
+                self._lost(
+                    partitions[key],
+                    ApiError(ErrorCode.NOT_LEADER_OR_FOLLOWER, "This broker no longer leads the partition. Refresh the metadata."),
+                    instant,
+                )
 
     def connection_closed(self, connection: object, instant: Instant) -> None:
         """Ends the share sessions whose last request came on this connection."""
@@ -151,9 +155,9 @@ class ShareLeader:
         epoch = request.share_session_epoch
         acknowledgements = _acknowledgements(request.topics)
         if epoch == INITIAL_EPOCH and acknowledgements:
-            raise ApiError(ErrorCode.INVALID_REQUEST, "a new share session has nothing to acknowledge")
+            raise ApiError(ErrorCode.INVALID_REQUEST, "A request that opens a share session must not contain acknowledgements.")
         if request.is_renew_ack and (request.max_records or request.min_bytes or request.max_bytes or request.max_wait_ms):
-            raise ApiError(ErrorCode.INVALID_REQUEST, "a request that renews locks fetches nothing")
+            raise ApiError(ErrorCode.INVALID_REQUEST, "A lock renewal must set MaxRecords, MinBytes, MaxBytes and MaxWaitMs to 0.")
         session = self._enter(group_id, member_id, epoch, connection)
         forgotten = [
             PartitionKey(TopicId(bytes(topic.topic_id)), partition)
@@ -197,7 +201,7 @@ class ShareLeader:
         group_id, member_id = _group_and_member(request)
         epoch = request.share_session_epoch
         if epoch == INITIAL_EPOCH:
-            raise ApiError(ErrorCode.INVALID_SHARE_SESSION_EPOCH, "a share session begins with a fetch")
+            raise ApiError(ErrorCode.INVALID_SHARE_SESSION_EPOCH, "ShareAcknowledge cannot open a share session. Send a ShareFetch first.")
         session = self._enter(group_id, member_id, epoch, connection)
         acknowledgements = _acknowledgements(request.topics)
         results: dict[PartitionKey, share_acknowledge.PartitionData] = {}
@@ -269,7 +273,9 @@ class ShareLeader:
                 readable = self._log.readable(key, reads_committed=False)
                 led = self._groups.get(session.group_id, {}).get(key)
                 if led is None:
-                    raise ApiError(ErrorCode.INVALID_RECORD_STATE, "nothing was handed out since this broker leads")
+                    raise ApiError(
+                        ErrorCode.INVALID_RECORD_STATE, "The current partition leader has not delivered these records. Fetch again."
+                    )
                 renews = any(AcknowledgeType.RENEW in batch.types for batch in batches)
                 if renews and not is_renewal:
                     raise ApiError(ErrorCode.INVALID_REQUEST, "A request that renews acquisition locks must set IsRenewAck.")
@@ -418,14 +424,18 @@ class ShareLeader:
     def _get_or_load(self, key: ShareKey, instant: Instant) -> LedPartition:
         """Returns the share-partition, and starts loading it if necessary. Raises `ApiError` if this broker is not the leader."""
         if self._session_lost(instant.now_ms):
-            raise ApiError(ErrorCode.NOT_LEADER_OR_FOLLOWER, "another broker may lead the partition by now")
+            raise ApiError(ErrorCode.NOT_LEADER_OR_FOLLOWER, "This broker's controller session has expired. Refresh the metadata.")
         epoch = self._log.readable(key.partition, reads_committed=False).leader_epoch
         led = self._groups.get(key.group_id, {}).get(key.partition)
         if led is not None and led.leader_epoch != epoch:
             if led.leader_epoch + 1 == epoch:
                 led.leader_epoch = epoch
             else:
-                self._lost(led, ApiError(ErrorCode.NOT_LEADER_OR_FOLLOWER, "another broker has led the partition since"), instant)
+                self._lost(
+                    led,
+                    ApiError(ErrorCode.NOT_LEADER_OR_FOLLOWER, "The partition leader has changed in the meantime. Fetch again."),
+                    instant,
+                )
                 led = None
         if led is None:
             led = LedPartition(
@@ -481,9 +491,9 @@ class ShareLeader:
 def _group_and_member(request: Any) -> tuple[str, str]:
     """Validates and returns the group id and the member id of a request."""
     if not request.group_id:
-        raise ApiError(ErrorCode.INVALID_REQUEST, "a share group has a name")
+        raise ApiError(ErrorCode.INVALID_REQUEST, "The group id must not be empty.")
     if not request.member_id or len(request.member_id) > MAX_MEMBER_ID_LENGTH:
-        raise ApiError(ErrorCode.INVALID_REQUEST, f"a member id has 1 to {MAX_MEMBER_ID_LENGTH} characters")
+        raise ApiError(ErrorCode.INVALID_REQUEST, f"The member id must have 1 to {MAX_MEMBER_ID_LENGTH} characters.")
     return request.group_id, request.member_id
 
 

@@ -103,7 +103,7 @@ class LedPartition:
     @property
     def records(self) -> SharePartition:
         """The delivery state of the records. It is available once `is_ready` is true."""
-        assert self._records is not None, f"the state of {self.key} was not read yet"
+        assert self._records is not None, f"the state of {self.key} has not been loaded yet"
         return self._records
 
     @property
@@ -192,7 +192,7 @@ class LedPartition:
         they are invalid.
         """
         if not self.is_ready:
-            raise ApiError(ErrorCode.INVALID_RECORD_STATE, "nothing was handed out since this broker leads")
+            raise ApiError(ErrorCode.INVALID_RECORD_STATE, "The current partition leader has not delivered these records. Fetch again.")
         with self.contained(instant):
             version = self.records.acknowledge(member_id, acknowledgements, self.settings, instant.now_ms)
         if version is None or version <= self._written_version or self._unsafe_acknowledge_early:
@@ -259,7 +259,9 @@ class LedPartition:
             self._failing_since_ms = None
             self.records.not_written(version, self.settings, instant.now_ms)
             self._complete_acknowledgements(
-                version, ApiError(ErrorCode.COORDINATOR_NOT_AVAILABLE, "the share coordinator could not be reached"), instant
+                version,
+                ApiError(ErrorCode.COORDINATOR_NOT_AVAILABLE, "The acknowledgement could not be written to the share coordinator."),
+                instant,
             )
         self._on_error(result, self.write, instant)
 
@@ -281,9 +283,11 @@ class LedPartition:
     def _on_error(self, result: ShareStateResult, action: Callable[[Instant], None], instant: Instant) -> None:
         """Handles an error from the share coordinator: retries the action later, or gives up the share-partition."""
         if result.error_code in FENCED:
-            self._lost(self, ApiError(ErrorCode.NOT_LEADER_OR_FOLLOWER, "another leader, or another state, is newer"), instant)
+            self._lost(
+                self, ApiError(ErrorCode.NOT_LEADER_OR_FOLLOWER, "The share coordinator has a newer leader epoch or state epoch."), instant
+            )
         elif result.error_code in GONE:
-            self._lost(self, ApiError(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, "the share group has no state there"), instant)
+            self._lost(self, ApiError(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, "The share group has no state for this partition."), instant)
         elif result.error_code is ErrorCode.NOT_LEADER_OR_FOLLOWER:
             self._lost(self, ApiError(result.error_code, result.error_message or ""), instant)
         else:

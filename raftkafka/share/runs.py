@@ -60,7 +60,7 @@ class Runs(Generic[V]):
 
     def put(self, first_offset: int, end_offset: int, value: V) -> None:
         """Sets the value of these offsets. The range may extend past the end, but must not leave a gap."""
-        assert self.start_offset <= first_offset <= self.end_offset, f"offset {first_offset} is outside, or leaves a hole"
+        assert self.start_offset <= first_offset <= self.end_offset, f"offset {first_offset} is before the start or would leave a gap"
         if first_offset >= end_offset:
             return
         low = self._begin_at(first_offset)

@@ -70,17 +70,21 @@ class ShareSessions:
         key = (group_id, member_id)
         if epoch == INITIAL_EPOCH:
             if key not in self._sessions and len(self._sessions) >= self._limit():
-                raise ApiError(ErrorCode.SHARE_SESSION_LIMIT_REACHED, f"this broker has {len(self._sessions)} share sessions already")
+                raise ApiError(
+                    ErrorCode.SHARE_SESSION_LIMIT_REACHED, f"This broker has reached its limit of {self._limit()} share sessions."
+                )
             before = self._sessions.get(key)
             session = self._sessions[key] = ShareSession(group_id, member_id, connection, given=before.given if before else set())
             if before is None:
                 self._sizes[group_id] += 1
         elif key not in self._sessions:
-            raise ApiError(ErrorCode.SHARE_SESSION_NOT_FOUND, f"{member_id} of {group_id} has no share session here")
+            raise ApiError(
+                ErrorCode.SHARE_SESSION_NOT_FOUND, f"Member {member_id} of {group_id} has no share session. Open one with epoch 0."
+            )
         else:
             session = self._sessions[key]
             if epoch not in (session.epoch, FINAL_EPOCH):
-                raise ApiError(ErrorCode.INVALID_SHARE_SESSION_EPOCH, f"the share session is at epoch {session.epoch}, and not at {epoch}")
+                raise ApiError(ErrorCode.INVALID_SHARE_SESSION_EPOCH, f"Expected share session epoch {session.epoch}, but got {epoch}.")
         session.connection = connection
         session.epoch = session.epoch + 1 if session.epoch < LAST_EPOCH else 1
         return session

@@ -233,20 +233,24 @@ class SharePartition:
                 1,
                 each.end_offset - each.first_offset,
             ):
-                raise ApiError(ErrorCode.INVALID_REQUEST, "acknowledgements are in order, and have one type, or one for each record")
+                raise ApiError(ErrorCode.INVALID_REQUEST, "Acknowledgements must be in offset order, with one type or one per record.")
             next_first_offset = each.end_offset
             ranges = list(_by_type(each))
             has_deleted_records |= each.first_offset < self._log_start_offset
             if each.end_offset <= self._log_start_offset:
                 continue
             if each.end_offset > self._runs.end_offset:
-                raise ApiError(ErrorCode.INVALID_REQUEST, f"nothing behind offset {self._runs.end_offset - 1} was handed out")
+                raise ApiError(ErrorCode.INVALID_REQUEST, f"No record after offset {self._runs.end_offset - 1} has been delivered.")
             if each.end_offset <= self._runs.start_offset:
-                raise ApiError(ErrorCode.INVALID_RECORD_STATE, f"what is before offset {self._runs.start_offset} is done with")
+                raise ApiError(
+                    ErrorCode.INVALID_RECORD_STATE, f"Records before offset {self._runs.start_offset} are already acknowledged or archived."
+                )
             for first_offset, end_offset, kind in ranges:
                 for run in self._runs.between(first_offset, end_offset):
                     if not _is_held(run.value, member_id, now_ms):
-                        raise ApiError(ErrorCode.INVALID_RECORD_STATE, f"offset {run.first_offset} is not with {member_id}")
+                        raise ApiError(
+                            ErrorCode.INVALID_RECORD_STATE, f"Member {member_id} does not hold the lock on offset {run.first_offset}."
+                        )
                     changes.append(run._replace(value=_acknowledged(run.value, kind, version, lock, settings)))
         for run in changes:
             self._runs.put(*run)
@@ -387,7 +391,7 @@ def _by_type(acknowledgement: Acknowledgement) -> Iterable[tuple[int, int, Ackno
             yield first_offset, first_offset + size, AcknowledgeType(kind)
             first_offset += size
     except ValueError as error:
-        raise ApiError(ErrorCode.INVALID_REQUEST, f"no such type of acknowledgement: {error}") from None
+        raise ApiError(ErrorCode.INVALID_REQUEST, f"Unknown acknowledgement type: {error}.") from None
 
 
 def _append(acquired: list[Acquired], taken: Iterable[Acquired], batch_size: int) -> None:

@@ -64,7 +64,7 @@ def state_record(key: ShareKey, state: ShareState | None) -> CoordinatorRecord:
 def read_key(key: bytes) -> ShareKey | None:
     """Returns the share-partition of a snapshot record, or None for any other type. Raises `DecodeError`."""
     if len(key) < _TYPE.size:
-        raise DecodeError(f"a record key of {len(key)} bytes, shorter than its type")
+        raise DecodeError(f"a record key of {len(key)} bytes is too short to contain a record type")
     if _TYPE.unpack_from(key)[0] != _SNAPSHOT_TYPE:
         return None
     read, _ = read_message(schemas.ShareSnapshotKey, 0, key, _TYPE.size)
@@ -80,7 +80,7 @@ def decode_state(value: bytes) -> ShareState:
             for each in read.state_batches
         )
     except ValueError as error:
-        raise DecodeError(f"the state of a record: {error}") from None
+        raise DecodeError(f"invalid delivery state: {error}") from None
     return ShareState(
         state_epoch=read.state_epoch,
         leader_epoch=read.leader_epoch,

@@ -278,7 +278,7 @@ class TransactionCoordinator:
 
         transactional_id = request.transactional_id or ""
         if not transactional_id:
-            reject(ApiError(ErrorCode.INVALID_REQUEST, "a transactional id is not empty"))
+            reject(ApiError(ErrorCode.INVALID_REQUEST, "The transactional id must not be empty."))
         elif not 0 < request.transaction_timeout_ms <= self._settings.max_timeout_ms:
             reject(ApiError(ErrorCode.INVALID_TRANSACTION_TIMEOUT))
         else:
@@ -313,7 +313,7 @@ class TransactionCoordinator:
 
         def decide(current: Transaction | None, shard: TransactionShard, new_producer_id: int | None, at: Instant) -> Decision:
             if any(self._topics.leader_of(partition) is None for partition in partitions):
-                raise ApiError(ErrorCode.COORDINATOR_NOT_AVAILABLE, "the coordinator does not know of a partition yet")
+                raise ApiError(ErrorCode.COORDINATOR_NOT_AVAILABLE, "The coordinator has no metadata for one of the partitions yet. Retry.")
             return decide_add(current, producer, partitions, client_version=client_version, wall_ms=at.wall_ms)
 
         self._submit(transactional_id, decide, lambda decision: done(ErrorCode.NONE), done, Instant(now_ms, wall_ms))

@@ -55,7 +55,7 @@ class ListFilters:
         self._producer_ids = frozenset(request.producer_id_filters)
         self._started_before_ms = wall_ms - request.duration_filter if request.duration_filter >= 0 else None
         self._pattern = (
-            compiled_pattern(request.transactional_id_pattern, named="The pattern of transactional ids")
+            compiled_pattern(request.transactional_id_pattern, named="The transactional id pattern")
             if request.transactional_id_pattern
             else None
         )

@@ -48,7 +48,7 @@ def encode_transaction(transaction: Transaction, *, cluster_version: int) -> byt
 def read_key(key: bytes) -> str | None:
     """Returns the transactional id of a record, or None for another record type. Raises `DecodeError`."""
     if len(key) < _TYPE.size:
-        raise DecodeError(f"a record key of {len(key)} bytes, shorter than its type")
+        raise DecodeError(f"a record key of {len(key)} bytes is too short to contain a record type")
     if _TYPE.unpack_from(key)[0] != _KEY_TYPE:
         return None
     read, _ = read_message(schemas.TransactionLogKey, 0, key, _TYPE.size)
@@ -62,7 +62,7 @@ def decode_transaction(value: bytes) -> Transaction:
     try:
         status = TransactionStatus(read.transaction_status)
     except ValueError:
-        raise DecodeError(f"no transaction has the status {read.transaction_status}") from None
+        raise DecodeError(f"unknown transaction status {read.transaction_status}") from None
     return Transaction(
         producer_id=read.producer_id,
         producer_epoch=read.producer_epoch,

@@ -3,7 +3,8 @@
 Invariants
 - Markers are sent only after the decision is *committed* in the log (rule T4). A new coordinator sends the markers of every decision that
   it loads.
-- If the previous transaction of an id is still writing its markers, requests wait here in order of arrival, for at most `concurrent_transactions_wait_ms`.
+- If the previous transaction of an id is still writing its markers, requests wait here in order of arrival,
+  for at most `concurrent_transactions_wait_ms`.
 - `_last_epochs`, which detects a retried InitProducerId, is not in the log. As in Kafka, a coordinator failover loses it.
 """
 
@@ -156,7 +157,7 @@ class TransactionShard:
             of_id.pop(waiting, None)
             if not of_id:
                 self._waiting.pop(transactional_id, None)
-            reject(ApiError(ErrorCode.CONCURRENT_TRANSACTIONS, "the transaction before is still being finished"))
+            reject(ApiError(ErrorCode.CONCURRENT_TRANSACTIONS, "The previous transaction is still completing. Retry the request."))
 
         self._handle.timers.schedule(waiting, deadline_ms, give_up)
 

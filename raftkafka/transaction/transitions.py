@@ -89,7 +89,7 @@ def decide_init(
 
 
 def _unsafe_init_without_fencing(current: Transaction, *, timeout_ms: int, last_epoch: int, wall_ms: int) -> Decision:
-    """Gives the new producer the epoch of the old one, which can therefore keep writing. This breaks a safety rule on purpose."""
+    """Gives the new producer the epoch of the old one, which can therefore keep writing. This breaks a safety rule."""
     if current.status is TransactionStatus.ONGOING:
         return Decision(transaction=_prepared(current, commits=False, wall_ms=wall_ms, client_version=0), fences=True)
     return _initialized(current, current.producer, timeout_ms=timeout_ms, last_epoch=last_epoch, wall_ms=wall_ms)
@@ -210,7 +210,7 @@ def decide_end(
 
 
 def _unsafe_with_current_epoch(current: Transaction | None, producer: Producer) -> Producer:
-    """Lets a delayed EndTxn of an earlier transaction end the open one. This breaks a safety rule on purpose."""
+    """Lets a delayed EndTxn of an earlier transaction end the open one. This breaks a safety rule."""
     if current is not None and current.status is TransactionStatus.ONGOING and producer.epoch < current.producer_epoch:
         return Producer(producer.producer_id, current.producer_epoch)
     return producer
@@ -292,19 +292,19 @@ def _known(current: Transaction | None, producer: Producer) -> Transaction:
 
 
 def _unknown_mapping() -> ApiError:
-    return ApiError(ErrorCode.INVALID_PRODUCER_ID_MAPPING, "the transactional id is not known, or has another producer id")
+    return ApiError(ErrorCode.INVALID_PRODUCER_ID_MAPPING, "The transactional id is unknown or belongs to another producer id.")
 
 
 def _fenced(current: Transaction, epoch: int) -> ApiError:
-    return ApiError(
-        ErrorCode.PRODUCER_FENCED, f"the producer's epoch is {epoch}, and that of its transactional id {current.producer_epoch}"
-    )
+    return ApiError(ErrorCode.PRODUCER_FENCED, f"Producer epoch {epoch} is fenced. The current epoch is {current.producer_epoch}.")
 
 
 def _concurrent(current: Transaction) -> ApiError:
-    return ApiError(ErrorCode.CONCURRENT_TRANSACTIONS, f"the transaction before is not finished ({current.status.shown})")
+    return ApiError(
+        ErrorCode.CONCURRENT_TRANSACTIONS, f"The previous transaction is still in state {current.status.shown}. Retry the request."
+    )
 
 
 def _invalid_state(current: Transaction, *, commits: bool) -> ApiError:
     wanted = "commit" if commits else "abort"
-    return ApiError(ErrorCode.INVALID_TXN_STATE, f"there is nothing to {wanted}: the transaction is in the state {current.status.shown}")
+    return ApiError(ErrorCode.INVALID_TXN_STATE, f"Cannot {wanted} a transaction in state {current.status.shown}.")

@@ -303,10 +303,10 @@ def with_lapse(log: FakeLog, *, from_ms: int, until_ms: int, expires_ms: int = N
 def test_no_operation_runs_during_a_lapse() -> None:
     runtime = with_lapse(FakeLog(), from_ms=10, until_ms=1_000)
     shard = runtime.shard(3)
-    shard.handle.timers.schedule("late", 20, lambda instant: pytest.fail("nothing is decided meanwhile"))
+    shard.handle.timers.schedule("late", 20, lambda instant: pytest.fail("no timer may run during a lapse"))
     runtime.tick(at(10))
     with pytest.raises(ApiError, match="NOT_COORDINATOR"):
-        runtime.operate(3, lambda shard: pytest.fail("it must not be asked"), at(11))
+        runtime.operate(3, lambda shard: pytest.fail("no operation may run during a lapse"), at(11))
     with pytest.raises(ApiError, match="NOT_COORDINATOR"):
         shard.handle.append(records("b"), Outcome(), at(11))
     runtime.tick(at(30))
@@ -317,7 +317,7 @@ def test_request_notices_a_lost_session_before_any_tick() -> None:
     """A process that was paused finds requests waiting when it resumes."""
     runtime = with_lapse(FakeLog(), from_ms=10, until_ms=1_000)
     with pytest.raises(ApiError, match="NOT_COORDINATOR"):
-        runtime.operate(3, lambda shard: pytest.fail("it must not be asked"), at(500))
+        runtime.operate(3, lambda shard: pytest.fail("no operation may run during a lapse"), at(500))
 
 
 def test_commit_waiters_continue_after_a_lapse() -> None:

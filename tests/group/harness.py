@@ -93,12 +93,12 @@ class CapturedResponse(Generic[T]):
         return self._type is not None
 
     def done(self, response: T) -> None:
-        assert self._type is None, f"answered twice: {self.value} and {response}"
+        assert self._type is None, f"responded twice: {self.value} and {response}"
         self._type, self._written = type(response), write_message(response, self._version)
 
     @property
     def value(self) -> T:
-        assert self._type is not None, "there is no answer yet"
+        assert self._type is not None, "there is no response yet"
         if self._response is None:
             self._response, _ = read_message(self._type, self._version, self._written)
         return self._response

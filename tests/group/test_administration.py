@@ -182,7 +182,7 @@ def test_offsets_of_a_simple_group_expire_after_their_commit() -> None:
     world.advance(1_200_000)
     assert (world.offset("orders"), world.offset("clicks")) == (-1, 2)
     world.advance(4 * DAY_MS)
-    assert listed(world) == [], "a group without offsets and members goes too"
+    assert listed(world) == [], "a group without offsets and members also expires"
 
 
 def test_offsets_of_a_group_expire_after_it_became_empty() -> None:
@@ -192,7 +192,7 @@ def test_offsets_of_a_group_expire_after_it_became_empty() -> None:
     for _ in range(8 * 48):
         world.advance(1_800_000 - 1)
         assert world.heartbeat(member, 1) == ErrorCode.NONE
-    assert world.offset() == 1, "nothing expires that the group still consumes"
+    assert world.offset() == 1, "offsets of subscribed topics do not expire"
     world.advance(7 * DAY_MS)
     assert world.offset() == 1
     world.advance(DAY_MS)

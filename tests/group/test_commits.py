@@ -95,7 +95,7 @@ def test_offset_is_acknowledged_and_visible_only_after_its_record_is_committed()
     second, third = world.commit_offset(2), world.commit_offset(3)
     stable = world.fetch_offsets({"orders": [0]}, require_stable=True)
     assert (bool(second), bool(third), bool(stable)) == (False, False, False)
-    assert world.offset() == 1, "what a failover could take back is not shown"
+    assert world.offset() == 1, "an uncommitted offset is not visible"
     world.commit()
     assert second.value.topics[0].partitions[0].error_code == ErrorCode.NONE
     assert third
@@ -124,9 +124,9 @@ def test_commit_times_out() -> None:
     stable = world.fetch_offsets({"orders": [0]}, require_stable=True)
     world.advance(5_000)
     assert waiting.value.topics[0].partitions[0].error_code == ErrorCode.COORDINATOR_NOT_AVAILABLE
-    assert stable.value.groups[0].error_code == ErrorCode.NOT_COORDINATOR, "consumers before 3.9 know no other"
+    assert stable.value.groups[0].error_code == ErrorCode.NOT_COORDINATOR, "consumers before 3.9 handle no other error here"
     world.commit()
-    assert world.offset() == 2, "it may still have happened"
+    assert world.offset() == 2, "a commit that timed out may still take effect"
 
 
 def test_commit_fails_when_the_append_fails() -> None:

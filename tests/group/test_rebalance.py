@@ -50,7 +50,7 @@ def test_full_rebalance_gives_each_member_its_assignment() -> None:
     assert not early, "a follower waits for the leader's assignments"
     assert world.sync(first, 1, {first: b"A", second: b"B"}).value.assignment == b"A"
     assert early.value.assignment == b"B"
-    assert world.sync(second, 1).value.assignment == b"B", "a repeated SyncGroup gets the same"
+    assert world.sync(second, 1).value.assignment == b"B", "a repeated SyncGroup gets the same assignment"
     assert state(world) == "Stable"
     assert world.heartbeat(first, 1) == ErrorCode.NONE
 
@@ -174,7 +174,7 @@ def test_group_max_size_is_enforced() -> None:
     world = World(max_size=2)
     members = world.stable(2)
     assert world.join().value.error_code == ErrorCode.GROUP_MAX_SIZE_REACHED
-    assert world.join(members[1]).value.error_code == ErrorCode.NONE, "who is in may stay"
+    assert world.join(members[1]).value.error_code == ErrorCode.NONE, "an existing member may rejoin"
 
 
 def test_protocol_is_the_one_most_members_prefer_among_those_all_support() -> None:
@@ -391,7 +391,7 @@ def test_member_that_waits_in_a_join_or_a_sync_needs_no_heartbeats() -> None:
     for _ in range(3):
         world.advance(5_000)
         world.heartbeat(second, 1)
-    assert not waiting, "it is still in, and waits for the other"
+    assert not waiting, "the first member is still in the group and waits for the second"
     assert world.join(second, session_ms=6_000).value.generation_id == 2
     assert len(waiting.value.members) == 2
 

@@ -164,7 +164,7 @@ def test_kip_890_first_offsets_wait_for_verification() -> None:
     commit(world, 10)
     transactions.answer(world)
     assert fetch(world) == (-1, ErrorCode.UNSTABLE_OFFSET_COMMIT)
-    assert commit(world, 11) == [0], "it is known now"
+    assert commit(world, 11) == [0], "the transaction is already verified"
 
 
 @pytest.mark.parametrize("version", range(7))

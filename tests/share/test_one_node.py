@@ -70,7 +70,7 @@ class Member:
                 return response.assignment.topic_partitions[0].partitions
             self.node.run(response.heartbeat_interval_ms)
             response = self.beat()
-        raise AssertionError("it got no partitions")
+        raise AssertionError("the member got no partitions")
 
     def fetch(self, *acknowledgements: tuple[int, int, int], max_records: int = 500, wait_ms: int = 100, partition: int = 0) -> Any:
         """Sends a ShareFetch for one partition, with acknowledgements as (first offset, last offset, type)."""
@@ -239,7 +239,7 @@ def test_offsets_are_described_altered_and_deleted(node: OneNode, topic_id: byte
 
 
 def test_share_metrics(node: OneNode, topic_id: bytes) -> None:
-    assert scrape(node)["kafka_server_sharesessioncache_sharesessionscount"] == 0, "nobody has needed it yet"
+    assert scrape(node)["kafka_server_sharesessioncache_sharesessionscount"] == 0, "no share session exists yet"
     configure(node, 'work"ers', share_auto_offset_reset="earliest", share_record_lock_duration_ms="15000")
     member = Member(node, topic_id, "a", group='work"ers')
     member.join("jobs")
@@ -309,7 +309,7 @@ def test_unexpected_exception_loses_only_unwritten_state(
         successor.fetch()
     assert node.node.components.services.failures.count
     monkeypatch.undo()
-    assert successor.acquired()[-1][1] == 1, "what nobody has accepted comes again"
+    assert successor.acquired()[-1][1] == 1, "records that were not accepted are redelivered"
 
 
 def test_group_can_be_recreated_after_a_retried_deletion(node: OneNode, topic_id: bytes, monkeypatch: pytest.MonkeyPatch) -> None:

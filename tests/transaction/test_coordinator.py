@@ -119,7 +119,7 @@ def test_marker_follows_leader_changes_and_is_retried() -> None:
     del world.leaders[CLICKS]
     world.coordinator.leaders_changed()
     world.process_pending()
-    assert world.transaction.status is TransactionStatus.COMPLETE_COMMIT, "and now it is deleted"
+    assert world.transaction.status is TransactionStatus.COMPLETE_COMMIT, "the leaderless partition was deleted"
 
 
 def test_partition_is_added_only_when_the_coordinator_has_its_metadata() -> None:

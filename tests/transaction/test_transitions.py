@@ -124,7 +124,7 @@ def test_init_producer_id_fences_the_previous_producer() -> None:
     assert fence.fences
     assert fence.transaction is not None
     assert (fence.transaction.status, fence.transaction.producer_epoch) == (TransactionStatus.PREPARE_ABORT, 5)
-    assert init(completed(fence.transaction, wall_ms=NOW)).producer == Producer(7, 6), "nobody gets the epoch in between"
+    assert init(completed(fence.transaction, wall_ms=NOW)).producer == Producer(7, 6), "the epoch of the abort marker is skipped"
     with pytest.raises(ApiError) as error:
         init(fence.transaction)
     assert code_of(error) is ErrorCode.CONCURRENT_TRANSACTIONS
@@ -134,7 +134,7 @@ def test_kip_360_epoch_bump_validates_the_current_epoch() -> None:
     decision = init(EMPTY, Producer(7, 4))
     assert (decision.producer, decision.last_epoch) == (Producer(7, 5), 4)
     after = attrs.evolve(EMPTY, producer_epoch=5)
-    assert init(after, Producer(7, 4), last=4).producer == Producer(7, 5), "its answer was lost"
+    assert init(after, Producer(7, 4), last=4).producer == Producer(7, 5), "a retry after a lost response"
     for stranger, last in ((Producer(7, 3), 4), (Producer(8, 4), 4), (Producer(7, 4), -1)):
         with pytest.raises(ApiError) as error:
             init(after, stranger, last=last)

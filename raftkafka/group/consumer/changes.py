@@ -168,7 +168,7 @@ def _read_current_assignment(key: Any, value: Any) -> Change:
     try:
         state = MemberState(value.state)
     except ValueError:
-        raise DecodeError(f"unknown state {value.state} of a member") from None
+        raise DecodeError(f"unknown member state {value.state}") from None
     current_assignment = CurrentAssignment(
         epoch=value.member_epoch,
         previous_epoch=value.previous_member_epoch,

@@ -106,14 +106,14 @@ def _accepted(
     if policy is MigrationPolicy.DISABLED and member_id not in group.members:
         rejection = "group.consumer.migration.policy does not allow members of the classic protocol"
     elif request.protocol_type != CONSUMER_PROTOCOL_TYPE or not protocols:
-        rejection = "only consumers can be in it"
+        rejection = "the protocol type must be `consumer`, with at least one protocol"
     elif not offered.intersection(*({name for name, _ in other.protocols} for other in others)):
-        rejection = "it has no assignor that all members of the classic protocol have"
+        rejection = "it supports no assignor that all other classic members support"
     else:
         try:
             return read_subscription(protocols[0][1])
         except DecodeError as error:
-            rejection = f"its metadata cannot be read: {error}"
+            rejection = f"its subscription cannot be parsed: {error}"
     raise ApiError(ErrorCode.INCONSISTENT_GROUP_PROTOCOL, f"Member {member_id} cannot join {group.group_id}: {rejection}.")
 
 
@@ -169,7 +169,7 @@ def heartbeat(table: GroupTable, group: ConsumerGroup, request: HeartbeatRequest
     _classic_member(group, member_id, request.group_instance_id, request.generation_id)
     start_session_timer(table, group, member_id, instant)
     if can_downgrade(table, group):
-        reason = "no member of the new protocol is left"
+        reason = "no member uses the consumer protocol anymore"
         if not is_large_downgrade(group):
             convert_to_classic(table, group, group.copy(), reason, lambda error, _: None, instant)
             raise ApiError(ErrorCode.REBALANCE_IN_PROGRESS)

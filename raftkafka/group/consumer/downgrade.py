@@ -41,7 +41,7 @@ US_PER_WRITTEN = 8
 
 def delete_empty_group(table: GroupTable, group: ConsumerGroup, instant: Instant) -> None:
     """Deletes an empty consumer group so that a classic group can take its id. Its offsets are kept. Raises `ApiError`."""
-    assert group.is_empty, "a group was taken away with members in it"
+    assert group.is_empty, "a consumer group was deleted while it had members"
     table.append([encode(group.group_id, change) for change in group.removal()], lambda error, _: None, instant)
 
 
@@ -140,7 +140,7 @@ def _write_downgrade(
     for member_id in member_ids:
         cancel_timers(table, group.group_id, member_id)
     table.observe("group-is-classic", group=group.group_id, generation=classic_group.generation, members=len(classic_group.members))
-    prepare_rebalance(table, classic_group, f"the group has become a classic one: {reason}", instant)
+    prepare_rebalance(table, classic_group, f"downgraded to a classic group: {reason}", instant)
     table.run_task(start_session_timers(table, classic_group))
 
 
@@ -160,5 +160,5 @@ def _as_classic_member(group: ConsumerGroup, member_id: str, topics: TopicResolv
 
 
 def _classic(member: Member) -> ClassicProtocols:
-    assert member.classic is not None, "a member of the new protocol is in a group that becomes a classic one"
+    assert member.classic is not None, "a group is being downgraded while a member uses the consumer protocol"
     return member.classic

@@ -112,7 +112,7 @@ def _group(table: GroupTable, group_id: str) -> ConsumerGroup:
     if group is None and table.find(group_id) is not None:
         # The group was downgraded, for example when this member's session expired. Clients rejoin after UNKNOWN_MEMBER_ID, whereas
         # GROUP_ID_NOT_FOUND is fatal to them.
-        raise ApiError(ErrorCode.UNKNOWN_MEMBER_ID, f"Group {group_id} has no members of the new protocol.")
+        raise ApiError(ErrorCode.UNKNOWN_MEMBER_ID, f"Group {group_id} is now a classic group. Rejoin the group.")
     if group is None:
         raise ApiError(ErrorCode.GROUP_ID_NOT_FOUND, f"Consumer group {group_id} not found.")
     return group

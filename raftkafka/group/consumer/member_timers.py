@@ -36,7 +36,7 @@ def update_revocation_timer(table: GroupTable, group: ConsumerGroup, member_id: 
     key = revocation_key(group.group_id, member_id)
     member = group.members[member_id]
     if member.classic is None and group.current_assignment(member_id).state is MemberState.UNREVOKED_PARTITIONS:
-        _schedule(table, key, member.rebalance_timeout_ms, "it did not give back partitions in time", instant)
+        _schedule(table, key, member.rebalance_timeout_ms, "it did not revoke its partitions in time", instant)
     else:
         table.timers.cancel(key)
 
@@ -45,14 +45,14 @@ def start_rejoin_timer(table: GroupTable, group: ConsumerGroup, member_id: str, 
     """Starts the rejoin timer of a classic member. A timer that is already running is not extended."""
     key = rejoin_key(group.group_id, member_id)
     if key not in table.timers:
-        _schedule(table, key, group.members[member_id].rebalance_timeout_ms, "it did not join again in time", instant)
+        _schedule(table, key, group.members[member_id].rebalance_timeout_ms, "it did not rejoin in time", instant)
 
 
 def start_sync_timer(table: GroupTable, group: ConsumerGroup, member_id: str, instant: Instant) -> None:
     """Replaces the rejoin timer of a classic member that has joined with the sync timer."""
     table.timers.cancel(rejoin_key(group.group_id, member_id))
     key = member_sync_key(group.group_id, member_id)
-    _schedule(table, key, group.members[member_id].rebalance_timeout_ms, "it did not sync in time", instant)
+    _schedule(table, key, group.members[member_id].rebalance_timeout_ms, "it did not send SyncGroup in time", instant)
 
 
 def _schedule(table: GroupTable, key: TimerKey, timeout_ms: int, reason: str, instant: Instant) -> None:

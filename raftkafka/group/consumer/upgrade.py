@@ -53,7 +53,10 @@ def _upgraded(table: GroupTable, classic_group: ClassicGroup) -> ConsumerDraft:
         del table.upgrades[classic_group.group_id]  # the group may have changed by the next attempt
         raise upgrade.rejection
     if upgrade.changed_members():
-        raise ApiError(ErrorCode.COORDINATOR_LOAD_IN_PROGRESS, f"Group {classic_group.group_id} is about to become a consumer group.")
+        raise ApiError(
+            ErrorCode.COORDINATOR_LOAD_IN_PROGRESS,
+            f"Group {classic_group.group_id} is being upgraded to a consumer group. Retry the request.",
+        )
     upgrade.remove_duplicate_owners()
     draft = ConsumerDraft(upgrade.group, first=upgrade.records)
     draft.put(EpochChange(classic_group.generation), TargetEpochChange(classic_group.generation))
@@ -63,9 +66,9 @@ def _upgraded(table: GroupTable, classic_group: ClassicGroup) -> ConsumerDraft:
 def _rejection(table: GroupTable, classic_group: ClassicGroup) -> str:
     settings = table.consumer_settings(classic_group.group_id)
     if not settings.migration_policy.allows_upgrade:
-        return "group.consumer.migration.policy does not allow that it becomes one"
+        return "group.consumer.migration.policy does not allow an upgrade"
     if classic_group.protocol_type != CONSUMER_PROTOCOL_TYPE:
-        return f"its members are no consumers, but {classic_group.protocol_type}"
+        return f"its protocol type is {classic_group.protocol_type}, and only `consumer` can be upgraded"
     if len(classic_group.members) > settings.max_size:
         return "it has more members than group.consumer.max.size"
     return ""

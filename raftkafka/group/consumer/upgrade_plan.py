@@ -81,7 +81,7 @@ class Upgrade:
         try:
             self._put(*self._changes(member))
         except DecodeError as error:
-            raise not_a_consumer_group(self._machine, f"the metadata of {member_id} cannot be read: {error}") from None
+            raise not_a_consumer_group(self._machine, f"the metadata of member {member_id} cannot be converted: {error}") from None
         self._seen[member_id] = member.protocols, member.assignment
 
     def _put(self, *changes: Change) -> None:
@@ -124,7 +124,7 @@ def _partitions_of(member: ClassicMember, topics: TopicResolver, assignor: str |
     if member.assignment:
         assignment = read_assignment(member.assignment)
         if assignment.user_data and assignor not in CLIENTS_ASSIGNORS:
-            raise DecodeError("its assignor puts data of its own into assignments")
+            raise DecodeError("its custom assignor stores user data in assignments")
         found = assignment.assigned_partitions
     else:
         found = read_subscription(next(iter(member.protocols.values()))).owned_partitions

@@ -129,8 +129,8 @@ def _check_epoch(group: ShareGroup, member_id: str, epoch: int) -> None:
     if epoch not in (current_assignment.epoch, current_assignment.previous_epoch):
         raise ApiError(
             ErrorCode.FENCED_MEMBER_EPOCH,
-            f"The share group member has another member epoch ({epoch}) than the one known by the group coordinator ({current_assignment.epoch})."
-            " The member must abandon all its partitions and rejoin.",
+            f"The share group member has another member epoch ({epoch}) than the one known by the group coordinator"
+            f" ({current_assignment.epoch}). The member must abandon all its partitions and rejoin.",
         )
 
 

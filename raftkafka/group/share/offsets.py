@@ -122,7 +122,10 @@ def alter(
             if topic_id is None or not 0 <= partition.partition_index < count:
                 result.error_code = ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
             elif partition.start_offset < NO_START_OFFSET:
-                result.error_code, result.error_message = ErrorCode.INVALID_REQUEST, f"{partition.start_offset} is no offset."
+                result.error_code, result.error_message = (
+                    ErrorCode.INVALID_REQUEST,
+                    f"Start offset {partition.start_offset} is invalid. Use -1 or higher.",
+                )
             else:
                 start_offsets[PartitionKey(topic_id, partition.partition_index)] = partition.start_offset
 

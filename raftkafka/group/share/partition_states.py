@@ -51,7 +51,7 @@ def initialize(
     *,
     replaces_state: bool = False,
 ) -> None:
-    """Initializes the state of these partitions, and calls `done` on commit or failure. With `replaces_state`, existing state is replaced."""
+    """Initializes the state of these partitions, and calls `done` on commit or failure. `replaces_state` also resets existing state."""
     group_id = group.group_id
 
     def failed(error: ApiError) -> None:

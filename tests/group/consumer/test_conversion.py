@@ -57,7 +57,7 @@ def test_group_upgrades_and_downgrades_online(cooperative: bool) -> None:
     assert described(world).error_code == ErrorCode.GROUP_ID_NOT_FOUND
     for _ in range(8):
         for member in old:
-            assert member.beat() in (ErrorCode.NONE, None), "its generation must go on"
+            assert member.beat() in (ErrorCode.NONE, None), "the generation must remain valid"
     assert sorted(old[0].partitions + old[1].partitions) == [0, 1, 2, 3]
     assert all(member.partitions for member in old)
 
@@ -75,7 +75,7 @@ def test_downgrade_waits_until_all_members_reach_the_group_epoch() -> None:
     second.leave()
     for _ in range(8):
         for member in old:
-            assert member.beat() in (ErrorCode.NONE, None), "it must never be told that its generation is over"
+            assert member.beat() in (ErrorCode.NONE, None), "the generation must remain valid"
     assert described(world).error_code == ErrorCode.GROUP_ID_NOT_FOUND
     assert sorted(old[0].partitions + old[1].partitions) == [0, 1, 2, 3]
 
@@ -163,5 +163,5 @@ def test_expired_classic_member_must_rejoin_with_a_new_id() -> None:
     dead.member_id, dead.partitions = "taken-for-dead", [1]
     assert dead.join() == ErrorCode.UNKNOWN_MEMBER_ID
     dead.member_id = ""
-    assert dead.join() == ErrorCode.NONE, "though it still names them"
+    assert dead.join() == ErrorCode.NONE, "a new member may join even if it still reports the old partitions"
     assert dead.partitions == []

@@ -47,7 +47,7 @@ def test_large_group_upgrades_and_downgrades_in_short_steps(world: World) -> Non
     old, new = classic_group(world), Member(world, "N")
     with short_steps(world):
         begin_to_join(world, new)
-        assert old[0].beat() == ErrorCode.NONE, "it goes on as it is meanwhile"
+        assert old[0].beat() == ErrorCode.NONE, "the classic group keeps working during the upgrade"
         world.work()
         assert new.join() == ErrorCode.NONE
         world.work()
@@ -67,7 +67,7 @@ def test_large_group_upgrades_and_downgrades_in_short_steps(world: World) -> Non
         assert described(world).error_code == ErrorCode.GROUP_ID_NOT_FOUND
         for _ in range(8):
             world.advance(100)
-            assert {member.beat() for member in old} <= {ErrorCode.NONE, None}, "its generation must go on"
+            assert {member.beat() for member in old} <= {ErrorCode.NONE, None}, "the generation must remain valid"
     assert held(old) == list(range(PARTITIONS))
 
 
@@ -84,4 +84,4 @@ def test_members_that_change_during_an_upgrade_are_converted_again(world: World)
         member.member_id: member.assignment.topic_partitions[0].partitions for member in described(world).members if member.member_id != "N"
     }
     assert given == {member.member_id: member.partitions for member in old[1:]}
-    assert old[1].beat() == ErrorCode.NONE, "who has waited is told to join again"
+    assert old[1].beat() == ErrorCode.NONE, "a member with a pending join is told to rejoin"

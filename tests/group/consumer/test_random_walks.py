@@ -84,7 +84,7 @@ class Walk:
             current_assignment = group.current_assignments.get(member.name)
             if current_assignment is not None and member.epoch == current_assignment.epoch:
                 assert set(member.partitions) <= {*current_assignment.assigned, *current_assignment.revoked}, (
-                    f"{member.name} has what is not its own: {group}"
+                    f"{member.name} holds a partition that it does not own: {group}"
                 )
 
 

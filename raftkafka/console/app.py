@@ -7,13 +7,12 @@ from importlib import resources
 from starlette.applications import Starlette
 from starlette.routing import Route
 
-from raftkafka.console import balance, exporter, faults, groups, messages, settings, topics, workload
-from raftkafka.console import trace as film
+from raftkafka.console import balance, exporter, faults, groups, messages, settings, topics, trace, workload
 from raftkafka.console.answers import answering
 from raftkafka.console.console import Console
 from raftkafka.console.page_files import PageFiles, own_pages
 
-PARTS = (topics, messages, settings, groups, faults, workload, film, balance, exporter)
+PARTS = (topics, messages, settings, groups, faults, workload, trace, balance, exporter)
 """Each has a function `routes(console)`."""
 
 

@@ -38,7 +38,7 @@ def test_both_languages_have_the_same_keys_and_values() -> None:
 
 def test_every_text_that_the_program_asks_for_is_there() -> None:
     package = resources.files("raftkafka")
-    folders = (package / "film" / "viewer", package / "teaching" / "site" / "pages")
+    folders = (package / "trace" / "viewer", package / "teaching" / "site" / "pages")
     parts = [part for folder in folders for part in folder.iterdir() if part.name.endswith((".js", ".html"))]
     program = "\n".join(part.read_text(encoding="utf-8") for part in parts)
     asked = set(re.findall(r"""\bt\("([\w.]+)"|data-(?:text|title)="([\w.]+)\"""", program))

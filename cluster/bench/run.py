@@ -294,7 +294,7 @@ def _crowds(table: Table, plan: Plan, clusters: list[System]) -> None:
             table.add("no rebalance: produce p99", "ms", cluster, p99)
         for name in crowds.CROWDS:
             with _running(cluster, plan), table.attempt(f"{cluster.name:13} {name}"):
-                latency = crowds.felt(cluster, name)
+                latency = crowds.measure_storm(cluster, name)
                 table.add(f"{name} start together: produce p50 meanwhile", "ms", cluster, latency.p50_ms)
                 table.add(f"{name} start together: produce p99 meanwhile", "ms", cluster, latency.p99_ms)
                 if latency.settled_s is not None:

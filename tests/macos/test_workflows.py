@@ -252,7 +252,8 @@ def test_pytest_plugin_gives_an_application_a_cluster(tmp_path: Path) -> None:
 def test_benchmark_reads_memory_and_cpu_time_without_proc(tmp_path: Path) -> None:
     script = """
 import os, pathlib, types
-from raftkafka.cluster.bench import run, systems
+from raftkafka.cluster import systems
+from raftkafka.cluster.bench import run
 node = systems.Node(1, 0, pathlib.Path(), types.SimpleNamespace(pid=os.getpid()))
 assert node.memory_mb() > 1 and node.cpu_s() > 0
 print(run._machine())

@@ -1,6 +1,7 @@
 """Measures transaction throughput, and the latency from a commit to a read_committed consumer.
 
-The clients are librdkafka and Apache Kafka's Java client, which use different versions of the transaction protocol (docs/reference/transactions.md).
+The clients are librdkafka and Apache Kafka's Java client, which use different versions of the transaction protocol
+(docs/reference/transactions.md).
 
 Each transaction writes ten records to three partitions. Latency is timed from the commit request. All records are acknowledged by then, so
 it covers only the end of the transaction: the coordinator's decision and the transaction markers.

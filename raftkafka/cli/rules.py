@@ -79,7 +79,9 @@ def _detected_by(rule: Rule) -> str:
         return ""
     broken = next(line for line in path.read_text(encoding="utf-8").splitlines() if line.startswith(BREAKS))
     finder, _, finding = broken.removeprefix(BREAKS).partition(": ")[0].partition(" ")
-    return f"[{finding}](../chaos/checker.md)" if finder == "checker" else WITHOUT_INVARIANT.get(finder) or f"[{finder}](../internals/invariants.md)"
+    if finder == "checker":
+        return f"[{finding}](../chaos/checker.md)"
+    return WITHOUT_INVARIANT.get(finder) or f"[{finder}](../internals/invariants.md)"
 
 
 def _list_lines() -> Iterator[str]:

@@ -4,7 +4,8 @@ They control leader balancing, the HTTP listener and optional TLS on the control
 
 Invariant: DescribeConfigs shows them only if they are set or requested, so that its output otherwise matches Apache Kafka's.
 
-Sources: docs/operate/balancing.md. Apache Kafka had `leader.imbalance.per.broker.percentage` until 4.0 (default 10, with no effect in KRaft).
+Sources: docs/operate/balancing.md. Apache Kafka had `leader.imbalance.per.broker.percentage` until 4.0 (default 10, with no effect in
+KRaft).
 """
 
 from __future__ import annotations

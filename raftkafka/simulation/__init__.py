@@ -1,6 +1,7 @@
 """The deterministic simulator. It runs real broker nodes on a simulated network, disks and clocks, all driven by one seed.
 
-A run injects faults while clients produce and consume, and checks invariants throughout. docs/internals/simulation.md explains how to use it.
+A run injects faults while clients produce and consume, and checks invariants throughout.
+docs/internals/simulation.md explains how to use it.
 
 Read in this order:
 - `run.py` goes through the phases of one run, and `profiles.py` defines its parameters.

@@ -10,8 +10,8 @@ Invariants
 - A partition directory without a readable topic id is set aside and never written to.
 - The runtime must execute the effects in the order given.
 
-Sources: Apache Kafka's file formats; KIP-112, KIP-858 (failed directories), KIP-966 (the broker epoch in the marker); docs/internals/invariants.md
-D9.
+Sources: Apache Kafka's file formats; KIP-112, KIP-858 (failed directories), KIP-966 (the broker epoch in the marker);
+docs/internals/invariants.md D9.
 """
 
 from __future__ import annotations

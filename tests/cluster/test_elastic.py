@@ -106,7 +106,7 @@ def test_a_node_loses_its_disk_and_all_are_restarted_under_load(
     capsys.readouterr()
     began = time.monotonic()
     cluster.roll()
-    # On a machine with nothing else to do it is some 150 ms (docs/reference/benchmarks.md); processes that start take the cores from others here.
+    # The gap is about 150 ms on an idle machine (docs/reference/benchmarks.md). Here, starting nodes compete for the CPU.
     assert load.writer.longest_gap_of_a_partition_s(began) < MOVED_WITHIN_S
     text = capsys.readouterr().out
     assert f"continuing: node {first} was already restarted" in text

@@ -1,4 +1,4 @@
-"""docs/operate/moving-on.md as it is written: MirrorMaker carries topics between our brokers and Apache Kafka's, both ways, while clients work."""
+"""Follows docs/operate/moving-on.md: MirrorMaker copies topics to and from Apache Kafka while clients are running."""
 
 from __future__ import annotations
 

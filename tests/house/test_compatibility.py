@@ -10,4 +10,4 @@ PAGE = Path(__file__).parents[2] / "docs" / "reference" / "compatibility.md"
 
 
 def test_the_page_lists_what_there_is() -> None:
-    assert promised() in PAGE.read_text(), "docs/reference/compatibility.md is out of date: replace its lists by `python -m tests.house.promises`"
+    assert promised() in PAGE.read_text(), f"{PAGE} is out of date: replace its lists with the output of `python -m tests.house.promises`"

@@ -1,7 +1,7 @@
 """Random walks through kills, restarts, power failures, network partitions, delayed metadata, elections and ISR changes.
 
-Every step checks the invariants, whose ids are those of docs/internals/invariants.md. The controller elects from the ISR, or from the eligible leader
-replicas if the ISR is empty. A broker that lost data is in neither, so no acknowledged record may ever be lost.
+Every step checks the invariants, whose ids are those of docs/internals/invariants.md. The controller elects from the ISR, or from the
+eligible leader replicas if the ISR is empty. A broker that lost data is in neither, so no acknowledged record may ever be lost.
 """
 
 from __future__ import annotations
